@@ -1,0 +1,124 @@
+//! OperateCluster: has a Synod cluster grow, shrink, heal or upgrade.
+//!
+//! Synod's own. Brokers that have the feature [`VERSION_FEATURE`] serve it; they leave it out of
+//! their list of APIs, in which some clients expect only what Kafka has.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::schema::{api, structs};
+use crate::{ErrorCode, Str};
+
+api! {
+    OPERATE_CLUSTER: OperateClusterRequest => OperateClusterResponse,
+    versions 0..=0, flexible None
+}
+
+structs! {
+    /// Has a Synod cluster grow, shrink, heal or upgrade.
+    struct OperateClusterRequest {
+        /// A [`ClusterOperation`] as JSON.
+        operation: Str => 0..;
+        /// Only tell what would follow.
+        dry_run: bool => 0..;
+    }
+
+    /// The answer to [`OperateClusterRequest`].
+    struct OperateClusterResponse {
+        /// How long the client must be silent because it is over quota, in ms.
+        throttle_time_ms: i32 => 0..;
+        /// What went wrong, if anything.
+        error_code: ErrorCode => 0..;
+        /// More about the error, in words.
+        error_message: Option<Str> => 0..;
+        /// An [`Outlook`] as JSON.
+        outlook: Bytes => 0..;
+    }
+}
+
+/// The feature that tells which records and messages a cluster uses.
+pub const VERSION_FEATURE: &str = "synod.version";
+
+/// What an operator wants of the cluster. Numbers are ids of brokers.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ClusterOperation {
+    /// Nothing but the outlook.
+    Look,
+    /// Move all replicas off a broker.
+    Drain(i32),
+    /// Let it have its share again.
+    Undrain(i32),
+    /// Give up a broker's data directory; an empty one may take its place.
+    Replace(i32),
+    /// Give up a broker that holds nothing.
+    Remove(i32),
+    /// Let a broker lead nothing, and wait for it however long it is away.
+    BeginMaintenance(i32),
+    /// End that.
+    EndMaintenance(i32),
+    /// Even out replicas, bytes and leaders.
+    Rebalance,
+    /// Raise the cluster's version to this one, or to the controller's.
+    Upgrade(Option<u16>),
+    /// Have a broker vote on the metadata, or not.
+    Vote(i32, bool),
+    /// Replace these brokers although acknowledged records may be on no other.
+    UnsafeRecover(Vec<i32>),
+}
+
+/// How the cluster stands after an operation, and what it still has to do.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Outlook {
+    /// The cluster's version.
+    pub version: u16,
+    /// The brokers that vote on the metadata.
+    pub voters: Vec<i32>,
+    /// Partitions that brokers in maintenance lead, and others could.
+    pub leaderships: usize,
+    /// Partitions that are to have other replicas.
+    pub move_count: usize,
+    /// Those of them that cannot go on.
+    pub stuck_count: usize,
+    /// About how many bytes they copy in all.
+    pub bytes: u64,
+    /// The first of them: those under way, then those that are stuck.
+    pub moves: Vec<PlannedMove>,
+    /// Partitions that may lose acknowledged records.
+    pub losses: Vec<Loss>,
+}
+
+/// A partition that is to have other replicas.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PlannedMove {
+    /// The topic.
+    pub topic: String,
+    /// The partition's index.
+    pub partition: i32,
+    /// The replicas that it has.
+    pub from: Vec<i32>,
+    /// Those that it is to have.
+    pub to: Vec<i32>,
+    /// The brokers that have to copy it.
+    pub adding: Vec<i32>,
+    /// About how many bytes these copy together.
+    pub bytes: u64,
+    /// They have begun.
+    pub running: bool,
+    /// Why it cannot go on.
+    pub stuck: Option<String>,
+}
+
+/// A partition whose majority is gone.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Loss {
+    /// The topic.
+    pub topic: String,
+    /// The partition's index.
+    pub partition: i32,
+    /// It goes on with what these brokers have; without any it begins empty.
+    pub survivors: Vec<i32>,
+}
