@@ -1,0 +1,117 @@
+//! Settings of listeners, of how clients and brokers prove who they are, and of what they may do.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use synod_wire::security::{Mechanism, Protocol, ScramMechanism};
+
+use super::{ClientAuth, HostPort, LogFormat, LogLevel, PeerTls};
+
+/// A port for Kafka's clients.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListenerConfig {
+    /// In capitals. Clients are led to the other brokers' listeners of the same name.
+    pub name: String,
+    pub address: HostPort,
+    pub advertise: Option<HostPort>,
+    pub protocol: Protocol,
+    pub tls: TlsConfig,
+    pub sasl: SaslConfig,
+    pub oauth: OAuthConfig,
+}
+
+impl ListenerConfig {
+    /// The name of the one that `listen` and `advertise` speak of.
+    pub const PLAINTEXT: &str = "PLAINTEXT";
+
+    /// Whether clients may log in with tokens.
+    pub fn has_oauth(&self) -> bool {
+        self.protocol.has_sasl() && self.sasl.mechanisms.contains(&Mechanism::OAuthBearer)
+    }
+}
+
+/// Files in PEM, and who a client with a certificate is.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TlsConfig {
+    pub certificate: Option<PathBuf>,
+    /// `None`: in the certificate's file.
+    pub key: Option<PathBuf>,
+    pub authority: Option<PathBuf>,
+    pub client_auth: ClientAuth,
+    pub principal_rules: Box<str>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SaslConfig {
+    pub mechanisms: Vec<Mechanism>,
+    /// After this time a client has to log in again. Zero: never.
+    pub session_lifetime: Duration,
+}
+
+/// Which tokens are believed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OAuthConfig {
+    /// A file or URL with the issuer's keys.
+    pub jwks: Option<Box<str>>,
+    /// Who signs the certificate of that URL. `None`: one of those that the system trusts.
+    pub authority: Option<PathBuf>,
+    pub issuer: Option<Box<str>>,
+    /// Separated by commas; a token has to be for one of them.
+    pub audience: Option<Box<str>>,
+    pub subject_claim: Box<str>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AclConfig {
+    pub enabled: bool,
+    /// Principals that no rule binds.
+    pub super_users: Vec<String>,
+    pub allow_without_rules: bool,
+}
+
+/// Files that are not named here are those of [`TlsConfig`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PeersConfig {
+    pub tls: PeerTls,
+    pub certificate: Option<PathBuf>,
+    pub key: Option<PathBuf>,
+    pub authority: Option<PathBuf>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct HttpConfig {
+    pub tls: bool,
+    pub token_file: Option<PathBuf>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AuditConfig {
+    /// `None`: stderr.
+    pub file: Option<PathBuf>,
+    pub level: LogLevel,
+    /// `None`: as all else that is logged.
+    pub format: Option<LogFormat>,
+}
+
+impl Default for TlsConfig {
+    fn default() -> TlsConfig {
+        let (client_auth, principal_rules) = (ClientAuth::None, "DEFAULT".into());
+        TlsConfig { certificate: None, key: None, authority: None, client_auth, principal_rules }
+    }
+}
+
+impl Default for SaslConfig {
+    fn default() -> SaslConfig {
+        let [sha512, sha256] =
+            [ScramMechanism::Sha512, ScramMechanism::Sha256].map(Mechanism::Scram);
+        let mechanisms = vec![sha512, sha256, Mechanism::Plain];
+        SaslConfig { mechanisms, session_lifetime: Duration::ZERO }
+    }
+}
+
+impl Default for OAuthConfig {
+    fn default() -> OAuthConfig {
+        let subject_claim = "sub".into();
+        OAuthConfig { jwks: None, authority: None, issuer: None, audience: None, subject_claim }
+    }
+}

@@ -1,0 +1,54 @@
+//! Changes of users, access rules and quotas.
+
+use crate::metadata::error::{AdminError, AdminErrorKind};
+use crate::metadata::record::SECURITY_LEVEL;
+use crate::metadata::request::{AlterSecurity, Outcomes, SecurityItem};
+use crate::metadata::{MetadataImage, MetadataRecord};
+use crate::security::{Change, SecurityImage};
+
+/// Changes that one request may make, as in Kafka.
+const CHANGES_PER_REQUEST: usize = 10_000;
+
+/// Tells of each item what it changes. All look at the image as it was before the request.
+pub fn alter_security(
+    image: &MetadataImage,
+    request: &AlterSecurity,
+) -> (Vec<MetadataRecord>, Outcomes<Vec<Change>>) {
+    let mut all = Vec::new();
+    let outcomes = request.items.iter().map(|item| {
+        if !image.has_level(SECURITY_LEVEL) {
+            let message = "Not all registered brokers run a version with users, rules and quotas.";
+            return Err(AdminError::new(AdminErrorKind::InvalidRequest, message));
+        }
+        let changes = changes_of(image.security(), item)?;
+        if all.len() + changes.len() > CHANGES_PER_REQUEST {
+            let message = format!("One request makes at most {CHANGES_PER_REQUEST} changes.");
+            return Err(AdminError::new(AdminErrorKind::LimitExceeded, message));
+        }
+        all.extend(changes.iter().cloned());
+        Ok(changes)
+    });
+    let outcomes = outcomes.collect();
+    if !all.is_empty() && image.security().secret.is_none() {
+        all.push(Change::SecretSet(request.new_secret));
+    }
+    (all.into_iter().map(MetadataRecord::from).collect(), outcomes)
+}
+
+fn changes_of(security: &SecurityImage, item: &SecurityItem) -> Result<Vec<Change>, AdminError> {
+    match item {
+        SecurityItem::RemoveAcls(filter) => {
+            let found = security.acls.iter().filter(|acl| filter.matches(acl));
+            Ok(found.cloned().map(Change::AclRemoved).collect())
+        }
+        SecurityItem::Make(changes) => {
+            let (known, new): (Vec<_>, _) =
+                changes.iter().cloned().partition(|it| security.holds(it));
+            if known.iter().any(|it| matches!(it, Change::CredentialRemoved { .. })) {
+                let message = "The user has no such credential.";
+                return Err(AdminError::new(AdminErrorKind::UnknownCredential, message));
+            }
+            Ok(new)
+        }
+    }
+}

@@ -1,0 +1,143 @@
+//! Who may log in, what they may do, and how much of it: a part of the cluster's metadata.
+
+mod acls;
+mod quotas;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use synod_wire::security::{Acl, ScramCredential, ScramMechanism};
+
+pub use acls::{Access, AclFilter, Acls, Decision, PatternFilter};
+pub use quotas::{Entity, Named, Quota, QuotaKey, Quotas, TokenBucket};
+
+/// The decided users, access rules and quotas. Clones share them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SecurityImage {
+    pub acls: Arc<Acls>,
+    pub users: Arc<BTreeMap<Arc<str>, Credentials>>,
+    pub quotas: Arc<Quotas>,
+    /// From this all brokers make up the same salt for a user who does not exist.
+    pub secret: Option<Secret>,
+}
+
+/// What checks one user's password; never empty.
+pub type Credentials = BTreeMap<ScramMechanism, Arc<ScramCredential>>;
+
+/// Random bytes that no client and no log line sees.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Secret(pub [u8; 16]);
+
+impl fmt::Debug for Secret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Secret")
+    }
+}
+
+/// A change says how something is from now on, whatever it was. So a snapshot is made of changes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Change {
+    AclAdded(Acl),
+    AclRemoved(Acl),
+    CredentialSet { user: Arc<str>, credential: Arc<ScramCredential> },
+    CredentialRemoved { user: Arc<str>, mechanism: ScramMechanism },
+    QuotaSet { entity: Entity, key: QuotaKey, quota: Option<Quota> },
+    SecretSet(Secret),
+}
+
+impl SecurityImage {
+    pub fn credential(
+        &self,
+        user: &str,
+        mechanism: ScramMechanism,
+    ) -> Option<&Arc<ScramCredential>> {
+        self.users.get(user)?.get(&mechanism)
+    }
+
+    /// Whether it is so already.
+    pub fn holds(&self, change: &Change) -> bool {
+        match change {
+            Change::AclAdded(acl) => self.acls.contains(acl),
+            Change::AclRemoved(acl) => !self.acls.contains(acl),
+            Change::CredentialSet { user, credential } => {
+                self.credential(user, credential.mechanism) == Some(credential)
+            }
+            Change::CredentialRemoved { user, mechanism } => {
+                self.credential(user, *mechanism).is_none()
+            }
+            Change::QuotaSet { entity, key, quota } => self.quotas.of(entity, *key) == *quota,
+            Change::SecretSet(secret) => self.secret == Some(*secret),
+        }
+    }
+
+    pub fn apply(&mut self, change: &Change) {
+        if self.holds(change) {
+            return;
+        }
+        match change {
+            Change::AclAdded(acl) => Arc::make_mut(&mut self.acls).add(acl),
+            Change::AclRemoved(acl) => Arc::make_mut(&mut self.acls).remove(acl),
+            Change::CredentialSet { user, credential } => {
+                let known = Arc::make_mut(&mut self.users).entry(user.clone()).or_default();
+                known.insert(credential.mechanism, credential.clone());
+            }
+            Change::CredentialRemoved { user, mechanism } => {
+                let users = Arc::make_mut(&mut self.users);
+                let known = users.entry(user.clone()).or_default();
+                known.remove(mechanism);
+                if known.is_empty() {
+                    users.remove(user);
+                }
+            }
+            Change::QuotaSet { entity, key, quota } => {
+                Arc::make_mut(&mut self.quotas).set(entity, *key, *quota);
+            }
+            Change::SecretSet(secret) => self.secret = Some(*secret),
+        }
+    }
+
+    /// The changes that lead from nothing to this.
+    pub fn changes(&self) -> Vec<Change> {
+        let acls = self.acls.iter().cloned().map(Change::AclAdded);
+        let users = self.users.iter().flat_map(|(user, credentials)| {
+            let credentials = credentials.values().cloned();
+            credentials.map(|credential| Change::CredentialSet { user: user.clone(), credential })
+        });
+        let quotas = self.quotas.iter().flat_map(|(entity, quotas)| {
+            quotas.iter().map(|(&key, &quota)| Change::QuotaSet {
+                entity: entity.clone(),
+                key,
+                quota: Some(quota),
+            })
+        });
+        acls.chain(users).chain(quotas).chain(self.secret.map(Change::SecretSet)).collect()
+    }
+}
+
+/// For the audit log: without keys, salts and secrets.
+impl fmt::Display for Change {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Change::AclAdded(acl) => write!(f, "rule added: {acl}"),
+            Change::AclRemoved(acl) => write!(f, "rule removed: {acl}"),
+            Change::CredentialSet { user, credential } => {
+                write!(f, "{} password set: {user}", credential.mechanism)
+            }
+            Change::CredentialRemoved { user, mechanism } => {
+                write!(f, "{mechanism} password removed: {user}")
+            }
+            Change::QuotaSet { entity, key, quota: Some(quota) } => {
+                write!(f, "quota {} set to {}: {entity}", key.name(), quota.value())
+            }
+            Change::QuotaSet { entity, key, quota: None } => {
+                write!(f, "quota {} removed: {entity}", key.name())
+            }
+            Change::SecretSet(_) => f.write_str("secret set"),
+        }
+    }
+}

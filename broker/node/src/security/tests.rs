@@ -1,0 +1,139 @@
+use std::time::Duration;
+
+use proptest::prelude::*;
+use proptest::sample::select;
+use proptest::test_runner::RngSeed;
+use synod_wire::security::Operation::{self, All, Describe, Read, Write};
+use synod_wire::security::PatternType::{self, Literal, Prefixed};
+use synod_wire::security::Permission::{self, Allow, Deny};
+use synod_wire::security::ResourceType::Topic;
+
+use super::*;
+
+fn acl(permission: Permission, operation: Operation, pattern_type: PatternType, name: &str) -> Acl {
+    let (name, principal, host) = (name.into(), "User:alice".into(), "*".into());
+    Acl { resource_type: Topic, pattern_type, name, principal, host, operation, permission }
+}
+
+fn image(rules: &[Acl]) -> SecurityImage {
+    let mut image = SecurityImage::default();
+    rules.iter().for_each(|acl| image.apply(&Change::AclAdded(acl.clone())));
+    image
+}
+
+fn alice(operation: Operation) -> Access<'static> {
+    let host = "::1".parse().unwrap();
+    Access { principal: "User:alice", host, operation, resource_type: Topic }
+}
+
+#[test]
+fn an_allowance_implies_describe_and_a_denial_nothing() {
+    let acls = image(&[acl(Allow, Read, Literal, "a"), acl(Deny, Read, Literal, "a")]).acls;
+    let allowed = [Read, Write, Describe].map(|it| acls.decide(&alice(it), "a").allows(true));
+    assert_eq!(allowed, [false, false, true]);
+}
+
+#[test]
+fn a_host_is_an_address_however_it_is_written() {
+    for (host, fits) in [("::1", true), ("0:0:0:0:0:0:0:1", true), ("::2", false), ("x", false)] {
+        let acls = image(&[Acl { host: host.into(), ..acl(Allow, All, Literal, "a") }]).acls;
+        assert_eq!(acls.decide(&alice(Read), "a").allows(false), fits, "{host}");
+    }
+}
+
+#[test]
+fn some_topic_is_allowed_unless_all_that_are_allowed_are_denied() {
+    let any = |deny| {
+        let acls = image(&[acl(Allow, Write, Prefixed, "ab"), deny]).acls;
+        acls.decide_any(&alice(Write)).allows(false)
+    };
+    assert!(any(acl(Deny, Write, Literal, "ab")) && any(acl(Deny, All, Prefixed, "abc")));
+    assert!(!any(acl(Deny, Write, Literal, "*")) && !any(acl(Deny, All, Prefixed, "a")));
+}
+
+fn rules() -> impl Strategy<Value = Vec<Acl>> {
+    let rule = (
+        select(&[Allow, Allow, Deny]),
+        select(&[All, Read, Write]),
+        select(&[Literal, Prefixed]),
+        "[aéè*]{1,3}",
+        select(&["User:alice", "User:bob", "User:*"]),
+    );
+    let rule = rule.prop_map(|(permission, operation, pattern, name, principal)| Acl {
+        principal: principal.into(),
+        ..acl(permission, operation, pattern, &name)
+    });
+    prop::collection::vec(rule, 0..30)
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..Default::default() })]
+
+    #[test]
+    fn the_index_decides_as_a_look_at_every_rule(rules in rules(), name in "[aéè]{0,4}") {
+        let pattern = PatternFilter::Match;
+        let filter = AclFilter { pattern, name: Some(name.clone()), ..AclFilter::default() };
+        let fitting = rules.iter().filter(|acl| filter.matches(acl));
+        let own = fitting.clone().filter(|it| it.principal != "User:bob" && it.operation != Write);
+        let says = |permission| own.clone().any(|acl| acl.permission == permission);
+        let mut image = image(&rules);
+        let decision = image.acls.decide(&alice(Read), &name);
+        prop_assert_eq!(decision.allows(false), says(Allow) && !says(Deny));
+        prop_assert_eq!(decision == Decision::NoRules, fitting.count() == 0);
+        rules.into_iter().for_each(|acl| image.apply(&Change::AclRemoved(acl)));
+        prop_assert_eq!(image, SecurityImage::default());
+    }
+}
+
+#[test]
+fn the_most_specific_quota_counts() {
+    let part = |text| match text {
+        "" => None,
+        "*" => Some(Named::Default),
+        name => Some(Named::Name(name.into())),
+    };
+    let entity = |(user, id)| Entity { user: part(user), client_id: part(id), ip: None };
+    let (mut quotas, key) = (Quotas::default(), QuotaKey::ProducerByteRate);
+    let least_first = [
+        (("", "*"), ("", "c")),
+        (("", "c"), ("", "c")),
+        (("*", ""), ("u", "")),
+        (("*", "*"), ("u", "c")),
+        (("*", "c"), ("u", "c")),
+        (("u", ""), ("u", "")),
+        (("u", "*"), ("u", "c")),
+        (("u", "c"), ("u", "c")),
+    ];
+    for (value, (owner, sharers)) in (1..).zip(least_first) {
+        let quota = Quota::new(value.into()).unwrap();
+        quotas.set(&entity(owner), key, Some(quota));
+        assert_eq!(quotas.of_client("u", "c", key), Some((quota, entity(sharers))));
+    }
+    assert_eq!(quotas.of_client("u", "c", QuotaKey::ConsumerByteRate), None);
+}
+
+#[test]
+fn whoever_waits_as_told_keeps_the_quota() {
+    let (quota, mut bucket) = (Quota::new(100.0).unwrap(), TokenBucket::default());
+    let mut now = Duration::ZERO;
+    for _ in 0..222 {
+        now += bucket.take(50.0, quota, now);
+    }
+    assert_eq!(now, Duration::from_secs(111 - 11));
+    assert!(!bucket.is_full(now) && bucket.is_full(now + Duration::from_secs(11)));
+    assert_eq!(bucket.take(1e9, Quota::new(1e-300).unwrap(), now), Duration::MAX);
+    assert_eq!([0.0, -1.0, f64::NAN, f64::INFINITY].map(Quota::new), [None; 4]);
+}
+
+/// A changed text would orphan existing logs.
+#[test]
+fn the_text_of_every_change_stays_as_it_is_and_a_snapshot_has_them_all() {
+    let (mut live, mut restored) = (SecurityImage::default(), SecurityImage::default());
+    for text in include_str!("golden.jsonl").lines() {
+        let change: Change = serde_json::from_str(text).unwrap();
+        assert_eq!(serde_json::to_string(&change).unwrap(), text);
+        live.apply(&change);
+    }
+    live.changes().iter().for_each(|change| restored.apply(change));
+    assert_eq!((live.changes().len(), restored), (4, live));
+}
