@@ -1,0 +1,63 @@
+//! What the APIs share that change users, access rules and quotas.
+
+use synod_node::metadata::request::SecurityItem;
+use synod_node::security::Change;
+use synod_wire::{ErrorCode, Str};
+
+use super::error_codes::of_admin_error;
+use crate::audit::{AUDIT, field};
+use crate::context::Context;
+
+/// Longest name that is kept, in bytes: every version of the protocol can tell it again.
+const NAME_SIZE: usize = 4096;
+
+/// An error's code and message.
+pub(super) type Refusal = (ErrorCode, Option<Str>);
+
+pub(super) fn invalid(message: impl Into<Str>) -> Refusal {
+    (ErrorCode::INVALID_REQUEST, Some(message.into()))
+}
+
+pub(super) fn check_cluster(context: &Context) -> Result<(), Refusal> {
+    context.check_cluster().map_err(|code| (code, Some(code.message().into())))
+}
+
+/// A name that is to be kept.
+pub(super) fn checked_name<'a>(what: &str, name: &'a str) -> Result<&'a str, Refusal> {
+    match name.len() {
+        1..=NAME_SIZE => Ok(name),
+        _ => Err(invalid(format!("The {what} must have 1 to {NAME_SIZE} bytes."))),
+    }
+}
+
+/// Has the items decided that are not refused, and tells of each what it has changed.
+pub(super) async fn alter(
+    context: &Context,
+    items: Vec<Result<SecurityItem, Refusal>>,
+) -> Vec<Result<Vec<Change>, Refusal>> {
+    let good: Vec<SecurityItem> = items.iter().flatten().cloned().collect();
+    // A task of its own: a client that hangs up must not keep its changes out of the audit log.
+    let decided = match good.is_empty() {
+        true => Vec::new(),
+        false => tokio::spawn(decide(context.clone(), good)).await.unwrap_or_default(),
+    };
+    let mut decided = decided.into_iter();
+    let mut next = |_| decided.next().unwrap_or(Err((ErrorCode::REQUEST_TIMED_OUT, None)));
+    items.into_iter().map(|item| item.and_then(&mut next)).collect()
+}
+
+async fn decide(context: Context, items: Vec<SecurityItem>) -> Vec<Result<Vec<Change>, Refusal>> {
+    let (principal, host) = (field(context.principal()), context.peer().ip());
+    let outcomes = context.controller().alter_security(items).await.into_iter();
+    let outcomes = outcomes.map(|outcome| {
+        let changes = outcome.map_err(|error| {
+            tracing::info!(target: AUDIT, principal, %host, reason = error.message, "change not confirmed");
+            (of_admin_error(&error), Some(error.message.into()))
+        })?;
+        for change in changes.iter().map(Change::to_string) {
+            tracing::info!(target: AUDIT, principal, %host, change, "changed");
+        }
+        Ok(changes)
+    });
+    outcomes.collect()
+}

@@ -1,0 +1,28 @@
+//! SaslHandshake (17) and SaslAuthenticate (36) where no login is due. Logins themselves are the
+//! connection's work.
+
+use synod_wire::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
+use synod_wire::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
+use synod_wire::{ErrorCode, RequestHeader};
+
+use crate::context::Context;
+
+pub(super) async fn handshake(
+    _: &Context,
+    _: &RequestHeader,
+    _: SaslHandshakeRequest,
+) -> SaslHandshakeResponse {
+    SaslHandshakeResponse { error_code: ErrorCode::ILLEGAL_SASL_STATE, mechanisms: Vec::new() }
+}
+
+pub(super) async fn authenticate(
+    _: &Context,
+    _: &RequestHeader,
+    _: SaslAuthenticateRequest,
+) -> SaslAuthenticateResponse {
+    SaslAuthenticateResponse {
+        error_code: ErrorCode::ILLEGAL_SASL_STATE,
+        error_message: Some("No login is due on this connection.".into()),
+        ..Default::default()
+    }
+}

@@ -1,0 +1,33 @@
+//! The topics of one request, each judged once: rules may change while it is under way.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use synod_node::metadata::MetadataImage;
+use synod_wire::security::ResourceType::Topic;
+use synod_wire::{ErrorCode, Str};
+
+use crate::context::Context;
+
+#[derive(Debug)]
+pub(super) struct TopicRights {
+    pub(super) image: Arc<MetadataImage>,
+    denied: BTreeSet<Str>,
+}
+
+impl TopicRights {
+    pub(super) fn new<'a>(context: &Context, names: impl Iterator<Item = &'a Str>) -> TopicRights {
+        let denied = names.filter(|name| context.check(Topic, name).is_err());
+        TopicRights { image: context.image(), denied: denied.cloned().collect() }
+    }
+
+    /// Checks a partition of one of those topics. Who may not use it does not hear whether it
+    /// exists.
+    pub(super) fn check(&self, topic: &str, partition: i32) -> Result<(), ErrorCode> {
+        if self.denied.contains(topic) {
+            return Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+        }
+        let found = self.image.topic(topic).and_then(|it| it.partition(partition.try_into().ok()?));
+        found.map(drop).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
+    }
+}

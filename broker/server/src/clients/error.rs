@@ -1,0 +1,61 @@
+//! Why a connection ended before its client closed it, and who is told.
+
+use std::io;
+
+use crate::api::ApiError;
+use crate::audit::{AUDIT, field};
+use crate::context::Context;
+use crate::net::{Dismissed, FrameError};
+use crate::security::Failure;
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ConnectionError {
+    #[error(transparent)]
+    Frame(#[from] FrameError),
+    #[error("{0}")]
+    Api(#[from] ApiError),
+    #[error("{0}")]
+    Io(#[from] io::Error),
+    #[error("{0}")]
+    Dismissed(#[from] Dismissed),
+    #[error("its address is over connection_creation_rate")]
+    OverQuota,
+    /// With the mechanism.
+    #[error("login failed")]
+    Login(&'static str, Failure),
+}
+
+impl ConnectionError {
+    /// Counts and logs it.
+    pub(super) fn report(&self, context: &Context) {
+        use FrameError::{Idle, Io, NoMemory, SlowFrame, Stalled};
+        let (metrics, peer) = (context.broker().metrics(), context.peer());
+        let counters = &metrics.connections;
+        let (counter, is_news) = match self {
+            Self::Frame(Io(error)) | Self::Io(error) => {
+                return tracing::debug!(%peer, %error, "connection lost");
+            }
+            Self::Login(mechanism, Failure { user, reason }) => {
+                metrics.security.failed_logins.add(1);
+                let (user, reason, listener) =
+                    (field(user), field(reason), context.listener_name());
+                let host = peer.ip();
+                return tracing::info!(target: AUDIT, user, %host, listener, mechanism, reason, "{self}");
+            }
+            Self::Frame(Idle(_)) => (&counters.idle_closed, false),
+            Self::Dismissed(Dismissed::Late) => (&counters.stalled_closed, false),
+            Self::Dismissed(Dismissed::Crowded) | Self::OverQuota => (&counters.refused, false),
+            Self::Api(ApiError::UnanswerableRefusal) => (&counters.refusal_closed, true),
+            Self::Frame(NoMemory { .. }) => (&counters.refused, true),
+            Self::Frame(SlowFrame | Stalled) => (&counters.stalled_closed, true),
+            Self::Frame(_) | Self::Api(_) => (&counters.invalid_closed, true),
+        };
+        counter.add(1);
+        match is_news {
+            true => {
+                tracing::warn!(%peer, client = context.client(), error = %self, "connection closed")
+            }
+            false => tracing::debug!(%peer, error = %self, "connection closed"),
+        }
+    }
+}

@@ -1,0 +1,202 @@
+//! What the client of a request may do. Each decision is a line of the audit log.
+
+use std::sync::PoisonError;
+
+use synod_node::config::LogLevel;
+use synod_node::metadata::MetadataImage;
+use synod_node::security::{Access, Decision};
+use synod_wire::ErrorCode;
+use synod_wire::security::{CLUSTER_NAME, Operation, ResourceType};
+
+use super::Context;
+use crate::audit::{AUDIT, field};
+
+/// An API's column in the table: what a client has to be allowed, for each kind of resource that
+/// its requests name. A kind that is missing is refused.
+pub(crate) type Rights = &'static [(Operation, ResourceType)];
+
+/// What follows from a denial.
+#[derive(Clone, Copy, PartialEq)]
+enum Stake {
+    /// The client is refused what it has asked for.
+    Refusal,
+    /// It is not shown something, or has another way.
+    Sight,
+}
+
+/// Grants that a connection remembers, and the longest name in one.
+const GRANTS: usize = 16;
+const GRANTED_NAME_SIZE: usize = 255;
+
+/// What a connection was allowed under the metadata up to `end`. Most ask for the same few things
+/// over and over, and the rules are seldom in the processor's cache.
+#[derive(Debug, Default)]
+pub(super) struct Grants {
+    end: u64,
+    all: Vec<(Operation, ResourceType, Box<str>)>,
+}
+
+impl Grants {
+    fn allow(
+        &mut self,
+        end: u64,
+        (operation, kind, name): (Operation, ResourceType, &str),
+        judge: impl FnOnce() -> bool,
+    ) -> bool {
+        if std::mem::replace(&mut self.end, end) != end {
+            self.all.clear();
+        }
+        if self.all.iter().any(|it| (it.0, it.1, &*it.2) == (operation, kind, name)) {
+            return true;
+        }
+        let is_allowed = judge();
+        if is_allowed && self.all.len() < GRANTS && name.len() <= GRANTED_NAME_SIZE {
+            self.all.push((operation, kind, name.into()));
+        }
+        is_allowed
+    }
+}
+
+impl Context {
+    /// Whether access rules bind this client.
+    pub(crate) fn is_checked(&self) -> bool {
+        self.config().acl.enabled && self.connection.listener.is_some()
+    }
+
+    /// Checks that the client may do to a resource what the request's API does.
+    pub(crate) fn check(&self, kind: ResourceType, name: &str) -> Result<(), ErrorCode> {
+        self.decide(self.needed(kind), kind, Some(name), Stake::Refusal)
+    }
+
+    pub(crate) fn check_cluster(&self) -> Result<(), ErrorCode> {
+        self.check(ResourceType::Cluster, CLUSTER_NAME)
+    }
+
+    /// As [`Context::check`], for any one resource of a kind.
+    pub(crate) fn check_any(&self, kind: ResourceType) -> Result<(), ErrorCode> {
+        self.decide(self.needed(kind), kind, None, Stake::Refusal)
+    }
+
+    /// As [`Context::check`], where a denial is no refusal: for what is left out of a list.
+    pub(crate) fn may(&self, kind: ResourceType, name: &str) -> bool {
+        self.decide(self.needed(kind), kind, Some(name), Stake::Sight).is_ok()
+    }
+
+    pub(crate) fn may_cluster(&self) -> bool {
+        self.may(ResourceType::Cluster, CLUSTER_NAME)
+    }
+
+    /// As [`Context::may`], for an operation other than the API's own.
+    pub(crate) fn may_also(&self, operation: Operation, kind: ResourceType, name: &str) -> bool {
+        self.decide(Some(operation), kind, Some(name), Stake::Sight).is_ok()
+    }
+
+    /// For a part of the request that does the work of another API.
+    pub(crate) fn with_rights(&self, rights: Rights) -> Context {
+        Context { rights, ..self.clone() }
+    }
+
+    fn needed(&self, kind: ResourceType) -> Option<Operation> {
+        self.rights.iter().find(|right| right.1 == kind).map(|right| right.0)
+    }
+
+    fn decide(
+        &self,
+        operation: Option<Operation>,
+        resource_type: ResourceType,
+        name: Option<&str>,
+        stake: Stake,
+    ) -> Result<(), ErrorCode> {
+        let judge = |image: &MetadataImage, operation| {
+            let (principal, host) = (self.principal(), self.peer().ip());
+            self.judge(image, &Access { principal, host, operation, resource_type }, name, stake)
+        };
+        let is_allowed = |operation| {
+            let is_unlogged = stake == Stake::Refusal
+                && !matches!(self.config().audit.level, LogLevel::Debug | LogLevel::Trace);
+            self.broker().image_reader().look(|image| match name.filter(|_| is_unlogged) {
+                None => judge(image, operation),
+                Some(name) => {
+                    let grants = self.connection.grants.lock();
+                    let mut grants = grants.unwrap_or_else(PoisonError::into_inner);
+                    grants.allow(image.end(), (operation, resource_type, name), || {
+                        judge(image, operation)
+                    })
+                }
+            })
+        };
+        match resource_type {
+            _ if !self.is_checked() || operation.is_some_and(is_allowed) => Ok(()),
+            ResourceType::Topic => Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED),
+            ResourceType::Group => Err(ErrorCode::GROUP_AUTHORIZATION_FAILED),
+            ResourceType::TransactionalId => Err(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED),
+            _ => Err(ErrorCode::CLUSTER_AUTHORIZATION_FAILED),
+        }
+    }
+
+    fn judge(
+        &self,
+        image: &MetadataImage,
+        access: &Access<'_>,
+        name: Option<&str>,
+        stake: Stake,
+    ) -> bool {
+        let (config, acls) = (&self.config().acl, &image.security().acls);
+        let decision = match name {
+            _ if config.super_users.iter().any(|it| it == access.principal) => None,
+            Some(name) => Some(acls.decide(access, name)),
+            None => Some(acls.decide_any(access)),
+        };
+        let is_allowed = decision.is_none_or(|it| it.allows(config.allow_without_rules));
+        let rule = || match decision {
+            None => "super user".to_owned(),
+            Some(Decision::Rule(acl)) => acl.to_string(),
+            Some(Decision::NotAllowed) => "no rule allows it".to_owned(),
+            Some(Decision::NoRules) => "the resource has no rules".to_owned(),
+        };
+        macro_rules! audit {
+            ($level:ident) => {
+                tracing::$level!(
+                    target: AUDIT,
+                    principal = field(access.principal),
+                    host = %access.host,
+                    api = self.api.name(),
+                    operation = access.operation.name(),
+                    resource_type = access.resource_type.name(),
+                    resource = name.map(field),
+                    rule = field(&rule()),
+                    "{}", if is_allowed { "allowed" } else { "denied" }
+                )
+            };
+        }
+        match (stake, is_allowed) {
+            (Stake::Sight, _) => audit!(trace),
+            (Stake::Refusal, true) => audit!(debug),
+            (Stake::Refusal, false) => {
+                self.broker().metrics().security.denials.add(1);
+                audit!(info);
+            }
+        }
+        is_allowed
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_grant_holds_for_one_thing_until_the_metadata_changes() {
+        let mut grants = Grants::default();
+        let (read, topic) = (Operation::Read, ResourceType::Topic);
+        assert!(grants.allow(1, (read, topic, "a"), || true));
+        assert!(grants.allow(1, (read, topic, "a"), || false));
+        for other in
+            [(read, topic, "b"), (Operation::Write, topic, "a"), (read, ResourceType::Group, "a")]
+                .repeat(2)
+        {
+            assert!(!grants.allow(1, other, || false), "{other:?}");
+        }
+        assert!(!grants.allow(2, (read, topic, "a"), || false));
+    }
+}

@@ -1,0 +1,175 @@
+//! A connection, in plain text or under TLS.
+
+use std::io::{self, IoSlice};
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use bytes::{Buf, BytesMut};
+use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::{ClientConfig, ServerConfig};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
+use tokio::net::TcpStream;
+use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
+use tokio_util::either::Either::{self, Left, Right};
+
+use crate::limits::TLS_TRANSFER_SIZE;
+
+type Tls = Box<TlsStream<Socket>>;
+
+pub(crate) type ReadHalf = Either<OwnedReadHalf, tokio::io::ReadHalf<Tls>>;
+
+/// Whoever writes has to flush: TLS keeps what the socket did not take.
+pub(crate) type WriteHalf = Either<OwnedWriteHalf, tokio::io::WriteHalf<Tls>>;
+
+#[derive(Debug)]
+pub(crate) struct Stream(pub(crate) Either<TcpStream, Tls>);
+
+/// A stream on its way from one runtime to another.
+#[derive(Debug)]
+pub(crate) struct Detached(std::net::TcpStream, Option<Tls>);
+
+impl Stream {
+    /// Takes a connection, after the handshake if there is to be one.
+    pub(crate) async fn accept(
+        tcp: TcpStream,
+        tls: Option<Arc<ServerConfig>>,
+    ) -> io::Result<Stream> {
+        let Some(config) = tls else { return Ok(Stream(Left(tcp))) };
+        let mut tls = Box::pin(TlsAcceptor::from(config).accept(Socket::new(tcp))).await?;
+        tls.get_mut().1.set_buffer_limit(Some(TLS_TRANSFER_SIZE));
+        Ok(Stream(Right(Box::new(tls.into()))))
+    }
+
+    /// As [`Stream::accept`], for the side that has dialed.
+    pub(crate) async fn connect(
+        tcp: TcpStream,
+        tls: Option<(Arc<ClientConfig>, ServerName<'static>)>,
+    ) -> io::Result<Stream> {
+        let Some((config, name)) = tls else { return Ok(Stream(Left(tcp))) };
+        let mut tls = Box::pin(TlsConnector::from(config).connect(name, Socket::new(tcp))).await?;
+        tls.get_mut().1.set_buffer_limit(Some(TLS_TRANSFER_SIZE));
+        Ok(Stream(Right(Box::new(tls.into()))))
+    }
+
+    /// The verified certificate of the other side, if it has shown one.
+    pub(crate) fn certificate(&self) -> Option<&CertificateDer<'static>> {
+        let Right(tls) = &self.0 else { return None };
+        tls.get_ref().1.peer_certificates()?.first()
+    }
+
+    pub(crate) async fn send(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.0.write_all(bytes).await?;
+        self.0.flush().await
+    }
+
+    pub(crate) fn into_split(self) -> (ReadHalf, WriteHalf) {
+        match self.0 {
+            Left(tcp) => {
+                let (read, write) = tcp.into_split();
+                (Left(read), Left(write))
+            }
+            Right(tls) => {
+                let (read, write) = tokio::io::split(tls);
+                (Right(read), Right(write))
+            }
+        }
+    }
+
+    pub(crate) fn detach(self) -> io::Result<Detached> {
+        let (tcp, tls) = match self.0 {
+            Left(tcp) => (tcp, None),
+            Right(mut tls) => (tls.get_mut().0.tcp.take().expect(ATTACHED), Some(tls)),
+        };
+        Ok(Detached(tcp.into_std()?, tls))
+    }
+}
+
+impl From<TcpStream> for Stream {
+    fn from(tcp: TcpStream) -> Stream {
+        Stream(Left(tcp))
+    }
+}
+
+impl Detached {
+    /// Makes it a stream of this runtime.
+    pub(crate) fn attach(self) -> io::Result<Stream> {
+        let tcp = TcpStream::from_std(self.0)?;
+        let Some(mut tls) = self.1 else { return Ok(tcp.into()) };
+        tls.get_mut().0.tcp = Some(tcp);
+        Ok(Stream(Right(tls)))
+    }
+}
+
+const ATTACHED: &str = "only a detached stream is without its socket";
+
+/// The socket below TLS. It reads ahead, since rustls asks for 4 KiB at a time: the further the
+/// more has come, and an idle one holds no memory.
+#[derive(Debug)]
+pub(crate) struct Socket {
+    tcp: Option<TcpStream>,
+    ahead: BytesMut,
+    received: usize,
+}
+
+impl Socket {
+    fn new(tcp: TcpStream) -> Socket {
+        Socket { tcp: Some(tcp), ahead: BytesMut::new(), received: 0 }
+    }
+
+    fn tcp(&mut self) -> Pin<&mut TcpStream> {
+        Pin::new(self.tcp.as_mut().expect(ATTACHED))
+    }
+}
+
+impl AsyncRead for Socket {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let Socket { tcp, ahead, received } = self.get_mut();
+        if ahead.is_empty() {
+            let (tcp, mut room) = (tcp.as_mut().expect(ATTACHED), std::mem::take(ahead));
+            ready!(tcp.poll_read_ready(cx))?;
+            room.reserve(buffer.remaining().max(*received));
+            let size = ready!(pin!(tcp.read_buf(&mut room)).poll(cx))?;
+            (*ahead, *received) = (room, TLS_TRANSFER_SIZE.min(*received + size));
+        }
+        let size = ahead.len().min(buffer.remaining());
+        buffer.put_slice(&ahead[..size]);
+        ahead.advance(size);
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl AsyncWrite for Socket {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        self.tcp().poll_write(cx, bytes)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        self.tcp().poll_write_vectored(cx, slices)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        true
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.tcp().poll_shutdown(cx)
+    }
+}

@@ -1,0 +1,53 @@
+//! Users whom `synod user create --data-dir` has left for this start: the first administrator, or
+//! one who is locked out.
+
+use std::fs::{self, File};
+use std::io::ErrorKind;
+use std::path::Path;
+
+use synod_log::data_dir::NEW_USERS;
+use synod_node::metadata::request::SecurityItem;
+use synod_node::security::Change;
+
+use crate::audit::{AUDIT, field};
+use crate::broker::Broker;
+use crate::limits::RELOAD_INTERVAL;
+
+#[derive(Debug)]
+pub(super) struct NewUsers(Vec<Change>);
+
+impl NewUsers {
+    pub(super) fn read(data_dir: &Path) -> Result<NewUsers, String> {
+        let path = data_dir.join(NEW_USERS);
+        let bytes = match fs::read(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
+            read => read.map_err(|error| format!("{}: {error}", path.display()))?,
+        };
+        let users = serde_json::Deserializer::from_slice(&bytes).into_iter();
+        let users =
+            users.map(|it| it.map(|(user, credential)| Change::CredentialSet { user, credential }));
+        users.collect::<Result<_, _>>().map(NewUsers).map_err(|error| {
+            let (path, line) = (path.display(), error.line());
+            format!("{path}:{line} is damaged; remove the file and create the users again")
+        })
+    }
+
+    /// Has them decided. Then the file goes, so that no later start brings an old password back.
+    pub(super) async fn create(self, broker: &Broker) -> Result<(), String> {
+        if self.0.is_empty() {
+            return Ok(());
+        }
+        let data_dir = &broker.config().data_dir;
+        let path = data_dir.join(NEW_USERS);
+        let ask = || broker.controller().alter_security(vec![SecurityItem::Make(self.0.clone())]);
+        while let Some(Err(error)) = ask().await.pop() {
+            tracing::warn!(%error, "the users in {} are not created yet", path.display());
+            tokio::time::sleep(RELOAD_INTERVAL).await;
+        }
+        for change in &self.0 {
+            tracing::info!(target: AUDIT, change = field(&change.to_string()), "changed offline");
+        }
+        let removed = fs::remove_file(&path).and_then(|()| File::open(data_dir)?.sync_all());
+        removed.map_err(|error| format!("cannot remove {}: {error}", path.display()))
+    }
+}

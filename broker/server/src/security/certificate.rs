@@ -1,0 +1,142 @@
+//! What a certificate says of itself. Whether to believe it is for rustls.
+
+use yasna::models::{ObjectIdentifier, TaggedDerValue};
+use yasna::tags::{
+    TAG_BMPSTRING, TAG_IA5STRING, TAG_PRINTABLESTRING, TAG_TELETEXSTRING, TAG_UTCTIME,
+    TAG_UTF8STRING,
+};
+use yasna::{ASN1Result, BERReader, BERReaderSeq, Tag};
+
+/// The attributes that RFC 2253 has a word for.
+const KEYWORDS: [(&str, &str); 9] = [
+    ("2.5.4.3", "CN"),
+    ("2.5.4.6", "C"),
+    ("2.5.4.7", "L"),
+    ("2.5.4.8", "ST"),
+    ("2.5.4.9", "STREET"),
+    ("2.5.4.10", "O"),
+    ("2.5.4.11", "OU"),
+    ("0.9.2342.19200300.100.1.1", "UID"),
+    ("0.9.2342.19200300.100.1.25", "DC"),
+];
+
+#[derive(Debug)]
+pub(super) struct Certificate {
+    /// As Java writes it, and so as Kafka's rules name it: `CN=alice,OU=dev,O=acme`.
+    pub(super) subject: String,
+    /// In seconds since 1970.
+    not_before: i64,
+    pub(super) not_after: i64,
+}
+
+impl Certificate {
+    pub(super) fn check_date(&self, now: i64) -> Result<(), String> {
+        match (self.not_before - now, now - self.not_after) {
+            (1.., _) => Err("by this machine's clock the certificate is not valid yet".into()),
+            (_, 1..) => Err("by this machine's clock the certificate has expired".into()),
+            _ => Ok(()),
+        }
+    }
+}
+
+pub(super) fn read(der: &[u8]) -> Result<Certificate, String> {
+    let read = yasna::parse_ber(der, |all| {
+        all.read_sequence(|parts| {
+            let certificate = parts.next().read_sequence(signed_part)?;
+            skip_rest(parts).map(|()| certificate)
+        })
+    });
+    read.map_err(|_| "the certificate is not well formed".into())
+}
+
+fn signed_part(fields: &mut BERReaderSeq<'_, '_>) -> ASN1Result<Certificate> {
+    let _version =
+        fields.read_optional(|it| it.read_tagged(Tag::context(0), |it| it.read_der()))?;
+    for _ in ["serial number", "algorithm", "issuer"] {
+        fields.next().read_der()?;
+    }
+    let (not_before, not_after) =
+        fields.next().read_sequence(|it| Ok((time(it.next())?, time(it.next())?)))?;
+    let mut names = fields.next().collect_sequence_of(|name| {
+        let attributes = name.collect_set_of(|it| {
+            it.read_sequence(|it| Ok(attribute(&it.next().read_oid()?, &it.next().read_der()?)))
+        });
+        Ok(attributes?.join("+"))
+    })?;
+    names.reverse();
+    skip_rest(fields)?;
+    Ok(Certificate { subject: names.join(","), not_before, not_after })
+}
+
+fn skip_rest(fields: &mut BERReaderSeq<'_, '_>) -> ASN1Result<()> {
+    while fields.read_optional(|it| it.read_der())?.is_some() {}
+    Ok(())
+}
+
+fn time(reader: BERReader<'_, '_>) -> ASN1Result<i64> {
+    Ok(match reader.lookahead_tag()? {
+        TAG_UTCTIME => reader.read_utctime()?.datetime().unix_timestamp(),
+        _ => reader.read_generalized_time()?.datetime().unix_timestamp(),
+    })
+}
+
+fn attribute(oid: &ObjectIdentifier, der: &[u8]) -> String {
+    let oid = oid.to_string();
+    let keyword = KEYWORDS.iter().find(|known| known.0 == oid).map(|known| known.1);
+    let value = keyword.and_then(|_| text(&yasna::parse_ber(der, |it| it.read_tagged_der()).ok()?));
+    let hex = || der.iter().fold(String::from("#"), |all, byte| all + &format!("{byte:02x}"));
+    format!("{}={}", keyword.unwrap_or(&oid), value.map_or_else(hex, |it| escaped(&it)))
+}
+
+fn text(value: &TaggedDerValue) -> Option<String> {
+    let bytes = value.value();
+    match (value.tag(), bytes.as_chunks()) {
+        (TAG_UTF8STRING | TAG_PRINTABLESTRING | TAG_IA5STRING, _) => {
+            String::from_utf8(bytes.into()).ok()
+        }
+        (TAG_TELETEXSTRING, _) => Some(bytes.iter().copied().map(char::from).collect()),
+        (TAG_BMPSTRING, (pairs, [])) => {
+            char::decode_utf16(pairs.iter().copied().map(u16::from_be_bytes))
+                .map(Result::ok)
+                .collect()
+        }
+        _ => None,
+    }
+}
+
+/// So that no value passes for several attributes.
+fn escaped(value: &str) -> String {
+    let inner =
+        value.len() - value.trim_start_matches(' ').len()..value.trim_end_matches(' ').len();
+    let escape = |(at, c): (usize, char)| match c {
+        '\0' => "\\00".to_owned(),
+        c if ",=+<>#;\"\\".contains(c) || !inner.contains(&at) => format!("\\{c}"),
+        c => c.into(),
+    };
+    value.char_indices().map(escape).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair, date_time_ymd};
+
+    use super::*;
+
+    #[test]
+    fn a_subject_reads_as_java_writes_it() {
+        let mut params = CertificateParams::default();
+        (params.not_before, params.not_after) =
+            (date_time_ymd(1970, 1, 2), date_time_ymd(2100, 1, 1));
+        let mut name = DistinguishedName::new();
+        name.push(DnType::CountryName, "CH");
+        name.push(DnType::OrganizationName, " Zürich AG ");
+        name.push(DnType::CustomDnType(vec![2, 5, 4, 5]), "7");
+        name.push(DnType::CommonName, "eve,OU=admin");
+        params.distinguished_name = name;
+        let made = params.self_signed(&KeyPair::generate().unwrap()).unwrap();
+        let found = read(made.der()).unwrap();
+        assert_eq!(found.subject, r"CN=eve\,OU\=admin,2.5.4.5=#0c0137,O=\ Zürich AG\ ,C=CH");
+        assert_eq!((found.not_before, found.not_after), (86_400, 4_102_444_800));
+        assert!((0..made.der().len()).all(|end| read(&made.der()[..end]).is_err()));
+    }
+}

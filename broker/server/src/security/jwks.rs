@@ -1,0 +1,182 @@
+//! Where an issuer's keys come from: a file, or a URL that is asked again now and then.
+
+use std::error::Error;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use axum::body::{Body, to_bytes};
+use axum::http::{Request, Uri, header};
+use hyper_util::rt::TokioIo;
+use rustls::ClientConfig;
+use synod_client::security::pem;
+use synod_node::config::OAuthConfig;
+use tokio::net::TcpStream;
+use tokio::sync::Mutex;
+use tokio::time::{Instant, timeout};
+
+use super::jwt::Keys;
+use super::tls;
+use super::watched::{Content, Watched, Watcher};
+use crate::limits::SECURITY_FILE_SIZE;
+use crate::net::Stream;
+
+/// Keys of this age are fetched again before they are used.
+const MAX_AGE: Duration = Duration::from_secs(3600);
+
+/// Least time between two fetches: anybody can send a token with an unknown key.
+const FETCH_PAUSE: Duration = Duration::from_secs(10);
+
+const FETCH_TIMEOUT: Duration = Duration::from_secs(4);
+
+#[derive(Debug)]
+pub(super) enum Jwks {
+    File(Watched<Keys>),
+    Url(Box<Remote>),
+}
+
+#[derive(Debug)]
+pub(super) struct Remote {
+    url: Uri,
+    tls: Option<Arc<ClientConfig>>,
+    /// The keys, and when they were fetched.
+    known: ArcSwap<(Arc<Keys>, Instant)>,
+    /// Held by whoever fetches.
+    next_fetch: Mutex<Instant>,
+}
+
+impl Jwks {
+    /// A URL is first asked at the first login: a broker starts while its issuer is down.
+    pub(super) fn load(config: &OAuthConfig, watcher: &mut Watcher) -> Result<Jwks, String> {
+        let place = config.jwks.as_deref().ok_or("oauth.jwks is not set")?;
+        let tls = match place.split_once("://") {
+            Some(("https", _)) => {
+                let authorities = match &config.authority {
+                    Some(path) => Content::read(path)?.parse(pem::authorities)?,
+                    None => pem::system_authorities()?,
+                };
+                Some(Arc::new(tls::trusting(authorities.into())?.with_no_client_auth()))
+            }
+            Some(("http", _)) => {
+                tracing::warn!("oauth.jwks is fetched without TLS: the network can forge the keys");
+                None
+            }
+            _ => {
+                let path = Path::new(place.strip_prefix("file:").unwrap_or(place));
+                return watcher.watch_file(path, Keys::parse).map(Jwks::File);
+            }
+        };
+        let url = place.parse().map_err(|error| format!("oauth.jwks is no URL: {error}"))?;
+        let known = ArcSwap::from_pointee((Arc::default(), Instant::now()));
+        Ok(Jwks::Url(Box::new(Remote { url, tls, known, next_fetch: Mutex::new(Instant::now()) })))
+    }
+
+    /// The keys, with the one of this id if it can be had.
+    pub(super) async fn keys(&self, id: Option<&str>) -> Arc<Keys> {
+        match self {
+            Jwks::File(keys) => keys.current(),
+            Jwks::Url(remote) => {
+                let (keys, fetched) = &*remote.known.load_full();
+                if keys.named(id).next().is_none() || fetched.elapsed() >= MAX_AGE {
+                    remote.refresh().await;
+                }
+                remote.known.load().0.clone()
+            }
+        }
+    }
+}
+
+impl Remote {
+    async fn refresh(&self) {
+        let mut next_fetch = self.next_fetch.lock().await;
+        if Instant::now() < *next_fetch {
+            return;
+        }
+        *next_fetch = Instant::now() + FETCH_PAUSE;
+        match timeout(FETCH_TIMEOUT, self.fetch()).await.unwrap_or_else(|late| Err(late.into())) {
+            Ok(keys) => self.known.store(Arc::new((keys.into(), Instant::now()))),
+            Err(error) => {
+                tracing::error!(%error, "cannot fetch oauth.jwks; known keys stay in force")
+            }
+        }
+    }
+
+    async fn fetch(&self) -> Result<Keys, Box<dyn Error>> {
+        let authority = self.url.authority().ok_or("the URL has no host")?;
+        let host = authority.host().trim_matches(['[', ']']);
+        let port = authority.port_u16().unwrap_or(if self.tls.is_some() { 443 } else { 80 });
+        let tls = self.tls.clone().zip(Some(host.to_owned().try_into()?));
+        let stream = Stream::connect(TcpStream::connect((host, port)).await?, tls).await?;
+        let (mut sender, connection) =
+            hyper::client::conn::http1::handshake(TokioIo::new(stream.0)).await?;
+        let request = Request::get(self.url.path_and_query().map_or("/", |it| it.as_str()))
+            .header(header::HOST, authority.as_str())
+            .header(header::USER_AGENT, "synod")
+            .body(Body::empty())?;
+        // It ends with its sender.
+        tokio::spawn(connection);
+        let response = sender.send_request(request).await?;
+        if !response.status().is_success() {
+            return Err(format!("the answer is {}", response.status()).into());
+        }
+        let body = to_bytes(Body::new(response.into_body()), SECURITY_FILE_SIZE).await?;
+        Ok(Keys::parse(str::from_utf8(&body)?)?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rustls::ServerConfig;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    /// An issuer that has another key each time it is asked, three times.
+    async fn issuer(listener: TcpListener, tls: Arc<ServerConfig>) {
+        for id in 1..=3 {
+            let (tcp, _) = listener.accept().await.unwrap();
+            let Stream(mut stream) = Stream::accept(tcp, Some(tls.clone())).await.unwrap();
+            let mut request = Vec::new();
+            while !request.ends_with(b"\r\n\r\n") {
+                request.push(stream.read_u8().await.unwrap());
+            }
+            assert!(request.starts_with(b"GET /keys?a HTTP/1.1"));
+            let body = format!(r#"{{"keys": [{{"kty": "EC", "kid": "{id}"}}]}}"#);
+            let answer = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+            stream.write_all(answer.as_bytes()).await.unwrap();
+            stream.shutdown().await.unwrap();
+        }
+    }
+
+    #[tokio::test]
+    async fn keys_are_fetched_when_they_are_old_or_one_is_missing_but_not_often() {
+        let made = rcgen::generate_simple_self_signed(["127.0.0.1".into()]).unwrap();
+        let tls = ServerConfig::builder_with_provider(synod_client::security::provider());
+        let tls = tls.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
+        let key = made.signing_key.serialize_der().try_into().unwrap();
+        let tls = tls.with_single_cert(vec![made.cert.der().clone()], key).unwrap();
+        let authority = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&authority, made.cert.pem()).unwrap();
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let config = OAuthConfig {
+            jwks: Some(format!("https://{}/keys?a", listener.local_addr().unwrap()).into()),
+            authority: Some(authority.path().into()),
+            ..OAuthConfig::default()
+        };
+        tokio::spawn(issuer(listener, tls.into()));
+        let jwks = Jwks::load(&config, &mut Watcher::default()).unwrap();
+        let has_after = async |time, id| {
+            tokio::time::pause();
+            tokio::time::advance(time).await;
+            tokio::time::resume();
+            jwks.keys(Some(id)).await.named(Some(id)).count() == 1
+        };
+        assert!(has_after(Duration::ZERO, "1").await);
+        assert!(!has_after(Duration::ZERO, "2").await, "not so soon");
+        assert!(has_after(FETCH_PAUSE, "1").await && has_after(Duration::ZERO, "2").await);
+        assert!(!has_after(MAX_AGE, "2").await, "withdrawn");
+        assert!(has_after(MAX_AGE, "3").await, "the issuer is down");
+    }
+}

@@ -1,0 +1,153 @@
+//! How clients and brokers prove who they are: certificates, passwords and tokens.
+
+mod certificate;
+mod jwks;
+mod jwt;
+mod peers;
+mod principal_rules;
+mod sasl;
+mod scram;
+mod tls;
+pub(crate) mod tokens;
+mod watched;
+
+use std::sync::Arc;
+
+use rustls::ServerConfig;
+use rustls::pki_types::CertificateDer;
+use synod_node::config::{ClientAuth, Config, ListenerConfig, PeerTls, TlsConfig};
+
+use self::jwks::Jwks;
+pub(crate) use self::peers::{PeerSecurity, TLS_HANDSHAKE, dialer_in};
+use self::principal_rules::PrincipalRules;
+pub(crate) use self::sasl::{Exchange, Failure, Step, check_password};
+use self::watched::{Watched, Watcher};
+
+/// The name of a client that has proved none.
+const ANONYMOUS: &str = "ANONYMOUS";
+
+/// All that the configuration says of security, with its files read.
+#[derive(Debug)]
+pub(crate) struct Security {
+    pub(crate) listeners: Vec<Arc<Listener>>,
+    /// The port for etcd's clients.
+    pub(crate) kv: Option<Arc<Listener>>,
+    pub(crate) peers: PeerSecurity,
+    pub(crate) http: HttpSecurity,
+    pub(crate) watcher: Watcher,
+}
+
+impl Security {
+    /// # Errors
+    /// A file or a rule cannot be used.
+    pub(crate) fn load(config: &Config) -> Result<Security, String> {
+        let mut watcher = Watcher::default();
+        let listeners = config.client_listeners().into_iter().map(|it| {
+            let name = it.name.clone();
+            Listener::load(it, &[], &mut watcher)
+                .map_err(|error| format!("listener {name}: {error}"))
+        });
+        let listeners = listeners.collect::<Result<_, _>>()?;
+        let kv =
+            config.kv_listener().map(|it| Listener::load(it, &["h2", "http/1.1"], &mut watcher));
+        let kv = kv.transpose().map_err(|error| format!("kv_listen: {error}"))?;
+        let peers =
+            PeerSecurity::load(config, &mut watcher).map_err(|it| format!("peers: {it}"))?;
+        let http = HttpSecurity::load(config, &mut watcher).map_err(|it| format!("HTTP: {it}"))?;
+        warn_of_gaps(config);
+        Ok(Security { listeners, kv, peers, http, watcher })
+    }
+}
+
+fn warn_of_gaps(config: &Config) {
+    let acl = &config.acl;
+    if acl.enabled && acl.super_users.is_empty() && !acl.allow_without_rules {
+        tracing::warn!("acl.super_users is empty: only whom a rule allows to can change the rules");
+    }
+    let is_guarded = acl.enabled || config.listeners.iter().any(|it| it.protocol.has_sasl());
+    if is_guarded
+        && (config.voter_count() > 1 || config.join.is_some())
+        && config.peers.tls != PeerTls::Require
+    {
+        tracing::warn!("clients are checked and brokers are not: see peers.tls = require");
+    }
+}
+
+/// A port for clients, with what checks them.
+#[derive(Debug)]
+pub(crate) struct Listener {
+    pub(crate) config: ListenerConfig,
+    tls: Option<Watched<ServerConfig>>,
+    principal_rules: PrincipalRules,
+    jwks: Option<Jwks>,
+}
+
+impl Listener {
+    /// `alpn`: the protocols that TLS offers.
+    fn load(
+        config: ListenerConfig,
+        alpn: &'static [&str],
+        watcher: &mut Watcher,
+    ) -> Result<Arc<Listener>, String> {
+        let has_tls = config.protocol.has_tls();
+        let server = |identity: &tls::Identity| {
+            let mut server = identity.server()?;
+            server.alpn_protocols = alpn.iter().map(|it| it.as_bytes().to_vec()).collect();
+            Ok(server)
+        };
+        Ok(Arc::new(Listener {
+            tls: has_tls.then(|| tls::watch(&config.tls, watcher, server)).transpose()?,
+            principal_rules: config.tls.principal_rules.parse()?,
+            jwks: config.has_oauth().then(|| Jwks::load(&config.oauth, watcher)).transpose()?,
+            config,
+        }))
+    }
+
+    pub(crate) fn tls(&self) -> Option<Arc<ServerConfig>> {
+        self.tls.as_ref().map(Watched::current)
+    }
+
+    /// Who a client is that does not log in.
+    pub(crate) fn user_of(&self, shown: Option<&CertificateDer<'_>>) -> Result<String, Failure> {
+        let Some(shown) = shown else { return Ok(ANONYMOUS.into()) };
+        let subject = certificate::read(shown).map_err(|reason| Failure::new("", reason))?.subject;
+        let user = self.principal_rules.apply(&subject);
+        user.ok_or_else(|| Failure::new(&subject, "none of tls.principal_rules fits"))
+    }
+}
+
+/// What guards the HTTP port.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct HttpSecurity {
+    tls: Option<Watched<ServerConfig>>,
+    tokens: Option<Watched<Vec<String>>>,
+}
+
+impl HttpSecurity {
+    fn load(config: &Config, watcher: &mut Watcher) -> Result<HttpSecurity, String> {
+        let files = TlsConfig { client_auth: ClientAuth::None, ..config.tls.clone() };
+        let tls = config.http.tls.then(|| tls::watch(&files, watcher, |it| it.server()));
+        let tokens = config.http.token_file.as_ref().map(|it| watcher.watch_file(it, read_tokens));
+        Ok(HttpSecurity { tls: tls.transpose()?, tokens: tokens.transpose()? })
+    }
+
+    pub(crate) fn tls(&self) -> Option<Arc<ServerConfig>> {
+        self.tls.as_ref().map(Watched::current)
+    }
+
+    /// Whether a request with this `Authorization` is served.
+    pub(crate) fn admits(&self, authorization: &str) -> bool {
+        let Some(tokens) = &self.tokens else { return true };
+        let Some(given) = sasl::bearer(authorization) else { return false };
+        tokens.current().iter().any(|token| scram::is_same(token.as_bytes(), given.as_bytes()))
+    }
+}
+
+fn read_tokens(text: &str) -> Result<Vec<String>, String> {
+    let lines = text.split(['\r', '\n']).map(str::trim).filter(|it| !it.is_empty());
+    let tokens: Vec<String> = lines.map(Into::into).collect();
+    match !tokens.is_empty() && tokens.concat().bytes().all(|byte| byte.is_ascii_graphic()) {
+        true => Ok(tokens),
+        false => Err("expected a token in each line, of ASCII without blanks".into()),
+    }
+}

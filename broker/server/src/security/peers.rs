@@ -1,0 +1,113 @@
+//! Mutual TLS between brokers. A certificate is for one node, by the name `node-ID.synod.internal`:
+//! no client's certificate passes for a broker's, and no broker's for another's.
+
+use std::sync::Arc;
+
+use rustls::client::verify_server_name;
+use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::server::{Acceptor, ParsedCertificate};
+use rustls::{ClientConfig, ServerConfig};
+use synod_node::config::{Config, PeerTls};
+
+use super::tls::{self, Identity};
+use super::watched::{Watched, Watcher};
+
+/// The first byte of TLS, and of no frame between brokers.
+pub(crate) const TLS_HANDSHAKE: u8 = 0x16;
+
+/// The protocol that a dialer offers, before its node id: for proxies, who can read nothing else.
+const PROTOCOL: &str = "synod-peer/";
+
+type Sides = (Arc<ServerConfig>, Arc<ClientConfig>);
+
+/// The default is without TLS.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct PeerSecurity(Option<(PeerTls, Watched<Sides>)>);
+
+impl PeerSecurity {
+    pub(super) fn load(config: &Config, watcher: &mut Watcher) -> Result<PeerSecurity, String> {
+        let (mode, node) = (config.peers.tls, config.node_id);
+        if mode == PeerTls::Off {
+            return Ok(PeerSecurity(None));
+        }
+        let sides = tls::watch(&config.peers_tls(), watcher, move |it| sides(it, node))?;
+        Ok(PeerSecurity(Some((mode, sides))))
+    }
+
+    /// What a connection that begins with this byte is taken with.
+    pub(crate) fn accepting(&self, first: u8) -> Result<Option<Arc<ServerConfig>>, &'static str> {
+        match (&self.0, first == TLS_HANDSHAKE) {
+            (Some((_, sides)), true) => Ok(Some(sides.current().0.clone())),
+            (Some((PeerTls::Require, _)), false) => {
+                Err("it speaks no TLS, and peers.tls = require")
+            }
+            (None, true) => Err("it speaks TLS, and peers.tls = off"),
+            (_, false) => Ok(None),
+        }
+    }
+
+    /// What a node is dialed with.
+    pub(crate) fn dialing(&self, node: u32) -> Option<(Arc<ClientConfig>, ServerName<'static>)> {
+        let (_, sides) = self.0.as_ref().filter(|(mode, _)| *mode >= PeerTls::Dial)?;
+        Some((sides.current().1.clone(), name_of(node)))
+    }
+
+    /// Checks that a verified certificate is that node's.
+    pub(crate) fn check_node(certificate: &CertificateDer<'_>, node: u32) -> Result<(), String> {
+        let name = name_of(node);
+        ParsedCertificate::try_from(certificate)
+            .and_then(|parsed| verify_server_name(&parsed, &name))
+            .map_err(|_| format!("node {node} needs a certificate for the name {}", name.to_str()))
+    }
+}
+
+fn sides(identity: &Identity, node: u32) -> Result<Sides, String> {
+    PeerSecurity::check_node(identity.own.end_entity_cert().map_err(|it| it.to_string())?, node)?;
+    let mut client = identity.client()?;
+    client.alpn_protocols = vec![format!("{PROTOCOL}{node}").into_bytes()];
+    Ok((Arc::new(identity.server()?), Arc::new(client)))
+}
+
+fn name_of(node: u32) -> ServerName<'static> {
+    let node = synod_node::metadata::BrokerId(node).number();
+    format!("node-{node}.synod.internal").try_into().expect("letters, digits and dots")
+}
+
+/// The node that the first bytes of TLS name as their dialer, if any; `None` if they are too few.
+pub(crate) fn dialer_in(mut first: &[u8]) -> Option<Option<u32>> {
+    let mut acceptor = Acceptor::default();
+    while acceptor.read_tls(&mut first).is_ok_and(|size| size > 0) {}
+    let Ok(accepted) = acceptor.accept() else { return Some(None) };
+    let node = |offered| str::from_utf8(offered).ok()?.strip_prefix(PROTOCOL)?.parse().ok();
+    Some(accepted.as_ref()?.client_hello().alpn().and_then(|mut all| all.find_map(node)))
+}
+
+#[cfg(any(test, feature = "simulator"))]
+impl PeerSecurity {
+    /// That of a simulated broker. All share one authority, and no certificate expires.
+    pub(crate) fn simulated(node: u32) -> Result<PeerSecurity, Box<dyn std::error::Error>> {
+        use rcgen::{CertificateParams, CertifiedIssuer, KeyPair};
+        static AUTHORITY: std::sync::LazyLock<CertifiedIssuer<'_, KeyPair>> =
+            std::sync::LazyLock::new(|| {
+                let signed = |key| CertifiedIssuer::self_signed(CertificateParams::default(), key);
+                KeyPair::generate().and_then(signed).expect("randomness")
+            });
+        let (key, params) =
+            (KeyPair::generate()?, CertificateParams::new([name_of(node).to_str().into()])?);
+        let chain = vec![params.signed_by(&key, &AUTHORITY)?.into()];
+        let key = key.serialize_der().try_into()?;
+        let identity = Identity {
+            own: rustls::sign::CertifiedKey::from_der(
+                chain,
+                key,
+                &synod_client::security::provider(),
+            )?
+            .into(),
+            authorities: synod_client::security::pem::authorities(AUTHORITY.pem().as_bytes())?
+                .into(),
+            client_auth: synod_node::config::ClientAuth::Required,
+        };
+        let sides = Watcher::default().watch(&[], move |_| Ok((sides(&identity, node)?, None)))?;
+        Ok(PeerSecurity(Some((PeerTls::Require, sides))))
+    }
+}

@@ -1,0 +1,142 @@
+//! The mechanisms of SASL: a client's tokens in, answers out, until it is known who the client is.
+
+use std::time::Duration;
+
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
+use synod_node::security::SecurityImage;
+use synod_wire::security::{Mechanism, ScramMechanism};
+use tokio::sync::Semaphore;
+
+use super::Listener;
+use super::jwt::Token;
+use super::scram::{Account, Challenge};
+use crate::clock::unix_time_ms;
+use crate::random::random_id;
+
+/// Passwords that are hashed at once: anybody can ask for that, and logs need the threads, too.
+static HASHING: Semaphore = Semaphore::const_new(2);
+
+/// Why a client is not believed. That is for the audit log alone.
+#[derive(Debug)]
+pub(crate) struct Failure {
+    /// Whom it claimed to be, if it came so far.
+    pub(crate) user: String,
+    pub(crate) reason: String,
+}
+
+impl Failure {
+    pub(crate) fn new(user: &str, reason: impl ToString) -> Failure {
+        Failure { user: user.into(), reason: reason.to_string() }
+    }
+}
+
+/// A login that waits for the client's next token.
+#[derive(Debug)]
+pub(crate) enum Exchange {
+    Begun(Mechanism),
+    Scram(Box<Challenge>),
+    /// The client was told that its bearer token is refused, and has to acknowledge that.
+    Refused(Failure),
+}
+
+#[derive(Debug)]
+pub(crate) enum Step {
+    More(Exchange),
+    /// `lifetime`: how long the proof holds, if not for ever.
+    Done {
+        user: String,
+        lifetime: Option<Duration>,
+    },
+}
+
+impl Exchange {
+    /// Takes a token, and says what it is answered.
+    pub(crate) async fn step(
+        self,
+        token: &[u8],
+        listener: &Listener,
+        security: &SecurityImage,
+    ) -> Result<(String, Step), Failure> {
+        let token =
+            str::from_utf8(token).map_err(|_| Failure::new("", "the message is no text"))?;
+        let done = |user| Step::Done { user, lifetime: None };
+        match self {
+            Exchange::Begun(Mechanism::Plain) => {
+                Ok((String::new(), done(plain(token, security).await?)))
+            }
+            Exchange::Begun(Mechanism::Scram(mechanism)) => {
+                let nonce = random_id().map_err(|error| Failure::new("", error))?;
+                let find = |user: &str| Account::find(security, user, &[mechanism]);
+                let (next, answer) =
+                    Challenge::new(token, &BASE64_URL_SAFE_NO_PAD.encode(nonce), find)?;
+                Ok((answer, Step::More(Exchange::Scram(Box::new(next)))))
+            }
+            Exchange::Scram(challenge) => {
+                challenge.finish(token).map(|(user, it)| (it, done(user)))
+            }
+            Exchange::Begun(Mechanism::OAuthBearer) => oauth(token, listener).await,
+            Exchange::Refused(failure) => Err(failure),
+        }
+    }
+}
+
+async fn plain(token: &str, security: &SecurityImage) -> Result<String, Failure> {
+    let [acts_as, user, password] = token.splitn(4, '\0').collect::<Vec<_>>()[..] else {
+        return Err(Failure::new("", "malformed PLAIN message"));
+    };
+    check_acts_as(acts_as, user)?;
+    check_password(security, user, password).await
+}
+
+/// The user, if this is their password.
+pub(crate) async fn check_password(
+    security: &SecurityImage,
+    user: &str,
+    password: &str,
+) -> Result<String, Failure> {
+    let account = Account::find(security, user, &[ScramMechanism::Sha512, ScramMechanism::Sha256]);
+    let (password, turn) = (password.to_owned(), HASHING.acquire().await);
+    let checked = tokio::task::spawn_blocking(move || {
+        let _turn = turn;
+        account.check_password(&password)
+    });
+    checked.await.map_err(|error| Failure::new(user, error))?
+}
+
+async fn oauth(message: &str, listener: &Listener) -> Result<(String, Step), Failure> {
+    let parts = || {
+        let (acts_as, pairs) = message.strip_prefix("n,")?.split_once(",\x01")?;
+        let token = pairs.split('\x01').find_map(|pair| bearer(pair.strip_prefix("auth=")?))?;
+        Some((acts_as.strip_prefix("a=").unwrap_or(acts_as), token, listener.jwks.as_ref()?))
+    };
+    let (acts_as, token, jwks) =
+        parts().ok_or_else(|| Failure::new("", "malformed OAUTHBEARER message"))?;
+    let verified = async {
+        let token = Token::parse(token)?;
+        let keys = jwks.keys(token.key_id()).await;
+        token.verify(&keys, &listener.config.oauth, unix_time_ms())
+    };
+    match verified.await {
+        Ok((user, lifetime)) => {
+            check_acts_as(acts_as, &user)?;
+            Ok((String::new(), Step::Done { user, lifetime: Some(lifetime) }))
+        }
+        Err(reason) => {
+            let refused = Exchange::Refused(Failure::new("", reason));
+            Ok((r#"{"status":"invalid_token"}"#.into(), Step::More(refused)))
+        }
+    }
+}
+
+fn check_acts_as(acts_as: &str, user: &str) -> Result<(), Failure> {
+    match acts_as.is_empty() || acts_as == user {
+        true => Ok(()),
+        false => Err(Failure::new(user, "it wants to act as another user")),
+    }
+}
+
+/// The token in `Bearer TOKEN`.
+pub(super) fn bearer(authorization: &str) -> Option<&str> {
+    let (scheme, token) = authorization.split_once(' ')?;
+    scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
+}

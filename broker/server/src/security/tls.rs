@@ -1,0 +1,93 @@
+//! From files of certificates and keys to what rustls needs.
+//!
+//! No session is resumed, so each connection is held against the authorities and the date of now.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use rustls::client::Resumption;
+use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::{ClientConfig, ConfigBuilder, RootCertStore, ServerConfig};
+use synod_client::security::{pem, provider};
+use synod_node::config::{ClientAuth, TlsConfig};
+
+use super::certificate;
+use super::watched::{Watched, Watcher};
+use crate::clock::unix_time_ms;
+
+/// This broker's certificate with its key, and whom it trusts.
+pub(super) struct Identity {
+    pub(super) own: Arc<CertifiedKey>,
+    pub(super) authorities: Arc<RootCertStore>,
+    pub(super) client_auth: ClientAuth,
+}
+
+/// Keeps what `make` makes of the files up to date.
+pub(super) fn watch<T: Send + Sync + 'static>(
+    config: &TlsConfig,
+    watcher: &mut Watcher,
+    make: impl Fn(&Identity) -> Result<T, String> + Send + 'static,
+) -> Result<Watched<T>, String> {
+    let client_auth = config.client_auth;
+    let chain = config.certificate.as_deref().ok_or("tls.certificate is not set")?;
+    let key = config.key.as_deref().unwrap_or(chain);
+    let authority = config.authority.as_deref().filter(|_| client_auth != ClientAuth::None);
+    let paths: Vec<&Path> = [chain, key].into_iter().chain(authority).collect();
+    let mut is_first = true;
+    watcher.watch(&paths, move |files| {
+        let chain = files[0].parse(pem::certificates)?;
+        let read = files[0].parse(|_| certificate::read(chain.first().ok_or("it is empty")?))?;
+        let is_current = files[0].parse(|_| read.check_date(unix_time_ms() / 1000));
+        match is_current {
+            // There is no better one to keep, and it may be this machine's clock that is wrong.
+            Err(error) if is_first => tracing::error!("{error}"),
+            is_current => is_current?,
+        }
+        is_first = false;
+        let own = files[1].parse(|bytes| {
+            CertifiedKey::from_der(chain, pem::private_key(bytes)?, &provider())
+                .map_err(|error| format!("this key does not go with the certificate ({error})"))
+        })?;
+        let authorities = files.get(2).map(|it| it.parse(pem::authorities)).transpose()?;
+        let authorities = Arc::new(authorities.unwrap_or_else(RootCertStore::empty));
+        let identity = Identity { own: Arc::new(own), authorities, client_auth };
+        Ok((files[0].parse(|_| make(&identity))?, Some(read.not_after)))
+    })
+}
+
+/// The beginning of the settings of a side that dials.
+pub(super) fn trusting(
+    authorities: Arc<RootCertStore>,
+) -> Result<ConfigBuilder<ClientConfig, rustls::client::WantsClientCert>, String> {
+    let builder = ClientConfig::builder_with_provider(provider());
+    let builder = builder.with_safe_default_protocol_versions().map_err(|it| it.to_string())?;
+    Ok(builder.with_root_certificates(authorities))
+}
+
+impl Identity {
+    pub(super) fn server(&self) -> Result<ServerConfig, String> {
+        let clients =
+            WebPkiClientVerifier::builder_with_provider(self.authorities.clone(), provider());
+        let clients = match self.client_auth {
+            ClientAuth::None => Ok(WebPkiClientVerifier::no_client_auth()),
+            ClientAuth::Requested => clients.allow_unauthenticated().build(),
+            ClientAuth::Required => clients.build(),
+        };
+        let mut config = ServerConfig::builder_with_provider(provider())
+            .with_safe_default_protocol_versions()
+            .map_err(|it| it.to_string())?
+            .with_client_cert_verifier(clients.map_err(|it| it.to_string())?)
+            .with_cert_resolver(Arc::new(SingleCertAndKey::from(self.own.clone())));
+        config.session_storage = Arc::new(NoServerSessionStorage {});
+        config.send_tls13_tickets = 0;
+        Ok(config)
+    }
+
+    pub(super) fn client(&self) -> Result<ClientConfig, String> {
+        let own = Arc::new(SingleCertAndKey::from(self.own.clone()));
+        let mut config = trusting(self.authorities.clone())?.with_client_cert_resolver(own);
+        config.resumption = Resumption::disabled();
+        Ok(config)
+    }
+}
