@@ -1,0 +1,123 @@
+//! As whom a command reaches its cluster: from flags, variables, profiles and Kafka's properties.
+
+pub(super) mod profiles;
+mod properties;
+pub(super) mod settings;
+
+use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
+
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Args, Command, FromArgMatches};
+
+use super::connect::{Connect, with_port};
+use super::output::Failure;
+use crate::{ClientConfig, Cluster, Error};
+use profiles::Profiles;
+use settings::{Settings, Source, variable};
+
+/// Options for a cluster with TLS or SASL. They go with [`Connect`], and are flattened before it.
+#[derive(Debug, Clone, Default, Args)]
+pub struct Access {
+    /// Take brokers and login from this profile; see synod profile [env: SYNOD_PROFILE]
+    #[arg(long, value_name = "NAME", help_heading = "Security")]
+    profile: Option<String>,
+    /// Take them from the properties of Kafka's tools or of kcat [env: SYNOD_CLIENT_CONFIG]
+    #[arg(long, value_name = "FILE", help_heading = "Security")]
+    command_config: Option<PathBuf>,
+    #[command(flatten)]
+    flags: Box<Settings>,
+    #[command(flatten)]
+    brokers: BrokersFrom,
+    /// Whether nobody may be asked for a password.
+    #[arg(skip)]
+    pub(super) is_unattended: bool,
+    /// A pipe can be read only once, and a person is asked only once.
+    #[arg(skip)]
+    found: Arc<OnceLock<Result<ClientConfig, Error>>>,
+}
+
+impl Access {
+    /// Settings of a client that reaches the cluster. Only the first call works them out.
+    ///
+    /// # Errors
+    /// [`Error::Config`] when a file cannot be read, or settings do not go together.
+    pub fn client_config(&self, connect: &Connect) -> Result<ClientConfig, Error> {
+        let find = || {
+            let settings = self.settings(&connect.brokers)?;
+            let brokers = settings.brokers.as_ref().unwrap_or(&connect.brokers).clone();
+            let mut config = Connect { brokers, timeout: connect.timeout }.client_config();
+            config.tls = settings.load_tls()?;
+            config.sasl = settings.load_sasl(!self.is_unattended)?;
+            Ok::<_, String>(config)
+        };
+        self.found.get_or_init(|| find().map_err(Error::config)).clone()
+    }
+
+    /// For addresses that another option than `--brokers` names.
+    pub(super) fn with_named_brokers(&self) -> Access {
+        Access { brokers: BrokersFrom(Some(ValueSource::CommandLine)), ..self.clone() }
+    }
+
+    /// Finds the cluster.
+    pub(super) async fn cluster(&self, connect: &Connect) -> Result<Cluster, Failure> {
+        Ok(Cluster::connect(self.client_config(connect)?).await?)
+    }
+
+    /// Flags, the files that they name, variables, the files that they name: the first one counts.
+    fn settings(&self, brokers: &[String]) -> Result<Settings, String> {
+        let source = self.brokers.0.unwrap_or(ValueSource::CommandLine);
+        let brokers = |from| (source == from).then(|| brokers.to_vec());
+        let flags = Settings { brokers: brokers(ValueSource::CommandLine), ..*self.flags.clone() };
+        let variables =
+            Settings { brokers: brokers(ValueSource::EnvVariable), ..Settings::of_variables()? };
+        if let Some(files) = files(self.command_config.clone(), self.profile.clone())? {
+            return Ok(flags.over(files).over(variables));
+        }
+        let given = flags.over(variables);
+        if let Some(files) = files(variable("SYNOD_CLIENT_CONFIG")?, variable("SYNOD_PROFILE")?)? {
+            return Ok(given.over(files));
+        }
+        // A profile that nobody has named does not carry its password to another cluster.
+        let in_use = Profiles::in_use()?.filter(|profile| {
+            let Some(own) = &profile.brokers else { return true };
+            let is_own = |it: &String| own.iter().any(|own| with_port(own) == with_port(it));
+            given.brokers.iter().flatten().all(is_own)
+        });
+        Ok(given.over(in_use.unwrap_or_default()))
+    }
+}
+
+/// What a file of properties and a profile say, if either is named.
+fn files(path: Option<PathBuf>, profile: Option<String>) -> Result<Option<Settings>, String> {
+    let properties = path.map(|path| {
+        let file = Source::File(path);
+        properties::settings(&file.read()?).map_err(|reason| format!("{file}: {reason}"))
+    });
+    let profile = profile.map(|name| Profiles::load()?.settings(&name));
+    Ok(properties.transpose()?.into_iter().chain(profile.transpose()?).reduce(Settings::over))
+}
+
+/// Where the brokers of [`Connect`] come from, which it cannot tell itself.
+#[derive(Debug, Clone, Default)]
+struct BrokersFrom(Option<ValueSource>);
+
+impl FromArgMatches for BrokersFrom {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        Ok(Self(matches.value_source("brokers")))
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        Self::from_arg_matches(matches).map(|new| *self = new)
+    }
+}
+
+impl Args for BrokersFrom {
+    fn augment_args(command: Command) -> Command {
+        command
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        command
+    }
+}

@@ -1,0 +1,256 @@
+//! `synod acl …`
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use clap::{Args, Subcommand};
+use synod_wire::security::{Acl, CLUSTER_NAME, Operation, PatternType, Permission, ResourceType};
+
+use super::connect::AdminArgs;
+use super::output::{Failure, print_table};
+use super::{ask, complete};
+
+const EXAMPLES: &str = "\
+Examples:
+  synod acl allow alice --producer --topic orders
+  synod acl allow bob --consumer --topic orders --group billing
+  synod acl allow CN=carol --operation read,describe-configs --topic logs. --prefixed
+  synod acl deny '*' --operation all --topic '*' --host 10.0.0.7
+  synod acl list --topic orders
+  synod acl delete bob --group billing";
+
+/// What to do with access rules.
+#[derive(Debug, Subcommand)]
+#[command(after_help = EXAMPLES)]
+pub enum AclCommand {
+    /// Add rules that allow something
+    Allow(AddArgs),
+    /// Add rules that deny something, whatever others allow
+    Deny(AddArgs),
+    /// List the rules that bear on what is named, by * or a prefix too; or all
+    List(ListArgs),
+    /// Delete the rules that say exactly what is named
+    Delete(DeleteArgs),
+}
+
+/// Arguments of `acl allow` and `acl deny`.
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub struct AddArgs {
+    #[command(flatten)]
+    named: Named,
+    /// What a producer does: write, describe and create topics, write with transactional ids
+    #[arg(long, requires = "topic")]
+    producer: bool,
+    /// What a consumer does: read and describe topics, read groups
+    #[arg(long, requires = "topic")]
+    consumer: bool,
+    #[command(flatten)]
+    admin: AdminArgs,
+}
+
+/// Arguments of `acl list`.
+#[derive(Debug, Args)]
+pub struct ListArgs {
+    #[command(flatten)]
+    named: Named,
+    #[command(flatten)]
+    admin: AdminArgs,
+}
+
+/// Arguments of `acl delete`.
+#[derive(Debug, Args)]
+pub struct DeleteArgs {
+    #[command(flatten)]
+    named: Named,
+    /// Only rules that allow, or only those that deny
+    #[arg(long, value_name = "allow|deny")]
+    permission: Option<Permission>,
+    /// Do not ask, even on a terminal
+    #[arg(short, long)]
+    yes: bool,
+    #[command(flatten)]
+    admin: AdminArgs,
+}
+
+#[derive(Debug, Args)]
+struct Named {
+    /// Whom the rules are for: alice or User:alice, CN=alice for a certificate, '*' for everybody
+    #[arg(value_parser = parse_principal)]
+    principal: Option<String>,
+    /// all, read, write, create, delete, alter, describe, describe-configs, alter-configs,
+    /// cluster-action or idempotent-write; several are separated by commas
+    #[arg(short, long, value_delimiter = ',')]
+    operation: Vec<Operation>,
+    /// A topic, or '*' for all; may be given several times
+    #[arg(short, long, value_delimiter = ',', add = complete::topics())]
+    topic: Vec<String>,
+    /// A group, likewise
+    #[arg(short, long, add = complete::groups())]
+    group: Vec<String>,
+    /// A transactional id, likewise
+    #[arg(long, value_name = "ID")]
+    transactional_id: Vec<String>,
+    /// The cluster as a whole
+    #[arg(long)]
+    cluster: bool,
+    /// The names stand for all that begin so
+    #[arg(long)]
+    prefixed: bool,
+    /// Only for clients at this IP address
+    #[arg(long, value_name = "ADDRESS", value_parser = parse_host)]
+    host: Option<String>,
+}
+
+pub(super) async fn run(command: AclCommand) -> Result<(), Failure> {
+    let (rules, args) = match command {
+        AclCommand::Allow(args) => (args.add(Permission::Allow).await?, args.admin),
+        AclCommand::Deny(args) => (args.add(Permission::Deny).await?, args.admin),
+        AclCommand::Delete(args) => (args.delete().await?, args.admin),
+        AclCommand::List(args) => {
+            let mut rules = args.admin.admin().await?.acls().await?;
+            rules.retain(|rule| args.named.fits(rule, true));
+            (rules, args.admin)
+        }
+    };
+    let row = |it: &Acl| {
+        let (permission, operation) = (it.permission.name(), it.operation.name());
+        let (kind, pattern) = (it.resource_type.name(), it.pattern_type.name());
+        [permission, &it.principal, operation, kind, &it.name, pattern, &it.host].map(str::to_owned)
+    };
+    let heading = ["PERMISSION", "PRINCIPAL", "OPERATION", "RESOURCE", "NAME", "PATTERN", "HOST"];
+    args.show(&rules, |rules| print_table(heading, &rules.iter().map(row).collect::<Vec<_>>()))
+}
+
+impl AddArgs {
+    async fn add(&self, permission: Permission) -> Result<Vec<Acl>, Failure> {
+        let rules = self.rules(permission).map_err(Failure::Usage)?;
+        self.admin.admin().await?.create_acls(&rules).await?;
+        Ok(rules)
+    }
+
+    fn rules(&self, permission: Permission) -> Result<Vec<Acl>, String> {
+        let principal = self.named.principal.as_ref().ok_or("say whom the rules are for")?;
+        let mut rules = Vec::new();
+        for (resource_type, pattern_type, name) in self.named.resources() {
+            // Such a rule would be taken, and never fit anything.
+            if name.ends_with('*') && (name != "*" || self.named.prefixed) {
+                return Err(format!("'{name}': give '*' alone, or a beginning and --prefixed"));
+            }
+            let operations = self.operations(resource_type, permission);
+            if operations.is_empty() {
+                return Err(format!(
+                    "say what to {permission} on the {resource_type}: --operation"
+                ));
+            }
+            rules.extend(operations.into_iter().map(|operation| Acl {
+                resource_type,
+                pattern_type,
+                name: name.to_owned(),
+                principal: principal.clone(),
+                host: self.named.host.clone().unwrap_or_else(|| "*".into()),
+                operation,
+                permission,
+            }));
+        }
+        if rules.is_empty() {
+            return Err("name a --topic, a --group, a --transactional-id or the --cluster".into());
+        }
+        Ok(rules)
+    }
+
+    fn operations(&self, on: ResourceType, permission: Permission) -> BTreeSet<Operation> {
+        use Operation::{Create, Describe, Read, Write};
+        let (producer, consumer): (&[_], &[_]) = match on {
+            ResourceType::Topic => (&[Write, Describe, Create], &[Read, Describe]),
+            ResourceType::Group => (&[], &[Read]),
+            ResourceType::TransactionalId => (&[Write, Describe], &[]),
+            _ => (&[], &[]),
+        };
+        let roles = [self.producer.then_some(producer), self.consumer.then_some(consumer)];
+        // Both roles describe, and to deny one must not deny the other.
+        let is_meant = |it: &&Operation| permission == Permission::Allow || **it != Describe;
+        let of_roles = roles.into_iter().flatten().flatten().filter(is_meant);
+        of_roles.chain(&self.named.operation).copied().collect()
+    }
+}
+
+impl DeleteArgs {
+    async fn delete(&self) -> Result<Vec<Acl>, Failure> {
+        let Self { named, permission, .. } = self;
+        if named.principal.is_none() && named.host.is_none() && named.resources().is_empty() {
+            return Err(Failure::usage("name a principal, a host or what the rules are about"));
+        }
+        let admin = self.admin.admin().await?;
+        let mut rules = admin.acls().await?;
+        rules.retain(|it| named.fits(it, false) && permission.is_none_or(|p| p == it.permission));
+        if rules.is_empty() {
+            return Err(Failure::failed("no rule says exactly that; see synod acl list"));
+        }
+        let listed: String = rules.iter().map(|rule| format!("{rule}\n")).collect();
+        if !self.yes && ask::is_possible() && !ask::is_agreed(&format!("{listed}Delete these?"))? {
+            return Err(Failure::failed("nothing is deleted"));
+        }
+        admin.delete_acls(&rules).await?;
+        Ok(rules)
+    }
+}
+
+impl Named {
+    fn resources(&self) -> Vec<(ResourceType, PatternType, &str)> {
+        let pattern = if self.prefixed { PatternType::Prefixed } else { PatternType::Literal };
+        let named = [
+            (ResourceType::Topic, &self.topic),
+            (ResourceType::Group, &self.group),
+            (ResourceType::TransactionalId, &self.transactional_id),
+        ];
+        let named = named.map(|(kind, all)| all.iter().map(move |it| (kind, pattern, it.as_str())));
+        let cluster = (ResourceType::Cluster, PatternType::Literal, CLUSTER_NAME);
+        named.into_iter().flatten().chain(self.cluster.then_some(cluster)).collect()
+    }
+
+    /// Whether a rule says what is named; `widely`: or something that takes it in.
+    fn fits(&self, rule: &Acl, widely: bool) -> bool {
+        let is = |named: &Option<String>, said: &str, all: &str| {
+            named.as_ref().is_none_or(|named| named == said || (widely && said == all))
+        };
+        let is_about = |&(kind, pattern, name): &(ResourceType, PatternType, &str)| {
+            let takes_in = match rule.pattern_type {
+                PatternType::Literal => rule.name == "*",
+                PatternType::Prefixed => name.starts_with(&rule.name),
+            };
+            let is_same = pattern == rule.pattern_type && name == rule.name;
+            kind == rule.resource_type && (is_same || (widely && takes_in))
+        };
+        let is_resource = match &self.resources()[..] {
+            [] => !self.prefixed || rule.pattern_type == PatternType::Prefixed,
+            resources => resources.iter().any(is_about),
+        };
+        let is_operation = self.operation.is_empty()
+            || self.operation.contains(&rule.operation)
+            || (widely && rule.operation == Operation::All);
+        let host = parse_host(&rule.host).unwrap_or_default();
+        let is_whom = is(&self.principal, &rule.principal, "User:*") && is(&self.host, &host, "*");
+        is_resource && is_operation && is_whom
+    }
+}
+
+fn parse_principal(text: &str) -> Result<String, &'static str> {
+    match text.split_once(':').unwrap_or(("User", text)) {
+        (_, "") => Err("the name is empty"),
+        (kind, name) if kind.eq_ignore_ascii_case("user") => Ok(format!("User:{name}")),
+        // Some authorizers of Kafka know groups. Any other colon is part of a name.
+        ("Group", _) => Ok(text.to_owned()),
+        _ => Ok(format!("User:{text}")),
+    }
+}
+
+/// Kafka compares addresses as text, and writes all eight parts of one of IPv6.
+fn parse_host(text: &str) -> Result<String, &'static str> {
+    match text.trim_matches(['[', ']']).parse().map(|ip: IpAddr| ip.to_canonical()) {
+        Ok(IpAddr::V4(ip)) => Ok(ip.to_string()),
+        Ok(IpAddr::V6(ip)) => Ok(ip.segments().map(|part| format!("{part:x}")).join(":")),
+        Err(_) if text == "*" => Ok(text.to_owned()),
+        Err(_) => Err("give one IP address; brokers know clients by no name or range"),
+    }
+}

@@ -1,0 +1,137 @@
+//! `synod profile …`
+
+use clap::{Args, Subcommand};
+use serde::Serialize;
+use serde_json::json;
+
+use super::access::profiles::Profiles;
+use super::access::settings::Settings;
+use super::output::{Failure, print, print_json, print_table, shown};
+
+const EXAMPLES: &str = "\
+Examples:
+  synod profile set prod -b mq1.lan:9093 --tls-authority ca.pem --user alice --password-file pw
+  synod topic list --profile prod
+  synod profile use prod
+
+Profiles are in ~/.config/synod/profiles.toml, or where SYNOD_PROFILES says. They hold the paths of
+passwords and keys, never these themselves.";
+
+/// Arguments of `profile`.
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub struct ProfileArgs {
+    #[command(subcommand)]
+    action: Action,
+    /// Print JSON
+    #[arg(short = 'J', long, global = true)]
+    json: bool,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// Make a profile, or change what is given of one
+    #[command(after_help = "Only flags are stored, no variables.")]
+    Set {
+        /// The profile
+        #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
+        name: String,
+        /// Brokers to ask first, separated by commas
+        #[arg(short, long, alias = "bootstrap-server", value_name = "HOST:PORT")]
+        #[arg(value_delimiter = ',')]
+        brokers: Option<Vec<String>>,
+        #[command(flatten)]
+        settings: Box<Settings>,
+    },
+    /// List all profiles
+    List,
+    /// Show a profile
+    Show {
+        /// The profile; the one in use if not given
+        name: Option<String>,
+    },
+    /// Take a profile for all commands that name none, and no other brokers
+    Use {
+        /// The profile
+        #[arg(required_unless_present = "none")]
+        name: Option<String>,
+        /// Take none any more
+        #[arg(long, conflicts_with = "name")]
+        none: bool,
+    },
+    /// Delete a profile
+    Delete {
+        /// The profile
+        name: String,
+    },
+}
+
+#[derive(Serialize)]
+struct Listed<'a> {
+    name: &'a str,
+    in_use: bool,
+    #[serde(flatten)]
+    settings: &'a Settings,
+}
+
+pub(super) fn run(ProfileArgs { action, json }: ProfileArgs) -> Result<(), Failure> {
+    let mut profiles = Profiles::load().map_err(Failure::Usage)?;
+    let (outcome, name) = match action {
+        Action::List => return list(&profiles, json),
+        Action::Show { name } => return show(&profiles, name, json),
+        Action::Set { name, brokers, mut settings } => {
+            settings.brokers = brokers;
+            let here = std::env::current_dir().map_err(Failure::failed)?;
+            let old = profiles.all.remove(&name).unwrap_or_default();
+            profiles.all.insert(name.clone(), settings.within(&here).over(old));
+            ("saved", Some(name))
+        }
+        Action::Use { name, .. } => {
+            name.as_ref().map(|it| profiles.settings(it)).transpose().map_err(Failure::Failed)?;
+            profiles.used.clone_from(&name);
+            ("using", name)
+        }
+        Action::Delete { name } => {
+            profiles.settings(&name).map_err(Failure::Failed)?;
+            profiles.all.remove(&name);
+            profiles.used.take_if(|used| *used == name);
+            ("deleted", Some(name))
+        }
+    };
+    profiles.save().map_err(Failure::Failed)?;
+    let file = profiles.path.display().to_string();
+    match name {
+        _ if json => print_json(&json!({ "name": name, "outcome": outcome, "file": file })),
+        Some(name) => print(&format!("{outcome} profile {name} in {file}\n")),
+        None => print("using no profile\n"),
+    }
+}
+
+fn list(profiles: &Profiles, json: bool) -> Result<(), Failure> {
+    let all: Vec<_> = profiles.all.iter().map(|(name, it)| listed(profiles, name, it)).collect();
+    if json {
+        return print_json(&all);
+    }
+    let row = |&Listed { name, in_use, settings }: &Listed<'_>| {
+        let yes = |is: bool| shown(is.then_some("yes"));
+        let brokers = shown(settings.brokers.as_ref().map(|brokers| brokers.join(",")));
+        let tls = yes(settings.wants_tls() == Some(true));
+        [name.to_owned(), yes(in_use), brokers, tls, shown(settings.user.as_ref())]
+    };
+    let rows: Vec<_> = all.iter().map(row).collect();
+    print_table(["PROFILE", "IN-USE", "BROKERS", "TLS", "USER"], &rows)
+}
+
+fn show(profiles: &Profiles, name: Option<String>, json: bool) -> Result<(), Failure> {
+    let name = name.or_else(|| profiles.used.clone());
+    let name = name.ok_or_else(|| Failure::usage("no profile is in use: name one"))?;
+    let settings = profiles.settings(&name).map_err(Failure::Failed)?;
+    match json {
+        true => print_json(&listed(profiles, &name, &settings)),
+        false => print(&toml::to_string(&settings).map_err(Failure::failed)?),
+    }
+}
+
+fn listed<'a>(profiles: &Profiles, name: &'a str, settings: &'a Settings) -> Listed<'a> {
+    Listed { name, in_use: profiles.used.as_deref() == Some(name), settings }
+}

@@ -1,0 +1,201 @@
+//! `synod quota …`
+
+use std::net::IpAddr;
+
+use clap::{Args, Subcommand};
+use serde::Serialize;
+
+use super::connect::AdminArgs;
+use super::output::{Failure, print_table};
+use crate::admin::{Admin, QuotaEntity};
+
+const KEYS: [&str; 5] = [
+    "producer_byte_rate",
+    "consumer_byte_rate",
+    "request_percentage",
+    "controller_mutation_rate",
+    "connection_creation_rate",
+];
+
+const UNITS: [(&str, u32); 6] = [
+    ("kb", 1_000),
+    ("mb", 1_000_000),
+    ("gb", 1_000_000_000),
+    ("kib", 1 << 10),
+    ("mib", 1 << 20),
+    ("gib", 1 << 30),
+];
+
+const EXAMPLES: &str = "\
+Examples:
+  synod quota set --for-user alice producer_byte_rate=10MB consumer_byte_rate=20MiB
+  synod quota set --each-ip connection_creation_rate=50
+  synod quota delete --for-user alice producer_byte_rate
+
+Quotas, each for one second on one broker:
+  producer_byte_rate, consumer_byte_rate    bytes written, bytes read
+  request_percentage                        time spent on requests; 100 is one thread
+  controller_mutation_rate                  partitions created or deleted
+  connection_creation_rate                  new connections; only this one is for addresses";
+
+/// What to do with quotas.
+#[derive(Debug, Subcommand)]
+#[command(after_help = EXAMPLES)]
+pub enum QuotaCommand {
+    /// Set quotas for a user, a client id, both, or an address
+    Set(SetArgs),
+    /// List the quotas of whoever is named, or all
+    List(Whose),
+    /// Delete quotas
+    Delete(DeleteArgs),
+}
+
+/// Arguments of `quota set`.
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub struct SetArgs {
+    /// The quotas
+    #[arg(required = true, value_name = "KEY=VALUE", value_parser = parse_quota)]
+    quotas: Vec<(&'static str, f64)>,
+    #[command(flatten)]
+    whose: Whose,
+}
+
+/// Arguments of `quota delete`.
+#[derive(Debug, Args)]
+pub struct DeleteArgs {
+    /// Which; all if none is given
+    #[arg(value_name = "KEY", value_parser = parse_key)]
+    keys: Vec<&'static str>,
+    #[command(flatten)]
+    whose: Whose,
+}
+
+/// Whom quotas are for, and in which cluster.
+#[derive(Debug, Args)]
+pub struct Whose {
+    /// For this user
+    #[arg(long, value_name = "NAME", value_parser = super::user::parse_name)]
+    for_user: Option<String>,
+    /// For each user that has none of its own
+    #[arg(long, conflicts_with = "for_user")]
+    each_user: bool,
+    /// For clients with this id
+    #[arg(long, value_name = "ID")]
+    for_client: Option<String>,
+    /// For each client id that has none of its own
+    #[arg(long, conflicts_with = "for_client")]
+    each_client: bool,
+    /// For this IP address
+    #[arg(long, value_name = "ADDRESS", value_parser = parse_ip)]
+    for_ip: Option<String>,
+    /// For each address that has none of its own
+    #[arg(long, conflicts_with = "for_ip")]
+    each_ip: bool,
+    #[command(flatten)]
+    admin: AdminArgs,
+}
+
+#[derive(Serialize)]
+struct Quota {
+    entity: QuotaEntity,
+    key: String,
+    value: f64,
+}
+
+pub(super) async fn run(command: QuotaCommand) -> Result<(), Failure> {
+    let (quotas, whose) = match command {
+        QuotaCommand::Set(SetArgs { quotas, whose }) => {
+            let entity = whose.entity()?;
+            let changes: Vec<_> = quotas.iter().map(|&(key, value)| (key, Some(value))).collect();
+            whose.admin.admin().await?.alter_quotas(&entity, &changes).await?;
+            let quota =
+                |(key, value)| Quota { entity: entity.clone(), key: String::from(key), value };
+            (quotas.into_iter().map(quota).collect(), whose)
+        }
+        QuotaCommand::List(whose) => {
+            let named = whose.entity().unwrap_or_default();
+            let mut quotas = all(&whose.admin.admin().await?).await?;
+            quotas.retain(|it| named.parts().all(|part| it.entity.parts().any(|own| own == part)));
+            (quotas, whose)
+        }
+        QuotaCommand::Delete(DeleteArgs { keys, whose }) => {
+            let (entity, admin) = (whose.entity()?, whose.admin.admin().await?);
+            let mut quotas = all(&admin).await?;
+            quotas
+                .retain(|it| it.entity == entity && (keys.is_empty() || keys.contains(&&*it.key)));
+            if quotas.is_empty() {
+                return Err(Failure::failed(format!("there is no such quota for {entity}")));
+            }
+            let changes: Vec<_> = quotas.iter().map(|it| (it.key.as_str(), None)).collect();
+            admin.alter_quotas(&entity, &changes).await?;
+            (quotas, whose)
+        }
+    };
+    let row = |it: &Quota| [it.entity.to_string(), it.key.clone(), it.value.to_string()];
+    let rows: Vec<_> = quotas.iter().map(row).collect();
+    whose.admin.show(&quotas, |_| print_table(["FOR", "QUOTA", "VALUE"], &rows))
+}
+
+async fn all(admin: &Admin) -> Result<Vec<Quota>, Failure> {
+    let all = admin.quotas().await?.into_iter().flat_map(|(entity, values)| {
+        values.into_iter().map(move |(key, value)| Quota { entity: entity.clone(), key, value })
+    });
+    Ok(all.collect())
+}
+
+impl Whose {
+    fn entity(&self) -> Result<QuotaEntity, Failure> {
+        let mut entity = QuotaEntity::default();
+        if self.each_user || self.for_user.is_some() {
+            entity = entity.user(self.for_user.as_deref());
+        }
+        if self.each_client || self.for_client.is_some() {
+            entity = entity.client_id(self.for_client.as_deref());
+        }
+        if self.each_ip || self.for_ip.is_some() {
+            entity = entity.ip(self.for_ip.as_deref());
+        }
+        let nobody = "say for whom: --for-user, --for-client, --for-ip, or --each-user and so on";
+        if entity == QuotaEntity::default() { Err(Failure::usage(nobody)) } else { Ok(entity) }
+    }
+}
+
+/// As it is typed: brokers find a quota by its text.
+fn parse_ip(text: &str) -> Result<String, &'static str> {
+    text.parse::<IpAddr>().map(|_| text.to_owned()).map_err(|_| "give one IP address")
+}
+
+fn parse_key(text: &str) -> Result<&'static str, String> {
+    let key = KEYS.into_iter().find(|key| *key == text.trim().replace(['-', '.'], "_"));
+    key.ok_or_else(|| format!("the quotas are {}", KEYS.join(", ")))
+}
+
+fn parse_quota(text: &str) -> Result<(&'static str, f64), String> {
+    let (key, value) = text.split_once('=').ok_or("write it as in producer_byte_rate=10MB")?;
+    let (key, value) = (parse_key(key)?, value.to_lowercase());
+    let (value, is_bytes) = (value.trim().trim_end_matches("/s"), key.ends_with("byte_rate"));
+    let scaled = UNITS.iter().find_map(|(unit, size)| Some((value.strip_suffix(unit)?, *size)));
+    let (number, size) = scaled.filter(|_| is_bytes).unwrap_or((value, 1));
+    let value = number.trim().parse().map(|number: f64| number * f64::from(size));
+    match value.map(|value| if is_bytes { value.round() } else { value }) {
+        Ok(..=0.0) => Err("a quota is above 0; synod acl deny shuts somebody out".into()),
+        Ok(value) if value.is_finite() => Ok((key, value)),
+        _ => Err("give a number; one of bytes may end in kB, MB, GB, KiB, MiB or GiB".into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn bytes_have_units_and_nothing_is_zero() {
+        assert_eq!(parse_quota("producer-byte-rate = 1.5 MB/s"), Ok((KEYS[0], 1.5e6)));
+        assert_eq!(parse_quota("consumer_byte_rate=2KiB"), Ok((KEYS[1], 2048.0)));
+        assert_eq!(parse_quota("request_percentage=0.5"), Ok((KEYS[2], 0.5)));
+        for bad in ["", "0", "-1", "nan", "inf", "1,5", "1MB"] {
+            parse_quota(&format!("request_percentage={bad}")).unwrap_err();
+        }
+    }
+}

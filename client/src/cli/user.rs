@@ -1,0 +1,165 @@
+//! `synod user …`
+
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+use clap::{Args, Subcommand};
+use serde_json::json;
+use synod_wire::ErrorCode;
+use synod_wire::security::{Escaped, ScramCredential, ScramMechanism};
+
+use super::access::settings::{Source, secret};
+use super::connect::AdminArgs;
+use super::each::{Outcome, for_each};
+use super::output::{Failure, print, print_table};
+use super::{ask, replace_file};
+use crate::admin::User;
+use crate::security::scram;
+
+/// The file in a data directory from which a broker takes users when it starts.
+const NEW_USERS: &str = "new-users";
+
+const EXAMPLES: &str = "\
+Examples:
+  synod user create admin --data-dir /var/lib/synod        the first one, before the broker starts
+  synod user create alice --user admin --tls               asks for both passwords
+  synod user create bob --new-password-file bob.txt --profile prod";
+
+/// What to do with users.
+#[derive(Debug, Subcommand)]
+#[command(after_help = EXAMPLES)]
+pub enum UserCommand {
+    /// Make a user, or give one a new password
+    Create(CreateArgs),
+    /// List all users that have a password
+    List(AdminArgs),
+    /// Delete users; their access rules and quotas stay
+    Delete(DeleteArgs),
+}
+
+/// Arguments of `user create`.
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub struct CreateArgs {
+    /// The user; in access rules it is User:NAME
+    #[arg(value_parser = parse_name)]
+    name: String,
+    /// Its password; else that is read from standard input, or asked for
+    #[arg(long, value_name = "FILE")]
+    new_password_file: Option<PathBuf>,
+    /// How often the password is hashed, 4096 to 16384
+    #[arg(long, value_name = "N", default_value = "4096",
+        value_parser = clap::value_parser!(u16).range(4096..=16384))]
+    iterations: u16,
+    /// Ask no broker: leave the user in this data directory, for its broker's next start
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+    #[command(flatten)]
+    admin: AdminArgs,
+}
+
+/// Arguments of `user delete`.
+#[derive(Debug, Args)]
+pub struct DeleteArgs {
+    /// The users
+    #[arg(required = true, value_name = "NAME")]
+    names: Vec<String>,
+    /// It is no mistake if one does not exist
+    #[arg(long)]
+    if_exists: bool,
+    #[command(flatten)]
+    admin: AdminArgs,
+}
+
+pub(super) async fn run(command: UserCommand) -> Result<(), Failure> {
+    match command {
+        UserCommand::Create(args) => create(args).await,
+        UserCommand::List(args) => list(args).await,
+        UserCommand::Delete(args) => delete(args).await,
+    }
+}
+
+async fn create(args: CreateArgs) -> Result<(), Failure> {
+    let password = new_password(&args).map_err(Failure::Usage)?;
+    let (outcome, when) = if let Some(dir) = &args.data_dir {
+        let failed = |error| Failure::failed(format!("{}: {error}", dir.join(NEW_USERS).display()));
+        leave(dir, &args.name, &password, args.iterations.into()).map_err(failed)?;
+        ("pending", "from the broker's next start")
+    } else {
+        args.admin.admin().await?.set_password(&args.name, &password, args.iterations).await?;
+        ("set", "now")
+    };
+    let result = json!({ "name": args.name, "outcome": outcome });
+    args.admin.show(&result, |_| print(&format!("user {} has this password {when}\n", args.name)))
+}
+
+fn new_password(args: &CreateArgs) -> Result<String, String> {
+    if let Some(path) = &args.new_password_file {
+        return Source::File(path.clone()).secret();
+    }
+    if ask::is_possible() {
+        let password = ask::secret(&format!("New password of {}", args.name))?;
+        let is_same = ask::secret("Once more")? == password;
+        return is_same.then_some(password).ok_or_else(|| "the two passwords differ".into());
+    }
+    let mut bytes = Vec::new();
+    let read = io::stdin().take(1 << 20).read_to_end(&mut bytes).map_err(|it| it.to_string());
+    read.and_then(|_| secret(&bytes))
+        .map_err(|why| format!("the password on standard input: {why}"))
+}
+
+/// Adds a user to those that wait in a data directory, in place of one with the same name.
+fn leave(dir: &Path, name: &str, password: &str, iterations: u32) -> io::Result<()> {
+    fs::create_dir_all(dir)?;
+    // Two commands at once must not lose a user.
+    let lock = File::open(dir)?;
+    lock.lock()?;
+    let path = dir.join(NEW_USERS);
+    let old = if path.try_exists()? { fs::read(&path)? } else { Vec::new() };
+    let mut users: Vec<(String, ScramCredential)> =
+        serde_json::Deserializer::from_slice(&old).into_iter().collect::<Result<_, _>>()?;
+    users.retain(|(other, _)| other != name);
+    for mechanism in ScramMechanism::ALL {
+        let salt = scram::random().map_err(io::Error::other)?;
+        let salted = scram::salted(mechanism, password.as_bytes(), &salt, iterations);
+        users.push((name.to_owned(), scram::credential(mechanism, &salted, &salt, iterations)));
+    }
+    let lines: String = users.iter().map(|user| format!("{}\n", json!(user))).collect();
+    replace_file(&path, lines.as_bytes(), 0o600)
+}
+
+async fn list(args: AdminArgs) -> Result<(), Failure> {
+    let users = args.admin().await?.users().await?;
+    let listed = users.iter().map(|user| {
+        let each = user.iterations.iter();
+        let each = each.map(|(it, count)| json!({ "mechanism": it.name(), "iterations": count }));
+        json!({ "name": user.name, "credentials": each.collect::<Vec<_>>() })
+    });
+    let row = |user: &User| {
+        let names: Vec<_> = user.iterations.keys().map(|mechanism| mechanism.name()).collect();
+        [user.name.clone(), names.join(",")]
+    };
+    let rows: Vec<_> = users.iter().map(row).collect();
+    args.show(&listed.collect::<Vec<_>>(), |_| print_table(["USER", "MECHANISMS"], &rows))
+}
+
+async fn delete(args: DeleteArgs) -> Result<(), Failure> {
+    let admin = &args.admin.admin().await?;
+    let delete = |name: String| async move {
+        match admin.delete_user(&name).await {
+            Err(error) if args.if_exists && error.code() == Some(ErrorCode::RESOURCE_NOT_FOUND) => {
+                Ok(Outcome::Missing)
+            }
+            result => result.map(|()| Outcome::Deleted),
+        }
+    };
+    for_each(args.admin.json, "user", &args.names, delete).await
+}
+
+/// The name of a user, also where it is written as a principal.
+pub(super) fn parse_name(text: &str) -> Result<String, &'static str> {
+    let name = text.strip_prefix("User:").unwrap_or(text);
+    let is_bad = name.is_empty() || name == "*" || name.contains(Escaped::is_needed);
+    if is_bad { Err("give one name, of visible characters") } else { Ok(name.to_owned()) }
+}

@@ -1,0 +1,164 @@
+//! Certificates and keys from PEM text, however it was saved or pasted: with a byte-order mark, as
+//! UTF-16, indented, or all on one line as Java's properties have it.
+//!
+//! Errors are half a sentence, to follow the name of the file, and never quote it.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use rustls::RootCertStore;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+
+use crate::encoding::text_of_file;
+
+/// Where Debian, Red Hat, SUSE and Alpine keep the authorities that the system trusts.
+const SYSTEM_FILES: [&str; 4] = [
+    "/etc/ssl/certs/ca-certificates.crt",
+    "/etc/pki/tls/certs/ca-bundle.crt",
+    "/etc/ssl/ca-bundle.pem",
+    "/etc/ssl/cert.pem",
+];
+
+/// All certificates of a file, in its order.
+///
+/// # Errors
+/// There is none, or one is damaged.
+pub fn certificates(file: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
+    let text = text_of(file);
+    let sections = sections(&text)?.into_iter().filter(|(label, _)| label == "CERTIFICATE");
+    let found = sections.map(|(_, body)| decode(body).map(CertificateDer::from));
+    let found = found.collect::<Result<Vec<_>, _>>()?;
+    if found.is_empty() { Err(lack(file, "certificate", "x509")) } else { Ok(found) }
+}
+
+/// The first private key of a file.
+///
+/// # Errors
+/// There is none, or it is damaged or encrypted.
+pub fn private_key(file: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
+    for (label, body) in sections(&text_of(file))? {
+        if label == "ENCRYPTED PRIVATE KEY" || body.contains(",ENCRYPTED") {
+            return Err("the key is encrypted; decrypt it: openssl pkey -in FILE -out KEY".into());
+        }
+        match label.as_str() {
+            "PRIVATE KEY" => return Ok(PrivateKeyDer::Pkcs8(decode(body)?.into())),
+            "RSA PRIVATE KEY" => return Ok(PrivateKeyDer::Pkcs1(decode(body)?.into())),
+            "EC PRIVATE KEY" => return Ok(PrivateKeyDer::Sec1(decode(body)?.into())),
+            _ => {}
+        }
+    }
+    Err(lack(file, "private key", "pkey"))
+}
+
+/// The certificates of a file, as those to trust.
+///
+/// # Errors
+/// There is none, or one is damaged.
+pub fn authorities(file: &[u8]) -> Result<RootCertStore, String> {
+    let mut store = RootCertStore::empty();
+    for (number, certificate) in (1..).zip(certificates(file)?) {
+        store.add(certificate).map_err(|_| format!("certificate {number} in it is damaged"))?;
+    }
+    Ok(store)
+}
+
+/// The authorities that this system trusts, or those in the file that `SSL_CERT_FILE` names.
+///
+/// # Errors
+/// There is no such file, or no certificate in it.
+pub fn system_authorities() -> Result<RootCertStore, String> {
+    let named = std::env::var("SSL_CERT_FILE").ok().filter(|path| !path.is_empty());
+    let usual = SYSTEM_FILES.into_iter().find(|path| std::path::Path::new(path).exists());
+    let path = named.as_deref().or(usual);
+    let path = path.ok_or("this system has no list of authorities; name the one to trust")?;
+    let file = std::fs::read(path).map_err(|error| format!("{path}: {error}"))?;
+    let mut store = RootCertStore::empty();
+    // One odd certificate among a system's hundreds is no reason to trust none.
+    store.add_parsable_certificates(certificates(&file).map_err(|why| format!("{path}: {why}"))?);
+    Ok(store)
+}
+
+/// What stands between the sections may be in any encoding.
+fn text_of(file: &[u8]) -> String {
+    text_of_file(file).unwrap_or_else(|_| String::from_utf8_lossy(file).into_owned())
+}
+
+/// The label and the body of each section.
+fn sections(text: &str) -> Result<Vec<(String, &str)>, String> {
+    let sections = text.split("-----BEGIN").skip(1).map(|section| {
+        let (label, rest) = section.split_once("-----")?;
+        let label = label.split_whitespace().collect::<Vec<_>>().join(" ");
+        Some((label, rest.split_once("-----END")?.0))
+    });
+    sections.collect::<Option<_>>().ok_or_else(|| "it is cut short: a BEGIN has no END".into())
+}
+
+fn decode(body: &str) -> Result<Vec<u8>, String> {
+    let letters: String = body.split_whitespace().collect();
+    STANDARD.decode(letters).map_err(|_| "it is damaged between BEGIN and END".into())
+}
+
+/// What a file is that does not have what is wanted, and how to get that out of it.
+fn lack(file: &[u8], wanted: &str, tool: &str) -> String {
+    match file {
+        [] => "it is empty".into(),
+        [0xfe, 0xed, 0xfe, 0xed, ..] | [0xce, 0xce, 0xce, 0xce, ..] => {
+            "it is a Java key store (JKS), not PEM; convert it: keytool -importkeystore \
+             -srckeystore FILE -destkeystore store.p12 -deststoretype PKCS12 && \
+             openssl pkcs12 -in store.p12 -nodes -out store.pem"
+                .into()
+        }
+        // A sequence that begins with the version 3.
+        [0x30, 0x82, _, _, 2, 1, 3, ..]
+        | [0x30, 0x83, _, _, _, 2, 1, 3, ..]
+        | [0x30, 0x80, 2, 1, 3, ..] => {
+            "it is PKCS#12, not PEM; convert it: openssl pkcs12 -in FILE -nodes -out store.pem"
+                .into()
+        }
+        [0x30, 0x81 | 0x82, ..] | [0x30, _, 2, 1, ..] => {
+            format!("it is DER, not PEM; convert it: openssl {tool} -inform DER -in FILE -out PEM")
+        }
+        _ => format!("it has no {wanted} (-----BEGIN {}-----)", wanted.to_uppercase()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const BOTH: &str = "Bag Attributes\n-----BEGIN PRIVATE KEY-----\na2V5\n\
+        -----END PRIVATE KEY-----\n-----BEGIN CERTIFICATE-----\nY2Vy\ndA==\n\
+        -----END CERTIFICATE-----\n";
+
+    #[test]
+    fn it_does_not_matter_how_the_text_was_saved() {
+        let marked = format!("\u{feff}{BOTH}");
+        let mut files = ["\n", "\r\n", "\r", "\n\t  ", " ", ""]
+            .map(|end| BOTH.replace('\n', end).into_bytes())
+            .to_vec();
+        files.push(marked.encode_utf16().flat_map(u16::to_le_bytes).collect());
+        files.push(marked.into_bytes());
+        files.push([b"Z\xfcrich\n", BOTH.as_bytes()].concat());
+        for file in files {
+            assert_eq!(certificates(&file).unwrap(), [CertificateDer::from(&b"cert"[..])]);
+            assert_eq!(private_key(&file).unwrap().secret_der(), b"key");
+        }
+    }
+
+    #[test]
+    fn other_files_are_told_for_what_they_are() {
+        for (file, word) in [
+            (&b""[..], "empty"),
+            (b"\xfe\xed\xfe\xed\0\0\0\x02", "keytool"),
+            (b"\x30\x82\x04\x00\x02\x01\x03\x30", "PKCS#12"),
+            (b"\x30\x81\x87\x02\x01\x00", "openssl pkey -inform DER"),
+            (BOTH.replace("PRIVATE", "ENCRYPTED PRIVATE").as_bytes(), "encrypted"),
+            (BOTH.replace("PRIVATE", "PUBLIC").as_bytes(), "no private key"),
+            (BOTH.replace("a2V5", "a2?5").as_bytes(), "damaged"),
+            (&BOTH.as_bytes()[..46], "cut short"),
+        ] {
+            let error = private_key(file).unwrap_err();
+            assert!(error.contains(word), "{word}: {error}");
+        }
+        assert_eq!(authorities(BOTH.as_bytes()).unwrap_err(), "certificate 1 in it is damaged");
+    }
+}

@@ -1,0 +1,122 @@
+//! The client's side of a SCRAM exchange, without any IO.
+
+use std::ops::RangeInclusive;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use synod_wire::security::ScramMechanism;
+
+use super::scram::{hash, hmac};
+
+/// With fewer, a false broker would get a proof from which the password is cheap to guess; with
+/// more, it could keep the client busy.
+const ITERATIONS: RangeInclusive<u32> = 4096..=65_536;
+
+/// One exchange. The methods are called once each, in the order in which they stand.
+pub(crate) struct Proof {
+    mechanism: ScramMechanism,
+    nonce: String,
+    /// All that was said, which both sides sign.
+    said: String,
+}
+
+impl Proof {
+    /// Begins, with the first message.
+    pub(crate) fn begin(mechanism: ScramMechanism, user: &str, random: &[u8]) -> (Self, String) {
+        let nonce = STANDARD.encode(random);
+        let said = format!("n={},r={nonce}", user.replace('=', "=3D").replace(',', "=2C"));
+        let first = format!("n,,{said}");
+        (Self { mechanism, nonce, said }, first)
+    }
+
+    /// Takes the broker's first message; gives its salt and iterations.
+    pub(crate) fn handle_challenge(&mut self, message: &[u8]) -> Result<(Vec<u8>, u32), String> {
+        let message = str::from_utf8(message).unwrap_or_default();
+        let (nonce, salt, iterations) = challenge(message).ok_or("its challenge is not SCRAM")?;
+        if nonce.strip_prefix(&self.nonce).is_none_or(str::is_empty) {
+            return Err("its challenge is not for this login".into());
+        }
+        if !ITERATIONS.contains(&iterations) {
+            let (least, most) = ITERATIONS.into_inner();
+            return Err(format!("it asks for {iterations} iterations, not {least} to {most}"));
+        }
+        self.said = format!("{},{message},c=biws,r={nonce}", self.said);
+        self.nonce = nonce.to_owned();
+        Ok((salt, iterations))
+    }
+
+    /// The message that proves the password.
+    pub(crate) fn answer(&self, salted: &[u8]) -> String {
+        let key = hmac(self.mechanism, salted, b"Client Key");
+        let signature = hmac(self.mechanism, &hash(self.mechanism, &key), self.said.as_bytes());
+        let proof: Vec<u8> = key.iter().zip(signature).map(|(key, byte)| key ^ byte).collect();
+        format!("c=biws,r={},p={}", self.nonce, STANDARD.encode(proof))
+    }
+
+    /// Checks the broker's last message. Each login has its own signature and one try at it, so the
+    /// time of the comparison gives nothing away.
+    pub(crate) fn verify(&self, salted: &[u8], message: &[u8]) -> Result<(), String> {
+        let key = hmac(self.mechanism, salted, b"Server Key");
+        let signature = STANDARD.encode(hmac(self.mechanism, &key, self.said.as_bytes()));
+        let message = str::from_utf8(message).unwrap_or_default();
+        match message.split(',').next().and_then(|first| first.split_once('=')) {
+            Some(("v", theirs)) if theirs == signature => Ok(()),
+            Some(("e", reason)) => Err(reason.to_owned()),
+            _ => Err("its signature is wrong, so it may be an impostor".into()),
+        }
+    }
+}
+
+fn challenge(message: &str) -> Option<(&str, Vec<u8>, u32)> {
+    let mut parts = message.split(',');
+    let mut next = |name| parts.next()?.strip_prefix(name);
+    let (nonce, salt) = (next("r=")?, STANDARD.decode(next("s=")?).ok()?);
+    Some((nonce, salt, next("i=")?.parse().ok()?)).filter(|it| !it.1.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::security::scram::salted;
+
+    const NONCE: &str = "rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0";
+
+    fn begin(user: &str) -> (Proof, String) {
+        Proof::begin(ScramMechanism::Sha256, user, &STANDARD.decode(&NONCE[..20]).unwrap())
+    }
+
+    #[test]
+    fn the_example_of_rfc_7677() {
+        let (mut proof, first) = begin("user");
+        assert_eq!(first, "n,,n=user,r=rOprNGfwEbeRWgbNEkqO");
+        let challenge = format!("r={NONCE},s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096");
+        let (salt, iterations) = proof.handle_challenge(challenge.as_bytes()).unwrap();
+        let salted = salted(ScramMechanism::Sha256, b"pencil", &salt, iterations);
+        let answer = format!("c=biws,r={NONCE},p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=");
+        assert_eq!(proof.answer(&salted), answer);
+        proof.verify(&salted, b"v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=").unwrap();
+        for bad in ["", "v=", "e=other-error", "v=7rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4="] {
+            proof.verify(&salted, bad.as_bytes()).unwrap_err();
+        }
+    }
+
+    #[test]
+    fn names_are_escaped() {
+        assert!(begin("a=b,c").1.starts_with("n,,n=a=3Db=2Cc,r="));
+    }
+
+    #[test]
+    fn no_proof_is_given_for_a_bad_challenge() {
+        for (challenge, word) in [
+            (format!("r={NONCE},s=c2FsdA==,i=4095"), "4095 iterations"),
+            (format!("r={NONCE},s=c2FsdA==,i=65537"), "65537 iterations"),
+            (format!("r=x{NONCE},s=c2FsdA==,i=4096"), "not for this login"),
+            (format!("r={},s=c2FsdA==,i=4096", &NONCE[..20]), "not for this login"),
+            (format!("r={NONCE},s=,i=4096"), "not SCRAM"),
+            (format!("m=more,r={NONCE},s=c2FsdA==,i=4096"), "not SCRAM"),
+        ] {
+            let error = begin("user").0.handle_challenge(challenge.as_bytes()).unwrap_err();
+            assert!(error.contains(word), "{challenge}: {error}");
+        }
+    }
+}

@@ -1,0 +1,183 @@
+//! Whom a client trusts, and what it shows of itself.
+
+use std::sync::Arc;
+use std::{fmt, io};
+
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{Resumption, WebPkiServerVerifier};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::{CertificateError, DigitallySignedStruct, RootCertStore, SignatureScheme};
+use tokio::io::BufReader;
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+
+use super::pem;
+use crate::Error;
+
+/// Most bytes of one system call. By itself rustls reads 4 KiB at a time and writes 64.
+const BUFFER_SIZE: usize = 256 << 10;
+
+/// How connections are encrypted, by TLS 1.2 or 1.3. Cheap to clone.
+///
+/// ```no_run
+/// use std::fs::read;
+/// use synod_client::security::Tls;
+/// # fn example() -> Result<(), Box<dyn std::error::Error>> {
+/// let tls = Tls::with_authority(&read("ca.pem")?)?;
+/// let mutual = tls.identity(&read("alice.pem")?, &read("alice.key")?)?;
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Clone)]
+pub struct Tls {
+    config: Arc<rustls::ClientConfig>,
+    verifier: Arc<WebPkiServerVerifier>,
+}
+
+impl Tls {
+    /// Trusts the authorities that this system trusts.
+    ///
+    /// # Errors
+    /// [`Error::Config`] when it has none.
+    pub fn with_system_authorities() -> Result<Self, Error> {
+        Self::trusting(pem::system_authorities().map_err(Error::config)?)
+    }
+
+    /// Trusts the authorities in this PEM text, and no others.
+    ///
+    /// # Errors
+    /// [`Error::Config`] when it has no certificate.
+    pub fn with_authority(pem: &[u8]) -> Result<Self, Error> {
+        Self::trusting(pem::authorities(pem).map_err(unfit("authority"))?)
+    }
+
+    /// Shows this certificate, with the chain that follows it, to brokers that ask for one. Both
+    /// are PEM, and may be the same text.
+    ///
+    /// # Errors
+    /// [`Error::Config`] when one cannot be read, or they do not belong together.
+    pub fn identity(mut self, certificate: &[u8], key: &[u8]) -> Result<Self, Error> {
+        let chain = pem::certificates(certificate).map_err(unfit("certificate"))?;
+        let key = pem::private_key(key).map_err(unfit("key"))?;
+        let key = self.config.crypto_provider().key_provider.load_private_key(key);
+        let kinds = "it is none of RSA with 2048 to 4096 bits, P-256, P-384 and Ed25519";
+        let identity = CertifiedKey::new(chain, key.map_err(|_| unfit("key")(kinds))?);
+        // What else may be wrong with the certificate is for the broker to judge.
+        if identity.keys_match() == Err(rustls::InconsistentKeys::KeyMismatch.into()) {
+            return Err(unfit("key")("it does not belong to the certificate"));
+        }
+        self.change().client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(identity));
+        Ok(self)
+    }
+
+    /// Takes a broker's certificate whichever host it is for. Then everybody who has one from a
+    /// trusted authority can pose as a broker.
+    pub fn any_host_name(mut self) -> Self {
+        let verifier = Arc::new(AnyHostName(self.verifier.clone()));
+        self.change().dangerous().set_certificate_verifier(verifier);
+        self
+    }
+
+    pub(crate) fn has_identity(&self) -> bool {
+        self.config.client_auth_cert_resolver.has_certs()
+    }
+
+    /// Shakes hands with `address`, to which the stream leads.
+    pub(crate) async fn connect(
+        &self,
+        address: &str,
+        stream: TcpStream,
+    ) -> io::Result<TlsStream<BufReader<TcpStream>>> {
+        let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+        let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned());
+        let stream = BufReader::with_capacity(BUFFER_SIZE, stream);
+        let connector = TlsConnector::from(self.config.clone());
+        let mut stream = connector.connect(name.map_err(io::Error::other)?, stream).await?;
+        stream.get_mut().1.set_buffer_limit(Some(BUFFER_SIZE));
+        Ok(stream)
+    }
+
+    fn trusting(authorities: RootCertStore) -> Result<Self, Error> {
+        let provider = provider();
+        let verifier =
+            WebPkiServerVerifier::builder_with_provider(authorities.into(), provider.clone());
+        let verifier = verifier.build().map_err(unfit("authority"))?;
+        let mut config = rustls::ClientConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()
+            .map_err(unfit("version"))?
+            .with_webpki_verifier(verifier.clone())
+            .with_no_client_auth();
+        // Connections live long, and a resumed one would pass over a certificate that has expired.
+        config.resumption = Resumption::disabled();
+        Ok(Self { config: Arc::new(config), verifier })
+    }
+
+    fn change(&mut self) -> &mut rustls::ClientConfig {
+        Arc::make_mut(&mut self.config)
+    }
+}
+
+impl fmt::Debug for Tls {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Tls").field("has_identity", &self.has_identity()).finish_non_exhaustive()
+    }
+}
+
+/// The cryptography of all TLS in Synod.
+// rustls advises against ring for having no post-quantum key exchange. It has all that Kafka's
+// clients need, and builds in a fraction of the time of the other.
+#[allow(deprecated)]
+pub fn provider() -> Arc<rustls::crypto::CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
+}
+
+fn unfit<E: fmt::Display>(what: &str) -> impl FnOnce(E) -> Error {
+    move |reason| Error::config(format!("the TLS {what}: {reason}"))
+}
+
+/// Checks all but the name.
+#[derive(Debug)]
+struct AnyHostName(Arc<WebPkiServerVerifier>);
+
+impl ServerCertVerifier for AnyHostName {
+    fn verify_server_cert(
+        &self,
+        own: &CertificateDer<'_>,
+        chain: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        match self.0.verify_server_cert(own, chain, name, ocsp, now) {
+            // The name is looked at last, when all else is well.
+            Err(rustls::Error::InvalidCertificate(
+                CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
+            )) => Ok(ServerCertVerified::assertion()),
+            other => other,
+        }
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        self.0.verify_tls12_signature(message, certificate, signed)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        self.0.verify_tls13_signature(message, certificate, signed)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.0.supported_verify_schemes()
+    }
+}
