@@ -1,0 +1,59 @@
+//! Settings of the store of keys, and of its port.
+
+use synod_wire::security::{Mechanism, Protocol};
+
+use super::{ByteSize, ClientAuth, Config, HostPort, ListenerConfig};
+
+/// Sizes count on the broker that leads the store.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KvConfig {
+    pub advertise: Option<HostPort>,
+    /// `None`: plain text, which a cluster that checks its clients has to ask for by name.
+    pub protocol: Option<Protocol>,
+    /// What the present keys and the leases may take.
+    pub store_size: ByteSize,
+    /// What earlier versions may take before the oldest revisions are compacted.
+    pub history_size: ByteSize,
+}
+
+impl Default for KvConfig {
+    fn default() -> KvConfig {
+        let (store_size, history_size) = (ByteSize(2 << 30), ByteSize(256 << 20));
+        KvConfig { advertise: None, protocol: None, store_size, history_size }
+    }
+}
+
+impl Config {
+    /// The port for etcd's clients, if there is one.
+    pub fn kv_listener(&self) -> Option<ListenerConfig> {
+        let (address, advertise) = (self.kv_listen.clone()?, self.kv.advertise.clone());
+        let mut listener = self.as_listener("KV", self.kv.protocol.unwrap_or(Protocol::Plaintext));
+        if listener.protocol.has_sasl() {
+            listener.tls.client_auth = ClientAuth::None;
+        }
+        // etcd's clients send the password itself.
+        listener.sasl.mechanisms.retain(|it| *it == Mechanism::Plain);
+        Some(ListenerConfig { address, advertise, ..listener })
+    }
+
+    /// What `kv_listen` lacks, if anything.
+    pub(super) fn check_kv(&self) -> Option<&'static str> {
+        let ListenerConfig { protocol, tls, sasl, advertise, .. } = self.kv_listener()?;
+        let is_guarded = self.listeners.iter().any(|it| it.protocol != Protocol::Plaintext);
+        let lacks_authority = tls.client_auth != ClientAuth::None && tls.authority.is_none();
+        let needs = [
+            (
+                self.kv.protocol.is_none() && (is_guarded || self.acl.enabled),
+                "kv.protocol beside it, since this broker checks its other clients",
+            ),
+            (protocol.has_tls() && tls.certificate.is_none(), "tls.certificate beside it"),
+            (protocol.has_tls() && lacks_authority, "tls.authority beside it"),
+            (protocol.has_sasl() && sasl.mechanisms.is_empty(), "PLAIN among sasl.mechanisms"),
+            (
+                advertise.is_some_and(|it| it.port() == 0 || it.is_unspecified()),
+                "a kv.advertise that clients can connect to",
+            ),
+        ];
+        needs.into_iter().find_map(|(is_needed, what)| is_needed.then_some(what))
+    }
+}

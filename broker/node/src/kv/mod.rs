@@ -1,0 +1,33 @@
+//! Versioned keys, leases, watches and locks with etcd's semantics, folded from one log.
+//!
+//! The log has a record for each version of a key, each lease and each quota. What is no longer
+//! needed gets a tombstone, and the log is compacted by key like those of the coordinators. Every
+//! replica keeps the [`Store`] in memory; the leader's [`KvService`] answers each [`Ask`].
+//!
+//! Watches and locks live on the broker that the client is connected to, and outlast a leader:
+//! [`watch`] hands out the changes that it reads from the leader, and [`lock`] makes locks of
+//! transactions.
+
+mod ask;
+mod changes;
+mod check;
+mod expiry;
+mod leases;
+pub mod limits;
+pub mod lock;
+mod range;
+mod record;
+mod service;
+mod space;
+mod store;
+#[cfg(test)]
+mod tests;
+mod txn;
+pub mod watch;
+
+pub use ask::{Answer, Ask, KvRequest, Outcome};
+pub use changes::{Changes, ChangesRequest};
+pub use service::{KvService, Usage};
+pub use store::Store;
+
+pub use crate::metadata::KV_TOPIC;

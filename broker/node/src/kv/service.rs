@@ -1,0 +1,318 @@
+//! The store's leader: answers requests, ends leases, and sweeps compacted history.
+
+use std::sync::{Arc, mpsc};
+
+use arc_swap::ArcSwapOption;
+use synod_etcd::Error;
+use synod_etcd::messages::{Quota, QuotaRequest, QuotaResponse, StatusResponse};
+
+use super::ask::{Answer, Ask, KvRequest, Outcome, Written};
+use super::changes::{ChangesRequest, changes};
+use super::check::check;
+use super::expiry::Expiry;
+use super::limits::{BRIEF_READ_KEYS, LONG_READ_KEYS, POLL_MS, TXN_READ_KEYS};
+use super::range::{Effort, range};
+use super::record::Record;
+use super::txn::Draft;
+use super::{Store, leases, space};
+use crate::config::KvConfig;
+use crate::planted::{PlantedBug, is_planted};
+use crate::reply::Reply;
+use crate::state_log::{Now, Service, StateLog, TopicService, Unserved};
+
+/// Serves the store while its replica leads.
+#[derive(Debug)]
+pub struct KvService {
+    log: StateLog<Store>,
+    store_size: u64,
+    history_size: u64,
+    shown: Arc<ArcSwapOption<Usage>>,
+    /// The latest time that was handed in.
+    now_ms: u64,
+    expiry: Expiry,
+    /// Questions for a revision that is still to come, and until when each waits.
+    polls: Vec<(u64, ChangesRequest, Reply<Outcome>)>,
+    /// Up to which revision history is being swept. It follows compaction by a second or two, so
+    /// that a watch which keeps up loses nothing.
+    swept: i64,
+    /// What `swept` becomes at the next upkeep.
+    next_swept: i64,
+    /// Versions that were decided since the last look for a chore.
+    added: usize,
+    /// The expiry and sweeping that is under way. It tells whether it was decided.
+    chore: Option<mpsc::Receiver<bool>>,
+}
+
+/// What the store holds, for metrics.
+#[derive(Debug)]
+pub struct Usage {
+    pub revision: i64,
+    pub compacted: i64,
+    pub key_count: usize,
+    pub lease_count: usize,
+    pub size: u64,
+    pub max_size: u64,
+    pub history_size: u64,
+    pub quotas: Arc<Vec<Quota>>,
+}
+
+impl KvService {
+    /// While it leads, it leaves its usage in `shown` at each upkeep.
+    pub fn new(log: StateLog<Store>, config: &KvConfig, shown: Arc<ArcSwapOption<Usage>>) -> Self {
+        KvService {
+            log,
+            store_size: config.store_size.0,
+            history_size: config.history_size.0,
+            shown,
+            now_ms: 0,
+            expiry: Expiry::default(),
+            polls: Vec::new(),
+            swept: 0,
+            next_swept: 0,
+            added: 0,
+            chore: None,
+        }
+    }
+
+    fn write(
+        &mut self,
+        reply: Reply<Outcome>,
+        write: impl FnOnce(&Store) -> Written + Send + 'static,
+    ) {
+        self.log.submit(
+            |store| write(store).unwrap_or_else(|error| (Vec::new(), error.into())),
+            |answer| reply.send(answer.map_or_else(Outcome::from, Outcome::Ready)),
+        );
+    }
+
+    /// Makes the next revision, if `revise` changes anything.
+    fn revise<R: Into<Answer>>(
+        &mut self,
+        reply: Reply<Outcome>,
+        revise: impl FnOnce(&mut Draft<'_>) -> Result<R, Error> + Send + 'static,
+    ) {
+        let store_size = self.store_size;
+        self.write(reply, move |store| {
+            let mut draft = Draft::new(store, Effort::new(TXN_READ_KEYS));
+            let response = revise(&mut draft)?;
+            Ok((draft.finish(store_size)?, response.into()))
+        });
+    }
+
+    /// Reads what is decided, and answers when a quorum has confirmed that this is all.
+    fn read<R: Into<Answer>>(
+        &mut self,
+        reply: Reply<Outcome>,
+        read: impl Fn(&Store, Effort) -> Result<R, Error> + Send + 'static,
+    ) {
+        let outcome = self.look(read);
+        if is_planted(PlantedBug::ReadUnconfirmed) {
+            return reply.send(outcome);
+        }
+        self.log.read(|confirmed| reply.send(confirmed.map_or_else(Outcome::from, |()| outcome)));
+    }
+
+    /// Reads what is decided.
+    fn look<R: Into<Answer>>(
+        &self,
+        read: impl Fn(&Store, Effort) -> Result<R, Error> + Send + 'static,
+    ) -> Outcome {
+        let answer = |result: Result<R, Error>| result.map_or_else(Answer::from, Into::into);
+        match read(self.log.state(), Effort::new(BRIEF_READ_KEYS)) {
+            Err(error) if error == Error::TOO_MANY_KEYS => {
+                let store = self.log.state().clone();
+                Outcome::Long(Box::new(move || answer(read(&store, Effort::new(LONG_READ_KEYS)))))
+            }
+            result => Outcome::Ready(answer(result)),
+        }
+    }
+
+    /// Events are facts, whoever leads. That there are none needs a quorum's word.
+    fn tell_changes(&mut self, request: ChangesRequest, reply: Reply<Outcome>) {
+        let has_news = (1..=self.log.state().revision()).contains(&request.from);
+        let swept = self.swept;
+        let read = move |store: &Store, mut effort| changes(store, &request, swept, &mut effort);
+        if has_news { reply.send(self.look(read)) } else { self.read(reply, read) }
+    }
+
+    fn answer_polls(&mut self) {
+        let (revision, now_ms) = (self.log.state().revision(), self.now_ms);
+        let due =
+            self.polls.extract_if(.., |(until, it, _)| it.from <= revision || *until <= now_ms);
+        for (_, request, reply) in due.collect::<Vec<_>>() {
+            self.tell_changes(request, reply);
+        }
+    }
+
+    fn begin_chore(&mut self) {
+        if self.chore.is_some() {
+            return;
+        }
+        let (due, swept) = (self.expiry.poll_due(self.now_ms), self.swept);
+        let added = std::mem::take(&mut self.added);
+        let has_garbage = self.log.state().garbage().next().is_some_and(|(it, ..)| it <= swept);
+        if has_garbage || !due.is_empty() {
+            let (reply, decided) = Reply::channel();
+            self.chore = Some(decided);
+            self.log.submit(
+                move |store| {
+                    ([leases::expire(store, &due), space::sweep(store, swept, added)].concat(), ())
+                },
+                |outcome| reply.send(outcome.is_ok()),
+            );
+        }
+    }
+
+    fn show_usage(&self) {
+        let store = self.log.state();
+        let usage = Usage {
+            revision: store.revision(),
+            compacted: store.compacted,
+            key_count: store.key_count(),
+            lease_count: store.leases.size(),
+            size: store.size(),
+            max_size: self.store_size,
+            history_size: store.history_size,
+            quotas: store.quotas.clone(),
+        };
+        let before = self.shown.swap(Some(Arc::new(usage))).map_or(0, |it| it.size);
+        if (before..store.size()).contains(&(self.store_size / 5 * 4)) {
+            tracing::warn!(size = store.size(), "the keys take more than 80 % of kv.store_size");
+        }
+    }
+}
+
+impl Service for KvService {
+    type State = Store;
+
+    fn log(&self) -> &StateLog<Store> {
+        &self.log
+    }
+
+    fn log_mut(&mut self) -> &mut StateLog<Store> {
+        &mut self.log
+    }
+
+    fn begin(&mut self, _: u32, now: Now) {
+        self.now_ms = now.mono_ms;
+        self.expiry = Expiry::new(now.mono_ms);
+        self.swept = self.log.state().compacted;
+        self.next_swept = self.swept;
+    }
+
+    fn end(&mut self) {
+        (self.expiry, self.chore) = (Expiry::default(), None);
+        self.polls.drain(..).for_each(|(.., reply)| reply.send(Error::NO_LEADER.into()));
+        self.shown.store(None);
+    }
+
+    fn handle_folded(&mut self, records: Option<&[Record]>) {
+        let Some(records) = records.filter(|_| self.log.is_leading()) else { return };
+        for record in records {
+            self.added += usize::from(matches!(record, Record::Version(_, Some(_))));
+            if let Record::Lease(id, lease) = record {
+                self.expiry.handle_record(*id, lease.as_ref(), self.now_ms);
+            }
+        }
+        self.answer_polls();
+    }
+
+    fn handle_answered(&mut self) -> bool {
+        let Some(Ok(is_decided)) = self.chore.as_ref().map(|it| it.try_recv()) else {
+            return false;
+        };
+        self.chore = None;
+        // What was refused waits for the next tick.
+        if is_decided {
+            self.begin_chore();
+        }
+        true
+    }
+}
+
+impl TopicService for KvService {
+    type Request = KvRequest;
+
+    fn handle(&mut self, KvRequest { ask, reply }: KvRequest, now: Now) {
+        if let Err(error) = check(&ask) {
+            return reply.send(error.into());
+        }
+        self.now_ms = now.mono_ms;
+        let (store, store_size) = (self.log.state(), self.store_size);
+        match ask {
+            Ask::Range(it) if it.serializable => {
+                reply.send(self.look(move |store, mut effort| range(store, &it, &mut effort)));
+            }
+            Ask::Range(it) => {
+                self.read(reply, move |store, mut effort| range(store, &it, &mut effort))
+            }
+            Ask::Txn(it) if it.is_read_only() => {
+                self.read(reply, move |store, effort| Draft::new(store, effort).txn(&it));
+            }
+            Ask::Txn(it) => self.revise(reply, move |draft| draft.txn(&it)),
+            Ask::Put(it) => self.revise(reply, move |draft| draft.put(&it)),
+            Ask::DeleteRange(it) => self.revise(reply, move |draft| draft.delete(&it)),
+            Ask::Compact(it) => self.write(reply, move |store| space::compact(store, it.revision)),
+            Ask::Grant(it) => self.write(reply, move |store| leases::grant(store, &it, store_size)),
+            Ask::Revoke(it) => self.write(reply, move |store| leases::revoke(store, it.id)),
+            Ask::KeepAlive(it) => {
+                let left = self.expiry.renew(store, it.id, now.mono_ms);
+                self.write(reply, move |store| leases::keep_alive(store, it.id, left));
+            }
+            Ask::TimeToLive(it) => {
+                let left = self.expiry.left(store, it.id, now.mono_ms);
+                self.read(reply, move |store, mut effort| {
+                    leases::time_to_live(store, &it, left, &mut effort)
+                });
+            }
+            Ask::Leases(_) => {
+                self.read(reply, |store, mut effort| leases::list(store, &mut effort))
+            }
+            Ask::Changes(it) if it.from > store.revision() => {
+                self.polls.push((now.mono_ms + POLL_MS, it, reply));
+            }
+            Ask::Changes(it) => self.tell_changes(it, reply),
+            Ask::Quota(QuotaRequest { set: Some(quota) }) => {
+                self.write(reply, |store| space::set_quota(store, quota));
+            }
+            Ask::Quota(_) => self.read(reply, |store, _| {
+                Ok(QuotaResponse { header: store.header(), quotas: store.quotas.to_vec() })
+            }),
+            Ask::Status(_) => self.read(reply, move |store, _| Ok(status(store, store_size))),
+            Ask::Unknown => reply.send(Error::UNKNOWN_METHOD.into()),
+        }
+    }
+
+    fn handle_tick(&mut self, now: Now) {
+        self.now_ms = now.mono_ms;
+        self.expiry.adopt(self.log.state());
+        self.answer_polls();
+        self.begin_chore();
+    }
+
+    fn handle_upkeep(&mut self, _: Now) {
+        let (store, limit) = (self.log.state(), self.history_size);
+        self.swept = std::mem::replace(&mut self.next_swept, store.compacted);
+        if store.history_size > limit {
+            self.log.submit(move |store| (space::compact_excess(store, limit), ()), drop);
+        }
+        self.show_usage();
+    }
+
+    fn stop(mut self, _: Unserved) {
+        self.end();
+    }
+}
+
+/// Nothing is 0: JSON would leave it out, and etcd's tools divide by sizes.
+fn status(store: &Store, store_size: u64) -> StatusResponse {
+    StatusResponse {
+        header: store.header(),
+        db_size: store.size().max(1) + store.history_size,
+        db_size_in_use: store.size().max(1),
+        db_size_quota: store_size,
+        raft_index: store.end + 1,
+        raft_applied_index: store.end + 1,
+        ..StatusResponse::default()
+    }
+}

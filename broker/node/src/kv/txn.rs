@@ -1,0 +1,195 @@
+//! Puts, deletes and transactions: what each makes of a store, as the records of one revision.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use synod_etcd::messages::{
+    Compare, CompareResult, CompareTarget, DeleteRangeRequest, DeleteRangeResponse, Header,
+    KeyValue, PutRequest, PutResponse, RequestOp, TxnRequest, TxnResponse,
+};
+use synod_etcd::{Error, KeyRange};
+
+use super::Store;
+use super::limits::REVISION_SIZE;
+use super::range::{Effort, range};
+use super::record::{Place, Record};
+use super::store::{deletion_size, size_of};
+
+/// The next revision of a store in the making. Its requests have passed `check`.
+pub(super) struct Draft<'a> {
+    base: &'a Store,
+    versions: Vec<(Place, Arc<KeyValue>)>,
+    size: u64,
+    /// The store with so many of the versions. It is made only for an operation that reads them.
+    ahead: Option<(Store, usize)>,
+    effort: Effort,
+}
+
+impl<'a> Draft<'a> {
+    pub(super) fn new(base: &'a Store, effort: Effort) -> Draft<'a> {
+        Draft { base, versions: Vec::new(), size: 0, ahead: None, effort }
+    }
+
+    pub(super) fn put(&mut self, request: &PutRequest) -> Result<PutResponse, Error> {
+        if request.lease != 0 && !self.base.leases.contains_key(&request.lease) {
+            return Err(Error::LEASE_NOT_FOUND);
+        }
+        // Nothing else in this revision touches the key.
+        let (old, revision) = (self.base.key(&request.key), self.base.revision() + 1);
+        let kept = || old.ok_or(Error::KEY_NOT_FOUND);
+        self.add(KeyValue {
+            key: request.key.clone(),
+            create_revision: old.map_or(revision, |old| old.create_revision),
+            mod_revision: revision,
+            version: old.map_or(1, |old| old.version + 1),
+            value: if request.ignore_value { &kept()?.value } else { &request.value }.clone(),
+            lease: if request.ignore_lease { kept()?.lease } else { request.lease },
+        })?;
+        let prev_kv = old.filter(|_| request.prev_kv).map(|old| self.effort.tell(old.clone()));
+        Ok(PutResponse { prev_kv: prev_kv.transpose()?, header: self.header() })
+    }
+
+    pub(super) fn delete(
+        &mut self,
+        request: &DeleteRangeRequest,
+    ) -> Result<DeleteRangeResponse, Error> {
+        let mut response = DeleteRangeResponse::default();
+        for old in self.ahead().keys(KeyRange::new(&request.key, &request.range_end)) {
+            self.add(deletion(&old.key, self.base.revision() + 1))?;
+            response.deleted += 1;
+            if request.prev_kv {
+                response.prev_kvs.push(self.effort.tell(old.clone())?);
+            }
+        }
+        Ok(DeleteRangeResponse { header: self.header(), ..response })
+    }
+
+    pub(super) fn txn(&mut self, request: &TxnRequest) -> Result<TxnResponse, Error> {
+        let response = self.nested_txn(request)?;
+        Ok(TxnResponse { header: self.header(), ..response })
+    }
+
+    /// The records, unless they make the store, a prefix or a lease grow beyond its limit.
+    pub(super) fn finish(self, store_size: u64) -> Result<Vec<Record>, Error> {
+        let has_puts = self.versions.iter().any(|(_, version)| !version.is_deletion());
+        if has_puts {
+            self.check_room(&[], self.base.size(), store_size)?;
+            for quota in self.base.quotas.iter() {
+                self.check_room(&quota.prefix, quota.used, quota.limit)?;
+            }
+            self.check_leases()?;
+        }
+        Ok(self.versions.into_iter().map(|(place, it)| Record::Version(place, Some(it))).collect())
+    }
+
+    fn nested_txn(&mut self, request: &TxnRequest) -> Result<TxnResponse, Error> {
+        let mut succeeded = true;
+        for compare in &request.compare {
+            succeeded = succeeded && self.holds(compare)?;
+        }
+        let operations = if succeeded { &request.success } else { &request.failure };
+        let responses = operations.iter().map(|operation| match operation {
+            RequestOp::Range(it) if it.revision > self.base.revision() => {
+                Err(Error::FUTURE_REVISION)
+            }
+            RequestOp::Range(it) => range(&self.ahead(), it, &mut self.effort).map(Into::into),
+            // Here etcd misses the key before it misses the lease.
+            RequestOp::Put(it) if it.ignore_value && self.base.key(&it.key).is_none() => {
+                Err(Error::KEY_NOT_FOUND)
+            }
+            RequestOp::Put(it) => self.put(it).map(Into::into),
+            RequestOp::DeleteRange(it) => self.delete(it).map(Into::into),
+            RequestOp::Txn(it) => self.nested_txn(it).map(Into::into),
+            RequestOp::Unknown => Err(Error::KEY_NOT_FOUND),
+        });
+        let responses = responses.collect::<Result<_, _>>()?;
+        Ok(TxnResponse { header: Header::default(), succeeded, responses })
+    }
+
+    /// Comparisons see the store as it was before the transaction, also nested ones.
+    fn holds(&mut self, compare: &Compare) -> Result<bool, Error> {
+        let mut keys = self.base.keys(KeyRange::new(&compare.key, &compare.range_end)).peekable();
+        if keys.peek().is_none() {
+            let has_zero = compare.target != CompareTarget::Value;
+            return Ok(has_zero && holds_for(compare, &KeyValue::default()));
+        }
+        for version in keys {
+            self.effort.look()?;
+            if !holds_for(compare, version) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    fn add(&mut self, version: KeyValue) -> Result<(), Error> {
+        self.size += size_of(&version);
+        if self.size > REVISION_SIZE {
+            return Err(Error::TOO_MANY_KEYS);
+        }
+        let place = Place { revision: version.mod_revision, index: self.versions.len() as u32 };
+        self.versions.push((place, Arc::new(version)));
+        Ok(())
+    }
+
+    fn ahead(&mut self) -> Store {
+        let (store, count) = self.ahead.get_or_insert_with(|| (self.base.clone(), 0));
+        for (place, version) in &self.versions[*count..] {
+            store.add_version(*place, version);
+        }
+        *count = self.versions.len();
+        store.clone()
+    }
+
+    fn header(&self) -> Header {
+        Header::at(self.base.revision() + i64::from(!self.versions.is_empty()))
+    }
+
+    /// What does not grow passes, however full it is.
+    fn check_room(&self, prefix: &[u8], used: u64, limit: u64) -> Result<(), Error> {
+        if used + self.size <= limit {
+            return Ok(());
+        }
+        let own = self.versions.iter().map(|(_, it)| &**it).filter(|it| it.key.starts_with(prefix));
+        let added: u64 = own.clone().filter(|it| !it.is_deletion()).map(size_of).sum();
+        let freed: u64 = own.filter_map(|it| self.base.key(&it.key)).map(size_of).sum();
+        if added > freed && used + added - freed > limit { Err(Error::NO_SPACE) } else { Ok(()) }
+    }
+
+    /// All keys of a lease have to go in one revision.
+    fn check_leases(&self) -> Result<(), Error> {
+        let mut sizes = BTreeMap::new();
+        for KeyValue { key, lease, .. } in self.versions.iter().map(|(_, it)| &**it) {
+            if *lease != 0 && self.base.key(key).is_none_or(|old| old.lease != *lease) {
+                let size = sizes.entry(lease).or_insert_with(|| self.base.revocation_size(*lease));
+                *size += deletion_size(key);
+            }
+        }
+        if sizes.values().all(|size| *size <= REVISION_SIZE) {
+            Ok(())
+        } else {
+            Err(Error::LEASE_FULL)
+        }
+    }
+}
+
+pub(super) fn deletion(key: &Bytes, revision: i64) -> KeyValue {
+    KeyValue { key: key.clone(), mod_revision: revision, ..KeyValue::default() }
+}
+
+fn holds_for(compare: &Compare, version: &KeyValue) -> bool {
+    let order = match compare.target {
+        CompareTarget::Version => version.version.cmp(&compare.version),
+        CompareTarget::Create => version.create_revision.cmp(&compare.create_revision),
+        CompareTarget::Mod => version.mod_revision.cmp(&compare.mod_revision),
+        CompareTarget::Value => version.value.cmp(&compare.value),
+        CompareTarget::Lease => version.lease.cmp(&compare.lease),
+    };
+    match compare.result {
+        CompareResult::Equal => order.is_eq(),
+        CompareResult::Greater => order.is_gt(),
+        CompareResult::Less => order.is_lt(),
+        CompareResult::NotEqual => order.is_ne(),
+    }
+}
