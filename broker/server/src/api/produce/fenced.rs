@@ -1,0 +1,54 @@
+//! Batches for a topic with `fence.lock`: their producer's token, and whether it holds the lock.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use synod_etcd::messages::RangeResponse;
+use synod_node::kv::lock;
+use synod_node::partition::PartitionView;
+use synod_node::partition::fence::{Claim, Fence, token_of};
+use synod_wire::ErrorCode;
+
+use super::validate::Refusal;
+use crate::api::Call;
+use crate::kv_leader::{appointed, ask};
+
+/// Makes the claims of one request.
+#[derive(Debug, Default)]
+pub(super) struct Claims {
+    /// Locks that could not be read. The request does not wait for them again with each partition.
+    unreadable: BTreeSet<Arc<str>>,
+}
+
+impl Claims {
+    /// The shard has the last word, also on an old token: it alone knows a repeat.
+    pub(super) async fn make(
+        &mut self,
+        call: &Call,
+        view: &PartitionView,
+    ) -> Result<Option<Box<Claim>>, Refusal> {
+        let Some(lock) = view.config().fence_lock.clone() else { return Ok(None) };
+        let refuse = |code: ErrorCode, text| Refusal { message: Some(text), ..code.into() };
+        let token = call.header.client_id.as_deref().and_then(token_of).ok_or_else(|| {
+            let text = format!("the lock {lock} fences this topic: put fence-TOKEN into client.id");
+            refuse(ErrorCode::POLICY_VIOLATION, text)
+        })?;
+        let round = view.leading_round().ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
+        let mut claim = Claim { fence: Fence { lock: lock.clone(), round, token }, holds: false };
+        if claim.is_above(view.fence().as_deref()) {
+            // Producers try again after this code.
+            let unknown = || refuse(ErrorCode::NOT_ENOUGH_REPLICAS, format!("cannot read {lock}"));
+            let holder = Box::pin(self.holder(call, &lock)).await.ok_or_else(unknown)?;
+            claim.holds = holder.kvs.first().is_some_and(|it| it.create_revision == token);
+        }
+        Ok(Some(Box::new(claim)))
+    }
+
+    async fn holder(&mut self, call: &Call, name: &Arc<str>) -> Option<RangeResponse> {
+        if self.unreadable.contains(name) || appointed(&call.context.image()).is_none() {
+            return None;
+        }
+        let read = ask(call.context.broker(), lock::holder(name.as_bytes())).await;
+        read.inspect_err(|_| _ = self.unreadable.insert(name.clone())).ok()
+    }
+}

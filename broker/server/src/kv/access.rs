@@ -1,0 +1,108 @@
+//! Who a client is, and what it may do. To the access rules the store is the topic of its log.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+
+use hyper::HeaderMap;
+use hyper::header::AUTHORIZATION;
+use synod_etcd::Error;
+use synod_etcd::messages::{AuthenticateRequest, AuthenticateResponse};
+use synod_node::kv::KV_TOPIC;
+use synod_wire::security::Operation::{AlterConfigs, Read, Write};
+use synod_wire::security::ResourceType::Topic;
+use tokio::time::{Instant, sleep_until};
+
+use super::Port;
+use super::connection::Client;
+use crate::audit::{AUDIT, field};
+use crate::clock::unix_time_ms;
+use crate::context::{Context, Rights};
+use crate::limits::LOGIN_FAILURE_DELAY;
+use crate::security::{Failure, check_password, tokens};
+
+/// Every request needs it: writes tell of what was there, too.
+pub(super) const READ: Rights = &[(Read, Topic)];
+pub(super) const WRITE: Rights = &[(Write, Topic)];
+pub(super) const SET_QUOTAS: Rights = &[(AlterConfigs, Topic)];
+
+/// Who has sent a request.
+#[derive(Clone, Debug)]
+pub(super) struct Caller {
+    pub(super) client: Arc<Client>,
+    token: Option<Arc<str>>,
+}
+
+impl Caller {
+    pub(super) fn new(client: Arc<Client>, headers: &HeaderMap) -> Caller {
+        let token = headers.get("token").or_else(|| headers.get(AUTHORIZATION));
+        let token =
+            token.and_then(|it| Some(it.to_str().ok()?.trim_start_matches("Bearer ").into()));
+        Caller { client, token }
+    }
+
+    /// Goes by the users and rules of now.
+    pub(super) fn check(&self, rights: Rights) -> Result<(), Error> {
+        let Client { port, local, peer, user, admitted, .. } = &*self.client;
+        let user = match user {
+            Some(user) => user,
+            None => {
+                let token = self.token.as_ref().ok_or(Error::NO_USER)?;
+                &tokens::verify(port.broker.image().security(), token, unix_time_ms())
+                    .ok_or(Error::INVALID_TOKEN)?
+            }
+        };
+        admitted.fetch_add(1, Relaxed);
+        if !port.broker.config().acl.enabled {
+            return Ok(());
+        }
+        let context = Context::new(port.broker.clone(), Some(port.listener.clone()), *local, *peer);
+        context.note_user(user);
+        context.with_rights(rights).check(Topic, KV_TOPIC).or(Err(Error::PERMISSION_DENIED))
+    }
+}
+
+pub(super) async fn authenticate(
+    client: &Client,
+    AuthenticateRequest { name, password }: AuthenticateRequest,
+) -> Result<AuthenticateResponse, Error> {
+    let Client { port, peer, user: None, .. } = client else { return Err(Error::NO_LOGINS) };
+    let (image, arrived) = (port.broker.image(), Instant::now());
+    let user =
+        note_login(port, *peer, "PLAIN", check_password(image.security(), &name, &password).await);
+    let end_ms = match i64::try_from(port.listener.config.sasl.session_lifetime.as_millis()) {
+        Ok(0) | Err(_) => i64::MAX,
+        Ok(lifetime_ms) => unix_time_ms() + lifetime_ms,
+    };
+    let Some(token) = user.and_then(|user| tokens::issue(image.security(), &user, end_ms)) else {
+        sleep_until(arrived + LOGIN_FAILURE_DELAY).await;
+        return Err(Error::LOGIN_FAILED);
+    };
+    client.admitted.fetch_add(1, Relaxed);
+    Ok(AuthenticateResponse { token: token.into(), ..AuthenticateResponse::default() })
+}
+
+/// Counts and logs what came of a login. Returns the user.
+pub(super) fn note_login(
+    port: &Port,
+    peer: SocketAddr,
+    mechanism: &str,
+    outcome: Result<String, Failure>,
+) -> Option<String> {
+    let (metrics, host) = (&port.broker.metrics().security, peer.ip());
+    let listener = &port.listener.config.name;
+    match &outcome {
+        Ok(user) => {
+            metrics.logins.add(1);
+            let principal = format!("User:{user}");
+            let principal = field(&principal);
+            tracing::debug!(target: AUDIT, principal, %host, listener, mechanism, "logged in");
+        }
+        Err(Failure { user, reason }) => {
+            metrics.failed_logins.add(1);
+            let (user, reason) = (field(user), field(reason));
+            tracing::info!(target: AUDIT, user, %host, listener, mechanism, reason, "login failed");
+        }
+    }
+    outcome.ok()
+}

@@ -1,0 +1,106 @@
+//! The port for etcd's clients: gRPC and its JSON gateway.
+//!
+//! `connection` takes clients, `routes` hands each request to its method, `exchange` reads and
+//! writes either encoding. Most methods are one question to the store's leader.
+
+mod access;
+mod connection;
+mod exchange;
+mod locks;
+mod members;
+mod memory;
+mod routes;
+mod watching;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use synod_etcd::Error;
+use synod_node::kv::{Answer, Ask, KV_TOPIC};
+use synod_node::metadata::record::GROWTH_LEVEL;
+use tokio::net::TcpListener;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use self::memory::Memory;
+use self::watching::Feed;
+use crate::api::internal_topics::ensure;
+use crate::broker::Broker;
+use crate::clients::ConnectionSlots;
+use crate::context::Context;
+use crate::kv_leader;
+use crate::metrics::kv::PortMetrics;
+use crate::security::Listener;
+
+/// Pause before the broker tries something of its own again.
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// What the connections of the port share.
+#[derive(Debug)]
+pub(crate) struct Port {
+    broker: Arc<Broker>,
+    listener: Arc<Listener>,
+    feed: Feed,
+    memory: Memory,
+    stop: CancellationToken,
+}
+
+impl Port {
+    pub(crate) fn new(
+        broker: Arc<Broker>,
+        listener: Arc<Listener>,
+        stop: CancellationToken,
+    ) -> Port {
+        Port { broker, listener, feed: Feed::default(), memory: Memory::default(), stop }
+    }
+
+    /// Serves until it is stopped.
+    pub(crate) async fn serve(self, socket: TcpListener, slots: ConnectionSlots) {
+        let port = Arc::new(self);
+        port.metrics().connections.set(0);
+        tokio::spawn(create_log(port.broker.clone()));
+        tokio::spawn(watching::feed(port.clone()));
+        connection::accept(port, socket, slots).await;
+    }
+
+    async fn ask<R>(&self, ask: impl Into<Ask>) -> Result<R, Error>
+    where
+        Option<R>: From<Answer>,
+    {
+        kv_leader::ask(&self.broker, ask).await
+    }
+
+    /// Reads, however long the store is without a leader.
+    async fn read_patiently<R>(&self, ask: impl Into<Ask> + Clone) -> Result<R, Error>
+    where
+        Option<R>: From<Answer>,
+    {
+        loop {
+            match self.ask(ask.clone()).await {
+                Err(error) if ask.clone().into().may_repeat(&error) => {}
+                result => return result,
+            }
+        }
+    }
+
+    fn metrics(&self) -> &PortMetrics {
+        self.broker.metrics().kv.port()
+    }
+}
+
+/// The first broker with this port creates the store, once there are brokers for all its replicas.
+async fn create_log(broker: Arc<Broker>) {
+    let address = broker.kafka_address();
+    let context = Context::new(broker, None, address, address);
+    // An older release would neither serve the log nor keep Kafka's clients out of it.
+    let is_known = || context.image().has_level(GROWTH_LEVEL);
+    if !is_known() {
+        tracing::warn!("keys are served once the whole cluster has taken up this release");
+    }
+    while context.image().topic(KV_TOPIC).is_none() {
+        if is_known() {
+            ensure(&context, KV_TOPIC).await;
+        }
+        sleep(PAUSE).await;
+    }
+}

@@ -1,0 +1,76 @@
+//! The store of keys and its port. A broker that has neither tells nothing of them.
+
+use std::sync::{Arc, OnceLock};
+
+use arc_swap::ArcSwapOption;
+use synod_etcd::Method;
+use synod_node::kv::Usage;
+
+use super::encode::{Encoder, Kind, label};
+use super::{Counter, Gauge, Histogram};
+
+#[derive(Debug, Default)]
+pub(crate) struct KvMetrics {
+    /// While this broker leads the store.
+    pub(crate) usage: Arc<ArcSwapOption<Usage>>,
+    port: OnceLock<Box<PortMetrics>>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct PortMetrics {
+    /// By method.
+    pub(crate) latencies: [Histogram; Method::ALL.len()],
+    pub(crate) errors: [Counter; Method::ALL.len()],
+    pub(crate) connections: Gauge,
+    pub(crate) watches: Gauge,
+}
+
+impl KvMetrics {
+    pub(crate) fn port(&self) -> &PortMetrics {
+        self.port.get_or_init(Box::default)
+    }
+
+    pub(super) fn write(&self, out: &mut Encoder) {
+        if let Some(port) = self.port.get() {
+            write_port(port, out);
+        }
+        if let Some(usage) = &*self.usage.load() {
+            write_usage(usage, out);
+        }
+    }
+}
+
+fn write_port(port: &PortMetrics, out: &mut Encoder) {
+    let methods = Method::ALL.iter().map(|it| (*it as usize, label("method", it.name())));
+    let used: Vec<_> = methods.filter(|(index, _)| port.latencies[*index].count() > 0).collect();
+    let help = "Time until a request of etcd's API was answered, or its stream began.";
+    out.family("synod_kv_request_duration_seconds", Kind::Histogram, help);
+    used.iter().for_each(|(index, labels)| out.histogram(labels, &port.latencies[*index]));
+    out.family("synod_kv_errors_total", Kind::Counter, "Requests of etcd's API that failed.");
+    used.iter().for_each(|(index, labels)| out.sample(labels, port.errors[*index].value()));
+    for (name, help, gauge) in [
+        ("synod_kv_connections", "Connections of etcd's clients.", &port.connections),
+        ("synod_kv_watches", "Watches on this broker, those of waiting locks too.", &port.watches),
+    ] {
+        out.single(name, Kind::Gauge, help, gauge.value());
+    }
+}
+
+fn write_usage(usage: &Usage, out: &mut Encoder) {
+    for (name, help, value) in [
+        ("synod_kv_revision", "The revision of the store.", usage.revision.unsigned_abs()),
+        ("synod_kv_compacted_revision", "Where history begins.", usage.compacted.unsigned_abs()),
+        ("synod_kv_keys", "Present keys.", usage.key_count as u64),
+        ("synod_kv_leases", "Leases.", usage.lease_count as u64),
+        ("synod_kv_used_bytes", "What present keys and leases count for.", usage.size),
+        ("synod_kv_limit_bytes", "The setting kv.store_size.", usage.max_size),
+        ("synod_kv_history_bytes", "What earlier versions count for.", usage.history_size),
+    ] {
+        out.single(name, Kind::Gauge, help, value);
+    }
+    let prefix = |prefix: &[u8]| label("prefix", &prefix.escape_ascii().to_string());
+    out.family("synod_kv_quota_used_bytes", Kind::Gauge, "What the keys of a prefix count for.");
+    usage.quotas.iter().for_each(|quota| out.sample(&prefix(&quota.prefix), quota.used));
+    out.family("synod_kv_quota_limit_bytes", Kind::Gauge, "The quota of a prefix.");
+    usage.quotas.iter().for_each(|quota| out.sample(&prefix(&quota.prefix), quota.limit));
+}

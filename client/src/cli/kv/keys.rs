@@ -1,0 +1,327 @@
+//! `synod kv`.
+
+use std::ffi::OsString;
+use std::io::{self, IsTerminal, Read, Write};
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use bytes::Bytes;
+use clap::{Args, Subcommand};
+use serde_json::{Value, json};
+use synod_etcd::messages::{
+    CompactionRequest, Compare, CompareTarget, DeleteRangeRequest, DeleteRangeResponse, Done,
+    Empty, Event, KeyValue, PutRequest, Quota, QuotaRequest, QuotaResponse, RangeRequest,
+    RangeResponse, TxnRequest, TxnResponse, WatchCreateRequest, WatchRequest, WatchResponse,
+};
+use synod_etcd::{Error, KeyRange, Method};
+use synod_wire::security::Escaped;
+
+use super::connection::Responses;
+use super::lease::{parse_id, shown_id};
+use super::store::{Store, StoreArgs};
+use crate::cli::cluster::bytes;
+use crate::cli::output::{Failure, print, print_table};
+use crate::cli::stop;
+
+/// Bytes of standard input that are read for a value: more than any broker takes.
+const VALUE_SIZE: u64 = 2 << 20;
+
+/// What `synod kv` does.
+#[derive(Debug, Subcommand)]
+#[non_exhaustive]
+pub enum KvCommand {
+    /// Print the value of a key, or all keys of a prefix with theirs
+    Get(GetArgs),
+    /// Set a key
+    Put(PutArgs),
+    /// Delete a key, or all keys of a prefix
+    Delete(Keys),
+    /// Print each change of a key, or of the keys of a prefix
+    Watch(WatchArgs),
+    /// Forget the history before a revision
+    Compact(CompactArgs),
+    /// List the quotas of prefixes, or set one
+    Quota(QuotaArgs),
+}
+
+#[derive(Debug, Args)]
+pub struct Keys {
+    /// The key
+    key: OsString,
+    /// All keys that begin with it
+    #[arg(long)]
+    prefix: bool,
+    #[command(flatten)]
+    store: StoreArgs,
+}
+
+#[derive(Debug, Args)]
+pub struct GetArgs {
+    /// As it was at this revision
+    #[arg(long, value_name = "N", value_parser = 1..)]
+    revision: Option<i64>,
+    /// At most so many keys
+    #[arg(long, value_name = "N", value_parser = 1..)]
+    limit: Option<i64>,
+    /// Leave the values out
+    #[arg(long, requires = "prefix")]
+    keys_only: bool,
+    #[command(flatten)]
+    keys: Keys,
+}
+
+#[derive(Debug, Args)]
+pub struct PutArgs {
+    /// The key
+    key: OsString,
+    /// Its value; unset: standard input
+    #[arg(allow_negative_numbers = true)]
+    value: Option<OsString>,
+    /// The key ends with this lease
+    #[arg(long, value_name = "ID", value_parser = parse_id)]
+    lease: Option<i64>,
+    /// Only if the key was last changed at this revision; 0: only if it does not exist
+    #[arg(long, value_name = "N", value_parser = 0..)]
+    if_revision: Option<i64>,
+    #[command(flatten)]
+    store: StoreArgs,
+}
+
+#[derive(Debug, Args)]
+pub struct WatchArgs {
+    /// Begin with this revision; unset: with the next
+    #[arg(long, value_name = "N", value_parser = 1..)]
+    revision: Option<i64>,
+    /// End after so many changes
+    #[arg(short, long, value_name = "N", value_parser = 1..)]
+    count: Option<i64>,
+    #[command(flatten)]
+    keys: Keys,
+}
+
+#[derive(Debug, Args)]
+pub struct CompactArgs {
+    /// The oldest revision that stays
+    #[arg(value_parser = 1..)]
+    revision: i64,
+    #[command(flatten)]
+    store: StoreArgs,
+}
+
+#[derive(Debug, Args)]
+pub struct QuotaArgs {
+    /// The prefix whose quota is set
+    #[arg(requires = "size")]
+    prefix: Option<OsString>,
+    /// What its keys may take, such as 64MiB; 0 takes the quota away
+    #[arg(value_parser = parse_size)]
+    size: Option<u64>,
+    #[command(flatten)]
+    store: StoreArgs,
+}
+
+impl Keys {
+    fn range(&self) -> KeyRange {
+        let key = raw(&self.key);
+        if self.prefix { KeyRange::prefixed(&key) } else { KeyRange { key, end: Bytes::new() } }
+    }
+}
+
+pub(super) async fn run(command: KvCommand) -> Result<(), Failure> {
+    match command {
+        KvCommand::Get(args) => get(args).await,
+        KvCommand::Put(args) => put(args).await,
+        KvCommand::Delete(keys) => delete(keys).await,
+        KvCommand::Watch(args) => tokio::select! {
+            watched = watch(args) => watched,
+            () = stop::asked() => Ok(()),
+        },
+        KvCommand::Compact(CompactArgs { revision, store }) => {
+            let request = CompactionRequest { revision };
+            store.store().await?.write::<Done>(Method::Compact, &request).await?;
+            store.admin.show(&json!({"compacted": revision}), |_| {
+                print(&format!("compacted {revision}\n"))
+            })
+        }
+        KvCommand::Quota(args) => quota(args).await,
+    }
+}
+
+async fn get(GetArgs { revision, limit, keys_only, keys }: GetArgs) -> Result<(), Failure> {
+    let (revision, limit) = (revision.unwrap_or(0), limit.unwrap_or(0));
+    let request = RangeRequest { revision, limit, keys_only, ..keys.range().into() };
+    let RangeResponse { header, kvs, count, .. } =
+        keys.store.store().await?.read(Method::Range, &request).await?;
+    if kvs.is_empty() && !keys.prefix {
+        return Err(Failure::failed(format!("there is no key {}", keys.key.display())));
+    }
+    let versions = Value::from_iter(kvs.iter().map(as_json));
+    let all = json!({"revision": header.revision, "count": count, "keys": versions});
+    keys.store.admin.show(&all, |_| {
+        kvs.iter().try_for_each(|KeyValue { key, value, .. }| match (keys.prefix, keys_only) {
+            (false, _) => print_value(value),
+            (true, true) => print(&format!("{}\n", text(key))),
+            (true, false) => print(&format!("{}\t{}\n", text(key), text(value))),
+        })
+    })
+}
+
+async fn put(args: PutArgs) -> Result<(), Failure> {
+    let (key, value) = (raw(&args.key), args.value.as_ref().map_or_else(input, |it| Ok(raw(it)))?);
+    let compare = Vec::from_iter(args.if_revision.map(|mod_revision| Compare {
+        key: key.clone(),
+        target: CompareTarget::Mod,
+        mod_revision,
+        ..Compare::default()
+    }));
+    let put = PutRequest { key, value, lease: args.lease.unwrap_or(0), ..PutRequest::default() };
+    let request = TxnRequest { compare, success: vec![put.into()], failure: Vec::new() };
+    let response: TxnResponse = args.store.store().await?.write(Method::Txn, &request).await?;
+    if !response.succeeded {
+        return Err(Failure::failed(format!("{} is at another revision", args.key.display())));
+    }
+    let revision = response.header.revision;
+    args.store
+        .admin
+        .show(&json!({"revision": revision}), |_| print(&format!("revision {revision}\n")))
+}
+
+async fn delete(keys: Keys) -> Result<(), Failure> {
+    let KeyRange { key, end: range_end } = keys.range();
+    let request = DeleteRangeRequest { key, range_end, prev_kv: false };
+    let DeleteRangeResponse { header, deleted, .. } =
+        keys.store.store().await?.write(Method::DeleteRange, &request).await?;
+    let result = json!({"revision": header.revision, "deleted": deleted});
+    keys.store.admin.show(&result, |_| print(&format!("deleted {deleted}\n")))
+}
+
+/// Goes on with another broker where it was, for as long as it takes.
+async fn watch(WatchArgs { revision, count, keys }: WatchArgs) -> Result<(), Failure> {
+    let mut store = keys.store.store().await?;
+    let now = store.read::<Done>(Method::Status, &Empty {}).await?.header.revision;
+    let (KeyRange { key, end: range_end }, start_revision) =
+        (keys.range(), revision.unwrap_or(now + 1));
+    let mut request = WatchCreateRequest {
+        key,
+        range_end,
+        start_revision,
+        progress_notify: true,
+        ..Default::default()
+    };
+    let (mut stream, mut left) = (None, count.unwrap_or(i64::MAX));
+    loop {
+        let response = next_of_watch(&mut store, &mut stream, &request).await?;
+        if response.canceled {
+            return Err(Failure::failed(match response.compact_revision {
+                0 => response.cancel_reason.into_owned(),
+                revision => format!("the history before revision {revision} is compacted"),
+            }));
+        }
+        for Event { kv, .. } in &response.events {
+            print_change(kv, keys.store.admin.json)?;
+            left -= 1;
+            if left == 0 {
+                return Ok(());
+            }
+        }
+        if !response.created {
+            let last = response.events.last().map(|event| event.kv.mod_revision);
+            request.start_revision = last.unwrap_or(response.header.revision) + 1;
+        }
+    }
+}
+
+async fn next_of_watch(
+    store: &mut Store,
+    stream: &mut Option<Responses>,
+    request: &WatchCreateRequest,
+) -> Result<WatchResponse, Error> {
+    loop {
+        let open = match stream.take() {
+            Some(open) => Ok(open),
+            None => store.call(Method::Watch, &WatchRequest::Create(request.clone())).await,
+        };
+        match async { stream.insert(open?).next().await }.await {
+            Ok(response) => return Ok(response),
+            Err(error) => store.fail_over(error).await?,
+        }
+        *stream = None;
+    }
+}
+
+async fn quota(args: QuotaArgs) -> Result<(), Failure> {
+    let mut store = args.store.store().await?;
+    if let Some((prefix, limit)) = args.prefix.zip(args.size) {
+        let set = Some(Quota { prefix: raw(&prefix), limit, used: 0 });
+        store.write::<Done>(Method::Quota, &QuotaRequest { set }).await?;
+    }
+    let QuotaResponse { quotas, .. } = store.read(Method::Quota, &QuotaRequest::default()).await?;
+    let prefix = |it: &Quota| String::from_utf8_lossy(&it.prefix).into_owned();
+    let all =
+        quotas.iter().map(|it| json!({"prefix": prefix(it), "used": it.used, "limit": it.limit}));
+    let rows = quotas.iter().map(|it| [prefix(it), bytes(Some(it.used)), bytes(Some(it.limit))]);
+    args.store.admin.show(&Value::from_iter(all), |_| {
+        print_table(["PREFIX", "USED", "LIMIT"], &Vec::from_iter(rows))
+    })
+}
+
+/// A program gets the bytes as they are, and a terminal nothing that steers it.
+fn print_value(value: &[u8]) -> Result<(), Failure> {
+    if io::stdout().is_terminal() {
+        return value.split(|it| *it == b'\n').try_for_each(|line| print(&(text(line) + "\n")));
+    }
+    io::stdout().write_all(value)?;
+    print("\n")
+}
+
+fn print_change(version: &KeyValue, is_json: bool) -> Result<(), Failure> {
+    let kind = if version.is_deletion() { "delete" } else { "put" };
+    if is_json {
+        let mut change = as_json(version);
+        change["type"] = kind.into();
+        return print(&format!("{change}\n"));
+    }
+    let KeyValue { mod_revision, key, value, .. } = version;
+    print(&format!("{mod_revision}\t{kind}\t{}\t{}\n", text(key), text(value)))
+}
+
+/// What is no text comes as `key_base64` or `value_base64`.
+fn as_json(version: &KeyValue) -> Value {
+    let mut object = json!({
+        "create_revision": version.create_revision,
+        "mod_revision": version.mod_revision,
+        "version": version.version,
+        "lease": (version.lease != 0).then(|| shown_id(version.lease)),
+    });
+    for (name, bytes) in [("key", &version.key), ("value", &version.value)] {
+        match str::from_utf8(bytes) {
+            Ok(text) => object[name] = text.into(),
+            Err(_) => object[format!("{name}_base64")] = BASE64_STANDARD.encode(bytes).into(),
+        }
+    }
+    object
+}
+
+fn input() -> Result<Bytes, Failure> {
+    let mut value = Vec::new();
+    let read = io::stdin().take(VALUE_SIZE).read_to_end(&mut value);
+    match read.map_err(|error| Failure::failed(format!("cannot read the value: {error}")))? {
+        size if size as u64 == VALUE_SIZE => Err(Error::REQUEST_TOO_LARGE.into()),
+        _ => Ok(value.into()),
+    }
+}
+
+fn raw(argument: &OsString) -> Bytes {
+    Bytes::copy_from_slice(argument.as_encoded_bytes())
+}
+
+fn text(bytes: &[u8]) -> String {
+    Escaped(&String::from_utf8_lossy(bytes)).to_string()
+}
+
+fn parse_size(text: &str) -> Result<u64, &'static str> {
+    let units = [("KiB", 10), ("MiB", 20), ("GiB", 30), ("", 0)];
+    let size = |(unit, shift): (&str, u32)| {
+        text.strip_suffix(unit)?.parse::<u64>().ok()?.checked_mul(1u64 << shift)
+    };
+    units.into_iter().find_map(size).ok_or("give a size such as 65536, 64KiB or 100MiB")
+}

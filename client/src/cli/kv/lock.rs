@@ -1,0 +1,144 @@
+//! `synod lock`.
+
+use std::ffi::OsString;
+use std::os::unix::process::ExitStatusExt;
+use std::pin::pin;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use clap::Args;
+use clap::builder::NonEmptyStringValueParser;
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::json;
+use synod_etcd::messages::{CampaignRequest, CampaignResponse, LeaderKey};
+use synod_etcd::{Error, Method};
+use tokio::process::{Child, Command};
+use tokio::time::{sleep, timeout};
+
+use super::lease::{Lease, grant, revoke, shown_id};
+use super::store::{Store, StoreArgs};
+use crate::cli::connect::{CLIENT_ID, parse_timeout};
+use crate::cli::output::{Failure, print};
+use crate::cli::stop;
+
+/// How long a command has from SIGTERM to SIGKILL when the lock is lost.
+const GRACE: Duration = Duration::from_secs(2);
+
+const HELP: &str = "\
+The command finds the fencing token in SYNOD_LOCK_TOKEN, the lock's key in SYNOD_LOCK_KEY, and a
+client id for topics with fence.lock in SYNOD_CLIENT_ID. Its exit code becomes that of synod. If the
+lock is lost, it gets SIGTERM, then SIGKILL, and the exit code is 1.
+
+Examples:
+  synod lock backup -- ./backup.sh
+  synod lock billing -- synod produce invoices";
+
+/// Arguments of `synod lock`.
+#[derive(Debug, Args)]
+#[command(after_help = HELP)]
+pub struct LockArgs {
+    /// The lock
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
+    name: String,
+    /// What to run; unset: print the token, and hold the lock until SIGINT or SIGTERM
+    #[arg(last = true)]
+    command: Vec<OsString>,
+    /// The lock is free so long after this process dies or hangs
+    #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = 2..)]
+    ttl: i64,
+    /// Give up after waiting so long for the lock; unset: never
+    #[arg(long, value_name = "SECONDS", value_parser = parse_timeout)]
+    wait: Option<Duration>,
+    /// What others read in the holder's key, such as its address
+    #[arg(long, default_value = "", hide_default_value = true)]
+    value: String,
+    #[command(flatten)]
+    store: StoreArgs,
+}
+
+pub(super) async fn run(args: LockArgs) -> Result<ExitCode, Failure> {
+    let mut store = args.store.store().await?;
+    let id = grant(&mut store, args.ttl).await?;
+    let held = hold(&args, id, &mut store).await;
+    // If that fails, the lease ends by itself.
+    let _ = revoke(&mut store, id).await;
+    held
+}
+
+async fn hold(args: &LockArgs, lease: i64, store: &mut Store) -> Result<ExitCode, Failure> {
+    let fail = |what: &str| Failure::failed(format!("lock {}: {what}", args.name));
+    let kept = Lease::renew(store, lease).await?.keep(store.clone());
+    let mut lost = pin!(async { fail(&format!("lost: {}", kept.await)) });
+    let mut stopped = Box::pin(stop::asked());
+    let holder = tokio::select! {
+        biased;
+        failure = &mut lost => return Err(failure),
+        () = &mut stopped => return Err(fail("stopped while waiting")),
+        holder = acquire(args, lease, store) => holder?,
+        () = sleep(args.wait.unwrap_or(Duration::MAX)) => return Err(fail("held by another")),
+    };
+    let Some(mut child) = begin(args, &holder)? else {
+        return tokio::select! {
+            failure = lost => Err(failure),
+            () = stopped => Ok(ExitCode::SUCCESS),
+        };
+    };
+    let failure = loop {
+        tokio::select! {
+            status = child.wait() => {
+                let status = status.map_err(Failure::failed)?;
+                // As shells tell of a signal.
+                let code = status.code().or(status.signal().map(|signal| 128 + signal));
+                return Ok(ExitCode::from(code.and_then(|it| u8::try_from(it).ok()).unwrap_or(1)));
+            }
+            failure = &mut lost => break failure,
+            () = &mut stopped => terminate(&child),
+        }
+        stopped = Box::pin(stop::asked());
+    };
+    terminate(&child);
+    if timeout(GRACE, child.wait()).await.is_err() {
+        child.kill().await.map_err(Failure::failed)?;
+    }
+    Err(failure)
+}
+
+/// As a campaign, since that tells the token.
+async fn acquire(args: &LockArgs, lease: i64, store: &mut Store) -> Result<LeaderKey, Error> {
+    let request =
+        CampaignRequest { name: args.name.clone().into(), lease, value: args.value.clone().into() };
+    loop {
+        match async { store.call(Method::Campaign, &request).await?.next().await }.await {
+            Ok(CampaignResponse { leader, .. }) => return Ok(leader),
+            Err(error) => store.fail_over(error).await?,
+        }
+    }
+}
+
+/// Tells of the lock, and starts the command if there is one.
+fn begin(args: &LockArgs, holder: &LeaderKey) -> Result<Option<Child>, Failure> {
+    let (key, token) = (String::from_utf8_lossy(&holder.key), holder.rev);
+    if args.store.admin.json {
+        print(&format!(
+            "{}\n",
+            json!({"key": key, "token": token, "lease": shown_id(holder.lease)})
+        ))?;
+    } else if args.command.is_empty() {
+        print(&format!("{token}\n"))?;
+    }
+    let Some((program, arguments)) = args.command.split_first() else { return Ok(None) };
+    let child = Command::new(program)
+        .args(arguments)
+        .env("SYNOD_LOCK_KEY", &*key)
+        .env("SYNOD_LOCK_TOKEN", token.to_string())
+        .env(CLIENT_ID, format!("fence-{token}"))
+        .spawn();
+    child.map(Some).map_err(|it| Failure::failed(format!("cannot run {}: {it}", program.display())))
+}
+
+fn terminate(child: &Child) {
+    if let Some(pid) = child.id().and_then(|id| Pid::from_raw(id.cast_signed())) {
+        // It may have ended by itself.
+        let _ = kill_process(pid, Signal::TERM);
+    }
+}
