@@ -1,0 +1,192 @@
+//! What the controller does over seconds to days: it replaces silent brokers, moves replicas,
+//! chooses voters and raises the version. All that it remembers, the next one finds out anew.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::limits::REPLICA_TICK;
+use crate::metadata::connectivity::Connectivity;
+use crate::metadata::controller::{begin_moves, choose_voters, relieve, unblock};
+use crate::metadata::cordon::{REBALANCING, flag};
+use crate::metadata::plan::{Move, Survey, is_skewed, plan};
+use crate::metadata::record::{ConfigScope, REPLICAS_LEVEL};
+use crate::metadata::{
+    BrokerId, ControllerContext, GROWTH_LEVEL, MetadataImage, MetadataRecord, TopicId,
+};
+
+/// Time between two looks, in ticks of 50 ms.
+const LOOK_TICKS: u64 = 4;
+
+/// Time between two plans that nothing but finished moves asks for: 1 s.
+const PLAN_TICKS: u64 = 20;
+
+/// Time that leaders have to tell a new controller their sizes: 1.5 s.
+const SURVEY_TICKS: u64 = 30;
+
+/// Time between two looks at whether the cluster is skewed: 10 minutes.
+const SKEW_TICKS: u64 = 12_000;
+
+#[derive(Debug, Default)]
+pub(super) struct Steward {
+    /// The round of the metadata group in which it has acted last.
+    round: Option<u32>,
+    look_tick: u64,
+    plan_tick: u64,
+    /// Since when this broker controls, in whatever rounds.
+    since: Option<u64>,
+    skew_tick: u64,
+    survey: Arc<Survey>,
+    lost_since: BTreeMap<BrokerId, u64>,
+    /// Since when all brokers know a newer version than the cluster has.
+    upgraded_since: Option<u64>,
+    /// Moves that have not begun.
+    plan: Vec<Move>,
+    /// The end of the metadata when they were planned.
+    planned_end: u64,
+}
+
+impl Steward {
+    pub(super) fn survey(&self) -> Arc<Survey> {
+        self.survey.clone()
+    }
+
+    pub(super) fn handle_sizes(&mut self, sizes: &[(TopicId, u32, u64)]) {
+        let sizes = sizes.iter().map(|(topic, index, size)| (topic.partition(*index), *size));
+        Arc::make_mut(&mut self.survey).sizes.extend(sizes);
+    }
+
+    pub(super) fn handle_decided(&mut self, record: &MetadataRecord) {
+        use MetadataRecord as Record;
+        match record {
+            Record::BrokerLost { .. }
+            | Record::BrokerReturned { .. }
+            | Record::BrokerRegistered { .. }
+            | Record::ConfigSet {
+                resource: ConfigScope::Broker(_) | ConfigScope::AllBrokers,
+                ..
+            }
+            | Record::ConfigRemoved {
+                resource: ConfigScope::Broker(_) | ConfigScope::AllBrokers,
+                ..
+            } => self.forget_plan(),
+            Record::TopicDeleted { topic } => {
+                Arc::make_mut(&mut self.survey).sizes.retain(|key, _| key.topic != topic.bytes())
+            }
+            _ => {}
+        }
+    }
+
+    fn forget_plan(&mut self) {
+        self.plan.clear();
+        (self.look_tick, self.plan_tick, self.planned_end) = (0, 0, 0);
+    }
+
+    /// The most urgent records, if it is time for any.
+    pub(super) fn look(
+        &mut self,
+        tick: u64,
+        image: &MetadataImage,
+        connectivity: &Connectivity,
+        context: &ControllerContext,
+    ) -> Vec<MetadataRecord> {
+        if tick < self.look_tick
+            || !image.has_level(REPLICAS_LEVEL)
+            || !connectivity.is_informed(&image.voters())
+        {
+            return Vec::new();
+        }
+        let since = *self.since.get_or_insert(tick);
+        if std::mem::replace(&mut self.round, image.controller_round()) != self.round {
+            self.forget_plan();
+        }
+        self.note_lost(tick, image, context);
+        self.look_tick = tick + LOOK_TICKS;
+        let roster = context.roster(image);
+        let is_news = self.planned_end != image.end();
+        let mut records = Vec::new();
+        if !self.lost_since.is_empty() || is_news && !roster.released.is_empty() {
+            records = unblock(image, connectivity, context, &self.survey);
+        }
+        let resting = roster.ids().filter(|id| image.is_in_maintenance(*id));
+        records.extend(resting.flat_map(|id| relieve(image, id, connectivity)));
+        if !records.is_empty() {
+            return records;
+        }
+        if !image.has_level(context.level) {
+            records.extend(self.upgrade(tick, image, context));
+        }
+        if image.has_level(GROWTH_LEVEL) {
+            records
+                .extend(choose_voters(image, roster, connectivity, &self.survey).map(Into::into));
+            if context.rebalances
+                && self.lost_since.len() == self.survey.abandoned.len()
+                && tick >= self.skew_tick.max(since) + SKEW_TICKS
+            {
+                self.skew_tick = tick;
+                records.extend(
+                    is_skewed(image, &self.survey)
+                        .then(|| flag(ConfigScope::AllBrokers, REBALANCING, true)),
+                );
+            }
+        }
+        let is_surveyed = tick >= since + SURVEY_TICKS
+            || !self.survey.sizes.is_empty()
+            || takers(image).next().is_none();
+        if self.plan.is_empty() && is_news && is_surveyed && tick >= self.plan_tick {
+            (self.plan, self.planned_end, self.plan_tick) =
+                (plan(image, &self.survey), image.end(), tick + PLAN_TICKS);
+            self.plan.retain(|it| it.stuck.is_none());
+            let is_done =
+                || self.plan.is_empty() && image.partitions().all(|(_, it)| it.change.is_none());
+            if takers(image).next().is_some() && is_done() {
+                records.extend(takers(image).map(|scope| flag(scope, REBALANCING, false)));
+            }
+        }
+        if !self.plan.is_empty() {
+            // What does not come to be decided is planned again.
+            self.planned_end = 0;
+            records.extend(begin_moves(image, connectivity, &mut self.plan));
+        }
+        records
+    }
+
+    fn note_lost(&mut self, tick: u64, image: &MetadataImage, context: &ControllerContext) {
+        let lost = context.roster(image).ids().filter(|id| !image.is_live(*id));
+        let since = |id| self.lost_since.get(&id).filter(|_| !image.is_in_maintenance(id)).copied();
+        self.lost_since = lost.map(|id| (id, since(id).unwrap_or(tick))).collect();
+        let over = self
+            .lost_since
+            .iter()
+            .filter(|(_, since)| has_passed(context.replacement_delay, tick - **since));
+        let abandoned: BTreeSet<BrokerId> = over.map(|(id, _)| *id).collect();
+        if abandoned != self.survey.abandoned {
+            Arc::make_mut(&mut self.survey).abandoned = abandoned;
+            self.forget_plan();
+        }
+    }
+
+    fn upgrade(
+        &mut self,
+        tick: u64,
+        image: &MetadataImage,
+        context: &ControllerContext,
+    ) -> Option<MetadataRecord> {
+        let is_newer =
+            |id| image.broker(id).is_some_and(|it| !it.lost && it.level >= context.level);
+        let are_newer = context.roster(image).ids().all(is_newer);
+        self.upgraded_since = self.upgraded_since.or(Some(tick)).filter(|_| are_newer);
+        has_passed(context.upgrade_delay, tick - self.upgraded_since?)
+            .then_some(MetadataRecord::VersionRaised { version: context.level })
+    }
+}
+
+/// Where it is noted that brokers which are there are to take their share.
+fn takers(image: &MetadataImage) -> impl Iterator<Item = ConfigScope> {
+    let brokers = image.brokers().filter(|it| !it.lost).map(|it| ConfigScope::Broker(it.id));
+    brokers.chain([ConfigScope::AllBrokers]).filter(|scope| image.has_flag(*scope, REBALANCING))
+}
+
+fn has_passed(delay: Option<Duration>, ticks: u64) -> bool {
+    delay.is_some_and(|delay| u128::from(ticks) * REPLICA_TICK.as_millis() >= delay.as_millis())
+}

@@ -1,0 +1,203 @@
+//! What operators do to brokers. Each operation only notes what is wanted; the controller gets
+//! there step by step, whoever asked or controls by then.
+
+use std::fmt::Display;
+
+use synod_wire::messages::operate_cluster::{ClusterOperation as Operation, Outlook};
+
+use super::ControllerContext;
+use super::draft::Draft;
+use super::minorities::{is_whole, losses};
+use super::voters::LEAST_VOTERS;
+use crate::metadata::cordon::{DRAINED, MAINTENANCE, REBALANCING, flag};
+use crate::metadata::plan::outlook;
+use crate::metadata::record::ConfigScope;
+use crate::metadata::request::Operate;
+use crate::metadata::roster::{MOST_VOTERS, Member};
+use crate::metadata::{
+    AdminError, AdminErrorKind as Kind, BrokerId, GROWTH_LEVEL, MetadataImage, MetadataRecord,
+    Roster, named_all,
+};
+use crate::planted::{PlantedBug, is_planted};
+
+type Records = Result<Vec<MetadataRecord>, AdminError>;
+
+/// Makes an operation's records, and tells what follows from them.
+pub fn operate(
+    image: &MetadataImage,
+    request: &Operate,
+    context: &ControllerContext,
+) -> (Vec<MetadataRecord>, Result<Outlook, AdminError>) {
+    let mut draft = Draft::new(image);
+    let done = records(image, &request.operation, context).and_then(|records| draft.add(records));
+    let outlook = done.map(|()| Outlook {
+        losses: losses(draft.image()).into_iter().map(|(_, loss)| loss).collect(),
+        ..outlook(draft.image(), &request.survey)
+    });
+    (draft.finish(request.dry_run), outlook)
+}
+
+fn records(image: &MetadataImage, operation: &Operation, context: &ControllerContext) -> Records {
+    if !matches!(
+        operation,
+        Operation::Look | Operation::Drain(_) | Operation::Undrain(_) | Operation::Upgrade(_)
+    ) {
+        check_level(image)?;
+    }
+    let roster = context.roster(image);
+    let member = |number: i32| {
+        let unknown =
+            || AdminError::new(Kind::UnknownBroker, format!("No broker {number} is registered."));
+        roster.numbered(number).ok_or_else(unknown)
+    };
+    let set = |number, name, is_set| {
+        member(number).map(|it| flag(ConfigScope::Broker(it.id), name, is_set))
+    };
+    Ok(match *operation {
+        Operation::Look => Vec::new(),
+        Operation::Drain(id) => vec![set(id, DRAINED, true)?],
+        Operation::Undrain(id) => {
+            vec![set(id, DRAINED, false)?, set(id, REBALANCING, context.rebalances)?]
+        }
+        Operation::Rebalance => vec![flag(ConfigScope::AllBrokers, REBALANCING, true)],
+        Operation::EndMaintenance(id) => vec![set(id, MAINTENANCE, false)?],
+        Operation::BeginMaintenance(id) => {
+            if let Some(other) =
+                roster.ids().find(|it| image.is_in_maintenance(*it) && it.as_wire() != id)
+            {
+                return Err(refused(format!("Broker {other} is in maintenance; end that first.")));
+            }
+            vec![set(id, MAINTENANCE, true)?]
+        }
+        Operation::Replace(id) => replace(image, roster, member(id)?)?,
+        Operation::Remove(id) => remove(image, roster, member(id)?.id)?,
+        Operation::Vote(id, votes) => vote(image, roster, member(id)?, votes)?,
+        Operation::Upgrade(version) => upgrade(image, roster, version.unwrap_or(context.level))?,
+        Operation::UnsafeRecover(ref numbers) => {
+            let mut next = roster.next();
+            for number in numbers {
+                check_down(image, member(*number)?.id)?;
+                next.write_off(*number);
+            }
+            vec![next.into()]
+        }
+    })
+}
+
+fn replace(image: &MetadataImage, roster: &Roster, member: &Member) -> Records {
+    let id = member.id;
+    if member.directory.is_none() {
+        return Ok(Vec::new());
+    }
+    check_down(image, id)?;
+    check_majority(image, roster)?;
+    let needed =
+        image.partitions().filter(|(_, it)| it.established().contains(&id) && !is_whole(image, it));
+    let needed: Vec<_> = needed.map(|(key, _)| key).collect();
+    if !needed.is_empty() {
+        return Err(refused(format!(
+            "Broker {id} may have the last copy of records of {}. Start the other brokers that \
+             have them; if their disks are lost as well, see synod cluster unsafe-recover.",
+            named_all(needed)
+        )));
+    }
+    let mut next = roster.next();
+    match is_planted(PlantedBug::IdInherited) {
+        true => next.put(Member { directory: None, ..member.clone() }),
+        false => next.replace(member),
+    }
+    Ok(vec![next.into()])
+}
+
+fn remove(image: &MetadataImage, roster: &Roster, id: BrokerId) -> Records {
+    let count = image.partitions().filter(|(_, it)| it.is_hosted_by(id)).count();
+    if count > 0 {
+        return Err(refused(format!(
+            "Broker {id} has {count} replicas; synod cluster remove {id} moves them first."
+        )));
+    }
+    if roster.is_voter(id) && image.is_live(id) {
+        return Err(refused(format!(
+            "Broker {id} votes on the metadata. Stop it, or drain it so that another takes its vote."
+        )));
+    }
+    check_majority(image, roster)?;
+    let mut next = roster.next();
+    next.release(id);
+    Ok(vec![next.into()])
+}
+
+fn vote(image: &MetadataImage, roster: &Roster, member: &Member, votes: bool) -> Records {
+    let id = member.id;
+    match (votes, roster.voters.contains(&id)) {
+        (true, true) => {
+            return Err(AdminError::new(
+                Kind::DuplicateVoter,
+                format!("Broker {id} votes already."),
+            ));
+        }
+        (false, false) => {
+            return Err(AdminError::new(Kind::NoVoter, format!("Broker {id} does not vote.")));
+        }
+        _ => {}
+    }
+    if !roster.old_voters.is_empty() || votes && !image.is_live(id) {
+        let message = format!("Broker {id} is down, or the voters are being changed.");
+        return Err(AdminError::new(Kind::OutcomeUnknown, message));
+    }
+    let mut next = roster.next();
+    next.put(Member { votes: Some(votes), ..member.clone() });
+    let count = |wish| {
+        next.members.iter().filter(|it| it.votes == wish && !image.is_drained(it.id)).count()
+    };
+    let (wanted, willing) = (count(Some(true)), count(Some(true)) + count(None));
+    let seats = if willing >= MOST_VOTERS { MOST_VOTERS } else { LEAST_VOTERS };
+    if willing < seats || wanted > seats || votes && image.is_drained(id) {
+        return Err(refused("A cluster has 3 or 5 voters, and none of them is drained."));
+    }
+    Ok(vec![next.into()])
+}
+
+fn upgrade(image: &MetadataImage, roster: &Roster, version: u16) -> Records {
+    let level = |id| image.broker(id).map_or(image.version(), |it| it.level);
+    let problem = match roster.ids().find(|id| level(*id) < version) {
+        _ if version == image.version() => return Ok(Vec::new()),
+        _ if version < image.version() => {
+            format!("The cluster has version {}, which never falls.", image.version())
+        }
+        Some(id) => {
+            format!("Broker {id} knows only version {}; start it with a newer binary.", level(id))
+        }
+        None => return Ok(vec![MetadataRecord::VersionRaised { version }]),
+    };
+    Err(AdminError::new(Kind::InvalidVersion, problem))
+}
+
+/// A voter that counts as lost may yet help to decide its own release, and be missed after that.
+fn check_majority(image: &MetadataImage, roster: &Roster) -> Result<(), AdminError> {
+    let mut sets = [&roster.voters, &roster.old_voters].into_iter();
+    match sets.all(|it| it.is_empty() || image.has_live_majority(it)) {
+        true => Ok(()),
+        false => Err(refused("Too few of the brokers that vote are running; start them first.")),
+    }
+}
+
+fn check_down(image: &MetadataImage, id: BrokerId) -> Result<(), AdminError> {
+    match image.is_live(id) {
+        true => Err(refused(format!(
+            "Broker {id} is running with its data directory; stop it first, or drain it."
+        ))),
+        false => Ok(()),
+    }
+}
+
+pub(super) fn check_level(image: &MetadataImage) -> Result<(), AdminError> {
+    match image.has_level(GROWTH_LEVEL) {
+        true => Ok(()),
+        false => Err(refused("The cluster still has an older version; run: synod cluster upgrade")),
+    }
+}
+
+pub(super) fn refused(message: impl Display) -> AdminError {
+    AdminError::new(Kind::InvalidRequest, message)
+}

@@ -1,0 +1,51 @@
+//! Which brokers vote on the metadata: three or five, over as many racks as there are.
+
+use std::cmp::Reverse;
+
+use crate::metadata::connectivity::Connectivity;
+use crate::metadata::plan::Survey;
+use crate::metadata::roster::{MOST_VOTERS, Member};
+use crate::metadata::{BrokerId, MetadataImage, Roster};
+
+/// Fewer voters survive no loss: the cluster then stays with those that it has.
+pub(super) const LEAST_VOTERS: usize = 3;
+
+/// The next step towards the voters that the cluster should have. For a controller that serves in a
+/// ballot of this very roster: only then the voters before it can decide nothing any more.
+pub fn choose_voters(
+    image: &MetadataImage,
+    roster: &Roster,
+    connectivity: &Connectivity,
+    survey: &Survey,
+) -> Option<Roster> {
+    if !roster.old_voters.is_empty() {
+        return Some(Roster { old_voters: Vec::new(), ..roster.next() });
+    }
+    let is_ready = |id| image.broker(id).is_some_and(|it| !it.lost && connectivity.follows(it));
+    let is_fit = |it: &&Member| {
+        let stays = !image.is_drained(it.id) && !survey.abandoned.contains(&it.id);
+        stays && it.votes != Some(false) && (roster.is_voter(it.id) || is_ready(it.id))
+    };
+    let fit: Vec<&Member> = roster.members.iter().filter(is_fit).collect();
+    let count = [MOST_VOTERS, LEAST_VOTERS].into_iter().find(|count| fit.len() >= *count)?;
+    let rack = |id| image.broker(id).and_then(|it| it.rack.as_deref());
+    let mut voters: Vec<BrokerId> = Vec::new();
+    for _ in 0..count {
+        let rank = |it: &&&Member| {
+            let neighbours = voters
+                .iter()
+                .filter(|voter| rack(**voter).is_some() && rack(**voter) == rack(it.id));
+            let standing =
+                (roster.is_voter(it.id), image.controller_id() == Some(it.id), is_ready(it.id));
+            (Reverse(it.votes), neighbours.count(), Reverse(standing))
+        };
+        voters.push(fit.iter().filter(|it| !voters.contains(&it.id)).min_by_key(rank)?.id);
+    }
+    voters.sort_unstable();
+    let can_decide = 2 * voters.iter().filter(|it| is_ready(**it)).count() > count;
+    (voters != roster.voters && can_decide).then(|| Roster {
+        voters,
+        old_voters: roster.voters.clone(),
+        ..roster.next()
+    })
+}

@@ -1,0 +1,119 @@
+//! The brokers in the image: who belongs to the cluster, who is there, and what all understand.
+
+use std::sync::Arc;
+
+use super::{Applied, BrokerImage, MetadataImage, ensure};
+use crate::metadata::record::SECURITY_LEVEL;
+use crate::metadata::{BrokerId, IncarnationId, Roster};
+use crate::planted::{PlantedBug, is_planted};
+
+impl MetadataImage {
+    /// The registered broker of that id.
+    #[must_use]
+    pub fn broker(&self, id: BrokerId) -> Option<&BrokerImage> {
+        self.brokers.get(&id)
+    }
+
+    /// Whether that broker is registered and not lost.
+    #[must_use]
+    pub fn is_live(&self, id: BrokerId) -> bool {
+        self.broker(id).is_some_and(|broker| !broker.lost)
+    }
+
+    /// All registered brokers by number.
+    pub fn brokers(&self) -> impl ExactSizeIterator<Item = &BrokerImage> + Clone {
+        self.brokers.values()
+    }
+
+    /// The registered broker that clients know by this number.
+    #[must_use]
+    pub fn numbered(&self, number: i32) -> Option<BrokerId> {
+        let first = self.broker(BrokerId(u32::try_from(number).ok()?));
+        first.or_else(|| self.brokers().find(|it| it.id.as_wire() == number)).map(|it| it.id)
+    }
+
+    /// The cluster's brokers; `None` for a small one that has its founders, all of which vote.
+    #[must_use]
+    pub fn roster(&self) -> Option<&Arc<Roster>> {
+        self.roster.as_ref()
+    }
+
+    /// Whether most of these brokers are registered and not lost.
+    #[must_use]
+    pub fn has_live_majority(&self, brokers: &[BrokerId]) -> bool {
+        2 * brokers.iter().filter(|it| self.is_live(**it)).count() > brokers.len()
+    }
+
+    /// The brokers that vote on the metadata.
+    #[must_use]
+    pub fn voters(&self) -> Vec<BrokerId> {
+        self.roster().map_or_else(|| self.brokers.keys().copied().collect(), |it| it.voters.clone())
+    }
+
+    /// Whether a directory that the metadata names is of the cluster no more.
+    #[must_use]
+    pub fn is_released(&self, id: BrokerId) -> bool {
+        self.roster().is_some_and(|roster| roster.member(id).is_none())
+    }
+
+    /// The [level](crate::metadata::LEVEL) in force: `synod.version`.
+    #[must_use]
+    pub fn version(&self) -> u16 {
+        match self.version {
+            0 => self.brokers().map(|broker| broker.level).fold(SECURITY_LEVEL, u16::min),
+            raised => raised,
+        }
+    }
+
+    /// The level below which no broker is registered.
+    #[must_use]
+    pub fn least_level(&self) -> u16 {
+        self.version
+    }
+
+    /// Whether what came with a level may be used.
+    #[must_use]
+    pub fn has_level(&self, level: u16) -> bool {
+        self.version() >= level || is_planted(PlantedBug::VersionIgnored)
+    }
+
+    pub(super) fn raise_version(&mut self, version: u16) -> Applied {
+        ensure(version > self.version, "versions go up")?;
+        ensure(self.brokers().all(|it| it.level >= version), "a broker is of an older version")?;
+        self.version = version;
+        Ok(())
+    }
+
+    /// Forgets released directories. Their settings go to their successors.
+    pub(super) fn set_roster(&mut self, roster: &Arc<Roster>) -> Applied {
+        let is_newer = self.roster().is_none_or(|known| known.version < roster.version);
+        ensure(is_newer && roster.is_sound(), "rosters follow each other")?;
+        Arc::make_mut(&mut self.brokers).retain(|id, _| roster.member(*id).is_some());
+        let configs = self
+            .broker_configs
+            .iter()
+            .filter_map(|(id, configs)| Some((roster.numbered(id.as_wire())?.id, configs.clone())));
+        self.broker_configs = Arc::new(configs.collect());
+        self.roster = Some(roster.clone());
+        Ok(())
+    }
+
+    pub(super) fn set_lost(
+        &mut self,
+        id: BrokerId,
+        incarnation: IncarnationId,
+        lost: bool,
+    ) -> Applied {
+        let known = self.brokers.get(&id).ok_or("no such broker")?;
+        ensure(
+            known.incarnation == incarnation,
+            "another incarnation of the broker is registered",
+        )?;
+        ensure(known.lost != lost, "the broker is lost, or is not, already")?;
+        if let Some(broker) = Arc::make_mut(&mut self.brokers).get_mut(&id) {
+            broker.lost = lost;
+            broker.since = self.end;
+        }
+        Ok(())
+    }
+}

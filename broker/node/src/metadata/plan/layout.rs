@@ -1,0 +1,168 @@
+//! Where all replicas would be after the moves that are planned so far.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use synod_log::key::PartitionKey;
+
+use super::{Move, Survey, hindrance};
+use crate::metadata::{BrokerId, MetadataImage, PartitionImage, TopicId, is_internal};
+
+/// What an empty partition counts as, so that a few bytes decide nothing.
+const LEAST_SIZE: u64 = 1 << 20;
+
+pub(super) struct Layout<'a> {
+    image: &'a MetadataImage,
+    pub(super) slots: Vec<Slot<'a>>,
+    /// Of the brokers that may get replicas.
+    pub(super) loads: BTreeMap<BrokerId, Load>,
+}
+
+/// One partition.
+pub(super) struct Slot<'a> {
+    pub(super) key: PartitionKey,
+    known: &'a PartitionImage,
+    pub(super) size: u64,
+    pub(super) replicas: Vec<BrokerId>,
+    /// One of its replicas has to go, and no broker can take it.
+    is_stranded: bool,
+}
+
+/// Replicas and their bytes.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Load {
+    pub(super) count: f64,
+    pub(super) size: f64,
+}
+
+impl Load {
+    /// Both as one number: 2 at the mean.
+    pub(super) fn weight(self, mean: Load) -> f64 {
+        self.count / mean.count + self.size / mean.size
+    }
+}
+
+impl<'a> Layout<'a> {
+    pub(super) fn of(image: &'a MetadataImage, survey: &Survey) -> Self {
+        let open = image
+            .brokers()
+            .filter(|it| !it.lost && !image.is_cordoned(it.id) && !image.is_in_maintenance(it.id));
+        let loads = open.map(|it| (it.id, Load::default())).collect();
+        let mut layout = Layout { image, slots: Vec::new(), loads };
+        for (key, known) in image.partitions() {
+            let size = LEAST_SIZE + survey.sizes.get(&key).unwrap_or(&0);
+            known.target().iter().for_each(|broker| layout.count(*broker, 1.0, size));
+            layout.slots.push(Slot {
+                key,
+                known,
+                size,
+                replicas: known.target().to_vec(),
+                is_stranded: false,
+            });
+        }
+        layout
+    }
+
+    fn count(&mut self, broker: BrokerId, replicas: f64, size: u64) {
+        if let Some(load) = self.loads.get_mut(&broker) {
+            load.count += replicas;
+            load.size += replicas * size as f64;
+        }
+    }
+
+    /// Never zero.
+    pub(super) fn mean(&self) -> Load {
+        let mean = |of: fn(&Load) -> f64| {
+            self.loads.values().map(of).sum::<f64>().max(1.0) / self.loads.len().max(1) as f64
+        };
+        Load { count: mean(|it| it.count), size: mean(|it| it.size) }
+    }
+
+    /// Whether nothing is wrong with a partition, and nothing is under way.
+    pub(super) fn is_at_rest(&self, slot: &Slot<'_>) -> bool {
+        slot.known.change.is_none() && slot.replicas.iter().all(|it| self.image.is_live(*it))
+    }
+
+    pub(super) fn shift(&mut self, index: usize, from: BrokerId, to: BrokerId) {
+        let Slot { replicas, size, .. } = &mut self.slots[index];
+        replicas.iter_mut().filter(|it| **it == from).for_each(|it| *it = to);
+        let size = *size;
+        self.count(from, -1.0, size);
+        self.count(to, 1.0, size);
+    }
+
+    /// How many replicas other than `from` stand in a broker's rack.
+    pub(super) fn neighbours(&self, slot: &Slot<'_>, from: BrokerId, broker: BrokerId) -> usize {
+        let rack = |id| self.image.broker(id).and_then(|it| it.rack.as_deref());
+        let others = slot.replicas.iter().filter(|it| **it != from);
+        rack(broker).map_or(0, |own| others.filter(|it| rack(**it) == Some(own)).count())
+    }
+
+    /// The best broker to take a replica: in another rack, with the data, with little load.
+    fn substitute(&self, slot: &Slot<'_>, from: BrokerId, mean: Load) -> Option<BrokerId> {
+        let free = self.loads.iter().filter(|(id, _)| !slot.replicas.contains(id));
+        let ranked = free.map(|(id, load)| {
+            // Floats that are not negative are ordered as their bits are.
+            (
+                self.neighbours(slot, from, *id),
+                !slot.known.is_hosted_by(*id),
+                load.weight(mean).to_bits(),
+                *id,
+            )
+        });
+        ranked.min().map(|(.., id)| id)
+    }
+
+    /// Gives away all replicas of these brokers: to their next directories, if they get any.
+    pub(super) fn evacuate(&mut self, leavers: &BTreeSet<BrokerId>) {
+        let (mean, roster) = (self.mean(), self.image.roster());
+        for index in 0..self.slots.len() {
+            for from in self.slots[index].known.target().iter().filter(|it| leavers.contains(it)) {
+                let slot = &self.slots[index];
+                let heir = roster.and_then(|it| it.numbered(from.as_wire())).map(|it| it.id);
+                let heir = heir.filter(|it| !leavers.contains(it) && !slot.replicas.contains(it));
+                match heir.or_else(|| self.substitute(slot, *from, mean)) {
+                    Some(to) => self.shift(index, *from, to),
+                    None => self.slots[index].is_stranded = true,
+                }
+            }
+        }
+    }
+
+    /// Parts replicas that share a rack without need.
+    pub(super) fn spread_over_racks(&mut self) {
+        let mean = self.mean();
+        for index in 0..self.slots.len() {
+            for place in (0..self.slots[index].replicas.len()).rev() {
+                let slot = &self.slots[index];
+                let from = slot.replicas[place];
+                let crowd = self.neighbours(slot, from, from);
+                if crowd > 0
+                    && self.is_at_rest(slot)
+                    && let Some(to) = self.substitute(slot, from, mean)
+                    && self.neighbours(slot, from, to) < crowd
+                {
+                    self.shift(index, from, to);
+                }
+            }
+        }
+    }
+
+    pub(super) fn into_moves(self) -> Vec<Move> {
+        let image = self.image;
+        let moves = self.slots.into_iter().filter_map(
+            |Slot { key, known, replicas, is_stranded, .. }| {
+                let stuck = match replicas == known.target() {
+                    true if is_stranded => Some("no other broker can take a replica of it".into()),
+                    true => return None,
+                    false => hindrance(image, known, &replicas),
+                };
+                Some(Move { key, from: known.target().to_vec(), to: replicas, stuck })
+            },
+        );
+        let mut moves: Vec<Move> = moves.collect();
+        moves.sort_by_cached_key(|it| {
+            !image.topic_by_id(TopicId::of(it.key)).is_some_and(|it| is_internal(&it.name))
+        });
+        moves
+    }
+}

@@ -1,0 +1,51 @@
+//! Leaders tell the controller how large their partitions are, when that has changed enough.
+
+use std::collections::BTreeMap;
+
+use synod_log::key::PartitionKey;
+
+use super::Shard;
+use super::leadership::UnderWay;
+use crate::limits::LEADERSHIP_REQUEST_PARTITIONS;
+use crate::metadata::{Ask, GROWTH_LEVEL, TopicId};
+use crate::state_log::Now;
+
+/// A change is news from so many bytes on, and from this part of the size.
+const LEAST_CHANGE: u64 = 64 << 10;
+const CHANGE_PART: u64 = 16;
+
+/// All is told again this often: a request may have been lost.
+const REPEAT_MS: u64 = 300_000;
+
+#[derive(Debug, Default)]
+pub(super) struct Sizes {
+    told: BTreeMap<PartitionKey, u64>,
+    /// The controller's round, and the period, in which they were.
+    when: (Option<u32>, u64),
+    telling: UnderWay,
+}
+
+impl Shard {
+    pub(super) fn tell_sizes(&mut self, now: Now) {
+        let (image, sizes) = (self.reconciler.image(), &mut self.sizes);
+        if image.brokers().len() < 2 || !image.has_level(GROWTH_LEVEL) || !sizes.telling.is_free() {
+            return;
+        }
+        let when = (image.controller_round(), now.mono_ms / REPEAT_MS);
+        if std::mem::replace(&mut sizes.when, when) != when {
+            sizes.told.clear();
+        }
+        let led = self.partitions.iter().filter(|(_, it)| it.is_ready());
+        let news = led.filter_map(|(key, partition)| {
+            let (size, told) = (partition.view().log().size(), sizes.told.entry(*key).or_default());
+            (size.abs_diff(*told) >= LEAST_CHANGE.max(size / CHANGE_PART)).then(|| {
+                *told = size;
+                (TopicId::of(*key), key.partition, size)
+            })
+        });
+        let news: Vec<_> = news.take(LEADERSHIP_REQUEST_PARTITIONS).collect();
+        if !news.is_empty() {
+            self.outputs.requests.push(sizes.telling.request(Ask::NoteSizes(news)));
+        }
+    }
+}

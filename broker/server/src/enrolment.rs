@@ -1,0 +1,49 @@
+//! Who a data directory is in its cluster.
+
+use synod_log::identity::{ClusterId, DirectoryId, Member, Membership};
+use synod_log::{ClaimedDir, DataDirError};
+use synod_node::metadata::{BrokerId, Roster};
+
+/// The id under which a directory votes.
+pub(crate) fn id_of(claimed: &ClaimedDir) -> BrokerId {
+    let mut members = claimed.membership().into_iter().flat_map(|it| &it.members);
+    BrokerId(
+        members
+            .find(|it| it.directory == claimed.directory())
+            .map_or(claimed.node_id(), |it| it.node_id),
+    )
+}
+
+/// The roster that it keeps, unless its cluster still has the founders.
+pub(crate) fn roster_of(claimed: &ClaimedDir) -> Result<Option<Roster>, DataDirError> {
+    let decode = |text: &str| Roster::decode(text.as_bytes()).ok_or_else(|| unfit(claimed));
+    claimed.roster().map(decode).transpose()
+}
+
+/// Makes an admission durable.
+pub(crate) fn enrol(
+    claimed: &mut ClaimedDir,
+    cluster_id: ClusterId,
+    roster: &Roster,
+) -> Result<(), DataDirError> {
+    let directory = claimed.directory();
+    let own = roster.members.iter().find(|it| it.directory == Some(directory.to_string()));
+    let id = own.ok_or_else(|| unfit(claimed))?.id;
+    claimed.admit(id.number(), sole_membership(cluster_id, id, directory), roster.encode())
+}
+
+/// What a broker tells its peers that has founded nothing together with them.
+pub(crate) fn sole_membership(
+    cluster_id: ClusterId,
+    id: BrokerId,
+    directory: DirectoryId,
+) -> Membership {
+    Membership { cluster_id, members: vec![Member { node_id: id.0, directory }] }
+}
+
+fn unfit(claimed: &ClaimedDir) -> DataDirError {
+    DataDirError::DamagedMeta {
+        path: claimed.path().to_owned(),
+        reason: "its roster makes no sense",
+    }
+}

@@ -1,0 +1,71 @@
+//! Having a cluster of Synod's brokers grow, shrink, heal and upgrade.
+
+use synod_wire::messages::operate_cluster::OperateClusterRequest;
+
+use super::quorum::read;
+use super::topics::moved;
+use super::{Admin, ClusterOperation, Loss, Outlook, answered};
+use crate::Error;
+
+/// What is left of a cluster that gives up a majority.
+///
+/// ```
+/// assert!(synod_client::admin::Remains::default().partitions.is_empty());
+/// ```
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Remains {
+    /// Round and end of the metadata log that it goes on with, if that has lost its majority.
+    pub metadata: Option<(u32, u64)>,
+    /// The partitions that have, with the offset from which records are lost, as far as is known.
+    pub partitions: Vec<(Loss, Option<u64>)>,
+}
+
+impl Admin {
+    /// Has an operation decided, or only tried, and tells what the cluster has to do from then on.
+    /// It does that by itself; [`ClusterOperation::Look`] tells how far it is.
+    ///
+    /// ```no_run
+    /// # use synod_client::admin::{Admin, ClusterOperation};
+    /// # async fn example(admin: Admin) -> Result<(), synod_client::Error> {
+    /// let outlook = admin.operate(&ClusterOperation::Drain(3), true).await?;
+    /// println!("{} bytes would be copied", outlook.bytes);
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// Why the controller refuses; [`Error::Unsupported`] from other brokers than Synod's.
+    pub async fn operate(
+        &self,
+        operation: &ClusterOperation,
+        dry_run: bool,
+    ) -> Result<Outlook, Error> {
+        let of = |operation: &ClusterOperation| OperateClusterRequest {
+            operation: serde_json::to_string(operation).unwrap_or_default().into(),
+            dry_run: dry_run || *operation == ClusterOperation::Look,
+        };
+        let ask = |request: OperateClusterRequest| async move {
+            self.ask(&request, |it| answered("cluster", it.error_code, &it.error_message)).await
+        };
+        let request = of(operation);
+        let mut response = match request.dry_run {
+            true => ask(request).await,
+            false => self.change(&request, |it| moved(it.error_code, || "cluster".into())).await,
+        };
+        // The broker that was asked may be the one that ends, before it knows why.
+        let is_unsure = response.as_ref().map_or_else(Error::is_retriable, |it| {
+            it.error_code == synod_wire::ErrorCode::REQUEST_TIMED_OUT
+        });
+        if is_unsure && matches!(operation, ClusterOperation::Remove(_)) {
+            response = match ask(of(operation)).await {
+                Err(it) if it.code() == Some(synod_wire::ErrorCode::BROKER_ID_NOT_REGISTERED) => {
+                    ask(of(&ClusterOperation::Look)).await
+                }
+                again => again,
+            };
+        }
+        let response = response?;
+        answered("cluster", response.error_code, &response.error_message)?;
+        read(&String::from_utf8_lossy(&response.outlook))
+    }
+}

@@ -1,0 +1,218 @@
+//! `synod cluster drain`, `replace` and the other commands that change the cluster itself.
+//!
+//! Each has the controller note what is wanted. Waiting only looks on, so it may be interrupted.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use clap::Args;
+use serde::Serialize;
+
+use super::cluster::bytes;
+use super::connect::{AdminArgs, parse_timeout};
+use super::copying::{self, ids};
+use super::output::{Failure, print, print_table, shown};
+use super::patience::Patience;
+use crate::admin::{Admin, ClusterOperation as Operation, Outlook, ReplicaTrouble};
+
+/// How long `remove` waits unless it is told.
+const DAY: Duration = Duration::from_secs(86_400);
+
+/// How long it waits for another broker to take the vote.
+const HAND_OVER: Duration = Duration::from_secs(10);
+
+/// Moves that are shown to a person.
+const SHOWN_MOVES: usize = 20;
+
+/// Arguments that all these commands have.
+#[derive(Debug, Args)]
+pub struct OperateArgs {
+    /// Only tell what would happen
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Show progress until it is done, for so many seconds at most (a day if none are given). The
+    /// cluster goes on by itself if the command is interrupted
+    #[arg(long, value_name = "SECONDS", num_args = 0..=1, require_equals = true)]
+    #[arg(default_missing_value = "86400", value_parser = parse_timeout)]
+    pub wait: Option<Duration>,
+    #[command(flatten)]
+    pub(super) admin: AdminArgs,
+}
+
+/// Arguments of a command about one broker.
+#[derive(Debug, Args)]
+pub struct BrokerArgs {
+    /// The broker's id; it need not be up
+    pub broker: i32,
+    #[command(flatten)]
+    pub(super) how: OperateArgs,
+}
+
+/// Arguments of `cluster maintenance`.
+#[derive(Debug, Args)]
+pub struct MaintenanceArgs {
+    #[command(flatten)]
+    pub(super) of: BrokerArgs,
+    /// Let it lead again
+    #[arg(long)]
+    pub end: bool,
+}
+
+/// Arguments of `cluster voter`.
+#[derive(Debug, Args)]
+pub struct VoterArgs {
+    #[command(flatten)]
+    pub(super) of: BrokerArgs,
+    /// Have it not vote, now or later
+    #[arg(long)]
+    pub never: bool,
+}
+
+#[derive(Serialize)]
+struct Report {
+    dry_run: bool,
+    #[serde(flatten)]
+    broker: Option<Held>,
+    #[serde(flatten)]
+    outlook: Outlook,
+}
+
+#[derive(Serialize)]
+struct Held {
+    broker: i32,
+    /// Replicas that it has.
+    replicas: usize,
+    /// Those of them that no other broker can take.
+    stuck: usize,
+}
+
+pub(super) async fn on_broker(
+    args: BrokerArgs,
+    operation: impl Fn(i32) -> Operation,
+) -> Result<(), Failure> {
+    run(args.how, Some(args.broker), operation(args.broker)).await
+}
+
+pub(super) async fn run(
+    args: OperateArgs,
+    broker: Option<i32>,
+    operation: Operation,
+) -> Result<(), Failure> {
+    let (admin, dry_run) = (args.admin.admin().await?, args.dry_run);
+    let (first, wait) = match operation {
+        Operation::Remove(id) => (&Operation::Drain(id), args.wait.or(Some(DAY))),
+        _ => (&operation, args.wait),
+    };
+    if let Operation::Replace(id) = operation {
+        check_copies(&admin, id).await?;
+    }
+    let mut outlook = admin.operate(first, dry_run).await?;
+    let stranded = |it: &Outlook| {
+        it.moves
+            .iter()
+            .filter(|it| it.from == it.to && it.adding.is_empty() && it.stuck.is_some())
+            .count()
+    };
+    let is_done = |it: &Outlook| match operation {
+        Operation::BeginMaintenance(_) => it.leaderships == 0,
+        Operation::Vote(id, votes) => it.voters.contains(&id) == votes,
+        Operation::EndMaintenance(_) | Operation::Upgrade(_) => true,
+        _ => it.move_count == stranded(it),
+    };
+    if let Some(limit) = wait.filter(|_| !dry_run) {
+        outlook = copying::follow(&admin, outlook, limit, !args.admin.json, is_done).await?;
+    }
+    let is_kept = |it: &&crate::admin::PlannedMove| {
+        it.stuck.is_some() && broker.is_some_and(|id| it.to.contains(&id))
+    };
+    let stuck = if matches!(first, Operation::Drain(_)) {
+        outlook.moves.iter().filter(is_kept).count()
+    } else {
+        0
+    };
+    if let (Operation::Remove(id), 0, false) = (&operation, stuck, dry_run) {
+        let patience = Patience::new(HAND_OVER);
+        while admin.operate(&operation, true).await.is_err() && !patience.is_over() {
+            patience.pause().await;
+        }
+        outlook = admin.operate(&Operation::Remove(*id), false).await?;
+    }
+    let topics = admin.topics().await?;
+    let count = |id| {
+        topics.iter().flat_map(|it| &it.partitions).filter(|it| it.replicas.contains(&id)).count()
+    };
+    let broker = broker.map(|broker| Held { broker, replicas: count(broker), stuck });
+    let done = if stuck > 0 { first } else { &operation };
+    args.admin.show(&Report { dry_run, broker, outlook }, |report| tell(done, report))?;
+    match stuck {
+        0 => Ok(()),
+        _ => Err(Failure::failed("the cluster needs another broker, or topics fewer replicas")),
+    }
+}
+
+/// The controller knows which other copies are there. Only their brokers know if they are damaged.
+async fn check_copies(admin: &Admin, lost: i32) -> Result<(), Failure> {
+    let topics = admin.topics().await?;
+    for broker in admin.describe_cluster().await?.brokers.iter().filter(|it| it.id != lost) {
+        let replicas = admin.replicas(broker.id).await?.into_iter();
+        for (at, _) in replicas.filter(|(_, it)| it.trouble == Some(ReplicaTrouble::Damaged)) {
+            let mut partitions =
+                topics.iter().filter(|it| *it.name == *at.topic).flat_map(|it| &it.partitions);
+            if partitions.any(|it| it.index == at.partition && it.replicas.contains(&lost)) {
+                return Err(Failure::failed(format!(
+                    "{at} is damaged on broker {}, so broker {lost} may have its last good copy: \
+                     wait for the repair, or see synod cluster unsafe-recover",
+                    broker.id
+                )));
+            }
+        }
+    }
+    Ok(())
+}
+
+fn tell(operation: &Operation, Report { dry_run, outlook, .. }: &Report) -> Result<(), Failure> {
+    let is = match (dry_run, outlook.move_count) {
+        (true, _) => "would be",
+        (false, 0) => "is",
+        (false, _) => "is to be",
+    };
+    print(&match operation {
+        Operation::Drain(id) => format!("broker {id} {is} drained\n"),
+        Operation::Undrain(id) => format!("broker {id} {is} open to replicas again\n"),
+        Operation::Replace(id) => format!("the data directory of broker {id} {is} replaced\n"),
+        Operation::Remove(id) => format!("broker {id} {is} removed\n"),
+        Operation::BeginMaintenance(id) => format!(
+            "broker {id} {is} in maintenance; {} partitions have yet to get other leaders\n",
+            outlook.leaderships
+        ),
+        Operation::EndMaintenance(id) => format!("broker {id} {is} back in service\n"),
+        Operation::Vote(id, true) => format!("broker {id} {is} wanted as a voter\n"),
+        Operation::Vote(id, false) => format!("broker {id} {is} kept from voting\n"),
+        Operation::Upgrade(_) => format!("the cluster's version {is} {}\n", outlook.version),
+        _ => format!("the cluster {is} balanced\n"),
+    })?;
+    if outlook.move_count == 0 {
+        return Ok(());
+    }
+    print(&format!(
+        "{} partitions to move, {} stuck, about {} to copy\n",
+        outlook.move_count,
+        outlook.stuck_count,
+        bytes(Some(outlook.bytes))
+    ))?;
+    if !dry_run {
+        let reasons: BTreeSet<_> =
+            outlook.moves.iter().filter_map(|it| it.stuck.as_ref()).collect();
+        return reasons.iter().try_for_each(|reason| print(&format!("{reason}\n")));
+    }
+    let rows = outlook.moves.iter().take(SHOWN_MOVES).map(|it| {
+        [
+            format!("{}-{}", it.topic, it.partition),
+            ids(&it.from),
+            ids(&it.to),
+            bytes(Some(it.bytes)),
+            shown(it.stuck.as_ref()),
+        ]
+    });
+    print_table(["PARTITION", "FROM", "TO", "BYTES", "STUCK"], &rows.collect::<Vec<_>>())
+}

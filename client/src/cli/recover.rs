@@ -1,0 +1,121 @@
+//! `synod cluster unsafe-recover`.
+
+use std::fmt::Display;
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use clap::Args;
+use serde_json::json;
+
+use super::ask;
+use super::connect::AdminArgs;
+use super::copying::ids;
+use super::output::{Failure, complain, conclude, print, print_table};
+use crate::admin::{ClusterOperation, Remains};
+
+/// Arguments of `cluster unsafe-recover`.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Only for disks that are gone for good; synod cluster replace loses nothing.
+
+If most voters are among the lost, stop all survivors, run it with --data-dir and --dry-run on each,
+then without --dry-run on the one whose metadata goes furthest, and start all.")]
+pub struct RecoverArgs {
+    /// The brokers whose data directories are lost
+    #[arg(required = true, value_name = "IDS", value_delimiter = ',')]
+    pub lost: Vec<i32>,
+    /// The data directory of a stopped survivor, if the cluster has no controller any more
+    #[arg(long, value_name = "DIR")]
+    pub data_dir: Option<PathBuf>,
+    /// Only tell what would be lost
+    #[arg(long)]
+    dry_run: bool,
+    /// Agree to the loss without being asked
+    #[arg(long)]
+    yes: bool,
+    #[command(flatten)]
+    admin: AdminArgs,
+}
+
+impl RecoverArgs {
+    /// Runs the command for a program that has opened the data directory.
+    pub fn run_on<E: Display>(
+        &self,
+        remains: &Remains,
+        carry_out: impl FnOnce() -> Result<(), E>,
+    ) -> ExitCode {
+        conclude(self.is_agreed(remains).and_then(|is_agreed| {
+            if is_agreed {
+                carry_out().map_err(Failure::failed)?;
+                complain(
+                    "written off: start the survivors, and the lost brokers with empty directories",
+                );
+            }
+            Ok(())
+        }))
+    }
+
+    /// Tells what is lost, and then asks.
+    fn is_agreed(&self, remains: &Remains) -> Result<bool, Failure> {
+        let partitions = remains.partitions.iter().map(|(it, end)| {
+            json!({"topic": it.topic, "partition": it.partition, "survivors": it.survivors, "lost_from": end})
+        });
+        let metadata =
+            remains.metadata.map(|(round, end)| json!({"round": round, "lost_from": end}));
+        let report = json!({"metadata": metadata, "partitions": partitions.collect::<Vec<_>>()});
+        self.admin.show(&report, |_| tell(remains))?;
+        if self.dry_run || self.yes || ask::is_possible() && ask::is_agreed("Lose that for ever?")?
+        {
+            return Ok(!self.dry_run);
+        }
+        Err(Failure::failed("nothing was done; --yes agrees to the loss"))
+    }
+}
+
+fn tell(remains: &Remains) -> Result<(), Failure> {
+    if let Some((round, end)) = remains.metadata {
+        print(&format!(
+            "the metadata goes up to round {round}, offset {end}; later changes are lost\n"
+        ))?;
+    }
+    if remains.partitions.is_empty() {
+        return print("no partition loses a record\n");
+    }
+    let rows = remains.partitions.iter().map(|(it, end)| {
+        let lost = match end {
+            _ if it.survivors.is_empty() => "all records".to_owned(),
+            Some(end) => format!("any record from offset {end} on"),
+            None => "any record that the survivors lack".to_owned(),
+        };
+        [format!("{}-{}", it.topic, it.partition), ids(&it.survivors), lost]
+    });
+    print_table(["PARTITION", "SURVIVORS", "LOST"], &rows.collect::<Vec<_>>())
+}
+
+pub(super) async fn run(args: RecoverArgs) -> Result<(), Failure> {
+    if args.data_dir.is_some() {
+        return Err(Failure::usage("only the broker's own binary can open a data directory"));
+    }
+    let (admin, operation) =
+        (args.admin.admin().await?, ClusterOperation::UnsafeRecover(args.lost.clone()));
+    let losses = admin.operate(&operation, true).await?.losses;
+    let mut logs = std::collections::BTreeMap::new();
+    for broker in
+        losses.iter().flat_map(|it| &it.survivors).collect::<std::collections::BTreeSet<_>>()
+    {
+        for (at, it) in admin.replicas(*broker).await? {
+            // The next leader takes the longest log of the latest round.
+            let best = logs.entry((at.topic.to_string(), at.partition)).or_insert((0, 0));
+            *best = (it.accepted.round, it.durable_end).max(*best);
+        }
+    }
+    let partitions = losses.into_iter().map(|it| {
+        let end = logs.get(&(it.topic.clone(), it.partition)).map_or(0, |(_, end)| *end);
+        (it, Some(end))
+    });
+    if args.is_agreed(&Remains { metadata: None, partitions: partitions.collect() })? {
+        admin.operate(&operation, false).await?;
+        complain("written off: start the lost brokers with empty directories");
+    }
+    Ok(())
+}
