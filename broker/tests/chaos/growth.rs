@@ -1,0 +1,179 @@
+//! Clusters that grow, shrink and lose disks.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use synod_broker::demo::clients::{Load, Partitions};
+use synod_broker::demo::workload::Workload;
+use synod_client::admin::{ConfigChange, ConfigResource};
+use synod_client::history::Guarantee;
+use synod_client::producer::ProducerConfig;
+
+use super::cluster::{PATIENCE, TestCluster};
+use crate::support::broker::Broker;
+use crate::support::cli;
+
+impl TestCluster {
+    /// Our client writes to each partition, and reads.
+    pub(crate) async fn load(&self, partitions: &Partitions) -> Workload {
+        let mut workload = self.workload(partitions);
+        let (targets, pace) =
+            ((0..partitions.names().count() as _).collect(), Some(Duration::from_millis(2)));
+        let load = Load { targets, value_size: 1000, in_flight: 100, pace };
+        let config = ProducerConfig::default().delivery_timeout(PATIENCE);
+        workload.add_sender(Guarantee::Exact, config, load).await.expect("a sender");
+        workload.add_reader().await.expect("a reader");
+        workload
+    }
+
+    /// Waits until more is acknowledged than was under way.
+    pub(crate) fn goes_on(&mut self, workload: &Workload) {
+        let written = workload.counters().written();
+        self.until("writes go on", |_| workload.counters().written() > written + 200);
+    }
+
+    fn write(&self, topic: &str, text: &str) -> bool {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        fs::write(&file, text).expect("written");
+        self.attempt(&format!("produce {topic} --file {}", file.path().display())).0
+    }
+
+    fn read(&self, topic: &str) -> String {
+        self.attempt(&format!("consume {topic} -o beginning -e")).1
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn two_replicas_survive_the_loss_of_either_unless_both_are_asked_for() {
+    let mut cluster = TestCluster::start(3).await;
+    let partitions = cluster.create_on("pair", &[1, 2]).await;
+    cluster.create_on("strict", &[1, 2]).await;
+    let (admin, workload) = (cluster.admin().await, cluster.load(&partitions).await);
+    let both = [ConfigChange::Set("min.insync.replicas".into(), "2".into())];
+    admin.alter_config(&ConfigResource::Topic("strict".into()), &both, false).await.expect("set");
+    for node in [1, 2] {
+        cluster.goes_on(&workload);
+        cluster.kill(node);
+        cluster.goes_on(&workload);
+        assert_eq!(admin.topic("pair").await.expect("told").partitions[0].replicas, [1, 2]);
+        assert_eq!(admin.reassignments().await.expect("told"), []);
+        if node == 1 {
+            assert_eq!(admin.topic("strict").await.expect("told").partitions[0].leader, None);
+        }
+        cluster.restart(node);
+        cluster.wait_whole(admin.cluster(), "pair").await;
+    }
+    cluster.judge(workload).await;
+}
+
+#[test]
+fn one_broker_becomes_three_and_is_not_needed_any_more() {
+    let mut first = Broker::start();
+    cli::feed(&first, &["produce", "early"], b"one\ntwo\n");
+    let [second, mut third] = [(); 2].map(|()| Broker::start_with(&["--join", first.peer()]));
+    let run = |line: &str| {
+        let output = cli::run(&second, &line.split(' ').collect::<Vec<_>>());
+        assert!(output.status.success(), "{line}: {output:?}");
+        String::from_utf8(output.stdout).expect("text")
+    };
+    // On other ports.
+    third.restart();
+    run("topic move early --to 1,2,3 --wait=60");
+    let _fourth = Broker::start_with(&["--join", third.peer(), "--node-id", "17"]);
+    run("cluster remove 1 --wait=60");
+    let (status, _, said) = first.wait();
+    assert!(!status.success() && said.contains("was removed"), "{said}");
+    let again = Broker::try_start(first.data_dir(), &[]).expect_err("it is refused for ever");
+    assert!(again.stderr.contains("was removed"), "{}", again.stderr);
+    assert_eq!(run("consume early -o beginning -e"), "one\ntwo\n");
+    run("topic create late");
+    let held = cli::json(&run("cluster undrain 17 --dry-run --json"));
+    assert_eq!((&held["replicas"], &held["voters"]), (&2.into(), &vec![2, 3, 17].into()));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_lost_majority_is_written_off_only_when_the_operator_agrees() {
+    let mut cluster = TestCluster::start_with_tls(3).await;
+    for (topic, replicas) in [("kept", &[1, 2, 3][..]), ("single", &[3])] {
+        cluster.create_on(topic, replicas).await;
+        assert!(cluster.write(topic, "a\nb\n"));
+    }
+    cluster.refused("cluster replace 3", "is running");
+    cluster.lose_disk(3);
+    cluster.wait_lost("3");
+    cluster.refused("cluster replace 3", "last copy of records of single-0");
+    cluster.refused("cluster unsafe-recover 3", "all records");
+    cluster.run("cluster unsafe-recover 3 --yes");
+    cluster.restart(3);
+    cluster.run("cluster moves --wait=60");
+    assert!(cluster.write("single", "c\n"));
+    assert_eq!(cluster.read("single"), "c\n");
+
+    cluster.kill_all();
+    [1, 2].into_iter().for_each(|node| cluster.lose_disk(node));
+    let recover =
+        |ids| format!("cluster unsafe-recover {ids} --data-dir {}", cluster.data_dir(3).display());
+    cluster.refused(&recover("3"), "own directory");
+    cluster.refused(&recover("1,2"), "from offset 2 on");
+    cluster.run(&recover("1,2 --yes"));
+    cluster.start_all(PATIENCE).expect("they start");
+    cluster.run("cluster moves --wait=60");
+    cluster.until("all vote", |it| it.voters() == [1, 2, 3]);
+    cluster.run("cluster health --wait=60");
+    assert!(cluster.write("kept", "c\n"));
+    assert_eq!(cluster.read("kept"), "a\nb\nc\n");
+}
+
+/// Three directories that the first release wrote: the first stopped in order, the others were
+/// killed. Its group had read 300 of 1,000 numbers.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_first_releases_cluster_starts_and_grows_once_its_version_is_raised() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let mut cluster = TestCluster::prepare(directory.path(), 3, &[]).await;
+    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/0cb0778.tar.gz");
+    let tar = Command::new("tar")
+        .arg("xzf")
+        .arg(fixture)
+        .current_dir(directory.path().join("brokers"))
+        .status();
+    assert!(tar.expect("tar runs").success());
+    cluster.start_all(PATIENCE).expect("they start");
+    let numbers = |from| (from..1_000).map(|it| format!("{it}\n")).collect::<String>();
+    assert_eq!(cluster.read("numbers"), numbers(0));
+    let node = cluster.add().expect("free ports");
+    cluster.start(node).expect("it starts");
+    cluster.until("it is told why not", |it| it.log_tail(node).contains("synod cluster upgrade"));
+    let enrolment = cluster.data_dir(1).join("enrolment");
+    let has_format = |format| fs::read_to_string(&enrolment).expect("text").contains(format);
+    assert!(has_format("format 1"));
+    cluster.run("cluster upgrade");
+    cluster.wait_ready(node, PATIENCE).expect("it joins");
+    cluster.run("cluster drain 1 --wait=60");
+    assert!(has_format("format 4"));
+    assert_eq!(cluster.attempt("consume numbers -g readers -c 700").1, numbers(300));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn many_brokers_have_five_voters_and_replace_one_that_dies() {
+    let count = super::variable("SYNOD_CHAOS_BROKERS", 9) as u32;
+    let args = ["--shards=1", "--set=broker_replacement_delay=3s", "--set=storage.carrier_size=0"];
+    let mut cluster = TestCluster::start_with(8, &args).await;
+    let partitions = cluster.create(&[("spread", 2 * count as i32)], 3).await;
+    let workload = cluster.load(&partitions).await;
+    while cluster.join() < count {}
+    cluster.run("cluster moves --wait=120");
+    let held = |it: &TestCluster, id| {
+        it.ask(&format!("cluster undrain {id} --dry-run"))["replicas"].as_u64()
+    };
+    cluster.until("the last has its share", |it| held(it, count) >= Some(4));
+    let dead = cluster.wait_all_there(cluster.admin().await.cluster()).await;
+    cluster.kill(dead);
+    cluster.until("it is replaced", |it| {
+        let voters = it.voters();
+        voters.len() == 5 && !voters.contains(&dead.into()) && held(it, dead) == Some(0)
+    });
+    cluster.goes_on(&workload);
+    cluster.judge(workload).await;
+}

@@ -1,0 +1,109 @@
+//! `synod kv`, `synod lease` and `synod lock`, and the manual's examples as they stand there.
+
+use std::io::{BufRead, BufReader};
+use std::process::{Child, Command, Stdio};
+use std::sync::mpsc;
+
+use rustix::process::{Pid, Signal, kill_process};
+
+use super::{PATIENCE, start, transcript, until};
+use crate::security::site::Site;
+use crate::support::broker::Broker;
+use crate::support::cli::{command, json, printed, refused};
+
+/// A program that does not outlive its test.
+pub(super) struct Running {
+    child: Child,
+    lines: mpsc::Receiver<String>,
+}
+
+impl Running {
+    pub(super) fn start(mut command: Command) -> Running {
+        let mut child =
+            command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it runs");
+        let stdout = BufReader::new(child.stdout.take().expect("a pipe"));
+        let (sender, lines) = mpsc::channel();
+        std::thread::spawn(move || {
+            stdout.lines().map_while(Result::ok).try_for_each(|it| sender.send(it))
+        });
+        Running { child, lines }
+    }
+
+    pub(super) fn line(&self) -> String {
+        self.lines.recv_timeout(PATIENCE).expect("another line")
+    }
+
+    pub(super) fn signal(&self, signal: Signal) {
+        kill_process(Pid::from_child(&self.child), signal).expect("it runs");
+    }
+
+    pub(super) fn exit_code(&mut self) -> Option<i32> {
+        until("its end", || self.child.try_wait().expect("a child")).code()
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+#[test]
+fn the_examples_of_the_manual_print_what_it_says() {
+    let (_, page) = include_str!("../../../docs/keys.md").split_once("## Fencing").expect("it");
+    let blocks: Vec<_> = page.split("```").filter_map(|it| it.strip_prefix("sh\n")).collect();
+    assert_eq!(blocks.len(), 9);
+    transcript(&Site::new(), &start(&[]).0, &blocks.concat());
+}
+
+#[test]
+fn commands_tell_results_and_mistakes() {
+    let script = r#"
+        printf '\377\n' | synod kv put raw   # revision 2
+        synod kv get raw | od -An -tx1   # ff 0a 0a
+        synod kv get raw --json   # "value_base64": "/wo=",
+        synod kv put raw -1; synod kv get raw --endpoints $ETCDCTL_ENDPOINTS   # -1
+        synod kv watch raw --revision 3 -c 1 --json   # "type":"put","value":"-1","version":2}
+        fails synod kv get none   # synod: there is no key none
+        synod kv compact 3
+        fails synod kv get raw --revision 2   # synod: required revision has been compacted
+        fails synod kv watch raw --revision 2   # the history before revision 3 is compacted
+        fails synod kv put endless < /dev/zero   # synod: request is too large
+        head -c 1600000 /dev/zero | fails synod kv put large   # synod: request is too large
+        synod kv quota r 1KiB   # r       261 B  1.0 KiB
+        head -c 600 /dev/zero | fails synod kv put rich   # synod: database space exceeded
+        synod kv delete --prefix ''   # deleted 1
+        fails synod lease keep-alive ff   # synod: requested lease not found
+        synod lock l -- sh -c 'exit 7' || echo "code $?"   # code 7
+        fails synod lock l -- synod lock l --wait 0.1 -- true   # synod: lock l: held by another
+        fails synod lock l -- ./none   # No such file or directory (os error 2)
+        synod lease list --json   # []
+        lease=$(synod lease grant 600); synod kv put leased 1 --lease $lease
+        synod lease keep-alive $lease --once   # for 600 s
+        synod lease describe $lease   # leased"#;
+    transcript(&Site::new(), &start(&[]).0, script);
+}
+
+#[test]
+fn a_command_ends_with_its_lock_and_a_lock_with_its_command() {
+    let (broker, gateway) = start(&[]);
+    let holder = || Running::start(command(&broker, &["lock", "l", "--json", "--", "cat"]));
+    let mut first = holder();
+    let lease = json(&first.line())["lease"].take();
+    let mut second = holder();
+    printed(&broker, &["lease", "revoke", lease.as_str().expect("an id")]);
+    assert_eq!(first.exit_code(), Some(1));
+    assert_eq!(first.lines.recv_timeout(PATIENCE), Err(mpsc::RecvTimeoutError::Disconnected));
+    second.line();
+    second.signal(Signal::TERM);
+    assert_eq!(second.exit_code(), Some(128 + 15));
+    assert!(gateway.call("lease/leases", "{}")["leases"].is_null());
+}
+
+#[test]
+fn a_broker_without_the_port_has_no_store() {
+    let broker = Broker::start();
+    assert!(refused(&broker, &["kv", "get", "a"]).1.contains("--kv-listen"));
+    assert!(!printed(&broker, &["topic", "list", "--internal"]).contains("kv"));
+}

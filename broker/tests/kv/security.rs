@@ -1,0 +1,141 @@
+//! The port of a closed cluster, and the store's log as Kafka's clients meet it.
+
+use kafka_protocol::messages::WriteTxnMarkersRequest;
+use kafka_protocol::messages::write_txn_markers_request::{
+    WritableTxnMarker, WritableTxnMarkerTopic,
+};
+
+use super::gateway::Gateway;
+use super::{shell, start, transcript, until};
+use crate::security::site::{PASSWORD, Site};
+use crate::support::batch::Batch;
+use crate::support::broker::Broker;
+use crate::support::cli::refused;
+use crate::support::wire::{Connection, fetch_request, produce_request, topic_name};
+
+const LOG: &str = "__synod_kv";
+
+/// The tests administer through the listener in plain text.
+const RULES: &str = "kv_listen=127.0.0.1:0 acl.enabled=true acl.super_users=User:ANONYMOUS";
+
+#[test]
+fn a_closed_cluster_gets_no_open_port_unasked() {
+    let site = Site::new();
+    for closed in ["acl.enabled=true", "listeners=SASL_SSL://127.0.0.1:0"] {
+        let refusal = site.try_start(&format!("kv_listen=127.0.0.1:0 {closed}")).expect_err(closed);
+        assert!(refusal.stderr.contains("kv.protocol"), "{}", refusal.stderr);
+    }
+}
+
+#[test]
+fn users_log_in_over_tls_and_rules_bind_them() {
+    let site = Site::new();
+    let broker = site.start(&format!("{RULES} kv.protocol=SASL_SSL"));
+    let script = r#"
+        export ETCDCTL_ENDPOINTS=https://$ETCDCTL_ENDPOINTS ETCDCTL_CACERT=tls/ca.pem
+        own="--endpoints $ETCDCTL_ENDPOINTS --tls-authority tls/ca.pem"
+        bob="--user bob:$(cat password)"
+        synod user create bob --new-password-file password
+        fails etcdctl get a   # Error: etcdserver: user name is empty
+        fails synod kv get a $own   # asks for a user and a password (--user)
+        fails etcdctl get a --user bob:wrong   # invalid user ID or password
+        fails etcdctl get a $bob   # Error: etcdserver: permission denied
+        synod acl allow bob -o read --topic __synod_kv
+        etcdctl get a $bob
+        fails etcdctl put a 1 $bob   # Error: etcdserver: permission denied
+        synod acl allow bob -o write --topic __synod_kv
+        etcdctl put a secret $bob   # OK
+        synod kv get a $own --user bob --password-file password   # secret
+        fails synod kv quota a 1 $own --user bob --password-file password   # permission denied"#;
+    transcript(&site, &broker, script);
+}
+
+#[test]
+fn a_certificate_names_its_client() {
+    let site = Site::new();
+    let broker = site.start(&format!("{RULES} kv.protocol=SSL tls.client_auth=required"));
+    let script = r#"
+        own="--endpoints $ETCDCTL_ENDPOINTS --tls-authority tls/ca.pem"
+        alice="--tls-certificate tls/alice.pem --tls-key tls/alice.key"
+        fails synod kv put a 1 $own $alice   # permission denied
+        synod acl allow CN=alice -o all --topic __synod_kv
+        fails synod kv put a 1 $own --timeout 1
+        synod kv put a 1 $own $alice   # revision 2"#;
+    transcript(&site, &broker, script);
+}
+
+#[test]
+fn each_method_needs_its_right_and_a_token_ends_with_its_password() {
+    let site = Site::new();
+    let broker = site.start(&format!("{RULES} kv.protocol=SASL_PLAINTEXT"));
+    let script = "for user in bob eve; do synod user create $user --new-password-file password; done
+        synod acl allow bob -o read --topic __synod_kv; synod acl allow eve -o all --topic __synod_kv";
+    shell(&site, &broker, script);
+    let stranger = Gateway::ready(broker.kv());
+    let [bob, eve] = ["bob", "eve"].map(|user| log_in(&stranger, user));
+    let reads = "kv/range watch lease/timetolive lease/leases election/leader election/observe \
+        cluster/member/list maintenance/status synod/quota";
+    let writes = "kv/put kv/deleterange kv/txn kv/compaction lease/grant lease/revoke lease/keepalive \
+        lock/lock lock/unlock election/campaign election/proclaim election/resign";
+    for path in reads.split(' ').chain(writes.split(' ')) {
+        assert_eq!(stranger.refusal(path, "{}"), "etcdserver: user name is empty");
+    }
+    let hidden = "{failure:[{request_txn:{failure:[{request_put:{key:'a'}}]}}]}";
+    for path in writes.split(' ') {
+        assert_eq!(bob.refusal(path, hidden), "etcdserver: permission denied");
+    }
+    // Bob's signature under the name of Eve.
+    let forged = Gateway { headers: bob.headers.replace("Ym9i.", "ZXZl."), ..bob.clone() };
+    let invalid = "etcdserver: invalid auth token";
+    assert_eq!(forged.refusal("kv/range", "{key:'a'}"), invalid);
+    let mut watch = bob.send("watch", "{create_request:{key:'a'}}");
+    assert_eq!(watch.next()["created"], true);
+    shell(
+        &site,
+        &broker,
+        "synod user delete bob; synod user create bob --new-password-file password",
+    );
+    eve.call("kv/put", "{key:'a'}");
+    assert_eq!(watch.next()["error"]["message"], invalid);
+}
+
+#[test]
+fn a_token_ends_with_the_session() {
+    let site = Site::new();
+    let broker =
+        site.start("kv_listen=127.0.0.1:0 kv.protocol=SASL_PLAINTEXT sasl.session_lifetime=1s");
+    shell(&site, &broker, "synod user create bob --new-password-file password");
+    let bob = log_in(&Gateway::ready(broker.kv()), "bob");
+    let refusal = until("its end", || bob.try_call("kv/range", "{key:'a'}").err());
+    assert_eq!(refusal, "etcdserver: invalid auth token");
+}
+
+#[test]
+fn the_log_is_closed_to_clients_of_kafka() {
+    const INVALID_TOPIC: i16 = 17;
+    const TOPIC_AUTHORIZATION_FAILED: i16 = 29;
+    assert_eq!(refused(&Broker::start(), &["topic", "create", LOG]).0, 1);
+    let (broker, gateway) = start(&[]);
+    gateway.call("kv/put", "{key:'a',value:'1'}");
+    let mut kafka = Connection::open(broker.kafka());
+    let fetched = kafka.call(12, &fetch_request(LOG, 0, 0, 0));
+    assert_eq!(fetched.responses[0].partitions[0].error_code, TOPIC_AUTHORIZATION_FAILED);
+    let produced = kafka.call(9, &produce_request(LOG, 0, -1, Batch::of(&["x"]).encode()));
+    assert_eq!(produced.responses[0].partition_responses[0].error_code, INVALID_TOPIC);
+    let topic = WritableTxnMarkerTopic::default()
+        .with_name(topic_name(LOG))
+        .with_partition_indexes(vec![0]);
+    let marker = WritableTxnMarker::default().with_topics(vec![topic]);
+    let marked = kafka.call(1, &WriteTxnMarkersRequest::default().with_markers(vec![marker]));
+    assert_eq!(marked.markers[0].topics[0].partitions[0].error_code, TOPIC_AUTHORIZATION_FAILED);
+    assert_eq!(refused(&broker, &["topic", "delete", LOG]).0, 1);
+    assert_eq!(refused(&broker, &["topic", "alter", LOG, "--set", "delete.retention.ms=0"]).0, 1);
+    assert_eq!(gateway.call("kv/put", "{key:'a',prev_kv:true}")["prev_kv"]["value"], "1");
+}
+
+fn log_in(gateway: &Gateway, user: &str) -> Gateway {
+    let answer =
+        gateway.call("auth/authenticate", &format!("{{name:\"{user}\",password:\"{PASSWORD}\"}}"));
+    let token = answer["token"].as_str().expect("a token");
+    Gateway { headers: format!("Authorization: {token}\r\n"), ..gateway.clone() }
+}

@@ -1,0 +1,177 @@
+//! The commands, as they are typed, against closed brokers.
+
+use std::net::TcpListener;
+
+use serde_json::json;
+use synod_client::security::{pem, provider};
+
+use super::site::{PASSWORD, Site};
+use crate::support::broker::Broker;
+use crate::support::cli::json;
+
+/// A broker with rules, whose super user is the profile in use.
+fn closed(settings: &str) -> (Site, Broker) {
+    let site = Site::new();
+    site.run("synod user create admin --data-dir data < password");
+    let broker = site.start(&format!(
+        "listeners=SASL_SSL://127.0.0.1:0,SSL://127.0.0.1:0 listener.SSL.tls.client_auth=required \
+         acl.enabled=true acl.super_users=User:admin groups.initial_rebalance_delay=0ms {settings}"
+    ));
+    site.run(&format!(
+        "synod profile set admin -b {} --tls-authority tls/ca.pem --user admin
+         synod profile set admin --password-file password
+         synod profile use admin",
+        broker.listener("SASL_SSL")
+    ));
+    (site, broker)
+}
+
+/// The command ends with this code and says these words, and no password.
+#[track_caller]
+fn fails(site: &Site, command: &str, code: i32, words: &str) {
+    let said = site.run(&format!("{command} 2>&1 || echo exit $?"));
+    assert!(said.ends_with(&format!("exit {code}\n")) && said.contains(words), "{command}: {said}");
+    assert!(!said.contains(PASSWORD), "{said}");
+}
+
+#[test]
+fn every_way_to_say_who_one_is_gets_in() {
+    let (site, broker) = closed("");
+    let (sasl, mutual) = (broker.listener("SASL_SSL"), broker.listener("SSL"));
+    // More than TLS and the kernel take at once.
+    site.write("big", &format!("{}\n", "x".repeat(100_000)).repeat(80));
+    site.run("synod produce orders < big; synod consume orders -e | cmp - big");
+    site.run("synod bench produce -n 100 --password-file <(cat password)");
+    site.run("synod acl allow CN=alice --consumer --topic orders");
+    let authority = site.read("tls/ca.pem").trim().replace('\n', " \\\r\n  ");
+    site.write(
+        "java",
+        &format!(
+            "bootstrap.servers={sasl}\nsecurity.protocol=SASL_SSL\nsasl.mechanism=PLAIN\n\
+         sasl.jaas.config=Module required username=\"admin\" password=\"{PASSWORD}\";\n\
+         ssl.truststore.certificates={authority}"
+        ),
+    );
+    // The profile in use would log in, which this port refuses.
+    let alice =
+        "--tls-authority tls/ca.pem --tls-certificate tls/alice.pem --tls-key tls/alice.key";
+    assert!(site.run(&format!("synod topic list -b {mutual} {alice}")).contains("orders"));
+    assert_eq!(json(&site.run("synod profile list -J"))[0]["in_use"], true);
+    site.run("synod profile use --none");
+    let variables = format!(
+        "SYNOD_BROKERS={sasl} SYNOD_CLIENT_TLS_AUTHORITY=tls/ca.pem SYNOD_CLIENT_USER=admin \
+         SYNOD_CLIENT_PASSWORD={PASSWORD} SYNOD_CLIENT_MECHANISM=scram-sha-256"
+    );
+    for command in [
+        "synod topic list --command-config java",
+        "cd tls; SYNOD_PROFILE=admin synod topic list",
+        &format!("SYNOD_BROKERS={mutual} SYNOD_CLIENT_USER=bob synod topic list --profile admin"),
+        &format!("{variables} synod topic list"),
+        "_SYNOD_COMPLETE=bash _CLAP_COMPLETE_INDEX=4 synod -- synod consume --profile admin ord",
+    ] {
+        assert!(site.run(command).contains("orders"), "{command}");
+    }
+    let shown = "synod consume --help; synod profile set admin; synod profile show admin";
+    assert!(!site.run(&format!("export {variables}; {shown}")).contains(PASSWORD));
+    fails(&site, "synod topic list --profile admin --user bob", 2, "bob needs --password-file");
+    fails(&site, "synod profile delete admin; synod doctor --profile admin", 2, "no profile admin");
+}
+
+#[test]
+fn users_rules_and_quotas_come_and_go() {
+    let (site, _broker) = closed("");
+    let count = |command: &str| json(&site.run(command)).as_array().expect("a list").len();
+    let bob =
+        |command: &str| format!("echo hi | synod {command} --user bob --password-file password");
+    site.run("synod user create bob < password");
+    assert_eq!(count("synod user list -J"), 2);
+    fails(&site, &bob("produce shop.a"), 1, "TOPIC_AUTHORIZATION_FAILED");
+    site.run("synod acl allow bob --producer --consumer -t shop. -g shop. --prefixed");
+    site.run(&bob("produce shop.a"));
+    site.run("synod acl deny bob --producer -t shop.a --host 127.0.0.1");
+    fails(&site, &bob("produce shop.a"), 1, "TOPIC_AUTHORIZATION_FAILED");
+    assert_eq!(site.run(&bob(r"consume shop.a -e -g $'shop.\e[2J\xc2\x9b'")), "hi\n");
+    let shown =
+        r"synod group list; synod group list -J; synod group describe $'shop.\e[2J\xc2\x9b'";
+    let shown = site.run(shown);
+    assert!(shown.contains(r"shop.\u{1b}[2J") && !shown.contains(['\x1b', '\u{9b}']), "{shown:?}");
+    fails(&site, &bob("consume shop.a -e -g other"), 1, "GROUP_AUTHORIZATION_FAILED");
+    fails(&site, &bob("acl list"), 1, "CLUSTER_AUTHORIZATION_FAILED");
+    // What one may not see is not wrong with the cluster.
+    site.run(&bob("doctor"));
+    site.run(&bob("cluster health"));
+
+    assert_eq!(count("synod acl list -t shop.a -J"), 6);
+    assert_eq!(count("synod acl delete -t shop.a -J"), 2, "not those of the prefix");
+    fails(&site, "synod acl delete -t shop.a", 1, "no rule says exactly that");
+    fails(&site, "synod acl delete", 2, "name a principal");
+    fails(&site, "synod acl allow bob -o read -t 'shop.*'", 2, "--prefixed");
+    assert_eq!(count("synod acl delete User:bob -J"), 5);
+
+    site.run("synod quota set --for-user bob --each-client producer_byte_rate=1MB");
+    site.run("synod quota set --each-ip connection_creation_rate=1000");
+    let entity = json!({ "user": "bob", "client-id": null });
+    let quotas = json!([{ "entity": entity, "key": "producer_byte_rate", "value": 1e6 }]);
+    assert_eq!(json(&site.run("synod quota list --for-user bob -J")), quotas);
+    assert_eq!(json(&site.run("synod quota delete --for-user bob --each-client -J")), quotas);
+    assert_eq!(count("synod quota list -J"), 1);
+
+    site.run("synod user delete bob nobody --if-exists");
+    fails(&site, &bob("topic list"), 1, "cannot log in");
+}
+
+#[test]
+fn the_doctor_explains_failed_handshakes_and_gets_into_a_closed_http_port() {
+    let (site, broker) = closed("http.tls=true http.token_file=~password");
+    assert!(site.run("synod doctor").contains("--http-token-file"));
+    assert!(site.run("synod doctor --http-token-file password").contains(" ready\n"));
+    fails(&site, "synod doctor --token-file password", 1, "not OAUTHBEARER");
+    site.run("synod profile use --none; synod cert other --users eve");
+    let (plain, sasl, mutual) =
+        (broker.kafka(), broker.listener("SASL_SSL"), broker.listener("SSL"));
+    let eve = "--tls-authority tls/ca.pem --tls-certificate other/eve.pem --tls-key other/eve.key";
+    for (address, flags, words) in [
+        (sasl, "", "this port speaks TLS"),
+        (plain, "--tls-authority tls/ca.pem", "does not speak TLS"),
+        (sasl, "--tls-authority tls/ca.pem", "wants SASL (SCRAM"),
+        (plain, "--user admin --password-file password", "has no SASL"),
+        (sasl, "--tls-authority other/ca.pem", "unknown authority"),
+        (mutual, "--tls-authority tls/ca.pem", "needs a client certificate"),
+        (mutual, eve, "does not trust the authority"),
+    ] {
+        fails(&site, &format!("synod doctor -b {address} {flags}"), 1, words);
+    }
+    fails(&site, "cp other/ca.key tls; synod cert tls", 1, "not a pair");
+}
+
+#[test]
+fn certificates_of_another_time_or_host_are_explained() -> Result<(), Box<dyn std::error::Error>> {
+    let site = Site::new();
+    site.write("any", "security.protocol=SSL\nssl.endpoint.identification.algorithm=");
+    for (years, flags, words) in [
+        ([2000, 2001], "own.pem", "expired"),
+        ([2000, 2001], "own.pem --command-config any", "expired"),
+        ([2998, 2999], "own.pem", "the clock here"),
+        ([2000, 2999], "own.pem", "is for mq.lan, not 127.0.0.1"),
+        ([2000, 2999], "tls/ca.pem --command-config any", "unknown authority"),
+        // The handshake is all that this server does.
+        ([2000, 2999], "own.pem --command-config any", "ended"),
+    ] {
+        let key = rcgen::KeyPair::generate()?;
+        let mut params = rcgen::CertificateParams::new(["mq.lan".to_owned()])?;
+        [params.not_before, params.not_after] = years.map(|year| rcgen::date_time_ymd(year, 1, 1));
+        let certificate = params.self_signed(&key)?;
+        site.write("own.pem", &certificate.pem());
+        let key = pem::private_key(key.serialize_pem().as_bytes())?;
+        let config = rustls::ServerConfig::builder_with_provider(provider())
+            .with_safe_default_protocol_versions()?
+            .with_no_client_auth()
+            .with_single_cert(vec![certificate.into()], key)?;
+        let mut tls = rustls::ServerConnection::new(config.into())?;
+        let listener = TcpListener::bind("127.0.0.1:0")?;
+        let address = listener.local_addr()?;
+        std::thread::spawn(move || tls.complete_io(&mut listener.accept()?.0));
+        fails(&site, &format!("synod doctor -b {address} --tls-authority {flags}"), 1, words);
+    }
+    Ok(())
+}

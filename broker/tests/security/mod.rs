@@ -1,0 +1,10 @@
+//! Live brokers that are closed: certificates, logins, quotas, the audit log, and the manual's
+//! recipes. What each API is allowed is in `differential`, other people's clients in `interop`.
+
+mod certificates;
+mod cli;
+mod logins;
+mod manual;
+mod peers;
+mod quotas;
+pub(crate) mod site;

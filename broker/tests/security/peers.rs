@@ -1,0 +1,48 @@
+//! Who is taken for a broker.
+
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream};
+
+use synod_broker::demo::brokers::{Brokers, Setup};
+
+use super::site::{Site, until};
+
+#[tokio::test]
+async fn a_broker_is_who_its_certificate_says() {
+    let site = Site::new();
+    site.run("synod cert other --nodes 2");
+    let setup = |name, settings| Setup {
+        binary: env!("CARGO_BIN_EXE_synod").into(),
+        directory: site.path(name),
+        broker_count: 2,
+        args: site.args("{node}", settings).into_iter().map(Into::into).collect(),
+    };
+    // How node 2 of another cluster greets node 1. A broker that believes it answers.
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let mut open = Brokers::prepare(setup("open", "")).unwrap();
+    open.links().lead_to(1, listener.local_addr().unwrap());
+    open.start(2).unwrap();
+    let (mut socket, mut hello) = (listener.accept().unwrap().0, Vec::new());
+    while synod_server::dialer_of(&hello) != synod_server::Dialer::Node(2) {
+        let mut byte = [0];
+        socket.read_exact(&mut byte).unwrap();
+        hello.extend(byte);
+    }
+    drop(open);
+    let broker = site.start("peers.tls=require");
+    let greet = |name| is_answered(site.dial(broker.peer(), name), &hello);
+    assert!(!greet(Some("tls/node-3")));
+    until("the reason", async || broker.stderr().contains("node 2 needs a certificate")).await;
+    assert_eq!([Some("tls/alice"), Some("other/node-2"), None].map(greet), [false; 3]);
+    assert!(!is_answered(TcpStream::connect(broker.peer()).unwrap(), &hello), "without TLS");
+    assert!(greet(Some("tls/node-2")));
+    // Nor does a dialer take node 1 for node 2.
+    let mut misled = Brokers::prepare(setup("misled", "peers.tls=require")).unwrap();
+    misled.links().lead_to(2, broker.peer().parse().unwrap());
+    misled.start(1).unwrap();
+    until("the refusal", async || misled.log_tail(1).contains("not valid for name")).await;
+}
+
+fn is_answered(mut stream: impl Read + Write, hello: &[u8]) -> bool {
+    stream.write_all(hello).and_then(|()| stream.read_exact(&mut [0])).is_ok()
+}
