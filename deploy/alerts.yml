@@ -72,3 +72,12 @@ groups:
         for: 5m
         annotations:
           summary: "The clock of {{ $labels.instance }} and that of Prometheus differ by {{ $value }} s"
+      - alert: SynodSecurityFileRefused
+        expr: synod_security_files_refused > 0
+        for: 1m
+        annotations:
+          summary: "{{ $labels.instance }} cannot use a new certificate, key or token, and goes on with the old one; its log says why"
+      - alert: SynodCertificateExpires
+        expr: (synod_certificate_expiry_timestamp_seconds > 0) - time() < 7 * 86400
+        annotations:
+          summary: "A certificate of {{ $labels.instance }} expires within a week"

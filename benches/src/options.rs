@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use synod_client::cli::Connect;
+use synod_client::cli::{Access, Connect};
 use synod_client::producer::{Acks, ProducerConfig};
 use synod_client::{ClientConfig, Compression};
 
@@ -21,6 +21,8 @@ const MAX_LANES: u64 = 1_000_000;
 /// What is measured, and where.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct Target {
+    #[command(flatten)]
+    access: Access,
     #[command(flatten)]
     pub(crate) connect: Connect,
     /// Write to this topic; made if it does not exist. Without it, a topic is made for the run
@@ -76,8 +78,8 @@ impl OutputArgs {
 }
 
 impl Target {
-    pub(crate) fn client_config(&self) -> ClientConfig {
-        self.connect.client_config().client_id("synod-bench")
+    pub(crate) fn client_config(&self) -> Result<ClientConfig, BenchError> {
+        Ok(self.access.client_config(&self.connect)?.client_id("synod-bench"))
     }
 }
 

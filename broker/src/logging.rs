@@ -1,12 +1,18 @@
-//! Log events on stderr, as lines of text or JSON objects.
+//! Log events on stderr and in the audit log, as lines of text or JSON objects.
 //!
 //! What a client sent goes into an event only through [`shown`](synod_node::text::shown), which
 //! escapes it and cuts it.
 
-use crate::config::{LogFormat, Logging};
-use std::io::IsTerminal;
-use tracing_subscriber::EnvFilter;
-use tracing_subscriber::filter::LevelFilter;
+use crate::config::{Config, LogFormat, LogLevel};
+use std::fs::OpenOptions;
+use std::io::{self, IsTerminal};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::PathBuf;
+use synod_server::AUDIT;
+use tracing_subscriber::filter::{FilterExt, LevelFilter, Targets};
+use tracing_subscriber::fmt::writer::BoxMakeWriter;
+use tracing_subscriber::prelude::*;
+use tracing_subscriber::{EnvFilter, Layer, Registry};
 
 /// Why logging cannot start.
 #[derive(Debug, thiserror::Error)]
@@ -22,6 +28,9 @@ pub enum LoggingError {
         /// What is wrong with it.
         reason: String,
     },
+    /// The audit log cannot be written.
+    #[error("cannot open {} (audit.file): {}", .0.display(), .1)]
+    Audit(PathBuf, io::Error),
     /// Something else in this process receives the events already.
     #[error("logging has been started already")]
     Started,
@@ -32,24 +41,43 @@ pub enum LoggingError {
 /// `filter`, the value of `SYNOD_LOG`, gives levels per module and wins over `logging.level`.
 ///
 /// # Errors
-/// The filter is malformed, or the process has a logger.
-pub fn start(logging: &Logging, filter: Option<&str>) -> Result<(), LoggingError> {
-    let default = logging.level.to_string().parse().unwrap_or(LevelFilter::INFO);
-    let builder = EnvFilter::builder().with_default_directive(default.into());
+/// The filter is malformed, the audit log cannot be opened, or the process has a logger.
+pub fn start(config: &Config, filter: Option<&str>) -> Result<(), LoggingError> {
+    let Config { logging, audit, .. } = config;
+    let level = |level: LogLevel| level.to_string().parse().unwrap_or(LevelFilter::INFO);
+    let builder = EnvFilter::builder().with_default_directive(level(logging.level).into());
     let text = filter.unwrap_or_default();
     let filter = builder.parse(of_all_packages(text)).map_err(|error| LoggingError::Filter {
         filter: text.to_owned(),
         reason: error.to_string(),
     })?;
-    let subscriber = tracing_subscriber::fmt()
-        .with_env_filter(filter)
-        .with_writer(std::io::stderr)
-        .with_ansi(std::io::stderr().is_terminal());
-    let started = match logging.format {
-        LogFormat::Text => subscriber.try_init(),
-        LogFormat::Json => subscriber.json().flatten_event(true).with_ansi(false).try_init(),
+    let stderr = || (BoxMakeWriter::new(io::stderr), io::stderr().is_terminal());
+    let audit_log = match &audit.file {
+        None => stderr(),
+        Some(path) => match OpenOptions::new().create(true).append(true).mode(0o600).open(path) {
+            Ok(file) => (BoxMakeWriter::new(file), false),
+            Err(error) => return Err(LoggingError::Audit(path.clone(), error)),
+        },
     };
-    started.map_err(|_| LoggingError::Started)
+    let audited = |level| Targets::new().with_target(AUDIT, level);
+    let all_else = audited(LevelFilter::OFF).with_default(LevelFilter::TRACE);
+    let audit_log = lines(audit_log, audit.format.unwrap_or(logging.format));
+    let layers = vec![
+        lines(stderr(), logging.format).with_filter(filter.and(all_else)).boxed(),
+        audit_log.with_filter(audited(level(audit.level))).boxed(),
+    ];
+    tracing_subscriber::registry().with(layers).try_init().map_err(|_| LoggingError::Started)
+}
+
+fn lines(
+    (writer, is_terminal): (BoxMakeWriter, bool),
+    format: LogFormat,
+) -> Box<dyn Layer<Registry> + Send + Sync> {
+    let layer = tracing_subscriber::fmt::layer().with_writer(writer);
+    match format {
+        LogFormat::Text => layer.with_ansi(is_terminal).boxed(),
+        LogFormat::Json => layer.json().flatten_event(true).with_ansi(false).boxed(),
+    }
 }
 
 /// What a filter says of `synod_broker` holds for the packages that were a part of it, too.

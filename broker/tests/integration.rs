@@ -7,5 +7,7 @@ mod chaos;
 mod client;
 mod differential;
 mod interop;
+mod kv;
 mod operations;
+mod security;
 mod support;

@@ -163,6 +163,7 @@ fn packages_depend_downwards_only() {
             "client/wire",
             &["synod-broker", "synod-client", "synod-log", "synod-paxos", "tokio", "tokio-util"],
         ),
+        ("client/etcd", &["synod-*", "tokio*", "hyper*"]),
         ("client", &["synod-broker", "synod-log", "synod-node", "synod-paxos", "synod-server"]),
         ("benches", &["synod-paxos"]),
     ] {
@@ -203,11 +204,11 @@ const MODULES: [(&str, &[&str]); 4] = [
         "broker/node/src/",
         &[
             "limits planted reply text topic_metrics",
-            "config state_log",
+            "config security state_log",
             "messages metadata",
             "compaction",
             "partition",
-            "directory groups host",
+            "directory groups host kv",
             "control transactions",
             "shard",
         ],
@@ -215,15 +216,17 @@ const MODULES: [(&str, &[&str]); 4] = [
     (
         "broker/server/src/",
         &[
-            "answer clock hang_up limits metrics news random",
+            "answer audit clock enrolment hang_up limits metrics news random throttles",
             "absences behind budget condition fetch_sessions image_reader room standings",
             "controller_handle net shard_handle",
+            "security",
             "http peers producer_ids",
             "calls",
             "broker",
-            "context",
+            "context kv_leader",
             "api",
             "clients",
+            "kv",
             "run simulator",
         ],
     ),
@@ -342,10 +345,13 @@ fn named_files_exist() {
     let mut violations = Vec::new();
     let docs =
         ["docs/architecture.md", "docs/decisions.md", "docs/operations.md", "docs/testing.md"];
-    let docs = docs.into_iter().chain(["README.md", "benches/README.md"]).map(|path| File {
-        path: path.to_owned(),
-        text: fs::read_to_string(root.join(path)).unwrap_or_else(|error| panic!("{path}: {error}")),
-    });
+    let docs = docs.into_iter().chain(["docs/security.md", "README.md", "benches/README.md"]).map(
+        |path| File {
+            path: path.to_owned(),
+            text: fs::read_to_string(root.join(path))
+                .unwrap_or_else(|error| panic!("{path}: {error}")),
+        },
+    );
     for File { path, text } in docs.chain(rust_files()) {
         for (index, line) in text.lines().enumerate() {
             let is_path = |c: char| c.is_ascii_alphanumeric() || "/._-".contains(c);

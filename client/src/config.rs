@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::Error;
+use crate::security::{Sasl, Tls};
 
 /// How to reach a cluster. All durations and sizes have working defaults; only the brokers are
 /// needed.
@@ -23,7 +24,13 @@ pub struct ClientConfig {
     pub(crate) backoff_first: Duration,
     pub(crate) backoff_max: Duration,
     pub(crate) max_response_size: usize,
+    pub(crate) tls: Option<Tls>,
+    pub(crate) sasl: Option<Sasl>,
 }
+
+// `Tls` and `Sasl` hold trait objects, but nothing that a panic could leave half changed.
+impl std::panic::UnwindSafe for ClientConfig {}
+impl std::panic::RefUnwindSafe for ClientConfig {}
 
 impl ClientConfig {
     /// A client of the cluster that has these brokers, given as `host:port`. Not all need to be
@@ -41,6 +48,8 @@ impl ClientConfig {
             backoff_first: Duration::from_millis(50),
             backoff_max: Duration::from_secs(1),
             max_response_size: 100 << 20,
+            tls: None,
+            sasl: None,
         }
     }
 
@@ -50,15 +59,27 @@ impl ClientConfig {
         self
     }
 
-    /// Longest wait for one address to accept a connection, and again for it to name its versions.
-    /// Default 5 s.
+    /// Encrypts all connections. Default: none is.
+    pub fn tls(mut self, tls: Tls) -> Self {
+        self.tls = Some(tls);
+        self
+    }
+
+    /// Logs in on all connections. Default: on none.
+    pub fn sasl(mut self, sasl: Sasl) -> Self {
+        self.sasl = Some(sasl);
+        self
+    }
+
+    /// Longest wait for one address to accept a connection, and again for each step that follows:
+    /// TLS, its versions, the login. Default 5 s.
     pub fn connect_timeout(mut self, timeout: Duration) -> Self {
         self.connect_timeout = timeout;
         self
     }
 
     /// Longest wait for the answer to one request; a broker that is late loses the connection.
-    /// Default 30 s.
+    /// While a quota holds this client back, no broker is late. Default 30 s.
     pub fn request_timeout(mut self, timeout: Duration) -> Self {
         self.request_timeout = timeout;
         self
@@ -112,7 +133,7 @@ impl ClientConfig {
         if self.client_id.len() > i16::MAX as usize {
             return Err(Error::config("the client id is longer than 32767 bytes"));
         }
-        Ok(())
+        self.sasl.as_ref().map_or(Ok(()), Sasl::validate)
     }
 }
 

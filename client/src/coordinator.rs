@@ -151,7 +151,7 @@ impl Coordinator {
         patience: Duration,
     ) -> Result<R::Response, Error> {
         let (id, connection) = self.connect().await?;
-        match timeout(patience, connection.send(request)).await {
+        match timeout(patience + connection.throttle(), connection.send(request)).await {
             Ok(answer) => {
                 let response = answer?;
                 check(&response)?;

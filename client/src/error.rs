@@ -123,6 +123,22 @@ pub enum Error {
     /// The producer or consumer was closed.
     #[error("the client is closed")]
     Closed,
+    /// One side does not accept the other's certificate, or only one speaks TLS.
+    #[error("no TLS with {address}: {reason}")]
+    Tls {
+        /// The broker's address.
+        address: Box<str>,
+        /// What is wrong, in one sentence.
+        reason: Box<str>,
+    },
+    /// The broker refuses the login, or has not proved itself in it.
+    #[error("cannot log in at {address}: {reason}")]
+    Authentication {
+        /// The broker's address.
+        address: Box<str>,
+        /// What is wrong, in one sentence.
+        reason: Box<str>,
+    },
 }
 
 /// What can be done about an [`Error`].
@@ -175,6 +191,7 @@ impl Error {
     pub fn remedy(&self) -> Remedy {
         match self {
             Self::Config(_) | Self::RecordTooLarge { .. } | Self::Closed => Remedy::Fix,
+            Self::Tls { .. } | Self::Authentication { .. } => Remedy::Fix,
             Self::Connect { .. } | Self::NoBroker { .. } => Remedy::Reconnect,
             Self::Disconnected { .. } | Self::Timeout { .. } => Remedy::Reconnect,
             Self::Protocol { .. } | Self::Unsupported { .. } | Self::Expired { .. } => {
@@ -204,6 +221,11 @@ impl Error {
             Self::Expired { last: Some(last), .. } => last.code(),
             _ => None,
         }
+    }
+
+    /// Whether a connection was refused for who one of its sides is.
+    pub(crate) fn is_distrust(&self) -> bool {
+        matches!(self, Self::Tls { .. } | Self::Authentication { .. })
     }
 
     /// The error for a code in a response; the broker's own words win over the standard ones.

@@ -3,7 +3,8 @@
 //! * [`Cluster`] finds the brokers and keeps connections to them; everything else is built on it.
 //! * [`producer::Producer`] writes records: idempotent, batched, with back-pressure.
 //! * [`consumer::Consumer`] reads partitions.
-//! * [`admin::Admin`] creates and changes topics.
+//! * [`admin::Admin`] creates and changes topics, access rules, users and quotas.
+//! * [`security`] has TLS and SASL.
 //! * [`history::History`] judges what clients saw: is it what the cluster promised?
 //! * [`Connection`] sends any single request to any broker.
 //! * `cli` is the command line. Without the default feature of that name it is left out, with what
@@ -32,6 +33,7 @@ mod backoff;
 mod config;
 mod connection;
 mod coordinator;
+mod encoding;
 mod error;
 
 pub mod admin;
@@ -41,10 +43,12 @@ pub mod cluster;
 pub mod consumer;
 pub mod history;
 pub mod producer;
+pub mod security;
 
 pub use cluster::Cluster;
 pub use config::ClientConfig;
 pub use connection::{Connection, Pending};
+pub use encoding::text_of_file;
 pub use error::{Error, Remedy};
 pub use synod_wire as wire;
 pub use synod_wire::batch::Compression;

@@ -39,6 +39,8 @@ use crate::journal::{Journal, JournalConfig, JournalOpenError, JournalStore, Ope
 use crate::key::PartitionKey;
 use crate::storage::{Access, EntryKind, Lock, Storage, read_file, remove_tree, replace_file};
 
+/// Where an operator leaves users for the next start, before the first one too.
+pub const NEW_USERS: &str = "new-users";
 const LOCK: &str = "lock";
 const META: &str = "meta";
 const ENROLMENT: &str = "enrolment";
@@ -520,7 +522,7 @@ fn check_unformatted(storage: &dyn Storage, path: &Path) -> Result<(), DataDirEr
     let lost_meta = || DataDirError::Incomplete { path: path.to_owned(), missing: META };
     for entry in storage.list(path).map_err(fail)? {
         match entry.name.as_str() {
-            LOCK | PARTITIONS | JOURNAL | ENROLMENT | STARTS => {}
+            LOCK | PARTITIONS | JOURNAL | ENROLMENT | STARTS | NEW_USERS => {}
             "journal.tmp" | "meta.tmp" | "enrolment.tmp" | "starts.tmp" | "lost+found" => {}
             CARRIER => return Err(lost_meta()),
             _ => {

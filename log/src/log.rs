@@ -225,8 +225,8 @@ impl Log {
     /// `decided_end`; else that.
     pub fn stable_end(&self, decided_end: u64) -> u64 {
         // The lock is free again before it is taken to write.
-        let is_settled = self.shared.transactions().is_settled();
-        if is_settled {
+        let are_decided = self.shared.transactions().are_decided();
+        if are_decided {
             return decided_end;
         }
         self.shared.transactions_mut().stable_end(decided_end)

@@ -130,7 +130,7 @@ impl Transactions {
     }
 
     /// Whether every transaction has a decided marker.
-    pub(crate) fn is_settled(&self) -> bool {
+    pub(crate) fn are_decided(&self) -> bool {
         self.open.is_empty() && self.undecided.is_empty()
     }
 

@@ -86,7 +86,7 @@ impl Report for ConnectionsReport {
 /// Runs `bench connections`: long polls that wait for nothing.
 pub(crate) async fn connections(args: ConnectionsArgs) -> Result<(), BenchError> {
     allow_descriptors(u64::from(args.count) + OTHER_DESCRIPTORS)?;
-    let client = args.target.client_config();
+    let client = args.target.client_config()?;
     let client = client.request_timeout(args.seconds + GRACE);
     let cluster = Cluster::connect(client.clone()).await?;
     let topic = BenchTopic::open(&cluster, &args.target, 1).await?;

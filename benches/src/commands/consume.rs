@@ -85,7 +85,7 @@ pub(crate) async fn consume(mut args: ConsumeArgs) -> Result<(), BenchError> {
         target.keep = keep;
     }
     let name = target.topic.clone().unwrap_or_default();
-    let cluster = Cluster::connect(target.client_config()).await?;
+    let cluster = Cluster::connect(target.client_config()?).await?;
     let read = read(&cluster, &name, &args).await;
     if !is_named && !args.target.keep {
         let admin = synod_client::admin::Admin::new(cluster);

@@ -69,7 +69,7 @@ pub(crate) async fn end_to_end(args: EndToEndArgs) -> Result<(), BenchError> {
     if !(0.001..=1e6).contains(&args.rate) {
         return Err(BenchError::usage("a rate is a number of records a second up to 1e6"));
     }
-    let client = args.target.client_config();
+    let client = args.target.client_config()?;
     let cluster = Cluster::connect(client).await?;
     let topic = BenchTopic::open(&cluster, &args.target, 1).await?;
     let result = measure(&args, &topic).await;
@@ -93,7 +93,7 @@ async fn measure(args: &EndToEndArgs, topic: &BenchTopic) -> Result<EndToEndRepo
     };
     let partition = TopicPartition::new(topic.name.clone(), 0);
     let start = topic.starts.get(&partition).copied().unwrap_or(0);
-    let cluster = Cluster::connect(args.target.client_config()).await?;
+    let cluster = Cluster::connect(args.target.client_config()?).await?;
     let mut consumer = Consumer::new(cluster, ConsumerConfig::default())?;
     consumer.assign([(partition, Start::Offset(start))]).await?;
     let reading = tokio::spawn(read(consumer, payload.clone(), schedule));
@@ -135,7 +135,7 @@ async fn send(
     payload: &Payload,
     schedule: Schedule,
 ) -> Result<(Latencies, Latencies), BenchError> {
-    let cluster = Cluster::connect(args.target.client_config()).await?;
+    let cluster = Cluster::connect(args.target.client_config()?).await?;
     led_partitions(&cluster, &topic.name).await?;
     let producer = Producer::new(cluster, args.load.producer_config())?;
     let mut ticker = Ticker::new().map_err(BenchError::io("cannot make a timer"))?;

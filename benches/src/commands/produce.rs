@@ -82,7 +82,7 @@ impl Run<'_> {
         F: Future<Output = Result<(), BenchError>>,
     {
         let ceiling = Ceiling::read(self.target.output.ceiling.as_deref())?;
-        let client = self.target.client_config();
+        let client = self.target.client_config()?;
         let cluster = Cluster::connect(client.clone()).await?;
         let topic = BenchTopic::open(&cluster, self.target, self.partitions).await?;
         let ceiling = ceiling.map(|ceiling| ceiling.of_processes(topic.replica_count));

@@ -97,7 +97,7 @@ impl Report for TransactionsReport {
 
 /// Runs `bench transactions`: each producer commits one transaction after the other.
 pub(crate) async fn transactions(args: TransactionsArgs) -> Result<(), BenchError> {
-    let cluster = Cluster::connect(args.target.client_config()).await?;
+    let cluster = Cluster::connect(args.target.client_config()?).await?;
     let topic = BenchTopic::open(&cluster, &args.target, args.partitions).await?;
     let result = measure(&args, &topic).await;
     topic.close().await;
@@ -108,7 +108,7 @@ async fn measure(
     args: &TransactionsArgs,
     topic: &BenchTopic,
 ) -> Result<TransactionsReport, BenchError> {
-    let client = args.target.client_config();
+    let client = args.target.client_config()?;
     let run = run_number();
     let payload = Payload::new(run, args.size as usize);
     let progress = Arc::new(Mutex::new((Progress::new("transactions", None), 0)));

@@ -11,10 +11,12 @@
 //! | [`control`] | the metadata group's replica, and the controller while this broker leads it |
 //! | [`groups`] | consumer groups and committed offsets |
 //! | [`transactions`] | the coordinator of transactions |
+//! | [`kv`] | keys, leases, watches and locks |
 //! | [`compaction`] | what is left of a log when only the last record of each key stays |
 //! | [`host`] | joins a replicated state to the replica of its log |
 //! | [`partition`] | a replica: where the consensus core and the durable log meet |
 //! | [`metadata`] | the decided state of the cluster, and what the controller makes of requests |
+//! | [`security`] | users, access rules and quotas |
 //! | [`state_log`] | turns requests into records, and answers when they are decided |
 //! | [`messages`] | what brokers say to each other |
 //! | [`config`] | what an operator can set |
@@ -27,12 +29,14 @@ pub mod control;
 pub mod directory;
 pub mod groups;
 pub mod host;
+pub mod kv;
 pub mod limits;
 pub mod messages;
 pub mod metadata;
 pub mod partition;
 pub mod planted;
 pub mod reply;
+pub mod security;
 pub mod shard;
 pub mod state_log;
 pub mod text;

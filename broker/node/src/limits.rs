@@ -46,6 +46,10 @@ pub const DECOMPRESSED_SIZE: usize = 64 << 20;
 /// About how many bytes of batches compaction goes over in one step.
 pub const COMPACTION_STEP_SIZE: usize = 4 << 20;
 
+/// Largest segment of the topics that hold the broker's own state. Compaction leaves the active one
+/// to whoever coordinates next, and clients wait until that is read.
+pub const INTERNAL_SEGMENT_SIZE: u32 = 8 << 20;
+
 /// Time after a failed compaction before the next one begins: Kafka's `log.cleaner.backoff.ms`.
 pub const COMPACTION_BACKOFF: Duration = Duration::from_secs(15);
 

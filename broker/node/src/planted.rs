@@ -32,8 +32,6 @@ pub enum PlantedBug {
     ServedTooLong,
     /// A snapshot lacks one part.
     SnapshotPartMissing,
-    /// A snapshot has everything as it was when it began.
-    SnapshotOutdated,
     /// The log is dropped up to a snapshot that is not through.
     LogDroppedEarly,
     /// A fold that lacks records which are dropped goes on behind them.
@@ -42,6 +40,26 @@ pub enum PlantedBug {
     DeadGenerationCommits,
     /// A replica that had to stop is opened anew with what the journal held when the broker began.
     ReopenedWithOldJournal,
+    /// Keys are read without asking a quorum who leads (etcd #20418).
+    ReadUnconfirmed,
+    /// A watch on a broker that lags goes on from where that broker is (etcd #15271).
+    WatchGoesBack,
+    /// A watch that fell behind goes on after what is compacted (as etcd #17529 lost events).
+    CompactedEventsSkipped,
+    /// Compaction takes a deletion at the compacted revision (etcd #18089).
+    DeletionCompactedEarly,
+    /// Progress is told before the events that it covers (etcd #15220).
+    ProgressBeforeEvents,
+    /// Who has waited gets the lock although its lease has ended (etcd #11456).
+    LockedWithoutLease,
+    /// Leases are ended by deadlines that knew nothing of renewals (etcd #15247).
+    LivingLeaseRevoked,
+    /// A token that once held the lock is not compared again before the append.
+    FenceLowered,
+    /// A broker that leads again goes by the fence that it had. Left to the model check.
+    FenceOfOldRound,
+    /// A read of the lock counts in a later round. Left to the model check.
+    LockReadInOldRound,
     /// A marker that comes again ends the next transaction.
     LateMarkerObeyed,
     /// A batch may begin a transaction that its coordinator does not know of.
@@ -62,6 +80,10 @@ pub enum PlantedBug {
     FencedGoesOn,
     /// A producer that aborts before anything of its transaction is known keeps its epoch.
     EpochKept,
+    /// The last stable offset passes a transaction whose marker is not decided, and may be lost.
+    StableOffsetFalls,
+    /// Markers are sent when their outcome is proposed.
+    MarkerBeforeDecision,
     /// Tombstones go with the first pass that comes to them.
     TombstonesDroppedAtOnce,
     /// A follower whose log ends inside of a gap gets nothing.
@@ -74,12 +96,22 @@ pub enum PlantedBug {
     JointSkipped,
     /// A replica that was elsewhere for a while promises whatever it is asked.
     ReleasedVotes,
+    /// Replicas that leave remove their files before a leader of the others serves.
+    DeletedEarly,
+    /// Where one of two replicas went on alone and is lost, the other one does so too.
+    BothAlone,
+    /// An empty directory gets the id of the one that it replaces.
+    IdInherited,
+    /// A controller goes on counting the voters from before a change.
+    OldVotersDecide,
+    /// What is new is used before the cluster's version is raised.
+    VersionIgnored,
 }
 
 impl PlantedBug {
     /// All of them.
     #[cfg(any(test, feature = "simulator"))]
-    pub const ALL: [PlantedBug; 34] = [
+    pub const ALL: [PlantedBug; 40] = [
         PlantedBug::WatermarkLowered,
         PlantedBug::MessagesNotHeld,
         PlantedBug::MarkNotLowered,
@@ -93,7 +125,6 @@ impl PlantedBug {
         PlantedBug::BegunTooEarly,
         PlantedBug::ServedTooLong,
         PlantedBug::SnapshotPartMissing,
-        PlantedBug::SnapshotOutdated,
         PlantedBug::LogDroppedEarly,
         PlantedBug::GapFoldedOver,
         PlantedBug::DeadGenerationCommits,
@@ -108,12 +139,32 @@ impl PlantedBug {
         PlantedBug::OutcomeChanged,
         PlantedBug::FencedGoesOn,
         PlantedBug::EpochKept,
+        PlantedBug::StableOffsetFalls,
+        PlantedBug::MarkerBeforeDecision,
         PlantedBug::TombstonesDroppedAtOnce,
         PlantedBug::GapNotCut,
         PlantedBug::AbortedOutdates,
         PlantedBug::ObserverVotes,
         PlantedBug::JointSkipped,
         PlantedBug::ReleasedVotes,
+        PlantedBug::DeletedEarly,
+        PlantedBug::BothAlone,
+        PlantedBug::IdInherited,
+        PlantedBug::OldVotersDecide,
+        PlantedBug::VersionIgnored,
+    ];
+
+    /// Those that show only where keys are used, beside all others.
+    #[cfg(any(test, feature = "simulator"))]
+    pub const OF_KV: [PlantedBug; 8] = [
+        PlantedBug::ReadUnconfirmed,
+        PlantedBug::WatchGoesBack,
+        PlantedBug::CompactedEventsSkipped,
+        PlantedBug::DeletionCompactedEarly,
+        PlantedBug::ProgressBeforeEvents,
+        PlantedBug::LockedWithoutLease,
+        PlantedBug::LivingLeaseRevoked,
+        PlantedBug::FenceLowered,
     ];
 
     /// Whether it shows only where producers write in transactions.

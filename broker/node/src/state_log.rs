@@ -17,6 +17,7 @@
 //! ```
 //!
 //! Whatever keeps a replica's records whole, such as repair from peers, keeps snapshots whole too.
+//! A state whose every record says all there is to say of its key needs none: its log is compacted.
 //!
 //! The owner's loop, with no IO, clock or lock in here, is [`Host`](crate::host::Host)'s:
 //!
@@ -55,12 +56,17 @@ pub use reads::{Reads, Responses};
 pub use service::{Now, Request, Service, TopicService, Unserved};
 #[cfg(any(test, feature = "simulator"))]
 pub use snapshot::set_small_log_size;
+pub(crate) use snapshot::step_size;
 
 /// Why a record could not be read or applied. The owner stops: going on would be a guess.
 pub type StateError = Box<dyn std::error::Error + Send + Sync>;
 
-/// The parts of a state, one after the other.
-pub type Parts<P> = Box<dyn Iterator<Item = P> + Send>;
+/// Makes the records that say one part of a state again, such as one topic, as it is by then; none
+/// if it is gone. They change nothing where the part is known.
+pub type Restate<S> = Box<dyn FnOnce(&S) -> Vec<<S as StateMachine>::Record> + Send>;
+
+/// What a snapshot has to write, in that order.
+pub type Parts<S> = Box<dyn Iterator<Item = Restate<S>> + Send>;
 
 /// A deterministic fold of records.
 ///
@@ -69,11 +75,8 @@ pub trait StateMachine: Clone + Default + Send + 'static {
     /// What the log is made of.
     type Record;
 
-    /// Names something that a snapshot writes at once, such as one topic.
-    type Part;
-
-    /// Folds in the record at `offset`; offsets come without gaps. A refused record leaves the
-    /// state as it was.
+    /// Folds in the record at `offset`; only compaction leaves gaps between offsets. A refused
+    /// record leaves the state as it was.
     ///
     /// # Errors
     /// The record contradicts the state: a bug or a damaged log.
@@ -88,15 +91,14 @@ pub trait StateMachine: Clone + Default + Send + 'static {
     /// The bytes are no record, or one of a newer version.
     fn decode(record: &EncodedRecord) -> Result<Self::Record, StateError>;
 
-    /// What a snapshot of this state has to write, in that order.
-    fn parts(&self) -> Parts<Self::Part>;
-
-    /// The records that say one part again as it is now; none if it is gone. They change nothing
-    /// where the part is known.
+    /// What a snapshot of this state has to write. `None`: there are none, since the log is
+    /// compacted by key.
     ///
     /// A fold that begins with the first record of a snapshot comes to the same state as one that
     /// began earlier, once it has passed the last, whatever else was decided in between.
-    fn restate(&self, part: &Self::Part) -> Vec<Self::Record>;
+    fn parts(&self) -> Option<Parts<Self>> {
+        None
+    }
 
     /// Whether nothing is missing of the snapshot that the fold began with.
     fn is_whole(&self) -> bool {

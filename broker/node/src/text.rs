@@ -29,7 +29,7 @@ impl fmt::Display for Shown<'_> {
 
 impl fmt::Debug for Shown<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "\"{self}\"")
+        write!(f, "\"{}\"", self.to_string().replace('"', "\\u{22}"))
     }
 }
 
@@ -46,5 +46,6 @@ mod tests {
         assert_eq!(shown(&long).to_string(), long);
         assert_eq!(shown(&format!("{long}y")).to_string(), format!("{long}…"));
         assert_eq!(format!("{:?}", shown("x")), "\"x\"");
+        assert_eq!(format!("{:?}", shown("x\" y=")), r#""x\u{22} y=""#);
     }
 }

@@ -23,7 +23,7 @@ impl Core {
         }
         if message.ballot != self.promised {
             self.promised = message.ballot;
-            self.complained = false;
+            self.has_reported = false;
             self.write_vow();
         }
         let promise = self.promise(message.decided_end);
@@ -110,7 +110,7 @@ impl Core {
         if restarts {
             self.restart_log(message.from);
         } else if !message.restart && !self.log.is_proved_below(message.from, message.prev_round) {
-            self.complain(message.decided_end);
+            self.report_position(message.decided_end);
             return Ok(());
         }
         if self.planted(PlantedBug::AdoptNotesFirst) {
@@ -165,7 +165,7 @@ impl Core {
         }
         if self.accepted_ballot != ballot {
             self.learn_unadopted(message.decided_end);
-            self.complain(message.decided_end);
+            self.report_position(message.decided_end);
             return Ok(());
         }
         if message.base > self.log.end() {
@@ -194,7 +194,7 @@ impl Core {
         }
         if self.accepted_ballot != ballot {
             self.learn_unadopted(message.decided_end);
-            self.complain(message.decided_end);
+            self.report_position(message.decided_end);
             return;
         }
         self.decide(message.decided_end);
@@ -256,17 +256,17 @@ impl Core {
 
     /// Something begins beyond the end of the log: says so, once.
     fn report_gap(&mut self) {
-        if !self.complained {
-            self.complained = true;
+        if !self.has_reported {
+            self.has_reported = true;
             self.send_accepted(Some(self.log.end()));
         }
     }
 
     /// The leader takes this replica to be further than it is (it lost unsynced writes in a crash,
     /// or a part of the adoption went missing): says where it stands, once.
-    fn complain(&mut self, their_decided_end: u64) {
-        if !self.complained {
-            self.complained = true;
+    pub(crate) fn report_position(&mut self, their_decided_end: u64) {
+        if !self.has_reported {
+            self.has_reported = true;
             let promise = self.promise(their_decided_end);
             let leader = self.promised.node;
             self.send_after(leader, Message::Promise(promise), self.writes.barrier());

@@ -20,6 +20,8 @@ pub(crate) enum Reader {
     Candidate { node: NodeId, ballot: Ballot },
     /// A follower that lags behind what the leader remembers.
     Follower { node: NodeId },
+    /// A newcomer that asked for what is decided.
+    Learner { node: NodeId, ballot: Ballot, restart: bool },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -43,7 +45,9 @@ pub(crate) struct Core {
     pub(crate) eager_until: u64,
     /// A refusal was answered already; the next one waits for a tick or for progress, so that a
     /// thousand refused pipelined messages do not cause a thousand resends.
-    pub(crate) complained: bool,
+    pub(crate) has_reported: bool,
+    /// It fetches what is decided by itself, and keeps its leader waiting.
+    pub(crate) is_learning: bool,
     reads: BTreeMap<ReadId, Reader>,
     next_read: u64,
     outputs: VecDeque<Output>,
@@ -68,7 +72,8 @@ impl Core {
             deleted_durable_end: durable.deleted_end,
             tick: 0,
             eager_until: 0,
-            complained: false,
+            has_reported: false,
+            is_learning: false,
             reads: BTreeMap::new(),
             next_read: 1,
             outputs: VecDeque::new(),
@@ -115,6 +120,9 @@ impl Core {
     /// Sends a message once the write `after` is synced.
     pub(crate) fn send_after(&mut self, to: NodeId, message: Message, after: Option<WriteId>) {
         assert_ne!(to, self.node(), "a replica does not message itself");
+        if self.is_learning && matches!(message, Message::Promise(_) | Message::Accepted(_)) {
+            return;
+        }
         self.emit(Output::Send { to, message, after });
     }
 
@@ -138,7 +146,7 @@ impl Core {
         self.log.append(&batches);
         let write = self.writes.issue(Effect::LogEnd(self.log.end()));
         self.emit(Output::Append { write, batches });
-        self.complained = false;
+        self.has_reported = false;
     }
 
     pub(crate) fn truncate(&mut self, end: u64) {
@@ -172,7 +180,7 @@ impl Core {
             let end = self.log.end();
             self.truncate(end);
         }
-        self.complained = false;
+        self.has_reported = false;
     }
 
     /// Notes that everything before `end` is to be deleted, and asks for that to be made durable.

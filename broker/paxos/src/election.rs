@@ -120,12 +120,23 @@ impl Election {
         election
     }
 
-    /// Takes a heartbeat. Only members' heartbeats count.
+    /// The group has other members. A leader that still votes stands again at once, with them.
+    pub fn handle_set(&mut self, set: ReplicaSet) {
+        self.heard.retain(|node, _| set.is_voter(*node));
+        self.config.set = set;
+        if matches!(self.role, Role::Leader { .. }) {
+            self.campaign();
+        }
+    }
+
+    /// Takes a heartbeat. Of an observer's only the round counts: it may have voted before.
     pub fn handle_heartbeat(&mut self, from: NodeId, heartbeat: Heartbeat) {
         if from != self.config.node && self.config.set.is_voter(from) {
             self.round = self.round.max(heartbeat.round);
             self.heard.insert(from, Heard { tick: self.tick, heartbeat });
             self.departed = self.departed.filter(|node| *node != from);
+        } else if self.config.set.observers().contains(&from) {
+            self.round = self.round.max(heartbeat.round);
         }
         self.check();
     }

@@ -216,6 +216,7 @@ mod core;
 mod election;
 mod error;
 mod history;
+mod learner;
 mod message;
 mod output;
 mod planted;
@@ -232,8 +233,8 @@ pub use election::{Election, ElectionConfig, ElectionOutput, Heartbeat};
 pub use error::{AppointError, InputError, ProposeError};
 pub use history::RoundStart;
 pub use message::{
-    Accept, Accepted, Adopt, Confirm, Confirmed, Copied, Decide, Delete, Deleted, Entries, Message,
-    Nack, Prepare, Promise, Read,
+    Accept, Accepted, Adopt, Confirm, Confirmed, Copied, Decide, Delete, Deleted, Entries, Learn,
+    Learned, Message, Nack, Prepare, Promise, Read,
 };
 pub use output::{Output, ReadId, Role, WriteId};
 #[cfg(feature = "planted-bugs")]

@@ -38,6 +38,10 @@ pub enum Message {
     Delete(Delete),
     /// Replica → leader: that is durable here.
     Deleted(Deleted),
+    /// Newcomer → any replica: give me what is decided behind my log.
+    Learn(Learn),
+    /// Replica → newcomer: a part of it.
+    Learned(Learned),
 }
 
 impl Message {
@@ -58,6 +62,8 @@ impl Message {
             Message::Confirmed(m) => m.ballot,
             Message::Delete(m) => m.ballot,
             Message::Deleted(m) => m.ballot,
+            Message::Learn(m) => m.ballot,
+            Message::Learned(m) => m.ballot,
         }
     }
 
@@ -67,6 +73,7 @@ impl Message {
             Message::Entries(m) => &m.batches,
             Message::Adopt(m) => &m.batches,
             Message::Accept(m) => &m.batches,
+            Message::Learned(m) => &m.batches,
             _ => &[],
         }
     }
@@ -263,4 +270,32 @@ pub struct Deleted {
     pub ballot: Ballot,
     /// First offset that is not known to be deleted, durably.
     pub end: u64,
+}
+
+/// Asks for decided batches.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct Learn {
+    /// What the sender has promised. Only a replica that has promised the same answers.
+    pub ballot: Ballot,
+    /// The end of the sender's log.
+    pub from: u64,
+    /// Most bytes wanted, exceeded by at most one batch.
+    pub max_size: u64,
+}
+
+/// Answers [`Learn`].
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct Learned {
+    /// The ballot of the question.
+    pub ballot: Ballot,
+    /// Base of the first batch.
+    pub from: u64,
+    /// As [`Adopt::prev_round`].
+    pub prev_round: Option<u32>,
+    /// The sender's log begins at `from`, behind what was asked for.
+    pub restart: bool,
+    /// Contiguous decided batches. The payload travels beside the message.
+    pub batches: Vec<Batch>,
+    /// The sender has no more to give.
+    pub is_all: bool,
 }

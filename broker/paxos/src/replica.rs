@@ -61,6 +61,15 @@ impl Replica {
             | Message::Confirm(_)
             | Message::Delete(_)
             | Message::Decide(_) => self.handle_demand(from, message),
+            Message::Learn(message) => {
+                // Until then the ballot's own node does not know how much is decided.
+                let is_ready = matches!(self.role(), Role::Leader { ready: true, .. });
+                if is_ready || self.core.follows() {
+                    self.core.handle_learn(from, &message);
+                }
+                Ok(())
+            }
+            Message::Learned(message) => self.core.handle_learned(from, message),
         };
         self.finish();
         result
@@ -87,6 +96,7 @@ impl Replica {
             return Err(AppointError::Stale { promised: self.core.promised });
         }
         self.step_down();
+        self.core.is_learning = false;
         self.proposer = Proposer::Phase1(Phase1::start(&mut self.core, ballot, set));
         self.finish();
         Ok(())
@@ -211,6 +221,10 @@ impl Replica {
                 self.core.handle_read_for_candidate(node, ballot, batches);
                 Ok(())
             }
+            Some(Reader::Learner { node, ballot, restart }) => {
+                self.core.send_learned(node, ballot, restart, batches);
+                Ok(())
+            }
             Some(Reader::Follower { node }) => match &mut self.proposer {
                 Proposer::Phase2(phase) => phase.handle_read(&mut self.core, read, node, batches),
                 Proposer::Idle | Proposer::Phase1(_) => Ok(()),
@@ -219,6 +233,24 @@ impl Replica {
         };
         self.finish();
         result
+    }
+
+    /// From now on this replica gets the log by [`Replica::handle_learn`] and not from its leader,
+    /// until it has all of it; or no longer. One that leads or has lost something does not begin.
+    pub fn set_learning(&mut self, is_learning: bool) {
+        self.core.is_learning =
+            is_learning && self.role() == Role::Follower && self.faulty_end().is_none();
+    }
+
+    /// Whether it still [learns](Replica::set_learning).
+    pub fn is_learning(&self) -> bool {
+        self.core.is_learning
+    }
+
+    /// Asks another replica for about so many bytes of what is decided behind the own log.
+    pub fn handle_learn(&mut self, source: NodeId, max_size: u64) {
+        let learn = crate::Learn { ballot: self.core.promised, from: self.log_end(), max_size };
+        self.core.send(source, Message::Learn(learn));
     }
 
     /// The runtime trimmed the log: it begins at `start` now, the base of a batch or the log's
@@ -242,7 +274,7 @@ impl Replica {
     /// A tick passed: repeats what went unanswered and measures the leader's quorum.
     pub fn handle_tick(&mut self) {
         self.core.tick += 1;
-        self.core.complained = false;
+        self.core.has_reported = false;
         match &mut self.proposer {
             Proposer::Idle => {}
             Proposer::Phase1(phase) => {
@@ -302,7 +334,9 @@ impl Replica {
             | Message::Accepted(_)
             | Message::Confirmed(_)
             | Message::Deleted(_)
-            | Message::Nack(_) => unreachable!("answers are for the proposer"),
+            | Message::Learn(_)
+            | Message::Learned(_)
+            | Message::Nack(_) => unreachable!("others take these"),
         }
     }
 

@@ -22,15 +22,18 @@ use crate::controller_handle::ControllerHandle;
 use crate::fetch_sessions::Sessions;
 use crate::image_reader::ImageReader;
 use crate::metrics::Metrics;
+use crate::net::Strangers;
 use crate::peers::{Contacts, PresenceReader};
 use crate::producer_ids::ProducerIds;
 use crate::shard_handle::ShardHandle;
 use crate::standings::Standings;
+use crate::throttles::Throttles;
 use synod_node::config::Config;
 use synod_node::directory::Directory;
 use synod_node::groups::{GroupCounters, Overviews};
 use synod_node::metadata::{
-    BrokerId, ConfigView, IncarnationId, MetadataImage, StaticConfigs, TopicConfig, TopicImage,
+    BrokerId, ConfigView, IncarnationId, MetadataImage, Roster, StaticConfigs, TopicConfig,
+    TopicImage,
 };
 use synod_node::partition::ReplicaStatus;
 use synod_node::partition::{Trouble, Troubles};
@@ -44,6 +47,8 @@ pub(crate) struct Broker {
     budget: Arc<Budget>,
     directory: Arc<Directory>,
     sessions: Sessions,
+    strangers: Strangers,
+    throttles: Throttles,
     producer_ids: ProducerIds,
     group_counters: Arc<GroupCounters>,
     group_overviews: Arc<Overviews>,
@@ -87,6 +92,11 @@ impl Broker {
         let budget = Arc::new(Budget::new(limits.in_flight_size.bytes()));
         let troubles = parts.shards.iter().map(|_| Mutex::default()).collect();
         Broker {
+            strangers: Strangers::new(
+                crate::limits::CLIENT_STRANGERS,
+                limits.authentication_timeout,
+            ),
+            throttles: Throttles::new(),
             parts,
             budget,
             directory: Arc::default(),
@@ -131,6 +141,15 @@ impl Broker {
 
     pub(crate) fn sessions(&self) -> &Sessions {
         &self.sessions
+    }
+
+    /// The clients that are in their handshakes.
+    pub(crate) fn strangers(&self) -> &Strangers {
+        &self.strangers
+    }
+
+    pub(crate) fn throttles(&self) -> &Throttles {
+        &self.throttles
     }
 
     pub(crate) fn producer_ids(&self) -> &ProducerIds {
@@ -267,6 +286,11 @@ impl Broker {
         *self.troubles[shard].lock().unwrap_or_else(PoisonError::into_inner) = now;
     }
 
+    /// The cluster's brokers.
+    pub(crate) fn roster(&self) -> Arc<Roster> {
+        self.parts.contacts.roster()
+    }
+
     /// The brokers that are gone, if nothing can be written because of that.
     pub(crate) fn majority_lost(&self) -> Option<MajorityLost> {
         self.parts.contacts.majority_lost()
@@ -296,7 +320,9 @@ impl Broker {
             partitions.map(|(partition, it)| (topic.id.partition(partition), it))
         });
         let followed = followed.filter(|(_, it)| {
-            it.replicas.contains(&self.id()) && it.leader != self.id() && image.is_live(it.leader)
+            (it.replicas.contains(&self.id()) || it.absent == Some(self.id()))
+                && it.leader != self.id()
+                && image.is_live(it.leader)
         });
         let is_behind = |key, it| !self.standings.in_sync(image, key, it).contains(&self.id());
         followed.filter(move |(key, it)| is_behind(*key, it)).map(|(key, _)| key)

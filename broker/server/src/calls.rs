@@ -1,8 +1,9 @@
-//! What brokers ask each other on behalf of transactions: requests of Kafka's protocol, on
+//! What brokers ask each other on behalf of transactions, in Kafka's protocol, and of keys, on
 //! connections of their own between the brokers.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use bytes::Bytes;
 use synod_node::messages::ControlMessage;
@@ -43,9 +44,26 @@ impl Calls {
         version: i16,
         request: &R,
     ) -> Option<R::Response> {
-        let (links, presences) = self.peers.as_ref()?;
         let frame = encode_request(0, None, version, request).ok()?;
         let body = Bytes::from(frame.segments().concat()).split_off(size_of::<i32>());
+        let answer = self.exchange(to, body, CALL_TIMEOUT).await?;
+        match decode_response::<R>(answer, version) {
+            Ok((_, response)) => Some(response),
+            Err(error) => {
+                tracing::warn!(peer = to.0, %error, "a peer's answer was not understood");
+                None
+            }
+        }
+    }
+
+    /// As [`Calls::call`], with bytes.
+    pub(crate) async fn exchange(
+        &self,
+        to: NodeId,
+        body: Bytes,
+        patience: Duration,
+    ) -> Option<Bytes> {
+        let (links, presences) = self.peers.as_ref()?;
         let (sender, answer) = oneshot::channel();
         let waiting = Waiting { calls: self, id: self.expect(to, sender) };
         let mut presences = presences.clone();
@@ -54,16 +72,9 @@ impl Calls {
             let is_broken = |peer: &Presence| peer.doubted_until().is_some();
             let _ = presences.wait_for(|peers| peers.get(&to).is_some_and(is_broken)).await;
         };
-        let answer = tokio::select! {
-            answer = timeout(CALL_TIMEOUT, answer) => answer.ok()?.ok()?,
-            () = broke => return None,
-        };
-        match decode_response::<R>(answer, version) {
-            Ok((_, response)) => Some(response),
-            Err(error) => {
-                tracing::warn!(peer = to.0, %error, "a peer's answer was not understood");
-                None
-            }
+        tokio::select! {
+            answer = timeout(patience, answer) => answer.ok()?.ok(),
+            () = broke => None,
         }
     }
 

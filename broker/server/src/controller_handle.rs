@@ -1,18 +1,24 @@
 //! The way from any task of the broker to the controller.
 
+use synod_node::metadata::Roster;
+use synod_node::metadata::request::{Admit, Operate};
 use synod_node::metadata::{
     BrokerId,
     ask::{Answer, Ask, ControllerRequest},
     error::{AdminError, AdminErrorKind},
     request::{
-        AlterConfigs, ChangeReplicas, CreatePartitions, CreateTopics, CreatedTopic, DeletedTopic,
-        ElectLeaders, ElectionOutcome, Outcomes, ProducerIdBlock, ShutDown, TopicRef,
+        AlterConfigs, AlterSecurity, ChangeReplicas, CreatePartitions, CreateTopics, CreatedTopic,
+        DeletedTopic, ElectLeaders, ElectionOutcome, Outcomes, ProducerIdBlock, SecurityItem,
+        ShutDown, TopicRef,
     },
 };
+use synod_node::security::{Change, Secret};
 use synod_node::state_log::NotDone;
+use synod_wire::messages::operate_cluster::{ClusterOperation, Outlook};
 use tokio::sync::mpsc;
 
 use crate::answer::answer;
+use crate::random::random_id;
 
 /// Asks the controller; cheap to clone, for every task of the broker.
 ///
@@ -121,6 +127,48 @@ impl ControllerHandle {
         request: ChangeReplicas,
     ) -> Result<Outcomes<()>, AdminError> {
         self.items(Ask::ChangeReplicas(request)).await
+    }
+
+    /// Changes users, access rules and quotas. Tells for each item what has changed.
+    pub(crate) async fn alter_security(&self, items: Vec<SecurityItem>) -> Outcomes<Vec<Change>> {
+        let count = items.len();
+        let asked = async {
+            let request = AlterSecurity { items, new_secret: Secret(random_id()?) };
+            match self.ask(Ask::AlterSecurity(request)).await? {
+                Answer::Security(outcomes) if outcomes.len() == count => Ok(outcomes),
+                _ => Err(mismatch()),
+            }
+        };
+        asked.await.unwrap_or_else(|error| vec![Err(error); count])
+    }
+
+    /// Has an empty data directory admitted.
+    ///
+    /// # Errors
+    /// It is not, or nothing is known about it.
+    pub(crate) async fn admit(&self, request: Admit) -> Result<Roster, AdminError> {
+        match self.ask(Ask::Admit(request)).await? {
+            Answer::Admitted(outcome) => outcome,
+            _ => Err(mismatch()),
+        }
+    }
+
+    /// Has the cluster grow, shrink, heal or upgrade.
+    ///
+    /// # Errors
+    /// The request was not carried out, or nothing is known about it.
+    pub(crate) async fn operate(
+        &self,
+        operation: ClusterOperation,
+        dry_run: bool,
+    ) -> Result<Outlook, AdminError> {
+        match self
+            .ask(Ask::Operate(Operate { operation, dry_run, survey: Default::default() }))
+            .await?
+        {
+            Answer::Outlook(outcome) => outcome,
+            _ => Err(mismatch()),
+        }
     }
 
     /// Hands a request over if there is room for it now, else drops it.
@@ -262,6 +310,7 @@ mod tests {
             let error = handle.auto_create_topic("t").await.map_err(kind).unwrap_err();
             assert_eq!(error, AdminErrorKind::InvalidReplicationFactor, "no broker yet");
             let registration = RegisterBroker {
+                address: None,
                 broker: BrokerId(1),
                 incarnation: IncarnationId([1; 16]),
                 endpoints: Vec::new(),

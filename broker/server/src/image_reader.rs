@@ -47,6 +47,11 @@ impl ImageReader {
         self.current.load_full()
     }
 
+    /// A short look at the image, which writes to no memory that threads share.
+    pub(crate) fn look<T>(&self, look: impl FnOnce(&MetadataImage) -> T) -> T {
+        look(&self.current.load())
+    }
+
     /// Waits for an image newer than the last one this reader waited for.
     ///
     /// Returns `None` once the publisher is gone: the broker stops.
@@ -68,7 +73,9 @@ mod tests {
         assert_eq!(reader.image().end(), 0);
         let old = reader.image();
         let mut image = MetadataImage::default();
-        image.apply(0, &MetadataRecord::ClusterFormed { cluster_id: "c".into() }).unwrap();
+        image
+            .apply(0, &MetadataRecord::ClusterFormed { cluster_id: "c".into(), version: 0 })
+            .unwrap();
         publisher.publish(image.clone());
         assert_eq!(reader.changed().await.unwrap().end(), 1);
         assert_eq!(reader.image().cluster_id(), image.cluster_id());

@@ -4,6 +4,7 @@
 mod absences;
 mod answer;
 mod api;
+mod audit;
 mod behind;
 mod broker;
 mod budget;
@@ -13,10 +14,13 @@ mod clock;
 mod condition;
 mod context;
 mod controller_handle;
+mod enrolment;
 mod fetch_sessions;
 mod hang_up;
 pub mod http;
 mod image_reader;
+mod kv;
+mod kv_leader;
 mod limits;
 pub mod metrics;
 mod net;
@@ -26,10 +30,13 @@ mod producer_ids;
 mod random;
 mod room;
 mod run;
+mod security;
 mod shard_handle;
 #[cfg(any(test, feature = "simulator"))]
 pub mod simulator;
 mod standings;
+mod throttles;
 
+pub use audit::AUDIT;
 pub use peers::{Dialer, dialer_of};
-pub use run::{ServeError, run};
+pub use run::{Recovery, ServeError, run};

@@ -110,7 +110,7 @@ pub(crate) const BRIEF_CHECK_SIZE: usize = 2 << 20;
 pub(crate) const PEER_PACK_SIZE: usize = 1 << 20;
 
 /// Largest frame before a connection between brokers is introduced.
-pub(crate) const HELLO_FRAME_SIZE: usize = 8 << 10;
+pub(crate) const HELLO_FRAME_SIZE: usize = 24 << 10;
 
 /// Messages that wait for one connection to a peer; more are dropped.
 pub(crate) const LINK_QUEUE_COUNT: usize = 16 << 10;
@@ -200,6 +200,11 @@ const _: () = assert!(LAG_PLACES * 64 < PEER_HEADER_SIZE);
 pub(crate) const STANDING_INTERVAL: Duration = Duration::from_millis(500);
 pub(crate) const STANDING_MAX_AGE: Duration = Duration::from_secs(3);
 
+/// Both are so many times as long in a cluster of that size: all tell all.
+pub(crate) fn standing_factor(brokers: usize) -> u32 {
+    1 + (brokers / 50) as u32
+}
+
 /// For how long a replica may be out of sync before its broker says that it is not well.
 pub(crate) const LAG_PATIENCE: Duration = Duration::from_secs(5);
 
@@ -225,3 +230,22 @@ const _: () = assert!(FORMATION_PATIENCE.as_millis() > 2 * HELLO_TIMEOUT.as_mill
 
 /// How often a broker that waits for others says so.
 pub(crate) const WAITING_WARNING: Duration = Duration::from_secs(10);
+
+/// Bytes that are encrypted for one write to a socket, or read from one to be decrypted: few system
+/// calls, and all of it stays in the processor's cache.
+pub(crate) const TLS_TRANSFER_SIZE: usize = 256 << 10;
+
+/// Clients that may be in their handshakes of TLS and SASL at once.
+pub(crate) const CLIENT_STRANGERS: usize = 1024;
+
+/// Largest request of a client that has not logged in: it holds none of the budget as it arrives.
+pub(crate) const LOGIN_FRAME_SIZE: usize = FREE_FRAME_SIZE;
+
+/// A failed login is answered so long after it arrived, whatever was wrong with it.
+pub(crate) const LOGIN_FAILURE_DELAY: Duration = Duration::from_millis(100);
+
+/// Time between two looks at the files with certificates, keys and tokens.
+pub(crate) const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Largest such file, and largest set of an issuer's keys.
+pub(crate) const SECURITY_FILE_SIZE: usize = 4 << 20;

@@ -4,13 +4,16 @@ mod calls;
 mod entry;
 mod error;
 mod hand_over;
+mod kv_port;
 mod lags;
 mod limits;
 mod listeners;
 mod markers;
+mod new_users;
 mod observe;
 mod observe_groups;
 mod open;
+mod recovery;
 mod report;
 mod runtime;
 mod shard;
@@ -20,10 +23,11 @@ mod storage;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use synod_log::data_dir::{DataDirError, Starts};
+use futures_util::future::{OptionFuture, join_all};
+use synod_log::data_dir::DataDirError;
 use synod_log::key::PartitionKey;
-use synod_paxos::{NodeId, ReplicaSet};
-use tokio::net::TcpListener;
+use synod_node::metadata::record::Endpoint;
+use synod_paxos::NodeId;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::{mpsc, watch};
 
@@ -31,6 +35,7 @@ use crate::broker::{Broker, BrokerParts};
 use crate::calls::Calls;
 use crate::clients::{ConnectionSlots, accept_loop};
 use crate::controller_handle::ControllerHandle;
+use crate::enrolment::sole_membership;
 use crate::http::{Health, HttpServer, Readiness};
 use crate::image_reader::ImagePublisher;
 use crate::limits::{
@@ -40,18 +45,21 @@ use crate::peers::{ControlLinks, Inbound, Peers, Received};
 use crate::shard_handle::ShardHandle;
 use entry::Entry;
 pub use error::ServeError;
+use kv_port::KvPort;
 use lags::{LagMonitor, Lags};
-use listeners::endpoints;
+use listeners::{Bound, endpoints};
+use new_users::NewUsers;
 use observe::Observer;
 use open::{discard_carriers, open_metadata, open_storage};
+pub use recovery::Recovery;
 use shard::{ControlParts, ControlQueues, EventLoopParts, ShardThread};
 use storage::Storage;
 use synod_node::config::Config;
-use synod_node::control::{GroupParts, METADATA_KEY, MetadataConfig, Publish};
+use synod_node::control::{GroupParts, KeepRoster, METADATA_KEY, MetadataConfig, Publish};
 use synod_node::messages::Incarnation;
 use synod_node::metadata::request::RegisterBroker;
 use synod_node::metadata::{
-    BrokerId, ControllerContext, IncarnationId, LEVEL, MetadataImage, StaticConfigs, TopicImage,
+    AdminError, ControllerContext, IncarnationId, LEVEL, MetadataImage, StaticConfigs, TopicImage,
 };
 use synod_node::shard::shard_of;
 use synod_node::transactions::Ended;
@@ -68,13 +76,22 @@ pub fn run(config: Config) -> Result<(), ServeError> {
 }
 
 async fn serve(config: Config) -> Result<(), ServeError> {
-    let stop = StopSignals::new()?;
-    let entry = Entry::open(config)?;
+    let mut stop = StopSignals::new()?;
+    let mut entry = Entry::open(config)?;
+    let new_users = NewUsers::read(&entry.config.data_dir).map_err(ServeError::Security)?;
+    let (kafka, waits) = (entry.listeners.kafka.clone(), entry.waits());
+    let kv = entry.listeners.kv.clone();
+    let joined = tokio::select! {
+        joined = entry.join_cluster() => joined,
+        () = turn_away(waits, kafka.iter().chain(&kv)) => return Ok(()),
+        () = stop.received() => return Ok(()),
+    };
     let (peers, starts) = (entry.peers.clone(), entry.claimed.starts().clone());
     let path = entry.claimed.path().to_owned();
     let served = tokio::select! {
-        served = take_part(entry, stop) => served,
+        served = async { joined?; take_part(entry, new_users, stop).await } => served,
         () = peers.outdated() => Ok(()),
+        () = peers.released() => Err(ServeError::Cluster(AdminError::released(peers.id()).message)),
     };
     let Some(known) = peers.newer_copy() else { return served };
     // Not another word in the name of a broker that has gone on elsewhere.
@@ -85,18 +102,21 @@ async fn serve(config: Config) -> Result<(), ServeError> {
     Err(DataDirError::OlderCopy { path, known }.into())
 }
 
-async fn take_part(mut entry: Entry, mut stop: StopSignals) -> Result<(), ServeError> {
-    let kafka = entry.listeners.kafka.try_clone()?;
-    let waits = entry.config.voter_count() > 1;
-    let mut turning_away = std::pin::pin!(turn_away(waits, kafka.try_clone()?));
-    tokio::select! {
-        joined = entry.join_cluster() => joined?,
-        () = &mut turning_away => {}
-        () = stop.received() => return Ok(()),
-    }
+async fn take_part(
+    entry: Entry,
+    new_users: NewUsers,
+    mut stop: StopSignals,
+) -> Result<(), ServeError> {
+    let kafka = entry.listeners.kafka.clone();
+    let kv = entry.listeners.kv.clone();
+    let mut turning_away = Box::pin(turn_away(entry.waits(), kafka.iter().chain(&kv)));
     let server = Server::start(entry)?;
+    let ready = async {
+        server.wait_ready().await?;
+        new_users.create(&server.broker).await.map_err(ServeError::Security)
+    };
     let ready = tokio::select! {
-        ready = server.wait_ready() => ready.map(|()| true),
+        ready = ready => ready.map(|()| true),
         () = &mut turning_away => Ok(false),
         () = stop.received() => Ok(false),
     };
@@ -104,12 +124,17 @@ async fn take_part(mut entry: Entry, mut stop: StopSignals) -> Result<(), ServeE
         server.stop().await;
         return ready.map(drop);
     }
-    server.accept(kafka)?;
+    drop(turning_away);
+    let slots = server.accept(&kafka)?;
+    let kv_address = kv.as_ref().map(|bound| bound.address);
+    let kv = OptionFuture::from(kv.map(|it| KvPort::start(it, server.broker.clone(), slots)));
+    let kv = kv.await.transpose().map_err(ServeError::Thread)?;
     server.health.set_probe(server.broker.clone());
     server.health.set(Readiness::Ready);
     tokio::spawn(report::report(server.broker.clone()));
-    server.say_ready();
+    server.say_ready(&kafka, kv_address);
     stop.received().await;
+    OptionFuture::from(kv.map(KvPort::stop)).await;
     server.stop().await;
     Ok(())
 }
@@ -137,10 +162,9 @@ impl StopSignals {
 
 /// Closes clients' connections to a broker that waits for others, so that they try those; does not
 /// end. A broker of its own is ready in a moment, and its clients wait for that.
-async fn turn_away(waits: bool, listener: std::net::TcpListener) {
-    if let Some(listener) = waits.then(|| TcpListener::from_std(listener).ok()).flatten() {
-        while listener.accept().await.is_ok() {}
-    }
+async fn turn_away(waits: bool, listeners: impl Iterator<Item = &Bound>) {
+    let sockets = listeners.filter(|_| waits).flat_map(Bound::socket);
+    join_all(sockets.map(async |socket| while socket.accept().await.is_ok() {})).await;
     std::future::pending().await
 }
 
@@ -156,7 +180,7 @@ fn serve_peers(
     let shards = shards.iter().map(ShardThread::peers).collect();
     let (lags, reported) = Inbound::lags();
     let (calls, called) = Inbound::calls();
-    peers.serve(Inbound { shards, control, lags, calls });
+    peers.serve(Inbound { shards, control, lags, calls, controller: broker.controller().clone() });
     tokio::spawn(calls::serve(broker.clone(), called));
     tokio::spawn(markers::send(broker.clone(), ended));
     LagMonitor::start(broker.clone(), links, reported)
@@ -177,12 +201,16 @@ struct Server {
 impl Server {
     /// Opens what the directory holds and starts the shards on it.
     fn start(entry: Entry) -> Result<Server, ServeError> {
-        let Entry { config, metrics, health, listeners, http, peers, incarnation, claimed } = entry;
+        let Entry { config, metrics, health, listeners, http, peers, own, claimed } = entry;
+        let (id, incarnation, is_sole) =
+            (peers.id(), own.incarnation, claimed.membership().is_none());
         health.set(Readiness::Starting("opening partitions".into()));
         let storage = open_storage(&config, claimed, &metrics)?;
+        if is_sole {
+            peers.join(&sole_membership(storage.data_dir.identity().cluster_id, id, own.directory));
+        }
         let (publisher, image) = ImagePublisher::new(MetadataImage::default());
         let (controller, requests) = ControllerHandle::new(CONTROLLER_INBOX);
-        let id = BrokerId(config.node_id);
         let (handles, inboxes): (Vec<_>, Vec<_>) =
             (0..config.shards).map(|_| ShardHandle::new(SHARD_INBOX)).unzip();
         let (carried_out, carried_out_readers): (Vec<_>, Vec<_>) =
@@ -199,30 +227,16 @@ impl Server {
             controller,
             shards: handles,
             carried_out: carried_out_readers,
-            kafka_address: listeners.kafka_address,
+            kafka_address: listeners.kafka[0].address,
             presences: peers.presences(),
-            calls: Calls::new(peers.call_links(), first_call),
+            calls: Calls::new(Some(peers.call_links()), first_call),
             ended_transactions,
             contacts: peers.contacts(),
         }));
-        let topic = broker.topic_config(&MetadataImage::default(), &TopicImage::metadata_log());
-        let metadata = MetadataConfig::new(NodeId(id.0), topic, &config);
-        let opened = open_metadata(&storage, &config, &metadata, &peers)?;
+        let endpoints = endpoints(&peers, &listeners, http.local_addr());
+        let (group, metadata) =
+            group_parts(&broker, &storage, &peers, (incarnation, endpoints), publisher)?;
         peers.follow(image.clone());
-        let group = GroupParts {
-            opened,
-            replica: metadata.replica.clone(),
-            voters: voters(&config),
-            publish: Publish(Box::new(move |image| publisher.publish(image))),
-            context: Arc::new(ControllerContext::new(&config)?),
-            registration: RegisterBroker {
-                endpoints: endpoints(&config, &listeners, http.local_addr()),
-                ..registration(&config, incarnation, storage.data_dir.starts())
-            },
-            starts: storage.data_dir.starts().clone(),
-            new_cluster_id: storage.data_dir.identity().cluster_id.to_string(),
-            seed: first_call,
-        };
         let (control, incoming) = Inbound::control();
         let (links, presences) = (peers.control_links(), peers.presences());
         let queues = ControlQueues::new(requests, incoming, links.clone(), presences);
@@ -267,7 +281,7 @@ impl Server {
             }
             Some(image.image().end())
         };
-        if broker.config().voter_count() > 1 {
+        if broker.roster().members.len() > 1 {
             return self.wait_for_peers(registered).await;
         }
         let settled = async {
@@ -311,23 +325,29 @@ impl Server {
         Ok(())
     }
 
-    fn accept(&self, kafka: std::net::TcpListener) -> Result<(), ServeError> {
+    fn accept(&self, kafka: &[Bound]) -> Result<ConnectionSlots, ServeError> {
         let (total, from_address) = self.broker.connection_limits();
         let slots = ConnectionSlots::new(total, from_address);
         tokio::spawn(follow_limits(self.broker.clone(), slots.clone()));
-        let listener = TcpListener::from_std(kafka)?;
-        let shards = self.shards.iter().map(ShardThread::connections).collect();
-        let stopping = self.broker.stopping();
-        let metrics = self.broker.metrics().clone();
-        tokio::spawn(accept_loop(listener, slots, shards, metrics, stopping));
-        Ok(())
+        for bound in kafka {
+            let (listener, broker) = (bound.listener.clone(), self.broker.clone());
+            let shards = self.shards.iter().map(ShardThread::connections).collect();
+            tokio::spawn(accept_loop(bound.socket()?, listener, slots.clone(), shards, broker));
+        }
+        Ok(slots)
     }
 
-    fn say_ready(&self) {
+    fn say_ready(&self, kafka: &[Bound], kv: Option<SocketAddr>) {
         use std::io::Write;
         let data_dir = &*self.broker.config().data_dir;
+        let named = kafka.iter().map(|it| format!("{}://{}", it.listener.config.name, it.address));
+        let named = match self.broker.config().listeners.is_empty() {
+            true => String::new(),
+            false => format!(" listeners={}", named.collect::<Vec<_>>().join(",")),
+        };
+        let kv = kv.map_or_else(String::new, |address| format!(" kv={address}"));
         let line = format!(
-            "synod ready node={} kafka={} peer={} http={} data={}\n",
+            "synod ready node={} kafka={} peer={} http={}{named}{kv} data={}\n",
             self.broker.id(),
             self.broker.kafka_address(),
             self.peer_address,
@@ -381,17 +401,42 @@ async fn follow_limits(broker: Arc<Broker>, slots: ConnectionSlots) {
     }
 }
 
-/// What the cluster is told of this start, but for where the broker can be reached.
-fn registration(config: &Config, start: Incarnation, starts: &Starts) -> RegisterBroker {
-    RegisterBroker {
-        broker: BrokerId(config.node_id),
-        incarnation: IncarnationId(start.random),
-        endpoints: Vec::new(),
-        rack: config.rack.clone(),
-        start: start.start,
-        lineage: starts.lineage(),
-        level: LEVEL,
-    }
+/// Opens the metadata log, and gathers what the cluster is told of this start.
+fn group_parts(
+    broker: &Broker,
+    storage: &Storage,
+    peers: &Peers,
+    (start, endpoints): (Incarnation, Vec<Endpoint>),
+    publisher: ImagePublisher,
+) -> Result<(GroupParts, MetadataConfig), ServeError> {
+    let (id, config, starts) = (broker.id(), broker.config(), storage.data_dir.starts());
+    let topic = broker.topic_config(&MetadataImage::default(), &TopicImage::metadata_log());
+    let metadata = MetadataConfig::new(NodeId(id.0), topic, config);
+    let group = GroupParts {
+        opened: open_metadata(storage, config, &metadata, peers)?,
+        replica: metadata.replica.clone(),
+        keep_roster: keep_roster(storage, peers),
+        publish: Publish(Box::new(move |image| publisher.publish(image))),
+        context: Arc::new(ControllerContext {
+            broker: id,
+            roster: peers.roster(),
+            ..ControllerContext::new(config)?
+        }),
+        registration: RegisterBroker {
+            broker: id,
+            incarnation: broker.incarnation(),
+            endpoints,
+            rack: config.rack.clone(),
+            start: start.start,
+            lineage: starts.lineage(),
+            level: LEVEL,
+            address: Some(peers.address().to_string()),
+        },
+        starts: starts.clone(),
+        new_cluster_id: storage.data_dir.identity().cluster_id.to_string(),
+        seed: u64::from_be_bytes(*start.random.first_chunk().expect("16 bytes")),
+    };
+    Ok((group, metadata))
 }
 
 /// The directories of partitions that the data directory holds.
@@ -401,13 +446,9 @@ fn leftovers(storage: &Storage) -> Result<Vec<PartitionKey>, ServeError> {
     Ok(leftovers)
 }
 
-/// The metadata group's voters: all brokers of the cluster.
-fn voters(config: &Config) -> ReplicaSet {
-    match &config.cluster {
-        Some(cluster) => {
-            let nodes = cluster.voters().iter().map(|voter| NodeId(voter.node_id));
-            ReplicaSet::new(&nodes.collect::<Vec<_>>())
-        }
-        None => ReplicaSet::new(&[NodeId(config.node_id)]),
-    }
+fn keep_roster(storage: &Storage, peers: &Peers) -> KeepRoster {
+    let (data_dir, peers) = (storage.data_dir.clone(), peers.clone());
+    KeepRoster(Box::new(move |roster| {
+        data_dir.keep_roster(&roster.encode()).map(|()| peers.set_roster(roster))
+    }))
 }

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use arc_swap::ArcSwap;
 use synod_log::key::PartitionKey;
 
-use crate::limits::STANDING_MAX_AGE;
+use crate::limits::{STANDING_MAX_AGE, standing_factor};
 use synod_node::messages::{LaggingReplica, Standing};
 use synod_node::metadata::controller::FIRST_ROUND;
 use synod_node::metadata::{BrokerId, MetadataImage, PartitionImage};
@@ -47,12 +47,11 @@ pub(crate) struct Followed {
 }
 
 impl Told {
-    /// Whether the broker said lately that it knew of the record at `offset` and found the replica
+    /// Whether the broker said that it knew of the record at `offset` and found the replica
     /// to keep up.
     fn vouches(&self, offset: u64, replica: BrokerId, key: PartitionKey) -> bool {
         let PartitionKey { topic, partition } = key;
-        self.at.elapsed() < STANDING_MAX_AGE
-            && self.end > offset
+        self.end > offset
             && !self.crowded.contains(&replica)
             && !self.lagging.contains(&LaggingReplica { node: replica.0, topic, partition })
     }
@@ -99,8 +98,11 @@ impl Standings {
             return Vec::new();
         }
         let told = self.0.load();
+        let max_age = STANDING_MAX_AGE * standing_factor(image.brokers().len());
         let vouches = |broker: BrokerId, offset: u64, replica: BrokerId| {
-            told.get(&broker).is_some_and(|told| told.vouches(offset, replica, key))
+            told.get(&broker).is_some_and(|told| {
+                told.at.elapsed() < max_age && told.vouches(offset, replica, key)
+            })
         };
         let is_in_sync = |replica: &BrokerId| {
             let Some(known) = image.broker(*replica).filter(|known| !known.lost) else {
@@ -113,7 +115,14 @@ impl Standings {
                 || vouches(*replica, known.since, *replica)
                     && vouches(partition.leader, since, *replica)
         };
-        partition.replicas.iter().copied().filter(is_in_sync).collect()
+        // One of two that is on its way back could not stand in for the other yet.
+        partition
+            .replicas
+            .iter()
+            .copied()
+            .filter(|it| Some(*it) != partition.absent)
+            .filter(is_in_sync)
+            .collect()
     }
 }
 
@@ -136,7 +145,7 @@ mod tests {
         fn new() -> World {
             let mut world =
                 World { image: MetadataImage::default(), standings: Standings::default() };
-            world.decide(Record::ClusterFormed { cluster_id: "c".into() });
+            world.decide(Record::ClusterFormed { cluster_id: "c".into(), version: 0 });
             (1..=3).for_each(|broker| world.register(broker, 1));
             world.decide(Record::TopicCreated { topic: TOPIC, name: "t".into() });
             let (leader, replicas) = (BrokerId(1), [1, 2, 3].map(BrokerId).to_vec());

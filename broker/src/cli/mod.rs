@@ -4,6 +4,7 @@
 //! `synod:`. Exit codes: 0 done, 1 the operation failed, 2 the command line or the configuration
 //! is wrong.
 
+mod cert;
 mod completions;
 mod config;
 mod demo;
@@ -17,7 +18,7 @@ use clap::{CommandFactory, Parser, Subcommand};
 use std::ffi::OsString;
 use std::process::ExitCode;
 use synod_benches::cli::BenchCommand;
-use synod_client::cli::ClientCommand;
+use synod_client::cli::{ClientCommand, ClusterCommand, SecurityCommand, StoreCommand};
 
 /// Exit code of a wrong command line or configuration.
 const EXIT_USAGE: u8 = 2;
@@ -51,6 +52,12 @@ enum Command {
     Config(config::ConfigCommand),
     #[command(flatten)]
     Client(Box<ClientCommand>),
+    #[command(flatten)]
+    Store(Box<StoreCommand>),
+    #[command(flatten)]
+    Security(Box<SecurityCommand>),
+    /// Make an authority and certificates for brokers and users, to try TLS with
+    Cert(cert::CertArgs),
     /// Measure a cluster
     #[command(subcommand)]
     Bench(Box<BenchCommand>),
@@ -87,7 +94,12 @@ impl Command {
             Command::Serve(args) => args.run(),
             Command::Demo(args) => args.run(),
             Command::Config(command) => command.run(),
-            Command::Client(command) => run_client(command.run()),
+            Command::Client(command) => {
+                recover_directory(&command).unwrap_or_else(|| run_client(command.run()))
+            }
+            Command::Store(command) => run_client(command.run()),
+            Command::Security(command) => run_client(command.run()),
+            Command::Cert(args) => args.run(),
             Command::Bench(command) => run_client(command.run()),
             Command::Log(command) => command.run(),
             Command::Completions { shell } => completions::print(shell),
@@ -97,6 +109,15 @@ impl Command {
             }
         }
     }
+}
+
+/// Runs the one client command that opens a data directory, if this is it.
+fn recover_directory(command: &ClientCommand) -> Option<ExitCode> {
+    let ClientCommand::Cluster(ClusterCommand::UnsafeRecover(args)) = command else { return None };
+    Some(match synod_server::Recovery::open(args.data_dir.as_ref()?, &args.lost) {
+        Ok((recovery, remains)) => args.run_on(&remains, || recovery.carry_out()),
+        Err(error) => output::fail(format_args!("{error}")),
+    })
 }
 
 /// The client commands wait for sockets only, so one thread is enough.

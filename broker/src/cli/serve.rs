@@ -34,7 +34,7 @@ pub(super) struct ConfigArgs {
     /// Configuration file (TOML); also SYNOD_CONFIG
     #[arg(long, short, value_name = "FILE")]
     config: Option<String>,
-    /// This broker's id, from 1
+    /// This broker's id, from 0
     #[arg(long, value_name = "N")]
     node_id: Option<String>,
     /// Directory of the logs and the journal; created when absent
@@ -52,9 +52,15 @@ pub(super) struct ConfigArgs {
     /// Where /metrics, /healthz and /readyz are served
     #[arg(long, value_name = "HOST:PORT")]
     http_listen: Option<String>,
-    /// The cluster's voters, the same list on every broker
+    /// Where etcd's clients connect, for keys, leases and locks; unset: nowhere
+    #[arg(long, value_name = "HOST:PORT")]
+    kv_listen: Option<String>,
+    /// The brokers that found the cluster, the same list on each
     #[arg(long, value_name = "ID@HOST:PORT,...")]
     cluster: Option<String>,
+    /// Join a running cluster by the peer port of any of its brokers; the id is allotted if unset
+    #[arg(long, value_name = "HOST:PORT")]
+    join: Option<String>,
     /// Failure domain of this broker
     #[arg(long, value_name = "NAME")]
     rack: Option<String>,
@@ -89,13 +95,15 @@ impl ServeArgs {
             Err(problems) => return output::refuse_all(&problems),
         };
         let filter = std::env::var("SYNOD_LOG").ok();
-        if let Err(error) = logging::start(&loaded.config.logging, filter.as_deref()) {
+        if let Err(error) = logging::start(&loaded.config, filter.as_deref()) {
             return output::refuse_all(&[error]);
         }
         match synod_server::run(loaded.config) {
             Ok(()) => ExitCode::SUCCESS,
             // What the operator wrote is wrong: a supervisor need not try again.
-            Err(error @ ServeError::TopicDefaults(_)) => output::refuse_all(&[error]),
+            Err(error @ (ServeError::TopicDefaults(_) | ServeError::Security(_))) => {
+                output::refuse_all(&[error])
+            }
             Err(error) => output::fail(format_args!("{error}")),
         }
     }
@@ -146,7 +154,9 @@ impl ConfigArgs {
             ("--advertise", "advertise", self.advertise),
             ("--peer-listen", "peer_listen", self.peer_listen),
             ("--http-listen", "http_listen", self.http_listen),
+            ("--kv-listen", "kv_listen", self.kv_listen),
             ("--cluster", "cluster", self.cluster),
+            ("--join", "join", self.join),
             ("--rack", "rack", self.rack),
             ("--shards", "shards", self.shards),
             ("--auto-create-topics", "auto_create_topics", self.auto_create_topics),
@@ -167,12 +177,14 @@ mod tests {
     #[test]
     fn each_flag_reaches_its_setting() {
         let args = ConfigArgs {
+            join: None,
             node_id: Some("2".into()),
             data_dir: Some("d".into()),
             listen: Some("a:1".into()),
             advertise: Some("b:2".into()),
             peer_listen: Some("c:3".into()),
             http_listen: Some("d:4".into()),
+            kv_listen: Some("e:5".into()),
             cluster: Some("2@a:1".into()),
             rack: Some("r".into()),
             shards: Some("3".into()),
@@ -190,6 +202,7 @@ mod tests {
             [&config.listen, &config.peer_listen, &config.http_listen].map(|a| a.to_string());
         assert_eq!(addresses, ["a:1", "c:3", "d:4"]);
         assert_eq!(config.advertise.map(|a| a.to_string()).as_deref(), Some("b:2"));
+        assert_eq!(config.kv_listen.map(|a| a.to_string()).as_deref(), Some("e:5"));
         assert_eq!(config.cluster.map(|c| c.to_string()).as_deref(), Some("2@a:1"));
         assert_eq!((config.rack.as_deref(), config.auto_create_topics), (Some("r"), false));
         assert_eq!(config.logging.level.to_string(), "warn");

@@ -44,7 +44,7 @@ fn mistakes_are_one_line_that_says_what_to_do() {
         ),
         (
             "synod serv",
-            "unrecognized subcommand 'serv' (a similar subcommand exists: 'serve'); \
+            "unrecognized subcommand 'serv' (some similar subcommands exist: 'user', 'serve'); \
              see synod --help",
         ),
         (

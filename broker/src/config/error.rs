@@ -97,9 +97,11 @@ pub(super) fn nearest<'a>(wrong: &str, known: impl Iterator<Item = &'a str>) -> 
         let whole = edit_distance(&wrong, key);
         let no_section = edit_distance(&wrong, leaf(key)) + 1;
         let other_section = edit_distance(wrong_leaf, leaf(key)) + 1;
-        (whole.min(no_section).min(other_section), key)
+        // Of two sections with that name, the one that begins alike.
+        let alike = key.bytes().zip(wrong.bytes()).take_while(|(a, b)| a == b).count();
+        (whole.min(no_section).min(other_section), std::cmp::Reverse(alike), key)
     });
-    let (distance, key) = scored.min()?;
+    let (distance, _, key) = scored.min()?;
     let tolerance = (wrong_leaf.chars().count() / 3).max(2);
     (distance <= tolerance).then_some(key)
 }

@@ -1,7 +1,8 @@
 //! Merges the layers: defaults, file, environment, flags; each later one wins.
 
 use super::error::nearest;
-use super::settings::{self, SETTINGS, TOPIC_DEFAULTS};
+use super::listeners::{self, LISTS, Listeners};
+use super::settings::{self, KAFKA_KEYS, SETTINGS, TOPIC_DEFAULTS};
 use super::{Config, ConfigError, Problem};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -59,7 +60,16 @@ pub struct Loaded {
 }
 
 /// Variables that are not settings: the file's name, and what the client commands read.
-const OTHER_VARIABLES: [&str; 3] = ["SYNOD_CONFIG", "SYNOD_BROKERS", "SYNOD_LOG"];
+const OTHER_VARIABLES: [&str; 8] = [
+    "SYNOD_PROFILE",
+    "SYNOD_PROFILES",
+    "SYNOD_CONFIG",
+    "SYNOD_BROKERS",
+    "SYNOD_LOG",
+    "SYNOD_KV_ENDPOINTS",
+    "SYNOD_LOCK_KEY",
+    "SYNOD_LOCK_TOKEN",
+];
 
 /// Prefix of the broker's environment variables.
 const PREFIX: &str = "SYNOD_";
@@ -88,6 +98,7 @@ impl Layers {
 #[derive(Default)]
 struct Merge {
     config: Config,
+    listeners: Listeners,
     sources: BTreeMap<String, Source>,
     problems: Vec<Problem>,
 }
@@ -107,13 +118,21 @@ impl Merge {
             }
             return;
         }
-        let Some(setting) = settings::find(key) else {
-            let known = known_keys();
+        if let Some(noted) = self.listeners.set(key, value, &at) {
+            return self.problems.extend(noted.err());
+        }
+        let (own_key, own_value) = settings::translate(key, value);
+        let Some(setting) = settings::find(own_key) else {
+            let mut known = known_keys();
+            if let Some((name, _)) = key.strip_prefix("listener.").and_then(|it| it.split_once('.'))
+            {
+                known.extend(listeners::keys().map(|key| format!("listener.{name}.{key}")));
+            }
             let nearest = nearest(key, known.iter().map(String::as_str)).map(str::to_owned);
             self.problems.push(Problem::UnknownKey { at, key: quoted(key), nearest });
             return;
         };
-        match (setting.set)(&mut self.config, value) {
+        match (setting.set)(&mut self.config, &own_value) {
             Ok(()) => {
                 self.sources.insert(setting.key.to_owned(), at);
             }
@@ -182,8 +201,9 @@ impl Merge {
         ours.sort();
         for (name, value) in ours {
             let at = Source::Env(name.clone());
-            match by_name.get(name) {
-                Some(key) => self.set(key, value, at),
+            let key = by_name.get(name).map(ToString::to_string);
+            match key.or_else(|| listeners::key_of_variable(name)) {
+                Some(key) => self.set(&key, value, at),
                 None => {
                     // Compared as keys, so that the prefix they share makes nothing look near.
                     let wrong = name.trim_start_matches(PREFIX);
@@ -200,6 +220,8 @@ impl Merge {
     fn finish(mut self) -> Result<Loaded, ConfigError> {
         let sources = &self.sources;
         self.config.derive_defaults(|key| sources.contains_key(key));
+        let listeners = std::mem::take(&mut self.listeners);
+        let of_listeners = listeners.finish(&mut self.config, &mut self.sources);
         for (key, expected) in self.config.cross_check() {
             let at = self.sources.get(key).cloned().unwrap_or(Source::Default);
             let value = settings::find(key).and_then(|setting| (setting.show)(&self.config));
@@ -209,6 +231,7 @@ impl Merge {
             });
             self.bad_value(key, &value, expected, at);
         }
+        self.problems.extend(of_listeners);
         if self.problems.is_empty() {
             Ok(Loaded { config: self.config, sources: self.sources })
         } else {
@@ -219,7 +242,8 @@ impl Merge {
 
 /// Every key that may be written.
 fn known_keys() -> Vec<String> {
-    let plain = SETTINGS.iter().map(|setting| setting.key.to_owned());
+    let kafkas = KAFKA_KEYS.iter().map(|names| names.0).chain(LISTS.iter().map(|list| list.0));
+    let plain = SETTINGS.iter().map(|setting| setting.key).chain(kafkas).map(str::to_owned);
     plain.chain(TOPIC_KEYS.iter().map(|row| format!("{TOPIC_DEFAULTS}{}", row.name))).collect()
 }
 
@@ -227,6 +251,7 @@ fn known_keys() -> Vec<String> {
 /// gives to every container beside a service called `synod`.
 fn is_foreign(name: &str) -> bool {
     OTHER_VARIABLES.contains(&name)
+        || name.starts_with("SYNOD_CLIENT_")
         || name == "SYNOD_PORT"
         || name.starts_with("SYNOD_PORT_")
         || name.starts_with("SYNOD_SERVICE_")

@@ -6,8 +6,10 @@
 
 mod error;
 mod layers;
+mod listeners;
 mod settings;
 mod show;
+mod values;
 
 pub use error::{ConfigError, Problem};
 pub use layers::{Layers, Loaded, Source};

@@ -1,9 +1,8 @@
 //! The table of settings: one row per key, and the only place that knows them all.
 
-use super::{ByteSize, Cluster, Config, HostPort, LogFormat, LogLevel, ReplicaSelector};
-use super::{NotAValue, parse_duration, show_duration};
+use super::values::Value;
+use super::{ByteSize, Config, NotAValue};
 use std::ops::RangeInclusive;
-use std::path::PathBuf;
 use std::time::Duration;
 
 /// One setting.
@@ -18,14 +17,6 @@ pub(super) struct Setting {
     pub(super) set: fn(&mut Config, &str) -> Result<(), NotAValue>,
     /// The present value; `None` when it is unset.
     pub(super) show: fn(&Config) -> Option<toml::Value>,
-}
-
-/// A type of setting.
-trait Value: Sized {
-    /// What its text looks like.
-    const EXPECTED: &'static str;
-    fn read(text: &str) -> Result<Self, NotAValue>;
-    fn show(&self) -> Option<toml::Value>;
 }
 
 impl Setting {
@@ -44,6 +35,33 @@ pub(super) fn env_name(key: &str) -> String {
 pub(super) fn find(key: &str) -> Option<&'static Setting> {
     let plain = key.replace('.', "_");
     SETTINGS.iter().find(|setting| setting.key == key || setting.key == plain)
+}
+
+/// Kafka's names for settings of security, and ours.
+pub(super) const KAFKA_KEYS: [(&str, &str); 13] = [
+    ("allow.everyone.if.no.acl.found", "acl.allow_without_rules"),
+    ("authorizer.class.name", "acl.enabled"),
+    ("connections.max.reauth.ms", "sasl.session_lifetime"),
+    ("sasl.enabled.mechanisms", "sasl.mechanisms"),
+    ("sasl.oauthbearer.expected.audience", "oauth.audience"),
+    ("sasl.oauthbearer.expected.issuer", "oauth.issuer"),
+    ("sasl.oauthbearer.jwks.endpoint.url", "oauth.jwks"),
+    ("sasl.oauthbearer.sub.claim.name", "oauth.subject_claim"),
+    ("ssl.client.auth", "tls.client_auth"),
+    ("ssl.keystore.location", "tls.certificate"),
+    ("ssl.principal.mapping.rules", "tls.principal_rules"),
+    ("ssl.truststore.location", "tls.authority"),
+    ("super.users", "acl.super_users"),
+];
+
+/// A key and its value in our words.
+pub(super) fn translate<'a>(key: &'a str, value: &str) -> (&'a str, String) {
+    let value = match key {
+        "authorizer.class.name" => (!value.trim().is_empty()).to_string(),
+        "connections.max.reauth.ms" => format!("{}ms", value.trim()),
+        _ => value.to_owned(),
+    };
+    (KAFKA_KEYS.iter().find(|names| names.0 == key).map_or(key, |names| names.1), value)
 }
 
 /// Section of the settings that topics start from; its keys are Kafka's names.
@@ -123,7 +141,10 @@ pub(super) static SETTINGS: &[Setting] = &[
         "This broker's id. A data directory remembers it; another id is refused."
     ),
     setting!(data_dir, "Directory of the logs and the journal; created when absent."),
-    setting!(listen, "Where Kafka clients connect. Port 0 picks a free one."),
+    setting!(
+        listen,
+        "Where Kafka clients connect in plain text; 0 picks a port. Beside named listeners only if set."
+    ),
     setting!(
         advertise,
         "The address that clients are told. Unset: the address a client connected to."
@@ -134,8 +155,20 @@ pub(super) static SETTINGS: &[Setting] = &[
     ),
     setting!(http_listen, "Where /metrics, /healthz and /readyz are served."),
     setting!(
+        kv_listen,
+        "Where etcd's clients connect, for keys, leases and locks. Unset: nowhere."
+    ),
+    setting!(
         cluster,
-        "The cluster's voters, the same list on every broker. Unset: this one alone."
+        "The brokers that found the cluster, the same list on each. Unset: this one alone."
+    ),
+    setting!(
+        join,
+        "The peer port of any broker of a running cluster, for an empty data directory to join it."
+    ),
+    setting!(
+        peer_advertise,
+        "Where other brokers are told to connect. Unset: the list's address, or peer_listen."
     ),
     setting!(rack, "Failure domain of this broker; replicas are spread over them."),
     setting!(
@@ -151,7 +184,7 @@ pub(super) static SETTINGS: &[Setting] = &[
     setting!(
         default_replication_factor,
         1..=7,
-        "Replicas of a partition whose creator names no number. Default: 3 with three voters."
+        "Replicas of a partition whose creator names no number. Default: 3 from three brokers on."
     ),
     setting!(
         producer_id_expiration,
@@ -162,6 +195,15 @@ pub(super) static SETTINGS: &[Setting] = &[
         broker_replacement_delay,
         Duration::ZERO..=DAY * 365,
         "How long a broker is silent before its replicas are copied to others. 0: they never are."
+    ),
+    setting!(
+        auto_rebalance,
+        "Whether new brokers take their share, and a skewed cluster evens out, without being asked."
+    ),
+    setting!(
+        upgrade_delay,
+        Duration::ZERO..=DAY * 365,
+        "How long all brokers run a newer version before there is no way back. 0: until asked."
     ),
     setting!(
         limits.frame_size,
@@ -183,6 +225,11 @@ pub(super) static SETTINGS: &[Setting] = &[
         limits.idle_timeout,
         SECOND..=DAY * 365,
         "A connection without a request for this long is closed."
+    ),
+    setting!(
+        limits.authentication_timeout,
+        SECOND..=DAY,
+        "How long a client may take for TLS and SASL."
     ),
     setting!(limits.partitions_per_request, 1..=10_000_000, "Partitions named in one request."),
     setting!(limits.partitions, 1..=10_000_000, "Partitions in the cluster."),
@@ -263,172 +310,70 @@ pub(super) static SETTINGS: &[Setting] = &[
         SECOND..=DAY * 365,
         "How long a transactional id that nobody uses is remembered."
     ),
+    setting!(kv.advertise, "The address of kv_listen that clients are told."),
+    setting!(
+        kv.protocol,
+        "What guards kv_listen. Needed where other clients are checked. Unset: PLAINTEXT."
+    ),
+    setting!(
+        kv.store_size,
+        ByteSize(KIB)..=ByteSize(1024 * GIB),
+        "What present keys and leases may take. Each replica keeps them in memory."
+    ),
+    setting!(
+        kv.history_size,
+        ByteSize(0)..=ByteSize(1024 * GIB),
+        "What earlier versions of keys may take; beyond it the oldest revisions are compacted."
+    ),
+    setting!(
+        tls.certificate,
+        "This broker's certificate with its chain, in PEM. Read again when it changes."
+    ),
+    setting!(tls.key, "Its private key, in PEM. Unset: in the certificate's file."),
+    setting!(
+        tls.authority,
+        "The authorities that sign certificates of clients and brokers, in PEM."
+    ),
+    setting!(tls.client_auth, "Whether the clients of an SSL listener show a certificate."),
+    setting!(
+        tls.principal_rules,
+        "What makes a user's name of a certificate's subject: RULE:REGEX/REPLACEMENT/[L|U],... or DEFAULT."
+    ),
+    setting!(sasl.mechanisms, "How the clients of a SASL listener may log in."),
+    setting!(
+        sasl.session_lifetime,
+        Duration::ZERO..=DAY * 365,
+        "After this time a client has to log in again. 0: only when its token expires."
+    ),
+    setting!(oauth.jwks, "File or URL with the keys that sign tokens."),
+    setting!(
+        oauth.authority,
+        "Who signs the certificate of that URL. Unset: whom the system trusts."
+    ),
+    setting!(oauth.issuer, "Whom a token has to name as its issuer."),
+    setting!(oauth.audience, "Audiences, separated by commas; a token has to be for one of them."),
+    setting!(oauth.subject_claim, "The claim of a token that has the user's name."),
+    setting!(acl.enabled, "Whether clients may do only what an access rule allows."),
+    setting!(acl.super_users, "Who may do everything, whatever the rules say."),
+    setting!(acl.allow_without_rules, "Whether what has no rule at all is open to everybody."),
+    setting!(
+        peers.tls,
+        "Mutual TLS between brokers. A running cluster goes through the values one by one."
+    ),
+    setting!(
+        peers.certificate,
+        "The certificate for other brokers, for the name node-ID.synod.internal. Unset: tls.certificate."
+    ),
+    setting!(peers.key, "The private key of peers.certificate. Unset: in its file."),
+    setting!(peers.authority, "Who signs the certificates of brokers. Unset: tls.authority."),
+    setting!(http.tls, "Whether the HTTP port speaks TLS, with tls.certificate."),
+    setting!(http.token_file, "Bearer tokens, one in a line; all but /healthz asks for one."),
+    setting!(audit.file, "Where the audit log is appended. Unset: stderr."),
+    setting!(
+        audit.level,
+        "info: denials, failed logins, changes; debug: grants and logins, too; trace: listings, too."
+    ),
+    setting!(audit.format, "One line of text or one JSON object each. Unset: as logging.format."),
     setting!(logging.level, "Least important level that is written to stderr."),
     setting!(logging.format, "One line of text or one JSON object per event."),
 ];
-
-impl Value for HostPort {
-    const EXPECTED: &'static str = "HOST:PORT such as 127.0.0.1:9092 or [::1]:9092";
-
-    fn read(text: &str) -> Result<HostPort, NotAValue> {
-        text.parse()
-    }
-
-    fn show(&self) -> Option<toml::Value> {
-        Some(self.to_string().into())
-    }
-}
-
-impl Value for Cluster {
-    const EXPECTED: &'static str =
-        "up to seven distinct voters ID@HOST:PORT such as 1@a:9192,2@b:9192,3@c:9192";
-
-    fn read(text: &str) -> Result<Cluster, NotAValue> {
-        text.parse()
-    }
-
-    fn show(&self) -> Option<toml::Value> {
-        Some(self.to_string().into())
-    }
-}
-
-/// An empty text unsets an optional setting, so that a flag can undo what a file says.
-impl<T: Value> Value for Option<T> {
-    const EXPECTED: &'static str = T::EXPECTED;
-
-    fn read(text: &str) -> Result<Option<T>, NotAValue> {
-        if text.is_empty() { Ok(None) } else { T::read(text).map(Some) }
-    }
-
-    fn show(&self) -> Option<toml::Value> {
-        self.as_ref().and_then(T::show)
-    }
-}
-
-impl Value for String {
-    const EXPECTED: &'static str = "a word of 1 to 249 letters, digits and . _ -";
-
-    fn read(text: &str) -> Result<String, NotAValue> {
-        let is_word = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
-        if text.is_empty() || text.len() > 249 || !text.chars().all(is_word) {
-            return Err(NotAValue);
-        }
-        Ok(text.to_owned())
-    }
-
-    fn show(&self) -> Option<toml::Value> {
-        Some(self.clone().into())
-    }
-}
-
-impl Value for PathBuf {
-    const EXPECTED: &'static str = "a path";
-
-    fn read(text: &str) -> Result<PathBuf, NotAValue> {
-        if text.is_empty() || text.contains('\0') { Err(NotAValue) } else { Ok(text.into()) }
-    }
-
-    fn show(&self) -> Option<toml::Value> {
-        Some(self.to_string_lossy().into_owned().into())
-    }
-}
-
-impl Value for bool {
-    const EXPECTED: &'static str = "true or false";
-
-    fn read(text: &str) -> Result<bool, NotAValue> {
-        match text.trim().to_ascii_lowercase().as_str() {
-            "true" => Ok(true),
-            "false" => Ok(false),
-            _ => Err(NotAValue),
-        }
-    }
-
-    fn show(&self) -> Option<toml::Value> {
-        Some((*self).into())
-    }
-}
-
-impl Value for Duration {
-    const EXPECTED: &'static str = "a time such as 500ms, 30s, 10m, 1h or 7d";
-
-    fn read(text: &str) -> Result<Duration, NotAValue> {
-        parse_duration(text)
-    }
-
-    fn show(&self) -> Option<toml::Value> {
-        Some(show_duration(*self).into())
-    }
-}
-
-impl Value for ByteSize {
-    const EXPECTED: &'static str = "a size such as 65536, 64KiB or 100MiB";
-
-    fn read(text: &str) -> Result<ByteSize, NotAValue> {
-        text.parse()
-    }
-
-    fn show(&self) -> Option<toml::Value> {
-        Some(self.to_string().into())
-    }
-}
-
-impl Value for ReplicaSelector {
-    const EXPECTED: &'static str = ReplicaSelector::RACK_AWARE;
-
-    fn read(text: &str) -> Result<ReplicaSelector, NotAValue> {
-        text.parse()
-    }
-
-    fn show(&self) -> Option<toml::Value> {
-        Some(self.to_string().into())
-    }
-}
-
-impl Value for LogLevel {
-    const EXPECTED: &'static str = "error, warn, info, debug or trace";
-
-    fn read(text: &str) -> Result<LogLevel, NotAValue> {
-        text.parse()
-    }
-
-    fn show(&self) -> Option<toml::Value> {
-        Some(self.to_string().into())
-    }
-}
-
-impl Value for LogFormat {
-    const EXPECTED: &'static str = "text or json";
-
-    fn read(text: &str) -> Result<LogFormat, NotAValue> {
-        text.parse()
-    }
-
-    fn show(&self) -> Option<toml::Value> {
-        Some(self.to_string().into())
-    }
-}
-
-/// Whole numbers differ only in their width.
-macro_rules! whole_numbers {
-    ($($number:ty),+) => {
-        $(impl Value for $number {
-            const EXPECTED: &'static str = "a whole number";
-
-            fn read(text: &str) -> Result<$number, NotAValue> {
-                let text = text.trim().replace('_', "");
-                // `from_str` would take "+1".
-                if !text.bytes().all(|b| b.is_ascii_digit()) {
-                    return Err(NotAValue);
-                }
-                text.parse().map_err(|_| NotAValue)
-            }
-
-            fn show(&self) -> Option<toml::Value> {
-                i64::try_from(*self).ok().map(toml::Value::Integer)
-            }
-        })+
-    };
-}
-
-whole_numbers!(u16, u32, usize);

@@ -1,7 +1,7 @@
 //! Shows configurations: the commented defaults, and the effective one with its sources.
 
 use super::settings::{SETTINGS, TOPIC_DEFAULTS};
-use super::{Config, Loaded, Source};
+use super::{Config, Loaded, Source, listeners};
 use std::fmt::Write;
 
 /// A configuration file with every setting at its default, each explained by a comment.
@@ -25,7 +25,8 @@ pub fn show_default() -> String {
         let _ = writeln!(text, " Variable: {}", setting.env_name());
         let _ = match (setting.show)(&config) {
             Some(value)
-                if setting.key == "shards" || (setting.show)(&clustered) != Some(value.clone()) =>
+                if ["node_id", "shards", "listen"].contains(&setting.key)
+                    || (setting.show)(&clustered) != Some(value.clone()) =>
             {
                 writeln!(text, "# {name} = {value}")
             }
@@ -34,7 +35,9 @@ pub fn show_default() -> String {
         };
     }
     text.push_str(
-        "\n[topic_defaults]\n\n\
+        "\n# Any number of listeners, each with tls., sasl. and oauth. settings of its own:\n\
+         # [listener.secure]\n# address = \"0.0.0.0:9093\"\n# protocol = \"SASL_SSL\"\n\
+         \n[topic_defaults]\n\n\
          # Kafka's topic settings for topics that do not set their own, for example:\n\
          # retention.ms = 604800000\n# segment.bytes = 1073741824\n",
     );
@@ -44,52 +47,47 @@ pub fn show_default() -> String {
 /// The effective configuration as TOML, each value with its source in a comment.
 pub fn show_effective(loaded: &Loaded) -> String {
     let mut text = String::new();
-    let mut section = "";
-    for setting in SETTINGS {
-        let (this_section, name) = split(setting.key);
+    let mut section = String::new();
+    for (key, value, source) in rows(loaded) {
+        let (this_section, name) = split(&key);
         if this_section != section {
-            section = this_section;
+            section = this_section.into();
             let _ = write!(text, "\n[{section}]\n");
         }
-        let source = loaded.sources.get(setting.key).unwrap_or(&Source::Default);
-        let _ = match (setting.show)(&loaded.config) {
+        let _ = match value {
             Some(value) => writeln!(text, "{name} = {value} # {source}"),
             None => writeln!(text, "# {name} is unset # {source}"),
         };
-    }
-    if !loaded.config.topic_defaults.is_empty() {
-        text.push_str("\n[topic_defaults]\n");
-    }
-    for (name, value) in &loaded.config.topic_defaults {
-        let key = format!("{TOPIC_DEFAULTS}{name}");
-        let source = loaded.sources.get(&key).unwrap_or(&Source::Default);
-        let _ = writeln!(text, "{name} = {} # {source}", toml::Value::from(value.as_str()));
     }
     text
 }
 
 /// The effective configuration as one JSON object: key → `{"value": …, "source": …}`.
 pub fn show_json(loaded: &Loaded) -> serde_json::Value {
-    let source_of = |key: &str| loaded.sources.get(key).unwrap_or(&Source::Default).to_string();
-    let mut object = serde_json::Map::new();
-    for setting in SETTINGS {
-        let value = match (setting.show)(&loaded.config) {
-            Some(toml::Value::Integer(number)) => number.into(),
-            Some(toml::Value::Boolean(value)) => value.into(),
-            Some(toml::Value::String(text)) => text.into(),
-            _ => serde_json::Value::Null,
-        };
-        let entry = serde_json::json!({ "value": value, "source": source_of(setting.key) });
-        object.insert(setting.key.to_owned(), entry);
-    }
-    for (name, value) in &loaded.config.topic_defaults {
-        let key = format!("{TOPIC_DEFAULTS}{name}");
-        let entry = serde_json::json!({ "value": value, "source": source_of(&key) });
-        object.insert(key, entry);
-    }
-    object.into()
+    let entry = |(key, value, source): Row<'_>| {
+        (key, serde_json::json!({ "value": value, "source": source.to_string() }))
+    };
+    rows(loaded).map(entry).collect()
 }
 
-fn split(key: &'static str) -> (&'static str, &'static str) {
+/// A key, the value in force, and where that comes from.
+type Row<'a> = (String, Option<toml::Value>, &'a Source);
+
+fn rows(Loaded { config, sources }: &Loaded) -> impl Iterator<Item = Row<'_>> {
+    // Beside named listeners, `listen` has no default.
+    let listens = config.listeners.is_empty() || sources.contains_key("listen");
+    let plain = SETTINGS.iter().map(move |it| {
+        (it.key.to_owned(), (it.show)(config).filter(|_| listens || it.key != "listen"))
+    });
+    let defaults = config.topic_defaults.iter();
+    let defaults = defaults.map(|(name, value)| (format!("{TOPIC_DEFAULTS}{name}"), value.clone()));
+    let named = listeners::shown(config).into_iter().chain(defaults);
+    plain.chain(named.map(|(key, text)| (key, Some(text.into())))).map(|(key, value)| {
+        let source = sources.get(&key).unwrap_or(&Source::Default);
+        (key, value, source)
+    })
+}
+
+fn split(key: &str) -> (&str, &str) {
     key.split_once('.').unwrap_or(("", key))
 }

@@ -255,10 +255,10 @@ fn bad_voters_are_refused() {
         "1@a:0",
         "1@0.0.0.0:1",
         "1@a:1,",
-        "1@a:1,2@a:2,3@a:3,4@a:4,5@a:5,6@a:6,7@a:7,8@a:8",
+        &(1..=65).map(|it| format!("{it}@a:{it}")).collect::<Vec<_>>().join(","),
     ] {
         let problems = problems(&env([("SYNOD_CLUSTER", value)]));
-        assert!(problems[0].contains("expected up to seven distinct voters"), "{problems:?}");
+        assert!(problems[0].contains("expected up to 64 distinct brokers"), "{problems:?}");
     }
     assert_eq!(loaded(&env([("SYNOD_CLUSTER", "")])).config.cluster, None, "empty text unsets");
 }
@@ -331,7 +331,8 @@ fn the_effective_configuration_loads_to_itself() {
     };
     let first = loaded(&layers);
     let text = show_effective(&first);
-    assert_eq!(loaded(&file(&text)).config, first.config);
+    // What stands in a file is no longer left to the cluster.
+    assert_eq!(Config { chosen: Vec::new(), ..loaded(&file(&text)).config }, first.config);
     assert!(text.contains("listen = \"[::]:0\" # flag --listen\n"), "{text}");
     assert!(text.contains("shards = 3 # environment variable SYNOD_SHARDS\n"), "{text}");
     assert!(text.contains("rack = \"r\" # f.toml:1\n"), "{text}");
@@ -365,5 +366,65 @@ fn sizes_times_and_addresses_survive_a_round_trip() {
     for text in ["127.0.0.1:9092", "[::1]:0", "[fe80::1]:9", "a-b.example:65535"] {
         let address: HostPort = text.parse().expect(text);
         assert_eq!(address.to_string(), text);
+    }
+}
+
+#[test]
+fn listeners_are_the_same_in_our_words_in_kafkas_and_in_variables() {
+    let ours = loaded(&file(
+        r#"
+        tls = { certificate = "own.pem", authority = "ca.pem", client_auth = "required" }
+        acl = { enabled = true, super_users = ["User:admin", "User:CN=a,O=b"] }
+        listener.ssl.address = "0.0.0.0:9093"
+        [listener.far_away]
+        address = "a:9094"
+        advertise = "b:443"
+        protocol = "sasl_ssl"
+        sasl = { mechanisms = ["plain"], session_lifetime = "1h" }
+        "#,
+    ));
+    let kafkas = [
+        ("listeners", "SSL://:9093, FAR_AWAY://a:9094"),
+        ("advertised.listeners", "FAR_AWAY://b:443"),
+        ("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,FAR_AWAY:SASL_SSL"),
+        ("ssl.keystore.location", "own.pem"),
+        ("ssl.truststore.location", "ca.pem"),
+        ("ssl.client.auth", "required"),
+        ("authorizer.class.name", "StandardAuthorizer"),
+        ("super.users", "User:admin;User:CN=a,O=b"),
+        ("listener.name.far_away.connections.max.reauth.ms", "3600000"),
+        ("listener.far_away.sasl.mechanisms", "PLAIN"),
+    ];
+    let text = kafkas.map(|(key, value)| format!("{key} = {value:?}\n")).concat();
+    assert_eq!(loaded(&file(&text)).config, ours.config);
+    let env = kafkas.map(|(key, value)| (settings::env_name(key), value.into())).into();
+    assert_eq!(loaded(&Layers { env, ..Layers::default() }).config, ours.config);
+    let shown = loaded(&file(&show_effective(&ours))).config;
+    assert_eq!(Config { chosen: Vec::new(), ..shown }, ours.config);
+    let listeners = ours.config.client_listeners();
+    let asked: Vec<_> = listeners.iter().map(|it| (&*it.name, it.tls.client_auth)).collect();
+    assert_eq!(asked, [("FAR_AWAY", ClientAuth::None), ("SSL", ClientAuth::Required)]);
+}
+
+#[test]
+fn a_listener_that_cannot_work_is_refused_with_what_it_lacks() {
+    for (text, words) in [
+        ("listeners = 'a:1'", "NAME://HOST:PORT"),
+        ("listeners = 'SSL://a:1,ssl://a:2'", "each name once"),
+        ("listeners = 'X://a:1'", "a protocol"),
+        ("listeners = 'PLAINTEXT://a'", "HOST:PORT"),
+        ("listeners = 'SSL://a:1'", "tls.certificate"),
+        ("listeners = 'SASL_PLAINTEXT://a:1'\nsasl.mechanisms = 'OAUTHBEARER'", "oauth.audience"),
+        ("listeners = 'PLAINTEXT://a:1'\nadvertised.listeners = 'PLAINTEXT://:1'", "not 0.0.0.0"),
+        ("listener.x = { address = 'a:1', protocol = 'TLS' }", "SASL_SSL"),
+        ("listener.x.protocol = 'SSL'", "an address for listener X"),
+        ("listener.security.protocol.map = 'PLAINTEXT:SSL'", "an address"),
+        ("listener.x.adress = 'a:1'", "listener.x.address"),
+        ("super.users = 'admin'", "User:admin"),
+        ("peers.tls = 'require'", "tls.authority"),
+        ("http.tls = true", "tls.certificate"),
+    ] {
+        let problems = problems(&file(text));
+        assert!(problems.iter().any(|it| it.contains(words)), "{text}: {problems:?}");
     }
 }

@@ -92,6 +92,7 @@ struct Running {
     lines: mpsc::Receiver<String>,
     /// Its HTTP address, once it was ready.
     http: Option<String>,
+    kv: Option<String>,
 }
 
 impl Brokers {
@@ -126,7 +127,26 @@ impl Brokers {
 
     /// The numbers of all brokers, running or not.
     pub fn nodes(&self) -> impl Iterator<Item = u32> + use<> {
-        1..=self.setup.broker_count
+        1..=self.members.len() as u32
+    }
+
+    /// Reserves ports for one more broker, which joins by the first and is allotted the number that
+    /// is returned. Others reach it without a proxy.
+    ///
+    /// # Errors
+    /// When there are no free ports.
+    pub fn add(&mut self) -> io::Result<u32> {
+        let node = self.members.len() as u32 + 1;
+        self.members.insert(
+            node,
+            Member { kafka: Port::reserve()?, peer: Port::reserve()?, running: None },
+        );
+        Ok(node)
+    }
+
+    /// Brokers are started with this binary from now on.
+    pub fn set_binary(&mut self, binary: &Path) {
+        self.setup.binary = binary.to_owned();
     }
 
     /// The network between them.
@@ -149,6 +169,11 @@ impl Brokers {
         self.members[&node].running.as_ref()?.http.as_deref()
     }
 
+    /// Where etcd's clients reach a broker that is ready, if it has that port.
+    pub fn kv(&self, node: u32) -> Option<&str> {
+        self.members[&node].running.as_ref()?.kv.as_deref()
+    }
+
     /// A broker's data directory.
     pub fn data_dir(&self, node: u32) -> PathBuf {
         self.setup.directory.join(format!("broker-{node}"))
@@ -167,18 +192,23 @@ impl Brokers {
     /// The cluster as every broker is told it: the addresses are those of the links.
     pub fn list(&self) -> String {
         let voter = |node| format!("{node}@{}", self.links.address(node));
-        self.nodes().map(voter).collect::<Vec<_>>().join(",")
+        (1..=self.setup.broker_count).map(voter).collect::<Vec<_>>().join(",")
     }
 
     /// The command that starts a broker.
     pub fn command(&self, node: u32) -> Command {
         let member = &self.members[&node];
         let mut command = Command::new(&self.setup.binary);
-        command.arg("serve").arg("--node-id").arg(node.to_string());
+        match node <= self.setup.broker_count {
+            true => {
+                command.args(["serve", "--node-id", &node.to_string(), "--cluster", &self.list()])
+            }
+            false => command.args(["serve", "--join", &self.links.address(1).to_string()]),
+        };
         command.arg("--data-dir").arg(self.data_dir(node));
         command.arg("--listen").arg(member.kafka.address().to_string());
         command.arg("--peer-listen").arg(member.peer.address().to_string());
-        command.args(["--http-listen", "127.0.0.1:0", "--cluster"]).arg(self.list());
+        command.args(["--http-listen", "127.0.0.1:0"]);
         command.args(self.setup.args.iter().map(|arg| match arg.to_str() {
             Some(text) => text.replace("{node}", &node.to_string()).into(),
             None => arg.clone(),
@@ -209,7 +239,7 @@ impl Brokers {
             Some(stdout) => follow(stdout),
             None => mpsc::sync_channel(LINES).1,
         };
-        self.member(node).running = Some(Running { child, lines, http: None });
+        self.member(node).running = Some(Running { child, lines, http: None, kv: None });
         Ok(())
     }
 
@@ -248,7 +278,7 @@ impl Brokers {
         while running.http.is_none() {
             let rest = deadline.saturating_duration_since(Instant::now());
             match running.lines.recv_timeout(rest) {
-                Ok(line) => running.http = http_of(&line),
+                Ok(line) => (running.http, running.kv) = (field(&line, "http"), field(&line, "kv")),
                 Err(RecvTimeoutError::Timeout) => {
                     return Err(BrokerError::Late { node, after, log: tail(&log) });
                 }
@@ -285,7 +315,7 @@ impl Brokers {
 
     /// Ends all brokers in the same moment.
     pub fn kill_all(&mut self) {
-        self.kill_many(1..=self.setup.broker_count);
+        self.kill_many(self.nodes());
     }
 
     /// Ends several brokers in the same moment.
@@ -362,11 +392,11 @@ fn follow(stdout: ChildStdout) -> mpsc::Receiver<String> {
     lines
 }
 
-/// The HTTP address in `synod ready node=1 kafka=H:P peer=H:P http=H:P data=DIR`.
-fn http_of(line: &str) -> Option<String> {
+/// A value in `synod ready node=1 kafka=H:P peer=H:P http=H:P data=DIR`.
+fn field(line: &str, wanted: &str) -> Option<String> {
     let fields = line.strip_prefix("synod ready ")?;
     let mut values = fields.split(' ').filter_map(|field| field.split_once('='));
-    values.find(|(name, _)| *name == "http").map(|(_, value)| value.to_owned())
+    values.find(|(name, _)| *name == wanted).map(|(_, value)| value.to_owned())
 }
 
 fn tail(log: &Path) -> String {
@@ -382,9 +412,9 @@ mod tests {
     #[test]
     fn ready_lines() {
         let line = "synod ready node=1 kafka=a:1 peer=a:2 http=127.0.0.1:3 data=/a b/http=c";
-        assert_eq!(http_of(line).as_deref(), Some("127.0.0.1:3"));
+        assert_eq!(field(line, "http").as_deref(), Some("127.0.0.1:3"));
         for other in ["", "synod ready ", "hello http=a:1", "synod ready node=1"] {
-            assert_eq!(http_of(other), None, "{other:?}");
+            assert_eq!(field(other, "http"), None, "{other:?}");
         }
     }
 

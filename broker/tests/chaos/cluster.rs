@@ -53,12 +53,39 @@ impl TestCluster {
         cluster
     }
 
+    /// As [`TestCluster::start`], with TLS between the brokers.
+    pub(crate) async fn start_with_tls(broker_count: u32) -> TestCluster {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        crate::support::guarded::prepare(directory.path(), "cert . --nodes 1,2,3,4,5");
+        let files = [
+            ("certificate", "node-{node}.pem"),
+            ("key", "node-{node}.key"),
+            ("authority", "ca.pem"),
+        ];
+        let [certificate, key, authority] = files.map(|(key, file)| {
+            format!("--set=peers.{key}={}", directory.path().join(file).display())
+        });
+        let args = ["--set=peers.tls=require", &certificate, &key, &authority];
+        let mut cluster = TestCluster::launch(directory.path(), broker_count, &args).await;
+        cluster.directory = Some(directory);
+        cluster
+    }
+
     /// As [`TestCluster::start`], with data and logs below this directory.
     pub(crate) async fn start_in(directory: &Path, broker_count: u32) -> TestCluster {
         TestCluster::launch(directory, broker_count, &[]).await
     }
 
     async fn launch(directory: &Path, broker_count: u32, args: &[&str]) -> TestCluster {
+        let mut cluster = TestCluster::prepare(directory, broker_count, args).await;
+        let started = Instant::now();
+        cluster.start_all(PATIENCE).unwrap_or_else(|error| panic!("{error}"));
+        println!("{broker_count} brokers are ready after {:?}", started.elapsed());
+        cluster
+    }
+
+    /// A cluster of which no broker runs yet.
+    pub(crate) async fn prepare(directory: &Path, broker_count: u32, args: &[&str]) -> TestCluster {
         let machine = MACHINE.acquire().await.expect("it is never closed");
         let setup = Setup {
             binary: env!("CARGO_BIN_EXE_synod").into(),
@@ -67,11 +94,7 @@ impl TestCluster {
             args: log_args().into_iter().chain(args.iter().map(OsString::from)).collect(),
         };
         let brokers = Brokers::prepare(setup).expect("free ports");
-        let mut cluster = TestCluster { brokers, directory: None, _machine: machine };
-        let started = Instant::now();
-        cluster.start_all(PATIENCE).unwrap_or_else(|error| panic!("{error}"));
-        println!("{broker_count} brokers are ready after {:?}", started.elapsed());
-        cluster
+        TestCluster { brokers, directory: None, _machine: machine }
     }
 
     /// A client that looks at the cluster and changes it.
@@ -123,8 +146,9 @@ impl TestCluster {
         let request = CreateTopicsRequest { topics: vec![topic], timeout_ms, ..Default::default() };
         let broker = admin.cluster().any_broker().await.expect("a broker");
         let response = broker.send(&request).await.expect("an answer");
-        let error = response.topics.first().map(|topic| (topic.error_code, &topic.error_message));
-        assert_eq!(error, Some((ErrorCode::NONE, &None)), "{name} on {replicas:?}");
+        let error = response.topics.first().map(|it| (it.error_code, it.error_message.is_some()));
+        let is_warned = replicas.len() == 2;
+        assert_eq!(error, Some((ErrorCode::NONE, is_warned)), "{replicas:?}: {response:?}");
         let is_so = |topic: &Topic| {
             let partition = &topic.partitions[0];
             partition.leader == Some(ids[0]) && partition.in_sync.len() == ids.len()

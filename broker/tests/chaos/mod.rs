@@ -7,7 +7,7 @@
 
 mod aimed;
 mod answers;
-mod cluster;
+pub(crate) mod cluster;
 mod costs;
 mod damage;
 mod demo;
@@ -17,8 +17,10 @@ mod follower;
 mod frames;
 mod full_disk;
 mod groups;
+mod growth;
 mod look;
 mod moves;
+mod operator;
 mod outage;
 mod power_cut;
 mod probe;

@@ -105,18 +105,27 @@ async fn without_a_majority_decided_records_are_read_and_produce_is_refused_for_
         let (survivor, lost) = (others[0], [controller, others[1]]);
         let topic = format!("{loss:?}").to_lowercase();
         cluster.create_on(&topic, &[survivor, lost[0], lost[1]]).await;
+        // Nobody asks for a producer id, so the first survivor has none to give.
+        let plain = |within| ProducerConfig::default().idempotent(false).delivery_timeout(within);
         for number in 0..RECORDS {
-            produce(admin.cluster(), &topic, number, PATIENCE).await.expect("a majority");
+            produce_as(admin.cluster(), &topic, number, plain(PATIENCE)).await.expect("a majority");
         }
         loss.strike(&mut cluster, &lost);
         let config = ClientConfig::new([cluster.kafka(survivor).to_string()])
             .request_timeout(Duration::from_secs(2));
+        // A connection of its own for the one that waits for an id: answers come in order.
+        let asker = Cluster::connect(config.clone()).await.expect("the survivor answers");
         let client = Cluster::connect(config).await.expect("the survivor answers");
-        let refused = produce(&client, &topic, RECORDS, TRY).await;
-        let refused = refused.expect_err("there is no majority");
-        println!("{loss:?}: produce without a majority: {refused}");
-        let Error::Expired { last: Some(last), .. } = &refused else { panic!("{refused}") };
-        assert!(last.is_retriable(), "{refused}");
+        let (one, other) = tokio::join!(
+            produce(&asker, &topic, RECORDS, TRY),
+            produce_as(&client, &topic, RECORDS, plain(TRY))
+        );
+        for refused in [one, other] {
+            let refused = refused.expect_err("there is no majority");
+            println!("{loss:?}: produce without a majority: {refused}");
+            let Error::Expired { last: Some(last), .. } = &refused else { panic!("{refused}") };
+            assert!(last.is_retriable(), "{refused}");
+        }
         assert_eq!(read(&client, &topic).await, (0..RECORDS).collect::<Vec<_>>());
 
         let returned = Instant::now();
@@ -176,7 +185,15 @@ async fn produce(
     number: usize,
     within: Duration,
 ) -> Result<(), Error> {
-    let config = ProducerConfig::default().delivery_timeout(within);
+    produce_as(client, topic, number, ProducerConfig::default().delivery_timeout(within)).await
+}
+
+async fn produce_as(
+    client: &Cluster,
+    topic: &str,
+    number: usize,
+    config: ProducerConfig,
+) -> Result<(), Error> {
     let producer = Producer::new(client.clone(), config)?;
     let record = ProducerRecord::new(topic).partition(0).value(number.to_string());
     producer.send(record).await?.await.map(|_| ())

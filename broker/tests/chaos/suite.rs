@@ -72,7 +72,11 @@ async fn run(broker_count: u32, salt: u64) {
     let duration = Duration::from_secs(variable("SYNOD_CHAOS_SECONDS", by_default));
     println!("SYNOD_TEST_SEED={seed} SYNOD_CHAOS_SECONDS={}", duration.as_secs());
     let mut random = Random::from_seed(seed.wrapping_add(salt));
-    let mut cluster = TestCluster::start(broker_count).await;
+    // With any seed either the three brokers or the five speak TLS with each other.
+    let mut cluster = match seed.wrapping_add(salt) % 2 {
+        0 => TestCluster::start(broker_count).await,
+        _ => TestCluster::start_with_tls(broker_count).await,
+    };
     let partitions =
         cluster.create(&[("exact", 6), ("plain", 2)], broker_count.min(3) as i16).await;
     let mut workload = cluster.workload(&partitions);

@@ -341,7 +341,14 @@ fn by_broker(diagnosis: &Value, check: &str) -> Vec<(String, String, String)> {
 /// One of three brokers advertises an address where nobody listens, then it is killed.
 #[test]
 fn the_doctor_and_health_find_the_one_broker_of_a_cluster_that_is_not_well() {
-    let (mut brokers, _directory) = start_three(&[], PATIENCE);
+    // As operators begin: with the file of all defaults, which must not stand in a cluster's way.
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    let shown = Command::new(env!("CARGO_BIN_EXE_synod")).args(["config", "show-default"]).output();
+    let shown = shown.expect("it runs").stdout;
+    assert!(!shown.is_empty());
+    std::fs::write(&file, shown).expect("written");
+    let config = ["--config", file.path().to_str().expect("text")];
+    let (mut brokers, _directory) = start_three(&config, PATIENCE);
     let bootstrap = brokers.bootstrap().join(",");
     let look = |command: &[&str]| {
         let mut process = Command::new(env!("CARGO_BIN_EXE_synod"));
@@ -518,6 +525,10 @@ fn damage_that_a_reader_or_a_start_finds_is_told_everywhere() {
         let (code, diagnosis) = doctor(&broker, &[]);
         let found = finding(&diagnosis, "damage", "problem").expect("it is found");
         assert_eq!((code, &found["subject"]), (Some(1), &"broker 1".into()), "{diagnosis:#}");
+        // The log has the same name for it as the tools.
+        while !broker.stderr().contains("partition=orders-0") {
+            assert!(Instant::now() < deadline, "{}", broker.stderr());
+        }
     }
 }
 

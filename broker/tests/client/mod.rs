@@ -123,12 +123,18 @@ fn topics_are_copied_through_json() {
     let (from, to) = (topic(&broker, "from", "2"), topic(&broker, "to", "2"));
     feed(&broker, &["produce", &from, "-p", "1", "-K", "=", "-H", "h=1"], b"k=v\n=\n");
     feed(&broker, &["produce", &from, "-p", "0", "-Z", "-D", "\\0"], b"\xff\r\n\0\0\"{\xc3\xa4\0");
+    let timeless = concat!(
+        r#"{"topic":"t","partition":0,"offset":0,"timestamp":-1,"#,
+        r#""key":null,"value":"v","headers":[]}"#
+    );
+    feed(&broker, &["produce", &from, "--json"], timeless.as_bytes());
     let read = |topic: &str| printed(&broker, &["consume", topic, "-e", "--json"]);
     let records = read(&from);
-    assert_eq!(records.lines().count(), 5);
+    assert_eq!(records.lines().count(), 6);
+    assert!(records.contains(r#""timestamp":-1,"#), "{records}");
     let saved = format!("{records}\n \r\n");
     let told = feed(&broker, &["produce", &to, "--json"], saved.as_bytes());
-    assert_eq!(told.lines().count(), 5);
+    assert_eq!(told.lines().count(), 6);
     let sorted = |records: &str| {
         let mut lines: Vec<_> = records.lines().map(|line| line.replace(&from, &to)).collect();
         lines.sort();
@@ -137,7 +143,7 @@ fn topics_are_copied_through_json() {
     assert_eq!(sorted(&read(&to)), sorted(&records));
     let both = printed(&broker, &["consume", &from, &to, "-e", "-f", "%t\n"]);
     for topic in [&from, &to] {
-        assert_eq!(both.lines().filter(|line| line == topic).count(), 5, "{both}");
+        assert_eq!(both.lines().filter(|line| line == topic).count(), 6, "{both}");
     }
 }
 

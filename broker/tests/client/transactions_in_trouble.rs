@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use synod_client::cluster::TopicPartition;
-use synod_client::consumer::{Consumer, ConsumerConfig, Start};
+use synod_client::consumer::{Consumer, ConsumerConfig, GroupConfig, Start};
 use synod_client::producer::{
     Producer, ProducerConfig, ProducerRecord, TransactionError, TransactionalProducer,
 };
@@ -17,7 +17,7 @@ use super::transactions::{committed, producer, record};
 use super::{PATIENCE, block_on, cluster};
 use crate::operations::http::scrape;
 use crate::support::broker::Broker;
-use crate::support::cli::{json, printed, topic, unique};
+use crate::support::cli::{feed, json, printed, refused, topic, unique};
 
 #[test]
 fn a_topic_deleted_in_the_middle_takes_its_own_records_only() {
@@ -35,6 +35,57 @@ fn a_topic_deleted_in_the_middle_takes_its_own_records_only() {
         transaction.send(record(&stays, 0, "second")).await.expect("taken");
         transaction.commit().await.expect("nothing of the first is left open");
         assert_eq!(committed(&broker, &stays, 0, "second").await, ["first", "second"]);
+    });
+}
+
+#[test]
+fn a_transaction_that_no_coordinator_knows_is_found_and_aborted_alone() {
+    let broker = Broker::start();
+    let topic = topic(&broker, "hanging", "2");
+    let hanging = || json(&printed(&broker, &["transaction", "list", "--hanging", "--json"]));
+    let abort = ["transaction", "abort", "--topic", &topic, "--partition", "1", "--json"];
+    block_on(async {
+        let mut first = producer(&broker, "first").await;
+        let forgotten = first.begin().await.expect("begun");
+        forgotten.send(record(&topic, 1, "hangs")).await.expect("taken");
+        forgotten.flush().await;
+        assert_eq!(hanging(), json("[]"));
+        assert!(refused(&broker, &abort).1.contains("no transaction hangs"));
+
+        printed(&broker, &["topic", "delete", "__transaction_state"]);
+        let found = hanging();
+        assert_eq!((&found[0]["partition"], &found[0]["first_offset"]), (&1.into(), &0.into()));
+        let mut second = producer(&broker, "second").await;
+        let known = second.begin().await.expect("begun");
+        known.send(record(&topic, 1, "counts")).await.expect("taken");
+        known.flush().await;
+        assert_eq!(json(&printed(&broker, &abort)), found);
+        assert_eq!(hanging(), json("[]"));
+        known.commit().await.expect("it was left alone");
+        assert_eq!(committed(&broker, &topic, 1, "counts").await, ["counts"]);
+    });
+}
+
+#[test]
+fn offsets_of_a_transaction_that_hangs_give_way_to_a_reset() {
+    let broker = Broker::start();
+    let topic = topic(&broker, "pending", "1");
+    feed(&broker, &["produce", &topic], b"a\nb\n");
+    printed(&broker, &["group", "reset", "g", "-t", &topic, "--to-earliest"]);
+    block_on(async {
+        let config = ConsumerConfig::default().group(GroupConfig::new("g").auto_commit(None));
+        let mut consumer = Consumer::new(cluster(&broker).await, config).expect("a consumer");
+        let partition = TopicPartition::new(&*topic, 0);
+        consumer.assign([(partition.clone(), Start::Beginning)]).await.expect("assigned");
+        consumer.next().await.expect("a record");
+        let mut producer = producer(&broker, "tx").await;
+        let transaction = producer.begin().await.expect("begun");
+        transaction.send_offsets(&consumer).await.expect("taken");
+        printed(&broker, &["topic", "delete", "__transaction_state"]);
+        printed(&broker, &["group", "describe", "g"]);
+        printed(&broker, &["group", "reset", "g", "--to-latest"]);
+        let found = consumer.committed(std::slice::from_ref(&partition)).await;
+        assert_eq!(found.expect("nothing is pending")[&partition].offset, 2);
     });
 }
 

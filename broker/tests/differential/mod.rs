@@ -7,19 +7,19 @@
 //! anew.
 
 mod cases;
+mod recorded;
 mod run;
+mod secured;
 
-use std::collections::HashMap;
-use std::path::{Path, PathBuf};
+use std::env;
 use std::time::{Duration, Instant};
-use std::{env, fs};
 
 use kafka_protocol::messages::{DescribeClusterRequest, MetadataRequest};
 
+use self::recorded::Recorded;
 use self::run::Run;
 use crate::support::broker::Broker;
 use crate::support::cluster::start_three;
-use crate::support::differences::Differences;
 use crate::support::wire::Connection;
 
 /// Bound on the broker's resident memory through all cases, in bytes. The cases move a few
@@ -28,10 +28,6 @@ const RESIDENT_SIZE_MAX: u64 = 256 << 20;
 
 /// How long three brokers may take until they serve.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
-
-fn file(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/differential").join(name)
-}
 
 #[test]
 fn answers_are_the_oracles() {
@@ -44,18 +40,7 @@ fn answers_are_the_oracles() {
 fn check_oracle(address: &str) {
     let mut run = Run::against(address);
     cases::run_all(&mut run);
-    let answers = run.transcript();
-    if env::var("SYNOD_ORACLE_RECORD").is_ok_and(|value| value == "1") {
-        fs::write(file("oracle.txt"), answers).expect("the recorded answers can be written");
-        return;
-    }
-    let recorded = fs::read_to_string(file("oracle.txt")).expect("recorded answers");
-    let wrong: Vec<String> = (recorded.lines().zip(answers.lines()))
-        .filter(|(recorded, answer)| recorded != answer)
-        .map(|(recorded, answer)| format!("recorded {recorded}\nanswered {answer}"))
-        .collect();
-    assert!(wrong.is_empty(), "the oracle changed its mind:\n{}", wrong.join("\n"));
-    assert_eq!(recorded.lines().count(), answers.lines().count(), "number of cases");
+    Recorded::of("differential").check_oracle(run.answers());
 }
 
 fn check_synod() {
@@ -66,35 +51,7 @@ fn check_synod() {
     assert!(broker.is_running(), "the broker ended:\n{}", broker.stderr());
     let resident = broker.peak_resident_size();
     assert!(resident < RESIDENT_SIZE_MAX, "{resident} bytes resident at the peak");
-
-    let mut differences = Differences::load(&file("differences.toml"));
-    let count = compare(&run, &mut differences);
-    assert_eq!(count, run.answers().count(), "oracle.txt has more cases: record it anew");
-    let unmet = differences.unmet();
-    assert!(unmet.is_empty(), "no longer different, drop from differences.toml: {unmet:?}");
-}
-
-/// Checks answers against the recorded ones, but for known differences. Returns how many are
-/// recorded.
-fn compare(run: &Run, differences: &mut Differences) -> usize {
-    let recorded = fs::read_to_string(file("oracle.txt")).expect("recorded answers");
-    let recorded: HashMap<_, _> =
-        recorded.lines().filter_map(|line| line.split_once(" => ")).collect();
-    let mut wrong = Vec::new();
-    for (case, answer) in run.answers() {
-        let oracle = recorded.get(case);
-        let oracle = oracle.unwrap_or_else(|| panic!("{case:?} is not in oracle.txt: record it"));
-        if answer == oracle {
-            continue;
-        }
-        match differences.expected(case) {
-            Some(known) if known.synod == *answer => {}
-            _ => wrong.push(format!("{case}\n  oracle {oracle}\n  synod  {answer}")),
-        }
-    }
-    let count = wrong.len();
-    assert!(wrong.is_empty(), "{count} cases differ from the oracle:\n{}", wrong.join("\n"));
-    recorded.len()
+    Recorded::of("differential").check_all(run.answers());
 }
 
 /// Waits until no broker counts as lost: one that does leads nothing new.
@@ -112,7 +69,7 @@ fn wait_all_there(address: &str) {
 #[test]
 fn three_brokers_answer_as_one() {
     let (mut brokers, _directory) = start_three(&[], START_TIMEOUT);
-    let mut differences = Differences::load(&file("differences.toml"));
+    let mut recorded = Recorded::of("differential");
     for asked in 1..=3 {
         let address = brokers.kafka(asked).to_string();
         wait_all_there(&address);
@@ -126,7 +83,7 @@ fn three_brokers_answer_as_one() {
         brokers.pause(still);
         let mut run = Run::among(&address, ids.map(u32::cast_signed).into());
         cases::run_of_leaders(&mut run);
-        compare(&run, &mut differences);
+        recorded.check(run.answers());
         brokers.resume(still);
         assert!(brokers.is_running(asked), "broker {asked} ended:\n{}", brokers.log_tail(asked));
     }

@@ -2,7 +2,7 @@
 
 use std::any::Any;
 use std::cell::Cell;
-use std::fmt::{Display, Write};
+use std::fmt::Display;
 use std::io;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -101,13 +101,7 @@ impl Run {
 
     /// Notes what a case answered, and checks that the broker still serves.
     pub(crate) fn note(&mut self, case: &str, answer: Answer<impl Display>) {
-        let mut text = String::new();
-        match answer {
-            Ok(answer) => write!(text, "{answer}"),
-            Err(Silence::Closed) => write!(text, "connection closed"),
-            Err(Silence::TimedOut) => write!(text, "no answer"),
-        }
-        .expect("writing to a string");
+        let mut text = told(answer);
         if self.waited.take() {
             text += " after waiting";
         }
@@ -138,13 +132,8 @@ impl Run {
         assert!(fetched.ends_with(&batch[17..]), "fetch after {case}");
     }
 
-    pub(crate) fn answers(&self) -> impl Iterator<Item = (&str, &String)> {
-        self.answers.iter().map(|(case, answer)| (case.as_str(), answer))
-    }
-
-    /// All answers, one case in a line.
-    pub(crate) fn transcript(&self) -> String {
-        self.answers.iter().map(|(case, answer)| format!("{case} => {answer}\n")).collect()
+    pub(crate) fn answers(&self) -> &[(String, String)] {
+        &self.answers
     }
 }
 
@@ -162,6 +151,15 @@ impl From<io::Error> for Silence {
             io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => Silence::TimedOut,
             _ => Silence::Closed,
         }
+    }
+}
+
+/// An answer, or why there is none.
+pub(crate) fn told(answer: Answer<impl Display>) -> String {
+    match answer {
+        Ok(answer) => answer.to_string(),
+        Err(Silence::Closed) => "connection closed".to_owned(),
+        Err(Silence::TimedOut) => "no answer".to_owned(),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::io::{Read, Write};
 use std::process::{Child, Command, Output, Stdio};
-use std::thread;
+use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
@@ -94,6 +94,14 @@ impl Client {
         results
     }
 
+    /// Does a job beside the caller, who waits only for the installation: whoever counts the time
+    /// from here on counts the client's alone.
+    pub(crate) fn begin(self, bootstrap: &str, job: Value) -> JoinHandle<Value> {
+        self.install();
+        let bootstrap = bootstrap.to_owned();
+        thread::spawn(move || self.run(&bootstrap, &[job]).remove(0))
+    }
+
     /// Starts jobs and leaves them to themselves; nobody reads what becomes of them.
     pub(crate) fn start(self, bootstrap: &str, jobs: &[Value]) -> Child {
         let input = json!({ "bootstrap": bootstrap, "jobs": jobs }).to_string();
@@ -134,8 +142,8 @@ impl Client {
                 command
             }
             Client::Java => {
-                let mut command = java();
-                command.arg(drivers.join("java/Driver.java"));
+                let mut command = java(&install::java_driver());
+                command.arg("Driver");
                 command
             }
             Client::FranzGo => Command::new(install::go()),
@@ -143,13 +151,13 @@ impl Client {
     }
 }
 
-/// A Java virtual machine with Apache Kafka's jars; what it runs is still to be said.
-pub(crate) fn java() -> Command {
+/// A Java virtual machine with these classes; what it runs is still to be said.
+pub(crate) fn java(class_path: &str) -> Command {
     let mut command = Command::new("java");
     command
         .args(["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"])
         .arg("-Dlog4j2.level=ERROR")
-        .args(["-cp", &install::java()]);
+        .args(["-cp", class_path]);
     command
 }
 
@@ -187,7 +195,7 @@ pub(crate) fn run(mut command: Command, input: &[u8], timeout: Duration) -> Outp
     Output { status, stdout, stderr }
 }
 
-fn collect(mut pipe: impl Read + Send + 'static) -> thread::JoinHandle<Vec<u8>> {
+fn collect(mut pipe: impl Read + Send + 'static) -> JoinHandle<Vec<u8>> {
     thread::spawn(move || {
         let mut bytes = Vec::new();
         let _ = pipe.read_to_end(&mut bytes);

@@ -2,7 +2,6 @@
 //! compactions, and with its leader killed, all come to the same value of each key.
 
 use std::collections::BTreeMap;
-use std::thread;
 use std::time::Instant;
 
 use serde_json::json;
@@ -55,9 +54,8 @@ fn write(world: &World, generation: usize, values: &mut Values) {
 /// next compaction is under way.
 fn read(world: &World, readers: &[Client], expected: &Values) -> usize {
     let start = |&reader: &Client| {
-        let bootstrap = world.bootstrap();
         let job = json!({ "do": "consume", "topics": [TOPIC], "partitions": 1 });
-        (reader, thread::spawn(move || reader.run(&bootstrap, &[job]).remove(0)))
+        (reader, reader.begin(&world.bootstrap(), job))
     };
     let running: Vec<_> = readers.iter().map(start).collect();
     let counts = running.into_iter().map(|(reader, running)| {

@@ -54,12 +54,11 @@ fn libraries_go_on_through_a_leaders_death() {
     for client in [Client::Confluent, Client::KafkaPython3, Client::Java] {
         let topic = client.name();
         world.create(topic, 1);
-        let bootstrap = world.bootstrap();
         let pace_ms = PACE.as_millis() as u64;
         let job = json!({ "do": "endure", "topic": topic, "count": COUNT, "pace_ms": pace_ms });
-        let running = thread::spawn(move || client.run(&bootstrap, &[job]));
+        let running = client.begin(&world.bootstrap(), job);
         kill_leader(&mut world, topic);
-        let result = running.join().expect("the client ends well").remove(0);
+        let result = running.join().expect("the client ends well");
         let pair = |pair: &Value| (pair[0].as_i64().unwrap_or(-1), text(&pair[1]));
         let seen: Vec<_> = result.as_array().expect("a list").iter().map(pair).collect();
         assert_whole(topic, &seen);

@@ -79,8 +79,7 @@ fn watch(client: Client, world: &World, round: usize) -> JoinHandle<Value> {
         "ready": place(client.name()),
         "running": place("running"),
     });
-    let bootstrap = world.bootstrap();
-    thread::spawn(move || client.run(&bootstrap, &[job]).remove(0))
+    client.begin(&world.bootstrap(), job)
 }
 
 fn wait_until(what: &str, mut is_so: impl FnMut() -> bool) {

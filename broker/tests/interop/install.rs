@@ -86,7 +86,7 @@ pub(crate) fn node() -> PathBuf {
 /// Builds the franz-go driver. Returns its path.
 pub(crate) fn go() -> PathBuf {
     let source = drivers().join("go");
-    let files = ["main.go", "go.mod", "go.sum"].map(|name| source.join(name));
+    let files = ["main.go", "secured.go", "go.mod", "go.sum"].map(|name| source.join(name));
     let texts = files.map(|file| fs::read_to_string(file).expect("a Go source file"));
     let dir = once("franz-go", &texts.concat(), |dir| {
         let hint = "go cannot build (is Go present and the module proxy reachable?)";
@@ -158,6 +158,17 @@ pub(crate) fn java() -> String {
     format!("{}/jars/*", dir.display())
 }
 
+/// Compiles the driver of the Java client. Returns a class path that has Apache Kafka's jars too.
+pub(crate) fn java_driver() -> String {
+    let (jars, source) = (java(), drivers().join("java/Driver.java"));
+    let recipe = fs::read_to_string(&source).expect("the driver's source") + &jars;
+    let dir = once("java-driver", &recipe, |dir| {
+        let hint = "the driver cannot be compiled (is a Java development kit there?)";
+        run(Command::new("javac").args(["-cp", &jars, "-d"]).arg(dir).arg(&source), hint);
+    });
+    format!("{}:{jars}", dir.display())
+}
+
 /// Unpacks Debian's kcat with librdkafka. Returns the folder that stands for `/`.
 pub(crate) fn kcat() -> PathBuf {
     debian("kcat", &["kcat=1.7.1-2", "librdkafka1=2.0.2-1", "libyajl2"])
@@ -166,6 +177,24 @@ pub(crate) fn kcat() -> PathBuf {
 /// Unpacks Debian's Prometheus. Returns the folder that stands for `/`.
 pub(crate) fn prometheus() -> PathBuf {
     debian("prometheus", &["prometheus=2.42.0+ds-5+deb12u1"])
+}
+
+/// Unpacks Debian's etcdctl. Returns the folder that stands for `/`.
+pub(crate) fn etcdctl() -> PathBuf {
+    debian("etcdctl", &["etcd-client=3.4.23-4+b4"])
+}
+
+/// Builds the etcd that the measurements pin. Returns its path.
+pub(crate) fn etcd() -> PathBuf {
+    let module = Path::new(env!("CARGO_MANIFEST_DIR")).join("../benches/kv");
+    let recipe = fs::read_to_string(module.join("go.mod")).expect("the module");
+    let dir = once("etcd", &recipe, |dir| {
+        let hint = "go cannot build (is Go present and the module proxy reachable?)";
+        let mut go = Command::new("go");
+        go.args(["build", "-o"]).arg(dir.join("etcd")).arg("go.etcd.io/etcd/server/v3");
+        run(go.current_dir(&module), hint);
+    });
+    dir.join("etcd")
 }
 
 fn debian(name: &str, packages: &[&str]) -> PathBuf {

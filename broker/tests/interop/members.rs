@@ -51,7 +51,10 @@ impl Member {
                 let brokers = world.brokers.bootstrap();
                 thread::spawn(move || runtime.block_on(own(&job, brokers)))
             }
-            Library::Other(client) => thread::spawn(move || other(client, &job, &bootstrap)),
+            Library::Other(client) => {
+                client.install();
+                thread::spawn(move || other(client, &job, &bootstrap))
+            }
         };
         Member { library, running }
     }

@@ -1,12 +1,12 @@
-//! The offsets topic is kept short: what holds is written again, the head goes, and whoever reads
-//! the rest, a restarted broker or Kafka's own tools, finds the same.
+//! The offsets topic is compacted, and whoever reads what is left, a restarted broker or Kafka's
+//! own tools, finds the same.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use synod_client::admin::{Admin, NewTopic};
-use synod_client::cluster::{Isolation, OffsetSpec, TopicPartition};
+use synod_client::cluster::TopicPartition;
 use synod_client::consumer::CommittedOffset;
 use synod_client::{ClientConfig, Cluster};
 use synod_node::groups::{OFFSETS_TOPIC, partition_of};
@@ -21,7 +21,7 @@ const GROUP: &str = "often";
 /// Partitions that the group commits each time.
 const PARTITIONS: i32 = 100;
 
-/// The least commits of all partitions, about 400 KB each: enough for the log to be rewritten.
+/// Commits of all partitions, about 400 KB each: several segments.
 const COMMITS: i64 = 90;
 
 /// Length of the remark beside each offset, the largest that is taken.
@@ -51,14 +51,11 @@ fn log() -> TopicPartition {
     TopicPartition::new(OFFSETS_TOPIC, partition)
 }
 
-async fn bound(admin: &Admin, spec: OffsetSpec) -> i64 {
-    let answer = admin.cluster().list_offsets([log()], spec, Isolation::ReadUncommitted).await;
-    answer[&log()].as_ref().expect("an answer").expect("an offset").offset
-}
-
-/// How many records the group's log holds.
-async fn length(admin: &Admin) -> i64 {
-    bound(admin, OffsetSpec::End).await - bound(admin, OffsetSpec::Beginning).await
+/// Up to where the group's log is compacted.
+async fn compacted_end(admin: &Admin) -> u64 {
+    let all = admin.compactions(1).await.expect("the broker tells");
+    let of_group = all.into_iter().find(|(partition, _)| *partition == log());
+    of_group.expect("every internal topic is compacted").1.end
 }
 
 /// The last offset of each partition that Kafka's formatter tells of. It reads the group's log
@@ -96,39 +93,38 @@ fn formatted(broker: &Broker) -> BTreeMap<i64, i64> {
 }
 
 #[test]
-fn the_offsets_topic_is_kept_short() {
+fn the_offsets_topic_is_compacted() {
     let mut broker = Broker::start();
     let runtime = Runtime::new().expect("a runtime");
-    let last = runtime.block_on(async {
+    runtime.block_on(async {
         let admin = admin(&broker).await;
         let topic = NewTopic::new(TOPIC).partitions(PARTITIONS);
         admin.create_topic(topic).await.expect("a topic");
-        let (started, mut number) = (Instant::now(), 0);
-        // The group goes on committing until the log is written again and its head is dropped.
-        while number < COMMITS || length(&admin).await > number * i64::from(PARTITIONS) / 2 {
-            assert!(started.elapsed() < PATIENCE, "the log keeps its head");
-            number += 1;
+        for number in 1..=COMMITS {
             let outcomes = admin.alter_group_offsets(GROUP, &commit(number)).await;
             assert!(outcomes.expect("answered").into_values().all(|one| one.is_ok()));
         }
-        number
+        let (written, started) = (COMMITS * i64::from(PARTITIONS), Instant::now());
+        while compacted_end(&admin).await < written.unsigned_abs() / 2 {
+            assert!(started.elapsed() < PATIENCE, "the log is not compacted");
+        }
     });
-    // Whoever begins at the new head knows as much.
+    // Whoever reads what is left knows as much.
     broker.restart();
     runtime.block_on(async {
         let admin = admin(&broker).await;
-        assert_eq!(admin.group_offsets(GROUP).await.expect("answered"), commit(last));
+        assert_eq!(admin.group_offsets(GROUP).await.expect("answered"), commit(COMMITS));
     });
     let expected = |number: i64| (0..i64::from(PARTITIONS)).map(move |p| (p, number * 1000 + p));
-    assert_eq!(formatted(&broker), expected(last).collect());
+    assert_eq!(formatted(&broker), expected(COMMITS).collect());
     // It goes on from there.
     broker.restart();
     runtime.block_on(async {
         let admin = admin(&broker).await;
-        assert_eq!(admin.group_offsets(GROUP).await.expect("answered"), commit(last));
-        let later = commit(last + 1);
+        assert_eq!(admin.group_offsets(GROUP).await.expect("answered"), commit(COMMITS));
+        let later = commit(COMMITS + 1);
         admin.alter_group_offsets(GROUP, &later).await.expect("answered");
         assert_eq!(admin.group_offsets(GROUP).await.expect("answered"), later);
     });
-    assert_eq!(formatted(&broker), expected(last + 1).collect());
+    assert_eq!(formatted(&broker), expected(COMMITS + 1).collect());
 }

@@ -8,8 +8,8 @@ use crate::interop::client::Client;
 use crate::interop::fresh;
 use crate::support::broker::Broker;
 
-const TOPICS: &str = "org.apache.kafka.tools.TopicCommand";
-const CONFIGS: &str = "kafka.admin.ConfigCommand";
+pub(super) const TOPICS: &str = "org.apache.kafka.tools.TopicCommand";
+pub(super) const CONFIGS: &str = "kafka.admin.ConfigCommand";
 const PRODUCER: &str = "org.apache.kafka.tools.ConsoleProducer";
 const CONSUMER: &str = "org.apache.kafka.tools.consumer.ConsoleConsumer";
 const OFFSETS: &str = "org.apache.kafka.tools.GetOffsetShell";
@@ -21,7 +21,7 @@ const TRANSACTIONS: &str = "org.apache.kafka.tools.TransactionsCommand";
 const API_VERSIONS: &str = "org.apache.kafka.tools.BrokerApiVersionsCommand";
 
 /// A run of one tool and what its output must and must not hold.
-struct Step {
+pub(super) struct Step {
     class: &'static str,
     args: Vec<String>,
     input: &'static str,
@@ -31,7 +31,7 @@ struct Step {
 }
 
 /// A tool run with its arguments in one line, split at spaces.
-fn step(class: &'static str, args: &str) -> Step {
+pub(super) fn step(class: &'static str, args: &str) -> Step {
     let bootstrap = ["--bootstrap-server", "{bootstrap}"];
     let args = bootstrap.into_iter().chain(args.split(' ')).map(str::to_owned).collect();
     Step { class, args, input: "", status: 0, shows: Vec::new(), hides: Vec::new() }
@@ -43,35 +43,41 @@ impl Step {
         self
     }
 
-    fn fails(mut self) -> Step {
+    /// For a tool that wants its verb before all else.
+    pub(super) fn under(mut self, verb: &str) -> Step {
+        self.args.insert(0, verb.into());
+        self
+    }
+
+    pub(super) fn fails(mut self) -> Step {
         self.status = 1;
         self
     }
 
-    fn shows(mut self, text: impl Into<String>) -> Step {
+    pub(super) fn shows(mut self, text: impl Into<String>) -> Step {
         self.shows.push(text.into());
         self
     }
 
-    fn hides(mut self, text: impl Into<String>) -> Step {
+    pub(super) fn hides(mut self, text: impl Into<String>) -> Step {
         self.hides.push(text.into());
         self
     }
 }
 
 fn run(steps: &[Step]) {
-    run_on(&Broker::external_or_start(), steps);
+    run_on(Broker::external_or_start().kafka(), steps);
 }
 
 /// Runs the steps in order, in one virtual machine.
-fn run_on(broker: &Broker, steps: &[Step]) {
+pub(super) fn run_on(bootstrap: &str, steps: &[Step]) {
     let jobs: Vec<Value> = steps
         .iter()
         .map(|step| {
             json!({ "do": "tool", "class": step.class, "args": step.args, "stdin": step.input })
         })
         .collect();
-    for (step, result) in steps.iter().zip(Client::Java.run(broker.kafka(), &jobs)) {
+    for (step, result) in steps.iter().zip(Client::Java.run(bootstrap, &jobs)) {
         let shown = format!("{} {}\n{result:#}", step.class, step.args.join(" "));
         assert_eq!(result["status"], step.status, "{shown}");
         let out = format!("{}{}", text(&result["out"]), text(&result["err"]));
@@ -246,7 +252,7 @@ fn transactions() {
     let broker = Broker::external_or_start();
     let (topic, id) = (&fresh("tools"), &fresh("tx"));
     let of = |args: &str| step(TRANSACTIONS, &args.replace("TOPIC", topic).replace("ID", id));
-    run_on(&broker, &[step(TOPICS, &format!("--create --topic {topic} --partitions 1"))]);
+    run_on(broker.kafka(), &[step(TOPICS, &format!("--create --topic {topic} --partitions 1"))]);
     block_on(async {
         let mut producer = producer(&broker, id).await;
         let ended = producer.begin().await.expect("begun");
@@ -256,7 +262,7 @@ fn transactions() {
         open.send(record(topic, 0, "open")).await.expect("taken");
         open.flush().await;
         run_on(
-            &broker,
+            broker.kafka(),
             &[
                 of("list").shows(id).shows("Ongoing"),
                 of("describe --transactional-id ID").shows("Ongoing").shows(format!("{topic}-0")),

@@ -2,7 +2,7 @@
 //! order, once.
 
 use std::collections::BTreeMap;
-use std::thread::{self, JoinHandle};
+use std::thread::JoinHandle;
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -29,6 +29,9 @@ const PARTITIONS: i32 = 3;
 /// Transactions of each client.
 const COUNT: usize = 150;
 
+/// Every fifth is aborted.
+const COMMITTED: usize = COUNT - COUNT / 5;
+
 /// Time from one transaction to the next.
 const PACE: Duration = Duration::from_millis(30);
 
@@ -42,8 +45,16 @@ fn transact(client: Client, bootstrap: &str) -> JoinHandle<Value> {
         "do": "transact", "topic": topic, "partitions": PARTITIONS, "id": topic,
         "count": COUNT, "pace_ms": PACE.as_millis() as u64,
     });
-    let bootstrap = bootstrap.to_owned();
-    thread::spawn(move || client.run(&bootstrap, &[job]).remove(0))
+    client.begin(bootstrap, job)
+}
+
+/// Has a client read all topics, until it has as many records as will be committed.
+fn read(client: Client, bootstrap: &str) -> JoinHandle<Value> {
+    let job = json!({
+        "do": "consume", "topics": CLIENTS.map(Client::name), "partitions": PARTITIONS,
+        "committed": true, "want": CLIENTS.len() * PARTITIONS as usize * COMMITTED,
+    });
+    client.begin(bootstrap, job)
 }
 
 /// Reads the first partition that each client writes to.
@@ -105,6 +116,7 @@ fn transactions_are_whole_whoever_dies() {
     let bootstrap = world.bootstrap();
     CLIENTS.iter().for_each(|client| world.create(client.name(), PARTITIONS));
     let mut reader = follow(&world.runtime, world.admin.cluster());
+    let reading = CLIENTS.map(|client| read(client, &bootstrap));
     let running = CLIENTS.map(|client| {
         let running = transact(client, &bootstrap);
         if client == CLIENTS[0] {
@@ -121,7 +133,7 @@ fn transactions_are_whole_whoever_dies() {
     let newest = world.runtime.block_on(world.admin.transaction(CLIENTS[0].name()));
     let epoch = newest.expect("the coordinator knows it").producer_epoch;
     assert!(epoch > 10, "Java gets a newer epoch with each transaction: {epoch}");
-    all_are_whole(running, &bootstrap);
+    all_are_whole(running, reading, &bootstrap);
 }
 
 #[test]
@@ -138,35 +150,40 @@ fn transactions_outlive_their_only_broker() {
     let config = ClientConfig::new([&bootstrap]);
     let cluster = runtime.block_on(Cluster::connect(config)).expect("the broker answers");
     let mut reader = follow(&runtime, &cluster);
+    let reading = CLIENTS.map(|client| read(client, &bootstrap));
     let running = CLIENTS.map(|client| transact(client, &bootstrap));
     read_beyond(&runtime, &mut reader, [10; 3]);
     broker.restart();
-    all_are_whole(running, &bootstrap);
+    all_are_whole(running, reading, &bootstrap);
 }
 
-/// Every client ends well, and all readers find what it committed.
-fn all_are_whole(running: [JoinHandle<Value>; 3], bootstrap: &str) {
-    for (client, running) in CLIENTS.into_iter().zip(running) {
-        let committed: Vec<u64> =
-            serde_json::from_value(running.join().expect("the client ends well")).expect("numbers");
-        assert_eq!(committed.len(), COUNT - COUNT / 5, "{}", client.name());
-        for reader in [Client::Java, Client::Confluent] {
-            read(reader, bootstrap, client.name(), &committed);
+/// Every client ends well, and all readers find what it committed: those that read through the
+/// kills, and one that comes when the last transaction is over.
+fn all_are_whole(
+    running: [JoinHandle<Value>; 3],
+    reading: [JoinHandle<Value>; 3],
+    bootstrap: &str,
+) {
+    let committed: [Vec<u64>; 3] = running.map(|running| {
+        serde_json::from_value(running.join().expect("the client ends well")).expect("numbers")
+    });
+    assert_eq!(committed.each_ref().map(Vec::len), [COMMITTED; 3]);
+    let late = (Client::Confluent, read(Client::Confluent, bootstrap));
+    for (reader, reading) in CLIENTS.into_iter().zip(reading).chain([late]) {
+        let records = reading.join().expect("the reader ends well");
+        for (writer, committed) in CLIENTS.iter().zip(&committed) {
+            judge(reader, &records, writer.name(), committed);
         }
     }
 }
 
 /// Every partition has what was committed, and nothing else, in order.
-fn read(reader: Client, bootstrap: &str, topic: &str, committed: &[u64]) {
-    let job = json!({
-        "do": "consume", "topics": [topic], "partitions": PARTITIONS, "committed": true,
-    });
-    let records = reader.run(bootstrap, &[job]).remove(0);
+fn judge(reader: Client, records: &Value, topic: &str, committed: &[u64]) {
     let expected: Vec<String> =
         committed.iter().map(|number| base64(number.to_string().as_bytes())).collect();
     for partition in 0..PARTITIONS {
         let records = records.as_array().expect("records").iter();
-        let here = records.filter(|record| record["partition"] == partition);
+        let here = records.filter(|it| it["topic"] == topic && it["partition"] == partition);
         let values: Vec<&str> = here.filter_map(|record| record["value"].as_str()).collect();
         assert_eq!(values, expected, "{topic}-{partition}, read by {}", reader.name());
     }

@@ -11,7 +11,7 @@ use crate::support::broker::Broker;
 /// Runs `synod bench` with these arguments.
 fn bench(args: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_synod"));
-    command.arg("bench").args(args).env_remove("SYNOD_BROKERS");
+    command.arg("bench").args(args).env_remove("SYNOD_BROKERS").env("SYNOD_PROFILES", "/dev/null");
     command.output().expect("the synod binary can be started")
 }
 

@@ -2,13 +2,14 @@
 //! right side, nobody wrong ever votes, and the cluster goes on.
 
 use std::fs;
-use std::io::{Read, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use rustix::process::{Pid, Signal, kill_process};
 use synod_broker::demo::port::Port;
 use tempfile::TempDir;
 
@@ -60,6 +61,22 @@ impl Place {
     fn start(&self, node: u32) -> Broker {
         let started = self.try_start(node, &self.dir(&node.to_string()), &[]);
         started.unwrap_or_else(|refusal| panic!("{}: {}", refusal.status, refusal.stderr))
+    }
+
+    /// On an empty directory a member says that it must not vote and what would help, and waits.
+    fn waits(&self, node: u32, dir: &str, peer: &str) {
+        let mut command = Command::new("timeout");
+        command.args(["60", env!("CARGO_BIN_EXE_synod"), "serve", "--data-dir"]).arg(self.dir(dir));
+        command.args(["--node-id", &node.to_string(), "--cluster", &self.list()]);
+        command.args(["--listen=127.0.0.1:0", "--http-listen=127.0.0.1:0", "--peer-listen", peer]);
+        let mut child =
+            command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it runs");
+        let mut lines = BufReader::new(child.stderr.take().expect("a pipe")).lines();
+        for words in ["the node id is taken", &format!("synod cluster replace {node}")] {
+            assert!(lines.any(|line| line.expect("text").contains(words)), "no {words:?}");
+        }
+        kill_process(Pid::from_child(&child), Signal::TERM).expect("it is there");
+        assert_eq!(child.wait_with_output().expect("it ends").stdout, b"", "it was never ready");
     }
 
     /// Starts all three, which form their cluster.
@@ -168,10 +185,7 @@ fn a_lost_directory_never_votes_and_both_sides_say_so() {
     brokers[2].kill();
     let kept = place.dir("kept");
     fs::rename(place.dir("3"), &kept).expect("moved away");
-    refused(
-        place.try_start(3, &place.dir("3"), &[]),
-        &["data was lost or the node id is taken", "must not vote"],
-    );
+    place.waits(3, "3", &place.addresses[2]);
     says(&brokers[0], &["node 3 comes with data directory", "must not vote"]);
     records.check(&brokers[0]);
     // With its data back it is welcome.
@@ -243,8 +257,7 @@ fn two_brokers_with_one_node_id() {
     let place = Place::new();
     let mut brokers = place.start_all();
     let mut records = Kept::write(&brokers[1]);
-    let second = place.try_start(1, &place.dir("second"), &["--peer-listen", "127.0.0.1:0"]);
-    refused(second, &["node 1", "the node id is taken", "must not vote"]);
+    place.waits(1, "second", "127.0.0.1:0");
     assert!(brokers.iter_mut().all(Broker::is_running));
     records.check(&brokers[1]);
 }

@@ -44,11 +44,14 @@ struct Launch {
 }
 
 /// The addresses in the broker's ready line, each `host:port`.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Addresses {
     pub(crate) kafka: String,
     pub(crate) peer: String,
     pub(crate) http: String,
+    /// `NAME://host:port,…`, where listeners have names.
+    listeners: String,
+    kv: Option<String>,
 }
 
 /// How a broker ended that did not become ready.
@@ -113,7 +116,7 @@ impl Broker {
         match env::var(EXTERNAL) {
             Ok(kafka) => Broker {
                 process: None,
-                addresses: Addresses { kafka, peer: String::new(), http: String::new() },
+                addresses: Addresses { kafka, ..Addresses::default() },
                 data_dir: PathBuf::new(),
                 launch: Launch::default(),
                 _temporary: None,
@@ -144,8 +147,22 @@ impl Broker {
         &self.addresses.kafka
     }
 
+    /// The `host:port` of the listener of this name.
+    pub(crate) fn listener(&self, name: &str) -> &str {
+        let mut all = self.addresses.listeners.split(',').filter_map(|it| it.split_once("://"));
+        all.find(|(it, _)| *it == name).expect("such a listener").1
+    }
+
     pub(crate) fn http(&self) -> &str {
         &self.addresses.http
+    }
+
+    pub(crate) fn kv(&self) -> &str {
+        self.addresses.kv.as_deref().expect("a broker with --kv-listen")
+    }
+
+    pub(crate) fn peer(&self) -> &str {
+        &self.addresses.peer
     }
 
     pub(crate) fn data_dir(&self) -> &Path {
@@ -352,6 +369,12 @@ impl Addresses {
             values.find(|(key, _)| *key == name).map(|(_, value)| value.to_owned())
         };
         field("node")?.parse::<u32>().ok()?;
-        Some(Addresses { kafka: field("kafka")?, peer: field("peer")?, http: field("http")? })
+        Some(Addresses {
+            kafka: field("kafka")?,
+            peer: field("peer")?,
+            http: field("http")?,
+            listeners: field("listeners").unwrap_or_default(),
+            kv: field("kv"),
+        })
     }
 }

@@ -11,13 +11,17 @@ use super::broker::Broker;
 
 /// The binary, with no setting from the environment it runs in.
 pub(crate) fn command(broker: &Broker, args: &[&str]) -> Command {
+    command_at(broker.kafka(), args)
+}
+
+pub(crate) fn command_at(brokers: &str, args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_synod"));
     for (name, _) in std::env::vars_os() {
         if name.to_string_lossy().starts_with("SYNOD_") {
             command.env_remove(name);
         }
     }
-    command.env("SYNOD_BROKERS", broker.kafka()).args(args);
+    command.env("SYNOD_BROKERS", brokers).env("SYNOD_PROFILES", "/dev/null").args(args);
     command
 }
 

@@ -13,5 +13,7 @@ pub(crate) mod cli;
 pub(crate) mod cluster;
 pub(crate) mod differences;
 pub(crate) mod figures;
+pub(crate) mod guarded;
+pub(crate) mod issuer;
 pub(crate) mod random;
 pub(crate) mod wire;

@@ -218,12 +218,16 @@ impl Admin {
             ..IncrementalAlterConfigsRequest::default()
         };
         let context = || resource.to_string();
-        let response = self
-            .change(&request, |response| {
+        let response = if let ConfigResource::Broker(id) = resource {
+            // No other broker takes it.
+            self.cluster.retry(|| self.cluster.broker(*id)).await?.send(&request).await?
+        } else {
+            self.change(&request, |response| {
                 let answer = response.responses.first();
                 moved(answer.map_or(ErrorCode::NONE, |answer| answer.error_code), context)
             })
-            .await?;
+            .await?
+        };
         let answer = only(response.responses, &context())?;
         Error::check(answer.error_code, context, answer.error_message.as_deref())
     }

@@ -274,6 +274,15 @@ impl Admin {
         offsets::fetch(&self.coordinator(id), None).await
     }
 
+    /// As [`Self::group_offsets`], without waiting for transactions: one may hang.
+    #[cfg(feature = "cli")]
+    pub(crate) async fn group_offsets_now(
+        &self,
+        id: &str,
+    ) -> Result<BTreeMap<TopicPartition, CommittedOffset>, Error> {
+        offsets::fetch_with(&self.coordinator(id), None, false).await
+    }
+
     /// Commits offsets for a group that has no members.
     ///
     /// ```no_run

@@ -14,18 +14,25 @@
 //! # }
 //! ```
 
+mod acls;
 mod cluster;
 mod compaction;
 mod configs;
 mod groups;
+mod hanging;
+#[cfg(feature = "cli")]
+mod kv;
 mod leaders;
+mod operations;
 mod quorum;
+mod quotas;
 mod reassignments;
 mod records;
 mod topics;
 mod transactions;
+mod users;
 
-use synod_wire::Request;
+use synod_wire::{ErrorCode, Request, Str};
 use tokio::time::sleep;
 
 use crate::{Cluster, Error};
@@ -34,12 +41,17 @@ pub use cluster::{ClusterDescription, LogDir, ReplicaSize};
 pub use compaction::ReplicaCompaction;
 pub use configs::{ConfigChange, ConfigEntry, ConfigResource, ConfigSource};
 pub use groups::{GroupDescription, GroupMember, ListedGroup, ReachableGroups};
+pub use hanging::HangingTransaction;
+pub use operations::Remains;
 pub use quorum::{
     Ballot, MajorityLost, RegisteredBroker, ReplicaRole, ReplicaStanding, ReplicaTrouble,
 };
+pub use quotas::QuotaEntity;
 pub use reassignments::Reassignment;
+pub use synod_wire::messages::operate_cluster::{ClusterOperation, Loss, Outlook, PlannedMove};
 pub use topics::{CreatedTopic, NewTopic};
 pub use transactions::{ListedTransaction, TransactionDescription};
+pub use users::User;
 
 /// Administers a cluster. Cheap to clone.
 ///
@@ -142,7 +154,14 @@ impl Admin {
 /// The only item of an answer about one thing.
 fn only<T>(items: Vec<T>, what: &str) -> Result<T, Error> {
     items.into_iter().next().ok_or_else(|| {
-        let code = synod_wire::ErrorCode::UNKNOWN_SERVER_ERROR;
+        let code = ErrorCode::UNKNOWN_SERVER_ERROR;
         Error::broker(code, what, Some("the broker's answer is empty"))
     })
+}
+
+/// What the code and the message of an answer say.
+fn answered(what: &str, code: ErrorCode, message: &Option<Str>) -> Result<(), Error> {
+    // With this refusal Kafka quotes the whole request.
+    let message = message.as_deref().filter(|_| code != ErrorCode::CLUSTER_AUTHORIZATION_FAILED);
+    Error::check(code, || what.to_owned(), message)
 }

@@ -230,11 +230,10 @@ impl Admin {
                 Error::check(response.error_code, || "cluster".into(), message)
             })
             .await?;
-        read(&response.synod)
+        read(&String::from_utf8_lossy(&response.synod))
     }
 
-    /// The brokers that vote on the cluster's metadata, which are all that it is to have. None are
-    /// told while they have no majority.
+    /// The brokers that vote on the cluster's metadata. None are told while they have no majority.
     ///
     /// # Errors
     /// What kept the cluster from answering.
@@ -248,7 +247,12 @@ impl Admin {
         let response = self.cluster.ask_any(&DescribeQuorumRequest { topics: vec![topic] }).await?;
         let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
         let voters = partitions.flat_map(|partition| &partition.current_voters);
-        Ok(voters.map(|voter| voter.replica_id).collect())
+        // Without a leader only their addresses are told.
+        let nodes = response.nodes.iter().map(|node| node.node_id);
+        let mut ids: Vec<i32> = voters.map(|voter| voter.replica_id).chain(nodes).collect();
+        ids.sort_unstable();
+        ids.dedup();
+        Ok(ids)
     }
 
     /// Where the replicas of one broker stand, those of the metadata group included.

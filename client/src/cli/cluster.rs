@@ -7,10 +7,12 @@ use serde::Serialize;
 
 use super::cluster_quorum;
 use super::connect::{AdminArgs, parse_timeout};
-use super::drain::{self, DrainArgs, UndrainArgs};
 use super::health;
 use super::moves::{self, MovesArgs};
+use super::operate::{self, BrokerArgs, MaintenanceArgs, OperateArgs, VoterArgs, on_broker};
 use super::output::{Failure, print, print_table, shown};
+use super::recover::{self, RecoverArgs};
+use crate::admin::ClusterOperation as Operation;
 use crate::admin::LogDir;
 
 /// What to ask the cluster.
@@ -18,16 +20,30 @@ use crate::admin::LogDir;
 pub enum ClusterCommand {
     /// Show the cluster's id, controller, brokers and disk use
     Info(InfoArgs),
-    /// Show every broker that was ever registered: addresses, starts, what it holds and leads
+    /// Show every broker, also those that are down: addresses, starts, what it holds and leads
     Brokers(BrokersArgs),
     /// Show each replica's role, ballots, ends and lag
     Paxos(PaxosArgs),
     /// Show the partitions whose replicas are on the move, and what they still lack
     Moves(MovesArgs),
     /// Have all replicas of a broker moved to others
-    Drain(DrainArgs),
+    Drain(BrokerArgs),
     /// Let a broker have replicas again
-    Undrain(UndrainArgs),
+    Undrain(BrokerArgs),
+    /// Give up a broker's lost data directory, so that an empty one gets its replicas
+    Replace(BrokerArgs),
+    /// Drain a broker, wait for that, and take it out of the cluster
+    Remove(BrokerArgs),
+    /// Have a broker lead nothing, and keep its replicas however long it is away
+    Maintenance(MaintenanceArgs),
+    /// Even out replicas, bytes and leaders over all brokers
+    Rebalance(OperateArgs),
+    /// Have a broker be one of the three or five that vote on the metadata
+    Voter(VoterArgs),
+    /// Put the brokers' newest version in force; older binaries cannot return after that
+    Upgrade(OperateArgs),
+    /// Go on without a lost majority, and without the records that only it had
+    UnsafeRecover(RecoverArgs),
     /// Say whether every broker answers and every partition is whole; the exit code says it too
     Health(HealthArgs),
 }
@@ -83,8 +99,20 @@ pub(super) async fn run(command: ClusterCommand) -> Result<(), Failure> {
         ClusterCommand::Brokers(args) => cluster_quorum::brokers(args).await,
         ClusterCommand::Paxos(args) => cluster_quorum::paxos(args).await,
         ClusterCommand::Moves(args) => moves::list(args).await,
-        ClusterCommand::Drain(args) => drain::drain(args).await,
-        ClusterCommand::Undrain(args) => drain::undrain(args).await,
+        ClusterCommand::Drain(args) => on_broker(args, Operation::Drain).await,
+        ClusterCommand::Undrain(args) => on_broker(args, Operation::Undrain).await,
+        ClusterCommand::Replace(args) => on_broker(args, Operation::Replace).await,
+        ClusterCommand::Remove(args) => on_broker(args, Operation::Remove).await,
+        ClusterCommand::Maintenance(args) if args.end => {
+            on_broker(args.of, Operation::EndMaintenance).await
+        }
+        ClusterCommand::Maintenance(args) => on_broker(args.of, Operation::BeginMaintenance).await,
+        ClusterCommand::Voter(args) => {
+            on_broker(args.of, |id| Operation::Vote(id, !args.never)).await
+        }
+        ClusterCommand::Rebalance(args) => operate::run(args, None, Operation::Rebalance).await,
+        ClusterCommand::Upgrade(args) => operate::run(args, None, Operation::Upgrade(None)).await,
+        ClusterCommand::UnsafeRecover(args) => recover::run(args).await,
         ClusterCommand::Health(args) => health::run(args).await,
     }
 }

@@ -3,9 +3,11 @@
 use std::ffi::{OsStr, OsString};
 use std::time::Duration;
 
+use clap::{Args, Command, FromArgMatches};
 use clap_complete::engine::{ArgValueCompleter, CompletionCandidate};
+use synod_wire::security::Escaped;
 
-use super::connect::{BROKERS, Connect};
+use super::connect::AdminArgs;
 use crate::Error;
 use crate::admin::Admin;
 
@@ -36,35 +38,50 @@ fn offer(
     list: impl AsyncFnOnce(Admin) -> Result<Vec<String>, Error>,
 ) -> Vec<CompletionCandidate> {
     let typed: Vec<_> = std::env::args_os().filter_map(|word| word.into_string().ok()).collect();
-    let brokers = given(&typed).or_else(|| std::env::var("SYNOD_BROKERS").ok());
-    let brokers = brokers.as_deref().unwrap_or(BROKERS).split(',').map(str::to_owned);
-    let connect = Connect { brokers: brokers.collect(), timeout: PATIENCE };
-    let asked = async {
-        let cluster = connect.cluster().await.ok()?;
-        list(Admin::new(cluster)).await.ok()
-    };
+    let asked = async { list(connection(&typed)?.admin().await.ok()?).await.ok() };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let names = runtime.ok().and_then(|runtime| {
         runtime.block_on(async { tokio::time::timeout(PATIENCE, asked).await.ok()? })
     });
-    let names = names.unwrap_or_default().into_iter().map(OsString::from);
+    let names = names.unwrap_or_default().into_iter();
+    let names = names.filter(|name| !name.contains(Escaped::is_needed)).map(OsString::from);
     let fitting =
         names.filter(|name| name.as_encoded_bytes().starts_with(current.as_encoded_bytes()));
     fitting.map(CompletionCandidate::new).collect()
 }
 
-/// The brokers that the command line names. Some shells hand it over with words broken at `=` and
-/// `:`.
-fn given(words: &[String]) -> Option<String> {
-    let is_flag = |word: &String| ["-b", "--brokers", "--bootstrap-server"].contains(&&**word);
-    let at = words.iter().position(is_flag)?;
-    let mut rest = words[at + 1..].iter().skip_while(|word| *word == "=");
-    let mut brokers = rest.next()?.clone();
-    while rest.next().is_some_and(|word| word == ":") {
-        brokers.push(':');
-        brokers.push_str(rest.next()?);
+/// What an unfinished command line says about reaching the cluster.
+fn connection(words: &[String]) -> Option<AdminArgs> {
+    let command = AdminArgs::augment_args(Command::new("synod").no_binary_name(true));
+    let known = command.get_arguments().filter_map(|arg| {
+        let flag = format!("--{}", arg.get_long()?);
+        let value = match flag.as_str() {
+            "--json" => None,
+            "--brokers" => given(words, &["-b", "--brokers", "--bootstrap-server"]),
+            "--tls" => given(words, &[&flag]).map(|next| (next != "false").to_string()),
+            _ => given(words, &[&flag]),
+        };
+        Some(format!("{flag}={}", value?))
+    });
+    let known: Vec<String> = known.collect();
+    let mut args = AdminArgs::from_arg_matches(&command.try_get_matches_from(known).ok()?).ok()?;
+    args.access.is_unattended = true;
+    Some(args)
+}
+
+/// The value of a flag. Some shells hand the line over with words broken at `=` and `:`, and none
+/// has expanded `~` yet.
+fn given(words: &[String], flags: &[&str]) -> Option<String> {
+    let mut rest = words.iter().flat_map(|word| word.splitn(2, '=')).filter(|it| !it.is_empty());
+    rest.find(|word| flags.contains(word))?;
+    let mut value = rest.next().unwrap_or_default().to_owned();
+    while rest.next() == Some(":") {
+        value = format!("{value}:{}", rest.next()?);
     }
-    Some(brokers)
+    match value.strip_prefix("~/") {
+        Some(path) => Some(std::env::home_dir()?.join(path).display().to_string()),
+        None => Some(value),
+    }
 }
 
 #[cfg(test)]
@@ -73,11 +90,14 @@ mod tests {
 
     #[test]
     fn the_brokers_that_were_typed_are_asked() {
-        let given = |line: &str| given(&line.split(' ').map(str::to_owned).collect::<Vec<_>>());
+        let given = |line: &str| {
+            given(&line.split(' ').map(str::to_owned).collect::<Vec<_>>(), &["-b", "--brokers"])
+        };
         assert_eq!(given("synod consume -b a:1,b:2 t").unwrap(), "a:1,b:2");
         assert_eq!(given("synod consume --brokers a : 1,b : 2 t").unwrap(), "a:1,b:2");
         assert_eq!(given("synod consume --brokers = a t").unwrap(), "a");
         assert_eq!(given("synod consume t"), None);
-        assert_eq!(given("synod consume -b"), None);
+        assert_eq!(given("synod consume -b").unwrap(), "");
+        assert_eq!(given("synod consume --brokers=a:1 t").unwrap(), "a:1");
     }
 }

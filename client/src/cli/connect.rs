@@ -5,12 +5,16 @@ use std::time::Duration;
 use clap::Args;
 use serde::Serialize;
 
+use super::access::Access;
 use super::output::{Failure, print_json};
+use crate::ClientConfig;
 use crate::admin::Admin;
-use crate::{ClientConfig, Cluster};
 
 /// Who is asked first if nobody is named.
-pub(super) const BROKERS: &str = "127.0.0.1:9092";
+const BROKERS: &str = "127.0.0.1:9092";
+
+/// The variable with a client id other than the usual one.
+pub(super) const CLIENT_ID: &str = "SYNOD_CLIENT_ID";
 
 /// Options of every command that looks at the cluster or changes it.
 #[derive(Debug, Clone, Args)]
@@ -19,13 +23,15 @@ pub struct AdminArgs {
     #[arg(short = 'J', long)]
     pub(super) json: bool,
     #[command(flatten)]
+    pub(super) access: Access,
+    #[command(flatten)]
     pub(super) connect: Connect,
 }
 
 impl AdminArgs {
     /// Finds the cluster.
     pub(super) async fn admin(&self) -> Result<Admin, Failure> {
-        Ok(Admin::new(self.connect.cluster().await?))
+        Ok(Admin::new(self.access.cluster(&self.connect).await?))
     }
 
     /// Prints a result: as JSON if that is asked for, else as `plain` does.
@@ -75,16 +81,11 @@ pub(super) fn parse_timeout(text: &str) -> Result<Duration, String> {
 }
 
 impl Connect {
-    /// Finds the cluster.
-    pub(super) async fn cluster(&self) -> Result<Cluster, Failure> {
-        Ok(Cluster::connect(self.client_config()).await?)
-    }
-
-    /// Settings of a client that reaches the cluster.
+    /// Settings of a client that reaches an open cluster; see [`Access::client_config`].
     pub fn client_config(&self) -> ClientConfig {
         let brokers = self.brokers.iter().map(|address| address.trim()).map(with_port);
         ClientConfig::new(brokers)
-            .client_id("synod-cli")
+            .client_id(std::env::var(CLIENT_ID).unwrap_or_else(|_| "synod-cli".into()))
             .connect_timeout(self.timeout)
             .request_timeout(self.timeout)
             .operation_timeout(self.timeout)
@@ -92,7 +93,7 @@ impl Connect {
 }
 
 /// A bare host gets the usual port.
-fn with_port(address: &str) -> String {
+pub(super) fn with_port(address: &str) -> String {
     let bare_ipv6 = address.starts_with('[') && address.ends_with(']');
     if !address.is_empty() && (bare_ipv6 || !address.contains(':')) {
         format!("{address}:9092")

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 
+use super::access::Access;
 use super::connect::Connect;
 use super::format::Format;
 use super::json;
@@ -92,6 +93,9 @@ pub struct ConsumeArgs {
     pub isolation: Isolation,
     #[allow(missing_docs)]
     #[command(flatten)]
+    pub access: Access,
+    #[allow(missing_docs)]
+    #[command(flatten)]
     pub connect: Connect,
 }
 
@@ -122,7 +126,7 @@ pub(super) async fn run(args: ConsumeArgs) -> Result<(), Failure> {
     let isolation = cluster::Isolation::from(args.isolation);
     let first = args.topic.iter().chain(&args.topic_option);
     let topics: BTreeSet<&str> = first.chain(&args.more_topics).map(String::as_str).collect();
-    let cluster = args.connect.cluster().await?;
+    let cluster = args.access.cluster(&args.connect).await?;
     let mut partitions = Vec::new();
     for topic in &topics {
         partitions.extend(partitions_of(&cluster, topic, &args.partition).await?);

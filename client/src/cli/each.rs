@@ -1,6 +1,7 @@
 //! Commands that do the same with several topics or groups.
 
 use serde::Serialize;
+use synod_wire::security::Escaped;
 
 use super::output::{Failure, all_well, print, print_json};
 use super::progress::Progress;
@@ -25,7 +26,7 @@ struct Fate<'a> {
     error: Option<String>,
 }
 
-/// Acts on every name and reports each; fails if any did. `kind`: topic or group.
+/// Acts on every name and reports each; fails if any did. `kind`: such as topic.
 pub(super) async fn for_each<F>(
     json: bool,
     kind: &'static str,
@@ -56,6 +57,7 @@ where
 }
 
 fn sentence(outcome: Outcome, kind: &str, name: &str) -> String {
+    let name = Escaped(name);
     match outcome {
         Outcome::Created => format!("created {kind} {name}\n"),
         Outcome::Exists => format!("{kind} {name} exists already\n"),

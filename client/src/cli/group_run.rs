@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
+use synod_wire::security::Escaped;
 
 use super::each::{Outcome, for_each};
 use super::group::{
@@ -98,7 +99,7 @@ async fn describe(args: DescribeArgs) -> Result<(), Failure> {
     let mut described = Vec::new();
     for group in &args.groups {
         let description = existing(&admin, group).await?;
-        let offsets = admin.group_offsets(group).await?;
+        let offsets = admin.group_offsets_now(group).await?;
         let assigned = description.members.iter().flat_map(|member| &member.assignment);
         let all: BTreeSet<_> = offsets.keys().chain(assigned).cloned().collect();
         let lags = lags(admin.cluster(), &all, &offsets).await?;
@@ -156,9 +157,9 @@ fn print_described(group: &Described) -> Result<(), Failure> {
     let lag: i64 = group.partitions.iter().filter_map(|place| place.lag).sum();
     print(&format!(
         "group {}  state {}  assignor {}  coordinator {}  members {}  lag {lag}\n",
-        group.group,
+        Escaped(&group.group),
         group.state,
-        Some(&group.protocol).filter(|name| !name.is_empty()).map_or("-", |name| name),
+        Escaped(Some(&group.protocol).filter(|name| !name.is_empty()).map_or("-", |name| name)),
         group.coordinator,
         group.members.len(),
     ))?;
@@ -202,7 +203,7 @@ struct Moved {
 async fn reset(args: ResetArgs) -> Result<(), Failure> {
     let admin = args.admin.admin().await?;
     let group = &args.group;
-    let offsets = admin.group_offsets(group).await?;
+    let offsets = admin.group_offsets_now(group).await?;
     let partitions = match args.topics.is_empty() {
         false => named(&admin, &args.topics).await?,
         true if offsets.is_empty() => {
@@ -313,6 +314,7 @@ async fn delete_offsets(args: OffsetDeleteArgs) -> Result<(), Failure> {
             0 => Ok(()),
             _ => {
                 let group = &args.group;
+                let group = Escaped(group);
                 print(&format!("deleted the offsets of {count} partitions of group {group}\n"))
             }
         }

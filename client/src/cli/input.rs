@@ -7,8 +7,8 @@ use std::path::Path;
 use bytes::Bytes;
 use tokio::sync::mpsc;
 
-use super::encoding::{Encoding, MARKS, utf8_of_utf16};
 use super::output::Failure;
+use crate::encoding::{Encoding, MARKS, utf8_of_utf16};
 
 /// Largest record that is read, in bytes.
 pub(super) const MAX_RECORD_SIZE: usize = 16 << 20;

@@ -3,6 +3,8 @@
 //! The binary flattens [`ClientCommand`] into its own command line and runs it on its runtime. Exit
 //! codes: 0 done, 1 the operation failed, 2 the command line is wrong.
 
+mod access;
+mod acl;
 mod apply;
 mod ask;
 mod cluster;
@@ -10,10 +12,9 @@ mod cluster_quorum;
 mod complete;
 mod connect;
 mod consume;
+mod copying;
 mod doctor;
-mod drain;
 mod each;
-mod encoding;
 mod format;
 mod group;
 mod group_lag;
@@ -21,12 +22,18 @@ mod group_run;
 mod health;
 mod input;
 mod json;
+mod kv;
 mod moves;
+mod operate;
 mod output;
 mod patience;
 mod place;
 mod produce;
+mod profile;
 mod progress;
+mod quota;
+mod recover;
+mod replace;
 mod stop;
 mod survey;
 mod time;
@@ -34,21 +41,29 @@ mod toml_text;
 mod topic;
 mod topic_run;
 mod transaction;
+mod user;
 
 use std::process::ExitCode;
 
 use clap::Subcommand;
 
+pub use crate::encoding::text_of_file;
+pub use access::Access;
+pub use acl::AclCommand;
 pub use cluster::ClusterCommand;
 pub use connect::{AdminArgs, Connect};
 pub use consume::{ConsumeArgs, Isolation};
 pub use doctor::DoctorArgs;
-pub use encoding::text_of_file;
 pub use group::GroupCommand;
+pub use kv::{KvCommand, LeaseCommand, LockArgs, StoreArgs, StoreCommand};
 pub use produce::ProduceArgs;
+pub use profile::ProfileArgs;
+pub use quota::QuotaCommand;
+pub use replace::replace_file;
 pub use toml_text::{mistake_in_toml, text_of_toml};
 pub use topic::TopicCommand;
 pub use transaction::TransactionCommand;
+pub use user::UserCommand;
 
 /// A command that talks to a cluster.
 #[derive(Debug, Subcommand)]
@@ -66,7 +81,7 @@ pub enum ClientCommand {
     /// List, inspect and abort transactions
     #[command(subcommand)]
     Transaction(TransactionCommand),
-    /// Look at the cluster
+    /// Look at the cluster; drain, replace and remove brokers
     #[command(subcommand)]
     Cluster(ClusterCommand),
     /// Look for what is wrong: dials every advertised address, compares clocks, disks and versions
@@ -87,5 +102,35 @@ impl ClientCommand {
             Self::Doctor(args) => doctor::run(args).await,
         };
         output::conclude(result)
+    }
+}
+
+/// A command about who may do what.
+#[derive(Debug, Subcommand)]
+#[non_exhaustive]
+pub enum SecurityCommand {
+    /// Create, list and delete users that log in with a password
+    #[command(subcommand)]
+    User(UserCommand),
+    /// Allow and deny what users do
+    #[command(subcommand)]
+    Acl(AclCommand),
+    /// Limit the rates of users, clients and addresses
+    #[command(subcommand)]
+    Quota(QuotaCommand),
+    /// Keep brokers, TLS and login under a name
+    #[command(arg_required_else_help = true)]
+    Profile(ProfileArgs),
+}
+
+impl SecurityCommand {
+    /// As [`ClientCommand::run`].
+    pub async fn run(self) -> ExitCode {
+        output::conclude(match self {
+            Self::User(command) => user::run(command).await,
+            Self::Acl(command) => acl::run(command).await,
+            Self::Quota(command) => quota::run(command).await,
+            Self::Profile(args) => profile::run(args),
+        })
     }
 }

@@ -6,11 +6,13 @@ use std::time::Duration;
 use clap::Args;
 use serde::Serialize;
 
+use super::cluster::bytes;
 use super::complete;
 use super::connect::{AdminArgs, parse_timeout};
+use super::copying::{Copied, follow, ids};
 use super::output::{Failure, print, print_table};
 use super::patience::Patience;
-use crate::admin::{Admin, Reassignment};
+use crate::admin::{Admin, ClusterOperation, Outlook, PlannedMove, Reassignment};
 use crate::cluster::TopicPartition;
 
 /// Arguments of `topic move`.
@@ -53,6 +55,10 @@ pub struct MoveArgs {
 /// Arguments of `cluster moves`.
 #[derive(Debug, Args)]
 pub struct MovesArgs {
+    /// Show progress until nothing moves, for so many seconds at most (a day if none are given)
+    #[arg(long, value_name = "SECONDS", num_args = 0..=1, require_equals = true)]
+    #[arg(default_missing_value = "86400", value_parser = parse_timeout)]
+    pub wait: Option<Duration>,
     #[command(flatten)]
     pub(super) admin: AdminArgs,
 }
@@ -108,35 +114,94 @@ struct Move {
     removing: Vec<i32>,
     /// Records that the newcomer furthest behind lacks, where its leader tells.
     records_left: Option<u64>,
+    bytes_left: Option<u64>,
+    /// False: it is planned, and waits for its turn.
+    running: bool,
+    /// Why it cannot go on.
+    stuck: Option<String>,
 }
 
 pub(super) async fn list(args: MovesArgs) -> Result<(), Failure> {
     let admin = args.admin.admin().await?;
-    let mut moves: Vec<Move> = admin.reassignments().await?.into_iter().map(Move::from).collect();
+    let mut moves: Vec<Move> = match (admin.operate(&ClusterOperation::Look, true).await, args.wait)
+    {
+        (Err(crate::Error::Unsupported { .. }), None) => {
+            admin.reassignments().await?.into_iter().map(Move::from).collect()
+        }
+        (outlook, Some(limit)) => {
+            follow(&admin, outlook?, limit, !args.admin.json, |it| it.move_count == 0).await?;
+            Vec::new()
+        }
+        (outlook, None) => planned(&admin, outlook?).await,
+    };
     tell_what_is_left(&admin, &mut moves).await;
     args.admin.show(&moves, |moves| {
         if moves.is_empty() {
             return print("no replica is on the move\n");
         }
-        let ids = |ids: &[i32]| {
-            let ids: Vec<String> = ids.iter().map(ToString::to_string).collect();
-            if ids.is_empty() { "-".into() } else { ids.join(",") }
-        };
         let row = |it: &Move| {
             let left = it.records_left.map_or("-".into(), |left| left.to_string());
             let partition = format!("{}-{}", it.topic, it.partition);
-            [partition, ids(&it.replicas), ids(&it.adding), ids(&it.removing), left]
+            [
+                partition,
+                ids(&it.replicas),
+                ids(&it.adding),
+                ids(&it.removing),
+                left,
+                bytes(it.bytes_left),
+                it.stuck
+                    .as_deref()
+                    .unwrap_or(if it.running { "running" } else { "planned" })
+                    .into(),
+            ]
         };
         let rows: Vec<_> = moves.iter().map(row).collect();
-        print_table(["PARTITION", "REPLICAS", "ADDING", "REMOVING", "RECORDS-LEFT"], &rows)
+        print_table(
+            ["PARTITION", "REPLICAS", "ADDING", "REMOVING", "RECORDS-LEFT", "BYTES-LEFT", "STATE"],
+            &rows,
+        )
     })
+}
+
+async fn planned(admin: &Admin, outlook: Outlook) -> Vec<Move> {
+    let copied = Copied::ask(admin, &outlook).await;
+    let moves = outlook.moves.into_iter().map(|it| {
+        let bytes_left = Some(it.bytes - copied.of(&it));
+        let PlannedMove {
+            topic, partition, from: mut removing, to, adding, running, stuck, ..
+        } = it;
+        removing.retain(|id| !to.contains(id));
+        let replicas = [&to[..], &removing].concat();
+        Move {
+            topic,
+            partition,
+            replicas,
+            adding,
+            removing,
+            records_left: None,
+            bytes_left,
+            running,
+            stuck,
+        }
+    });
+    moves.collect()
 }
 
 impl From<Reassignment> for Move {
     fn from(it: Reassignment) -> Self {
         let Reassignment { partition, replicas, adding, removing } = it;
         let (topic, partition) = (partition.topic.to_string(), partition.partition);
-        Self { topic, partition, replicas, adding, removing, records_left: None }
+        Self {
+            topic,
+            partition,
+            replicas,
+            adding,
+            removing,
+            records_left: None,
+            bytes_left: None,
+            running: true,
+            stuck: None,
+        }
     }
 }
 

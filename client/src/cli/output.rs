@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use std::process::ExitCode;
 
 use serde::Serialize;
+use synod_wire::security::Escaped;
 
 use crate::Error;
 use crate::admin::CreatedTopic;
@@ -78,7 +79,7 @@ pub(super) fn shown<T: ToString>(value: Option<T>) -> String {
 
 /// One line on standard error. If that is closed too, there is nobody to tell.
 pub(super) fn complain(reason: &str) {
-    let _ = writeln!(io::stderr(), "synod: {}", reason.replace(['\n', '\r'], " "));
+    let _ = writeln!(io::stderr(), "synod: {}", Escaped(&reason.replace(['\n', '\r'], " ")));
 }
 
 /// Passes on what the broker finds unwise about a topic that it created.
@@ -90,18 +91,24 @@ pub(super) fn warn(created: &CreatedTopic) {
 
 /// Prints a value as JSON, readable for people.
 pub(super) fn print_json(value: &impl Serialize) -> Result<(), Failure> {
-    let mut out = io::stdout().lock();
-    serde_json::to_writer_pretty(&mut out, value).map_err(io::Error::from)?;
-    out.write_all(b"\n")?;
-    out.flush()?;
-    Ok(())
+    let mut text = String::new();
+    for c in serde_json::to_string_pretty(value).map_err(io::Error::from)?.chars() {
+        // JSON lets some characters stand in its strings that steer a terminal.
+        match c != '\n' && Escaped::is_needed(c) {
+            true => text.push_str(&format!("\\u{:04x}", u32::from(c))),
+            false => text.push(c),
+        }
+    }
+    print(&(text + "\n"))
 }
 
-/// Prints rows in aligned columns under a heading.
+/// Prints rows in aligned columns under a heading. Cells are escaped: clients choose many of them.
 pub(super) fn print_table<const N: usize>(
     heading: [&str; N],
     rows: &[[String; N]],
 ) -> Result<(), Failure> {
+    let escaped = |row: &[String; N]| row.each_ref().map(|cell| Escaped(cell).to_string());
+    let rows: &Vec<_> = &rows.iter().map(escaped).collect();
     let mut widths = heading.map(|title| title.chars().count());
     for row in rows {
         for (width, cell) in widths.iter_mut().zip(row) {

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use clap::Args;
 use tokio::sync::mpsc;
 
+use super::access::Access;
 use super::connect::Connect;
 use super::format::unescape;
 use super::input::{Cut, Input, MAX_RECORD_SIZE, Piece};
@@ -47,8 +48,8 @@ pub struct ProduceArgs {
     pub key_delimiter: Option<String>,
     /// What ends a record, all other bytes being taken as they are; if not given, each line of text
     /// is a record, whether it ends in \n or \r\n
-    #[arg(short = 'D', long, value_name = "DELIMITER")]
-    pub delimiter: Option<String>,
+    #[arg(short = 'D', long, value_name = "DELIMITER", default_value = LINE_END, hide_default_value = true)]
+    pub delimiter: String,
     /// A header of every record; may be given several times
     #[arg(short = 'H', long, value_name = "NAME=VALUE")]
     pub header: Vec<String>,
@@ -80,6 +81,9 @@ pub struct ProduceArgs {
     pub json: bool,
     #[allow(missing_docs)]
     #[command(flatten)]
+    pub access: Access,
+    #[allow(missing_docs)]
+    #[command(flatten)]
     pub connect: Connect,
 }
 
@@ -88,7 +92,7 @@ pub(super) async fn run(args: ProduceArgs) -> Result<(), Failure> {
     let cut = cut(&args)?;
     let config = producer_config(&args)?;
     let input = Input::open(args.file.as_deref())?;
-    let producer = Producer::new(args.connect.cluster().await?, config)?;
+    let producer = Producer::new(args.access.cluster(&args.connect).await?, config)?;
     let in_bytes = input.size.filter(|_| args.count.is_none());
     let progress = progress(&args, in_bytes);
     let pieces = input.read(cut).map_err(|error| Failure::failed(format!("no thread: {error}")))?;
@@ -176,9 +180,12 @@ fn is_typed(args: &ProduceArgs) -> bool {
     args.file.is_none() && io::stdin().is_terminal()
 }
 
+/// The delimiter of lines of text: the character itself, not the escape that people type.
+const LINE_END: &str = "\n";
+
 /// How a message names a record of the input, before its number.
 fn place(args: &ProduceArgs) -> String {
-    let unit = if args.delimiter.is_some() { "record" } else { "line" };
+    let unit = if args.delimiter != LINE_END { "record" } else { "line" };
     match &args.file {
         Some(path) => format!("{}, {unit}", path.display()),
         None => unit.into(),
@@ -263,8 +270,10 @@ impl Sent {
 
 /// How the input is cut into records.
 fn cut(args: &ProduceArgs) -> Result<Cut, Failure> {
-    let Some(delimiter) = &args.delimiter else { return Ok(Cut::Line) };
-    match unescape(delimiter).map_err(Failure::usage)? {
+    if args.delimiter == LINE_END {
+        return Ok(Cut::Line);
+    }
+    match unescape(&args.delimiter).map_err(Failure::usage)? {
         delimiter if delimiter.is_empty() => Err(Failure::usage("the delimiter must not be empty")),
         delimiter => Ok(Cut::At(delimiter)),
     }
@@ -280,6 +289,7 @@ fn producer_config(args: &ProduceArgs) -> Result<ProducerConfig, Failure> {
         .acks(acks)
         .compression(args.compression.parse().map_err(Failure::usage)?)
         .max_request_size(MAX_RECORD_SIZE + 1024)
+        .wait_for_quota(true)
         .delivery_timeout(args.connect.timeout))
 }
 
@@ -316,7 +326,7 @@ impl Shape {
             Some((name, value)) => (name.to_owned(), Some(Bytes::from(value.to_owned()))),
             None => (text.clone(), None),
         };
-        let may_be_json = args.json && args.delimiter.is_none() && key_delimiter.is_none();
+        let may_be_json = args.json && args.delimiter == LINE_END && key_delimiter.is_none();
         Ok(Self {
             form: (!may_be_json).then_some(Form::Plain),
             topic: topic.unwrap_or_default().into(),
@@ -356,8 +366,8 @@ impl Shape {
         if let Some(partition) = partition {
             record = record.partition(partition);
         }
-        // Records without a timestamp have -1.
-        if let Some(timestamp) = given.timestamp.filter(|&timestamp| timestamp >= 0) {
+        // Records without a timestamp have -1, and so have their copies.
+        if let Some(timestamp) = given.timestamp.filter(|&timestamp| timestamp >= -1) {
             record = record.timestamp(timestamp);
         }
         for (name, value) in given.headers.iter().chain(&self.headers) {

@@ -32,31 +32,50 @@ impl Progress {
 
     /// So many are done.
     pub(super) fn show(&mut self, count: u64) {
-        let due = self.shown.is_none_or(|at| at.elapsed() >= INTERVAL);
-        if self.is_on && due {
+        let (total, what) = (self.total, self.what);
+        self.draw(|| line(count, total, what));
+    }
+
+    /// Such a part is done, and there is more to say than a count.
+    pub(super) fn show_part(&mut self, done: u64, total: u64, text: &str) {
+        self.draw(|| format!("{}  {text}", bar(done, total.max(1), WIDTH / 3)));
+    }
+
+    fn draw(&mut self, line: impl FnOnce() -> String) {
+        if self.is_on && self.shown.is_none_or(|at| at.elapsed() >= INTERVAL) {
             self.shown = Some(Instant::now());
-            let _ = write!(io::stderr(), "\r{}\x1b[K", line(count, self.total, self.what));
+            let _ = write!(io::stderr(), "\r{}\x1b[K", line());
+        }
+    }
+
+    /// Makes room for other text.
+    pub(super) fn clear(&mut self) {
+        if self.shown.take().is_some() {
+            let _ = write!(io::stderr(), "\r\x1b[K");
         }
     }
 }
 
 impl Drop for Progress {
     fn drop(&mut self) {
-        if self.shown.is_some() {
-            let _ = write!(io::stderr(), "\r\x1b[K");
-        }
+        self.clear();
     }
 }
 
 fn line(count: u64, total: Option<u64>, what: &str) -> String {
     let Some(total) = total.filter(|&total| total > 0) else { return format!("{count} {what}") };
-    let done = count.min(total);
+    format!("{}  {count}/{total} {what}", bar(count.min(total), total, WIDTH))
+}
+
+fn bar(done: u64, total: u64, width: u64) -> String {
     // In 128 bits: a total may be any offset.
     let part = |of: u64| (u128::from(done) * u128::from(of) / u128::from(total)) as usize;
-    let (full, percent) = (part(WIDTH), part(100));
-    let empty = WIDTH as usize - full;
-    let bar = "#".repeat(full) + &".".repeat(empty);
-    format!("[{bar}] {percent:3} %  {count}/{total} {what}")
+    format!(
+        "[{}{}] {:3} %",
+        "#".repeat(part(width)),
+        ".".repeat(width as usize - part(width)),
+        part(100)
+    )
 }
 
 #[cfg(test)]

@@ -29,8 +29,8 @@ pub(super) struct Survey {
     pub(super) cluster: ClusterDescription,
     pub(super) topics: Vec<Arc<Topic>>,
     brokers: BTreeMap<i32, Surveyed>,
-    /// Brokers of a new cluster that have not come yet.
-    missing: Vec<i32>,
+    /// Those that vote on the metadata, if the cluster tells. In a new one some may not have come.
+    voters: Vec<i32>,
 }
 
 /// What was seen of one broker.
@@ -110,25 +110,25 @@ impl Survey {
         let brokers: BTreeMap<i32, Surveyed> = brokers.into_iter().collect();
         let is_synod = brokers.values().any(|broker| matches!(broker.answer, Ok(Some(_))));
         // Earlier versions do not tell.
-        let mut missing = match is_synod {
+        let voters = match is_synod {
             true => admin.metadata_voters().await.unwrap_or_default(),
             false => Vec::new(),
         };
-        missing.retain(|id| !brokers.contains_key(id));
-        Ok(Self { cluster, topics, brokers, missing })
+        Ok(Self { cluster, topics, brokers, voters })
     }
 
     /// All that is wrong, the gravest first.
     pub(super) fn problems(&self) -> Vec<Problem> {
         let gone = self.gone();
-        let ids: Vec<i32> = gone.iter().copied().collect();
+        let votes = |id: &&i32| self.voters.is_empty() || self.voters.contains(id);
+        let ids: Vec<i32> = gone.iter().filter(votes).copied().collect();
         let mut problems = Vec::new();
-        if let Some(lost) = MajorityLost::of(&ids, self.brokers.len()) {
+        if let Some(lost) = MajorityLost::of(&ids, self.brokers.keys().filter(votes).count()) {
             problems.push(Problem::of_cluster("majority", lost.to_string()));
             let copies = gone.iter().filter(|id| self.is_older_copy(**id));
             problems.extend(copies.map(|id| Problem::of(*id, "state", OLDER_COPY.into())));
             problems.extend(self.silent_and_unheard());
-            problems.extend(self.impaired());
+            problems.extend(self.impaired(false));
             return problems;
         }
         for id in gone {
@@ -142,7 +142,7 @@ impl Survey {
             }
             problems.push(Problem::of(id, "state", detail));
         }
-        let missing = self.missing.iter();
+        let missing = self.voters.iter().filter(|id| !self.brokers.contains_key(id));
         problems.extend(missing.map(|id| Problem::of(*id, "state", "it has not come yet".into())));
         problems.extend(self.silent_and_unheard());
         if self.cluster.controller.is_none() {
@@ -158,7 +158,7 @@ impl Survey {
             );
             problems.push(Problem::of_cluster("partitions", detail));
         }
-        problems.extend(self.impaired());
+        problems.extend(self.impaired(true));
         problems
     }
 
@@ -193,14 +193,16 @@ impl Survey {
         })
     }
 
-    /// Replicas that do not do their part although their brokers are there.
-    fn impaired(&self) -> Vec<Problem> {
+    /// Replicas that do not do their part although their brokers are there. Without a majority
+    /// none can keep up, which is no problem of its own.
+    fn impaired(&self, has_majority: bool) -> Vec<Problem> {
         let mut found: BTreeMap<(&str, &str, i32), BTreeSet<TopicPartition>> = BTreeMap::new();
         for (at, partition) in self.partitions() {
             for id in &partition.replicas {
                 let broker = self.brokers.get(id).filter(|broker| !broker.lost);
                 let Some(Ok(standings)) = broker.map(|broker| &broker.answer) else { continue };
-                let in_sync = partition.leader.is_none() || partition.in_sync.contains(id);
+                let in_sync =
+                    !has_majority || partition.leader.is_none() || partition.in_sync.contains(id);
                 let standing = standings.as_ref().map(|standings| standings.get(&at));
                 if let Some((check, what)) = trouble(standing, in_sync) {
                     found.entry((check, what, *id)).or_default().insert(at.clone());
@@ -268,12 +270,66 @@ mod tests {
     use super::*;
 
     #[test]
+    fn replicas_are_behind_only_where_there_is_a_majority_to_follow() {
+        for (gone, is_told) in [(&[3][..], true), (&[2, 3], false)] {
+            let broker = |id| {
+                let lost = gone.contains(&id);
+                let answer = if lost { Err("refused".into()) } else { Ok(None) };
+                (id, Surveyed { lost, older_copy: false, answer })
+            };
+            let partition = crate::cluster::Partition {
+                index: 0,
+                leader: Some(2),
+                leader_epoch: 1,
+                replicas: vec![1, 2, 3],
+                in_sync: vec![2],
+                offline: Vec::new(),
+                error: synod_wire::ErrorCode::NONE,
+            };
+            let (id, partitions) = (synod_wire::Uuid([1; 16]), vec![partition]);
+            let topics =
+                vec![Topic { name: "t".into(), id, is_internal: false, partitions }.into()];
+            let cluster = ClusterDescription {
+                cluster_id: "c".into(),
+                controller: Some(1),
+                brokers: Vec::new(),
+            };
+            let brokers = [1, 2, 3].map(broker).into();
+            let problems = Survey { cluster, topics, brokers, voters: Vec::new() }.problems();
+            assert_eq!(
+                problems.iter().any(|it| it.detail.contains("behind")),
+                is_told,
+                "{problems:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn only_voters_count_for_the_majority() {
+        for (gone, is_lost) in [(1..=3, true), (4..=9, false)] {
+            let broker = |id| {
+                let lost = gone.contains(&id);
+                let answer = if lost { Err("refused".into()) } else { Ok(None) };
+                (id, Surveyed { lost, older_copy: false, answer })
+            };
+            let cluster = ClusterDescription {
+                cluster_id: "c".into(),
+                controller: None,
+                brokers: Vec::new(),
+            };
+            let (brokers, voters) = ((1..=9).map(broker).collect(), (1..=5).collect());
+            let problems = Survey { cluster, topics: Vec::new(), brokers, voters }.problems();
+            assert_eq!(problems[0].check == "majority", is_lost, "{problems:?}");
+        }
+    }
+
+    #[test]
     fn a_broker_that_has_not_come_yet_is_a_problem() {
         let there = |id| (id, Surveyed { lost: false, older_copy: false, answer: Ok(None) });
         let cluster =
             ClusterDescription { cluster_id: "c".into(), controller: Some(1), brokers: Vec::new() };
         let brokers = [1, 2].map(there).into();
-        let survey = Survey { cluster, topics: Vec::new(), brokers, missing: vec![3] };
+        let survey = Survey { cluster, topics: Vec::new(), brokers, voters: vec![1, 2, 3] };
         let problems: Vec<String> = survey.problems().iter().map(Problem::text).collect();
         assert_eq!(problems, ["broker 3: it has not come yet"]);
     }

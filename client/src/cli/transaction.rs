@@ -4,10 +4,12 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
+use synod_wire::security::Escaped;
 
 use super::connect::AdminArgs;
 use super::output::{Failure, print, print_table, shown};
-use crate::admin::TransactionDescription;
+use crate::admin::{HangingTransaction, TransactionDescription};
+use crate::cluster::TopicPartition;
 
 /// What to do with transactions.
 #[derive(Debug, Subcommand)]
@@ -16,7 +18,8 @@ pub enum TransactionCommand {
     List(ListArgs),
     /// Show how long a transaction has been open, and what it writes to
     Describe(DescribeArgs),
-    /// Abort the open transaction of an id; its producer cannot go on
+    /// Abort the open transaction of an id, whose producer cannot go on; or those that hang in a
+    /// partition
     Abort(AbortArgs),
 }
 
@@ -26,6 +29,9 @@ pub struct ListArgs {
     /// Only those that are open or being ended
     #[arg(long)]
     pub open: bool,
+    /// Instead those that a partition has open and no coordinator knows
+    #[arg(long, conflicts_with = "open")]
+    pub hanging: bool,
     #[command(flatten)]
     pub(super) admin: AdminArgs,
 }
@@ -43,7 +49,14 @@ pub struct DescribeArgs {
 #[derive(Debug, Args)]
 pub struct AbortArgs {
     /// The transactional id
-    pub id: String,
+    #[arg(required_unless_present = "topic", conflicts_with_all = ["topic", "partition"])]
+    pub id: Option<String>,
+    /// The topic in which transactions hang, as `list --hanging` shows it
+    #[arg(short, long, requires = "partition")]
+    pub topic: Option<String>,
+    /// Its partition
+    #[arg(short, long, requires = "topic")]
+    pub partition: Option<i32>,
     #[command(flatten)]
     pub(super) admin: AdminArgs,
 }
@@ -65,7 +78,11 @@ struct Listed {
 }
 
 async fn list(args: ListArgs) -> Result<(), Failure> {
-    let all = args.admin.admin().await?.transactions().await?;
+    let admin = args.admin.admin().await?;
+    if args.hanging {
+        return show_hanging(&args.admin, &admin.hanging_transactions().await?, "HANGS FROM");
+    }
+    let all = admin.transactions().await?;
     let is_open = |state: &str| state == "Ongoing" || state.starts_with("Prepare");
     let wanted = all.into_iter().filter(|it| !args.open || is_open(&it.state));
     let listed = wanted.map(|it| Listed {
@@ -82,6 +99,34 @@ async fn list(args: ListArgs) -> Result<(), Failure> {
         };
         let rows: Vec<_> = listed.iter().map(row).collect();
         print_table(["TRANSACTIONAL ID", "STATE", "PRODUCER", "COORDINATOR"], &rows)
+    })
+}
+
+#[derive(Serialize)]
+struct Hanging {
+    topic: String,
+    partition: i32,
+    producer_id: i64,
+    producer_epoch: i16,
+    first_offset: i64,
+}
+
+/// `from` heads the column of their first offsets.
+fn show_hanging(args: &AdminArgs, all: &[HangingTransaction], from: &str) -> Result<(), Failure> {
+    let all = all.iter().map(|it| Hanging {
+        topic: it.partition.topic.to_string(),
+        partition: it.partition.partition,
+        producer_id: it.producer_id,
+        producer_epoch: it.producer_epoch,
+        first_offset: it.first_offset,
+    });
+    args.show(&all.collect::<Vec<_>>(), |all| {
+        let row = |it: &Hanging| {
+            let (producer, offset) = (it.producer_id.to_string(), it.first_offset.to_string());
+            [it.topic.clone(), it.partition.to_string(), producer, offset]
+        };
+        let rows: Vec<_> = all.iter().map(row).collect();
+        print_table(["TOPIC", "PARTITION", "PRODUCER", from], &rows)
     })
 }
 
@@ -110,7 +155,7 @@ async fn describe(args: DescribeArgs) -> Result<(), Failure> {
         let open = it.open_seconds.map(|seconds| format!("{seconds:.1} s"));
         print(&format!(
             "{}  state {}  open for {}  at most {} s  producer {} epoch {}  coordinator {}\n",
-            it.id,
+            Escaped(&it.id),
             it.state,
             shown(open),
             it.timeout_ms / 1000,
@@ -149,7 +194,18 @@ struct Aborted {
 }
 
 async fn abort(args: AbortArgs) -> Result<(), Failure> {
-    args.admin.admin().await?.abort_transaction(&args.id).await?;
-    let aborted = Aborted { id: args.id };
-    args.admin.show(&aborted, |it| print(&format!("{}: nothing is open any more\n", it.id)))
+    let admin = args.admin.admin().await?;
+    if let (Some(topic), Some(partition)) = (args.topic, args.partition) {
+        let partition = TopicPartition::new(topic, partition);
+        let aborted = admin.abort_hanging_transactions(partition.clone()).await?;
+        if aborted.is_empty() {
+            let hint = "`synod transaction list --open` shows those to abort by their id";
+            return Err(Failure::failed(format!("no transaction hangs in {partition}: {hint}")));
+        }
+        return show_hanging(&args.admin, &aborted, "ABORTED FROM");
+    }
+    let aborted = Aborted { id: args.id.unwrap_or_default() };
+    admin.abort_transaction(&aborted.id).await?;
+    args.admin
+        .show(&aborted, |it| print(&format!("{}: nothing is open any more\n", Escaped(&it.id))))
 }

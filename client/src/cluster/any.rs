@@ -151,6 +151,10 @@ impl Cluster {
 
 /// What all failures together mean.
 fn conclusion(mut failures: Vec<Error>) -> Error {
+    // All brokers know the same users: one that is down would say no too.
+    if let Some(refused) = failures.iter().find(|it| matches!(it, Error::Authentication { .. })) {
+        return refused.clone();
+    }
     let is_passing = failures.iter().any(Error::is_retriable);
     let reasons: Vec<_> = failures.iter().map(Error::to_string).collect();
     match failures.pop() {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use synod_wire::ErrorCode;
 
@@ -35,6 +36,11 @@ impl Channel {
     /// A connection to the broker with this id, opened if there is none.
     pub(crate) async fn broker(&self, id: i32) -> Result<Connection, Error> {
         self.own.cluster.broker_on(self.own.number, id).await
+    }
+
+    /// See [`Connection::throttle`].
+    pub(crate) fn throttle(&self, id: i32) -> Duration {
+        self.own.cluster.throttle(self.own.number, id)
     }
 
     /// Makes the next request to the broker open a new connection; this one has kept silent.
@@ -101,6 +107,11 @@ impl Cluster {
                 Ok(connection)
             }
         }
+    }
+
+    pub(super) fn throttle(&self, channel: u64, id: i32) -> Duration {
+        let of_slot = |slot: &Slot| Some(slot.try_lock().ok()?.as_ref()?.1.throttle());
+        self.state().slots.get(&(id, channel)).and_then(of_slot).unwrap_or_default()
     }
 
     fn discard(&self, channel: u64, id: i32, silent: &Connection) {

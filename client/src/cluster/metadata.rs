@@ -8,6 +8,8 @@ use synod_wire::messages::metadata::{
 };
 use synod_wire::{ErrorCode, Uuid};
 
+use crate::Error;
+
 /// A broker as the cluster advertises it.
 ///
 /// ```
@@ -168,6 +170,12 @@ impl Metadata {
     /// ```
     pub fn topic_error(&self, name: &str) -> Option<ErrorCode> {
         self.errors.get(name).copied()
+    }
+
+    /// The error, if a topic is missing because this client may not see it.
+    pub(crate) fn denial(&self, name: &str) -> Option<Error> {
+        let code = self.topic_error(name).filter(|it| *it == ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+        Some(Error::broker(code?, format!("topic {name}"), None))
     }
 
     /// The leader of a partition, if known.

@@ -9,6 +9,7 @@ use synod_wire::ErrorCode;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Cluster;
+use super::channel::SHARED;
 use crate::{Connection, Error};
 
 /// A partition of a topic.
@@ -134,7 +135,7 @@ impl Cluster {
     {
         let asked = by_leader.into_iter().map(|(leader, partitions)| async move {
             let answer = async { ask(self.broker(leader).await?, partitions.clone()).await };
-            let answer = timeout(patience, answer).await;
+            let answer = timeout(patience + self.throttle(SHARED, leader), answer).await;
             (partitions, answer.unwrap_or_else(|_| Err(self.silent(leader, patience))))
         });
         for (partitions, answer) in join_all(asked).await {

@@ -1,37 +1,35 @@
 //! The task that owns a connection's socket.
 
 use std::collections::VecDeque;
-use std::io::{self, IoSlice};
-use std::sync::Arc;
+use std::io;
 use std::time::Duration;
 
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt;
 use synod_wire::Frame;
-use tokio::io::AsyncWriteExt;
-use tokio::net::TcpStream;
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
-use tokio_util::codec::{FramedRead, LengthDelimitedCodec, LengthDelimitedCodecError};
 
-use super::silence::Silence;
+use super::login::Login;
+use super::socket::Socket;
 use crate::Error;
 
 /// Requests under way on one connection; more wait in the queue.
 const MAX_IN_FLIGHT: usize = 64;
 
-/// Segments handed to the kernel in one write.
-const MAX_SLICES: usize = 64;
-
 /// A sleep that is not needed now is set this far ahead.
 const FAR: Duration = Duration::from_secs(24 * 3600);
+
+/// The bytes of an answer, and when they came.
+pub(super) type Answer = Result<(Bytes, Instant), Error>;
 
 /// A request on its way to the socket.
 pub(super) struct Outgoing {
     pub(super) frame: Frame,
     /// `None` for a request that gets no answer.
     pub(super) expected: Option<Expected>,
+    /// Dropped when the kernel has the request, or never will.
+    pub(super) gone: Option<oneshot::Sender<()>>,
 }
 
 /// An answer that has to come.
@@ -40,62 +38,53 @@ pub(super) struct Expected {
     pub(super) deadline: Instant,
     /// The time-out behind the deadline, for the error.
     pub(super) within: Duration,
-    pub(super) reply: oneshot::Sender<Result<Bytes, Error>>,
+    pub(super) reply: oneshot::Sender<Answer>,
 }
 
 /// Writes requests, reads answers, matches them in order, and watches the deadlines. Ends when no
 /// handle is left and every answer has come, or at the first error, which then goes to everyone who
 /// waits.
 pub(super) struct Driver {
-    reader: FramedRead<OwnedReadHalf, LengthDelimitedCodec>,
-    writer: OwnedWriteHalf,
+    socket: Socket,
+    login: Option<Login>,
     queue: mpsc::Receiver<Outgoing>,
-    /// What the socket has not taken yet.
-    unwritten: VecDeque<Bytes>,
+    /// The next request, while it waits for the end of a throttle or for a new login.
+    held: Option<Outgoing>,
     in_flight: VecDeque<Expected>,
-    address: Arc<str>,
-    max_response_size: usize,
-    silence: Arc<Silence>,
+    /// Of requests that are being written.
+    gone: Vec<oneshot::Sender<()>>,
+    /// Whether the broker has answered anything beyond the greeting.
+    is_served: bool,
 }
 
 impl Driver {
     pub(super) fn new(
-        stream: TcpStream,
+        socket: Socket,
+        login: Option<Login>,
         queue: mpsc::Receiver<Outgoing>,
-        address: Arc<str>,
-        max_response_size: usize,
-        silence: Arc<Silence>,
     ) -> Self {
-        let (reader, writer) = stream.into_split();
-        let codec = LengthDelimitedCodec::builder()
-            .length_field_type::<u32>()
-            .max_frame_length(max_response_size)
-            .new_codec();
-        Self {
-            reader: FramedRead::new(reader, codec),
-            writer,
-            queue,
-            unwritten: VecDeque::new(),
-            in_flight: VecDeque::new(),
-            address,
-            max_response_size,
-            silence,
-        }
+        let is_served = login.is_some();
+        let (in_flight, gone) = Default::default();
+        Self { socket, login, queue, held: None, in_flight, gone, is_served }
     }
 
     pub(super) async fn run(mut self) {
-        if let Err(error) = self.drive().await {
-            tracing::debug!(broker = %self.address, %error, "connection ended");
-            self.queue.close();
-            for expected in self.in_flight.drain(..) {
-                // Whoever gave up waiting does not need the error either.
-                let _ = expected.reply.send(Err(error.clone()));
-            }
-            while let Ok(outgoing) = self.queue.try_recv() {
-                if let Some(expected) = outgoing.expected {
-                    let _ = expected.reply.send(Err(error.clone()));
-                }
-            }
+        let Err(mut error) = self.drive().await else { return self.socket.writer.close() };
+        if let Error::Disconnected { reason, .. } = &mut error
+            && !self.is_served
+        {
+            *reason = format!(
+                "{reason} before its first answer; a port with SASL does so \
+                 unless a user or a token is given"
+            )
+            .into();
+        }
+        tracing::debug!(broker = %self.socket.address, %error, "connection ended");
+        self.queue.close();
+        let unsent = self.held.into_iter().chain(std::iter::from_fn(|| self.queue.try_recv().ok()));
+        for expected in self.in_flight.into_iter().chain(unsent.filter_map(|it| it.expected)) {
+            // Whoever gave up waiting does not need the error either.
+            let _ = expected.reply.send(Err(error.clone()));
         }
     }
 
@@ -104,21 +93,26 @@ impl Driver {
         let sleep = sleep_until(Instant::now() + FAR);
         tokio::pin!(sleep);
         loop {
-            if !handles_left && self.in_flight.is_empty() && self.unwritten.is_empty() {
+            let release_at = self.release().await?;
+            let is_written = self.socket.writer.is_done();
+            if is_written {
+                self.gone.clear();
+            }
+            if !handles_left && self.in_flight.is_empty() && is_written {
                 return Ok(());
             }
-            if let Some(deadline) = self.next_deadline()
-                && deadline < sleep.deadline()
+            if let Some(at) = self.awaited().map(|it| self.deadline(it)).chain(release_at).min()
+                && at < sleep.deadline()
             {
-                sleep.as_mut().reset(deadline);
+                sleep.as_mut().reset(at);
             }
-            let accepts = handles_left && self.in_flight.len() < MAX_IN_FLIGHT;
+            let has_room = self.held.is_none() && self.in_flight.len() < MAX_IN_FLIGHT;
             tokio::select! {
-                frame = self.reader.next() => self.handle_frame(frame)?,
-                written = write(&mut self.writer, &self.unwritten), if !self.unwritten.is_empty() => {
-                    self.advance(written.map_err(|error| self.broken(&error))?);
+                frame = self.socket.reader.next() => self.handle_frame(frame)?,
+                written = self.socket.writer.write(), if !is_written => {
+                    written.map_err(|error| self.socket.broken(&error))?;
                 }
-                outgoing = self.queue.recv(), if accepts => match outgoing {
+                outgoing = self.queue.recv(), if handles_left && has_room => match outgoing {
                     Some(outgoing) => self.handle_outgoing(outgoing),
                     None => handles_left = false,
                 },
@@ -132,97 +126,63 @@ impl Driver {
     }
 
     fn handle_outgoing(&mut self, outgoing: Outgoing) {
-        self.unwritten.extend(outgoing.frame.into_segments());
         if outgoing.expected.is_some() && self.in_flight.is_empty() {
-            self.silence.set_waiting(true);
+            self.socket.silence.set_waiting(true);
         }
-        self.in_flight.extend(outgoing.expected);
+        self.held = Some(outgoing);
     }
 
-    fn handle_frame(&mut self, frame: Option<Result<BytesMut, io::Error>>) -> Result<(), Error> {
-        let frame = match frame {
-            None => return Err(self.disconnected("the broker closed it")),
-            Some(Err(error)) => return Err(self.broken(&error)),
-            Some(Ok(frame)) => frame.freeze(),
-        };
-        let Some(correlation_id) = frame.first_chunk::<4>() else {
-            return Err(self.protocol(format!("an answer of {} bytes", frame.len())));
-        };
-        let correlation_id = i32::from_be_bytes(*correlation_id);
-        let Some(expected) = self.in_flight.pop_front() else {
-            return Err(self.protocol("an answer that nobody asked for".into()));
-        };
-        if expected.correlation_id != correlation_id {
-            let wanted = expected.correlation_id;
-            // It still waits for its answer: put it back to be told of the failure.
-            self.in_flight.push_front(expected);
-            return Err(self.protocol(format!("answer {correlation_id} instead of {wanted}")));
+    /// Lets the next request go, if it may. Returns the time that it waits for, if any.
+    async fn release(&mut self) -> Result<Option<Instant>, Error> {
+        if self.held.is_none() {
+            return Ok(None);
         }
-        self.silence.set_waiting(!self.in_flight.is_empty());
-        let _ = expected.reply.send(Ok(frame));
+        if !self.socket.silence.throttle().is_zero() {
+            return Ok(self.socket.silence.muted_until());
+        }
+        if let Some(login) = self.login.as_mut().filter(|login| login.is_due()) {
+            if !self.in_flight.is_empty() {
+                return Ok(None);
+            }
+            Box::pin(login.renew(&mut self.socket)).await?;
+        }
+        if let Some(Outgoing { frame, expected, gone }) = self.held.take() {
+            self.socket.writer.push(frame);
+            self.in_flight.extend(expected);
+            self.gone.extend(gone);
+        }
+        Ok(None)
+    }
+
+    fn handle_frame(&mut self, frame: Option<io::Result<BytesMut>>) -> Result<(), Error> {
+        let frame =
+            self.socket.answer(frame, self.in_flight.front().map(|it| it.correlation_id))?;
+        self.is_served = true;
+        if let Some(expected) = self.in_flight.pop_front() {
+            self.socket.silence.set_waiting(self.awaited().next().is_some());
+            let _ = expected.reply.send(Ok((frame, Instant::now())));
+        }
         Ok(())
     }
 
-    /// Forgets what the socket has taken.
-    fn advance(&mut self, mut written: usize) {
-        while let Some(first) = self.unwritten.front_mut() {
-            if written < first.len() {
-                first.advance(written);
-                return;
-            }
-            written -= first.len();
-            self.unwritten.pop_front();
-        }
+    fn awaited(&self) -> impl Iterator<Item = &Expected> {
+        self.in_flight.iter().chain(self.held.iter().flat_map(|held| &held.expected))
     }
 
-    fn next_deadline(&self) -> Option<Instant> {
-        self.in_flight.iter().map(|expected| expected.deadline).min()
+    /// A broker has its whole time for an answer once it reads again.
+    fn deadline(&self, expected: &Expected) -> Instant {
+        let muted_until = self.socket.silence.muted_until();
+        muted_until.map_or(expected.deadline, |at| expected.deadline.max(at + expected.within))
     }
 
     /// One late answer ends the connection: those behind it cannot overtake it.
     fn check_deadlines(&self) -> Result<(), Error> {
         let now = Instant::now();
-        match self.in_flight.iter().find(|expected| expected.deadline <= now) {
+        match self.awaited().find(|expected| self.deadline(expected) <= now) {
             None => Ok(()),
             Some(late) => {
-                Err(Error::Timeout { address: (*self.address).into(), after: late.within })
+                Err(Error::Timeout { address: (*self.socket.address).into(), after: late.within })
             }
         }
-    }
-
-    fn broken(&self, error: &io::Error) -> Error {
-        let codec_error =
-            error.get_ref().and_then(|e| e.downcast_ref::<LengthDelimitedCodecError>());
-        if codec_error.is_some() {
-            let limit = self.max_response_size;
-            return self.protocol(format!("an answer of more than {limit} bytes"));
-        }
-        if error.kind() == io::ErrorKind::Other {
-            // The codec's word for bytes left over at the end of the stream.
-            return self.disconnected("the broker closed it in the middle of an answer");
-        }
-        self.disconnected(error.to_string())
-    }
-
-    fn disconnected(&self, reason: impl Into<Box<str>>) -> Error {
-        Error::Disconnected { address: (*self.address).into(), reason: reason.into() }
-    }
-
-    fn protocol(&self, reason: String) -> Error {
-        Error::Protocol { address: (*self.address).into(), reason: reason.into() }
-    }
-}
-
-/// Writes as much as the socket takes at once. Cancelled before it is done, it has written nothing.
-async fn write(writer: &mut OwnedWriteHalf, segments: &VecDeque<Bytes>) -> io::Result<usize> {
-    let mut slices = [IoSlice::new(&[]); MAX_SLICES];
-    let mut count = 0;
-    for (slice, segment) in slices.iter_mut().zip(segments) {
-        *slice = IoSlice::new(segment);
-        count += 1;
-    }
-    match writer.write_vectored(&slices[..count]).await? {
-        0 => Err(io::ErrorKind::WriteZero.into()),
-        written => Ok(written),
     }
 }

@@ -1,8 +1,10 @@
 //! One connection to one broker: pipelined requests, versions agreed on, everything bounded.
 
 mod driver;
+mod login;
 mod pending;
 mod silence;
+mod socket;
 mod versions;
 
 use std::fmt;
@@ -10,14 +12,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};
 use std::time::Duration;
 
-use synod_wire::{Request, Str};
-use tokio::net::TcpStream;
+use synod_wire::{Frame, Request, Str};
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use crate::{ClientConfig, Error};
 use driver::{Driver, Expected, Outgoing};
+use login::Login;
 use silence::Silence;
+use socket::Socket;
 
 pub use pending::Pending;
 pub(crate) use versions::Versions;
@@ -57,7 +60,7 @@ struct Shared {
 }
 
 impl Connection {
-    /// Connects to `address` (`host:port`) and agrees on versions.
+    /// Connects to `address` (`host:port`), agrees on versions and logs in.
     ///
     /// ```no_run
     /// use synod_client::{ClientConfig, Connection};
@@ -70,36 +73,24 @@ impl Connection {
     ///
     /// # Errors
     /// [`Error::Connect`] when nobody answers within the connect time-out, [`Error::Protocol`],
-    /// [`Error::Timeout`] or [`Error::Disconnected`] when the other side is no Kafka broker.
+    /// [`Error::Timeout`] or [`Error::Disconnected`] when the other side is no Kafka broker,
+    /// [`Error::Tls`] or [`Error::Authentication`] when one side does not accept the other.
     pub async fn open(address: &str, config: &ClientConfig) -> Result<Self, Error> {
-        let failed =
-            |reason: String| Error::Connect { address: address.into(), reason: reason.into() };
-        let stream = match timeout(config.connect_timeout, TcpStream::connect(address)).await {
-            Ok(Ok(stream)) => stream,
-            Ok(Err(error)) => return Err(failed(explain(&error))),
-            Err(_) => {
-                let millis = config.connect_timeout.as_millis();
-                return Err(failed(format!("no answer within {millis} ms")));
-            }
-        };
-        // Requests are written whole; waiting for more to send would only add latency.
-        stream.set_nodelay(true).map_err(|error| failed(error.to_string()))?;
+        // Boxed, or every future that may have to connect would have room for a TLS handshake.
+        let mut socket = Box::pin(Socket::open(address, config)).await?;
+        let versions = versions::negotiate(&mut socket).await?;
+        let login = Box::pin(Login::first(&mut socket, &versions)).await?;
         let (requests, queue) = mpsc::channel(QUEUE_LENGTH);
-        let address: Arc<str> = address.into();
-        let silence = Arc::new(Silence::new());
-        let driver =
-            Driver::new(stream, queue, address.clone(), config.max_response_size, silence.clone());
-        tokio::spawn(driver.run());
-        let mut shared = Shared {
-            address,
+        let shared = Shared {
+            address: socket.address.clone(),
             client_id: Str::from(&*config.client_id),
             request_timeout: config.request_timeout,
-            versions: Versions::unknown(),
+            versions,
             next_correlation_id: AtomicI32::new(0),
             requests,
-            silence,
+            silence: socket.silence.clone(),
         };
-        shared.versions = versions::negotiate(&shared, config.connect_timeout).await?;
+        tokio::spawn(Driver::new(socket, login, queue).run());
         Ok(Self { shared: Arc::new(shared) })
     }
 
@@ -114,9 +105,16 @@ impl Connection {
     }
 
     /// How long it has kept us waiting: since the oldest unanswered request went out, or since the
-    /// last answer if one came later. `None` when nothing is awaited.
+    /// last answer if one came later. `None` when nothing is awaited. A
+    /// [throttle](Connection::throttle) does not count.
     pub fn silence(&self) -> Option<Duration> {
         self.shared.silence.silence()
+    }
+
+    /// For how much longer the broker wants no request, because this client is over a quota.
+    /// Requests wait for so long, and their time-outs begin afterwards.
+    pub fn throttle(&self) -> Duration {
+        self.shared.silence.throttle()
     }
 
     /// Whether both handles are of the same connection.
@@ -198,9 +196,18 @@ impl Connection {
     /// # Errors
     /// [`Error::Unsupported`], [`Error::Disconnected`].
     pub async fn send_unanswered<R: Request>(&self, request: &R) -> Result<(), Error> {
-        let version = self.version::<R>()?;
-        let outgoing = Outgoing { frame: self.shared.encode(request, version)?.1, expected: None };
-        self.shared.enqueue(outgoing).await
+        self.start_unanswered(request).await.map(drop)
+    }
+
+    /// The same, with a future that ends when the request is no longer in this process.
+    pub(crate) async fn start_unanswered<R: Request>(
+        &self,
+        request: &R,
+    ) -> Result<oneshot::Receiver<()>, Error> {
+        let (_, frame) = self.shared.encode(request, self.version::<R>()?)?;
+        let (gone, is_gone) = oneshot::channel();
+        self.shared.enqueue(Outgoing { frame, expected: None, gone: Some(gone) }).await?;
+        Ok(is_gone)
     }
 }
 
@@ -224,24 +231,17 @@ impl Shared {
         let (reply, answer) = oneshot::channel();
         let expected =
             Expected { correlation_id, deadline: Instant::now() + within, within, reply };
-        self.enqueue(Outgoing { frame, expected: Some(expected) }).await?;
-        Ok(Pending::new(answer, version, self.address.clone()))
+        self.enqueue(Outgoing { frame, expected: Some(expected), gone: None }).await?;
+        Ok(Pending::new(answer, version, self.address.clone(), self.silence.clone()))
     }
 
     async fn enqueue(&self, outgoing: Outgoing) -> Result<(), Error> {
         self.requests.send(outgoing).await.map_err(|_| self.disconnected())
     }
 
-    fn encode<R: Request>(
-        &self,
-        request: &R,
-        version: i16,
-    ) -> Result<(i32, synod_wire::Frame), Error> {
+    fn encode<R: Request>(&self, request: &R, version: i16) -> Result<(i32, Frame), Error> {
         let correlation_id = self.next_correlation_id.fetch_add(1, Ordering::Relaxed);
-        let client_id = Some(&self.client_id);
-        let frame = synod_wire::encode_request(correlation_id, client_id, version, request)
-            .map_err(|error| Error::config(format!("{}: {error}", R::KEY.name())))?;
-        Ok((correlation_id, frame))
+        Ok((correlation_id, encode(correlation_id, &self.client_id, version, request)?))
     }
 
     fn disconnected(&self) -> Error {
@@ -252,10 +252,7 @@ impl Shared {
     }
 }
 
-/// The plain reason without the operating system's error number.
-fn explain(error: &std::io::Error) -> String {
-    match error.kind() {
-        std::io::ErrorKind::ConnectionRefused => "connection refused".into(),
-        _ => error.to_string(),
-    }
+fn encode<R: Request>(id: i32, client_id: &Str, version: i16, request: &R) -> Result<Frame, Error> {
+    synod_wire::encode_request(id, Some(client_id), version, request)
+        .map_err(|error| Error::config(format!("{}: {error}", R::KEY.name())))
 }

@@ -8,8 +8,11 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use synod_wire::Request;
+use synod_wire::field::Field;
 use tokio::sync::oneshot;
 
+use super::driver::Answer;
+use super::silence::Silence;
 use crate::Error;
 
 /// Future of the answer to a request. Dropping it gives up the answer; the request itself may still
@@ -30,25 +33,21 @@ use crate::Error;
 /// ```
 #[must_use = "the answer comes only to who waits for it"]
 pub struct Pending<R> {
-    answer: oneshot::Receiver<Result<Bytes, Error>>,
+    answer: oneshot::Receiver<Answer>,
     version: i16,
     address: Arc<str>,
+    silence: Arc<Silence>,
     request: PhantomData<fn() -> R>,
 }
 
 impl<R> Pending<R> {
     pub(super) fn new(
-        answer: oneshot::Receiver<Result<Bytes, Error>>,
+        answer: oneshot::Receiver<Answer>,
         version: i16,
         address: Arc<str>,
+        silence: Arc<Silence>,
     ) -> Self {
-        Self { answer, version, address, request: PhantomData }
-    }
-
-    /// Waits for the answer's bytes, undecoded.
-    pub(super) async fn bytes(self) -> Result<Bytes, Error> {
-        let address = self.address;
-        self.answer.await.unwrap_or_else(|_| Err(abandoned(&address)))
+        Self { answer, version, address, silence, request: PhantomData }
     }
 }
 
@@ -61,8 +60,10 @@ impl<R: Request> Future for Pending<R> {
             Poll::Pending => return Poll::Pending,
             Poll::Ready(answer) => answer,
         };
-        let bytes = answer.unwrap_or_else(|_| Err(abandoned(&this.address)));
-        Poll::Ready(bytes.and_then(|bytes| decode::<R>(bytes, this.version, &this.address)))
+        let (bytes, came) = answer.unwrap_or_else(|_| Err(abandoned(&this.address)))?;
+        let response = decode::<R>(bytes, this.version, &this.address)?;
+        this.silence.handle_throttle(came, response.throttle());
+        Poll::Ready(Ok(response))
     }
 }
 

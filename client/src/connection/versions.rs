@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
-use std::time::Duration;
 
 use synod_wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
+use synod_wire::messages::operate_cluster::VERSION_FEATURE;
 use synod_wire::{ApiKey, ErrorCode, Message, Request};
 
-use super::{Shared, pending};
+use super::pending;
+use super::socket::Socket;
 use crate::Error;
 
 /// Where the error code stands in every version of the answer: behind the correlation id.
@@ -34,11 +35,6 @@ pub(crate) struct Versions {
 }
 
 impl Versions {
-    /// Before the broker was asked.
-    pub(super) fn unknown() -> Self {
-        Self { ranges: BTreeMap::new() }
-    }
-
     #[cfg(all(test, feature = "cli"))]
     pub(crate) fn of(ranges: impl IntoIterator<Item = (i16, RangeInclusive<i16>)>) -> Self {
         Self { ranges: ranges.into_iter().collect() }
@@ -48,7 +44,9 @@ impl Versions {
         let range = |api: &synod_wire::messages::api_versions::ApiVersion| {
             (api.api_key, api.min_version..=api.max_version)
         };
-        Self { ranges: response.api_keys.iter().map(range).collect() }
+        let is_synod = response.supported_features.iter().any(|it| &*it.name == VERSION_FEATURE);
+        let own = is_synod.then_some((ApiKey::OPERATE_CLUSTER.0, 0..=0));
+        Self { ranges: response.api_keys.iter().map(range).chain(own).collect() }
     }
 
     /// The highest version of `R` that both sides know.
@@ -66,7 +64,7 @@ impl Versions {
 }
 
 /// Asks the broker for its versions, in the highest version it understands.
-pub(super) async fn negotiate(connection: &Shared, within: Duration) -> Result<Versions, Error> {
+pub(super) async fn negotiate(socket: &mut Socket) -> Result<Versions, Error> {
     let mut version = *ApiVersionsRequest::VERSIONS.end();
     let request = ApiVersionsRequest {
         client_software_name: "synod".into(),
@@ -74,21 +72,21 @@ pub(super) async fn negotiate(connection: &Shared, within: Duration) -> Result<V
         ..ApiVersionsRequest::default()
     };
     loop {
-        let bytes = connection.start(&request, version, within).await?.bytes().await?;
+        let bytes = socket.ask(&request, version).await?;
         let unsupported = ErrorCode::UNSUPPORTED_VERSION.code().to_be_bytes();
         let refused = bytes.get(ERROR_CODE_AT..ERROR_CODE_AT + 2) == Some(&unsupported[..]);
         // A broker that does not know the version answers in the shape of version 0.
         let shape = if refused { 0 } else { version };
-        let response = pending::decode::<ApiVersionsRequest>(bytes, shape, &connection.address)?;
+        let response = pending::decode::<ApiVersionsRequest>(bytes, shape, &socket.address)?;
         let versions = Versions::from_response(&response);
         if !refused {
-            Error::check(response.error_code, || format!("broker {}", connection.address), None)?;
+            Error::check(response.error_code, || format!("broker {}", socket.address), None)?;
             return Ok(versions);
         }
-        let known = versions.choose::<ApiVersionsRequest>(&connection.address).unwrap_or(0);
+        let known = versions.choose::<ApiVersionsRequest>(&socket.address).unwrap_or(0);
         if version == 0 || known >= version {
             let api = ApiVersionsRequest::KEY.name();
-            return Err(Error::Unsupported { address: (*connection.address).into(), api });
+            return Err(Error::Unsupported { address: (*socket.address).into(), api });
         }
         version = known;
     }

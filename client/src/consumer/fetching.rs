@@ -208,7 +208,8 @@ impl Consumer {
         let client = self.cluster.config();
         // The broker may rightly take the time it is given.
         let within = client.request_timeout + self.config.max_fetch_wait;
-        let due = now + self.config.max_fetch_wait + client.suspect_after;
+        let due =
+            now + self.channel.throttle(leader) + self.config.max_fetch_wait + client.suspect_after;
         let inquiry = Inquiry::new(asked.clone(), due);
         let given_up = inquiry.given_up();
         self.inquiries.insert(leader, inquiry);
@@ -307,7 +308,8 @@ impl Consumer {
                     self.refresh_backoff.reset();
                 }
                 self.refresh_not_before = Some(now + self.refresh_backoff.next());
-                Ok(())
+                let refusal = result.err().filter(Error::is_distrust).or_else(|| self.denial());
+                refusal.map_or(Ok(()), Err)
             }
             Outcome::Listed(listed) => {
                 self.handle_listed(listed);
@@ -346,6 +348,14 @@ impl Consumer {
                 result
             }
         }
+    }
+
+    /// A topic that this client may not see has no leader, and waiting brings none.
+    fn denial(&self) -> Option<Error> {
+        let metadata = self.cluster.metadata();
+        let read = self.partitions.iter().filter(|(_, position)| !position.is_held());
+        let subscribed = self.membership.iter().flat_map(|membership| &membership.topics);
+        read.map(|(it, _)| &it.topic).chain(subscribed).find_map(|topic| metadata.denial(topic))
     }
 
     /// These leaders have compared what was read with their logs, or say now that it differs.

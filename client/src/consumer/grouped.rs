@@ -71,7 +71,7 @@ pub(super) struct Membership {
     pub(super) shared: Arc<Shared>,
     commands: mpsc::Sender<Command>,
     news: mpsc::Receiver<(u64, News)>,
-    topics: BTreeSet<Arc<str>>,
+    pub(super) topics: BTreeSet<Arc<str>>,
     owned: BTreeSet<TopicPartition>,
     /// The last assignment, perhaps let go meanwhile.
     previous: BTreeSet<TopicPartition>,
@@ -122,6 +122,7 @@ impl Consumer {
         let coordinator = self.coordinator()?.clone();
         let Some(config) = self.config.group.clone() else { return Err(no_group()) };
         self.cluster.want_topics(&topics);
+        self.wants_refresh = true;
         if let Some(membership) = &mut self.membership {
             membership.topics = topics;
             let owned = membership.owned.clone();

@@ -32,6 +32,8 @@ pub(super) struct Accumulator {
     pub(super) is_closed: bool,
     /// Flushes that wait: while there are any, batches do not wait for company.
     pub(super) flushes: usize,
+    /// No record expires before this time, since a quota has held them back.
+    pub(super) spared_until: Option<Instant>,
 }
 
 impl Accumulator {
@@ -46,6 +48,7 @@ impl Accumulator {
             failure: None,
             is_closed: false,
             flushes: 0,
+            spared_until: None,
         }
     }
 

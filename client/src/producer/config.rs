@@ -52,6 +52,7 @@ pub struct ProducerConfig {
     pub(super) max_request_size: usize,
     pub(super) buffer_size: usize,
     pub(super) delivery_timeout: Duration,
+    pub(super) waits_for_quota: bool,
     pub(super) max_in_flight: usize,
     pub(super) transaction_timeout: Duration,
 }
@@ -67,6 +68,7 @@ impl Default for ProducerConfig {
             max_request_size: 1_000_000,
             buffer_size: 32 << 20,
             delivery_timeout: Duration::from_secs(120),
+            waits_for_quota: false,
             max_in_flight: 5,
             transaction_timeout: Duration::from_secs(60),
         }
@@ -123,6 +125,13 @@ impl ProducerConfig {
     /// Longest time from sending a record to knowing its fate, retries included. Default 120 s.
     pub fn delivery_timeout(mut self, timeout: Duration) -> Self {
         self.delivery_timeout = timeout;
+        self
+    }
+
+    /// Whether the delivery time-out begins anew after every pause that a broker imposes for a
+    /// quota: then a quota makes records late, and none fail. Default false.
+    pub fn wait_for_quota(mut self, waits: bool) -> Self {
+        self.waits_for_quota = waits;
         self
     }
 

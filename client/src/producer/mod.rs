@@ -356,7 +356,12 @@ impl Producer {
         }
         let _waiting = Waiting::begin(shared);
         let after = shared.config.delivery_timeout;
-        match timeout(after, shared.buffer.acquire_many(permits)).await {
+        let mut room = std::pin::pin!(shared.buffer.acquire_many(permits));
+        let mut waited = timeout(after, &mut room).await;
+        while waited.is_err() && shared.accumulator().spared_until > Some(Instant::now()) {
+            waited = timeout(after, &mut room).await;
+        }
+        match waited {
             Ok(Ok(permit)) => {
                 permit.forget();
                 Ok(())

@@ -4,18 +4,19 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::FutureExt;
 use synod_wire::ErrorCode;
 use synod_wire::Str;
 use synod_wire::batch::Compression;
 use synod_wire::messages::produce::{
     PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
 };
+use tokio::time::timeout;
 
 use super::accumulator::Key;
 use super::batch::SealedBatch;
 use super::completion::Written;
 use super::{Acks, Shared};
-use crate::connection::Pending;
 use crate::{Connection, Error};
 
 /// The first version in which zstd is allowed.
@@ -80,12 +81,12 @@ impl Flight {
     }
 }
 
-/// Sends the request. The future of the answer, or `None` when none will come.
+/// Sends the request. The future of the answer, which is empty when none is asked for.
 pub(super) async fn start(
     connection: &Connection,
     flight: &Flight,
     shared: &Shared,
-) -> Result<Option<Pending<ProduceRequest>>, Error> {
+) -> Result<impl Future<Output = Result<ProduceResponse, Error>> + use<>, Error> {
     if shared.config.compression == Compression::Zstd
         && connection.version::<ProduceRequest>()? < ZSTD_VERSION
     {
@@ -98,10 +99,11 @@ pub(super) async fn start(
     let id = shared.enrolment.as_ref().map(|enrolment| enrolment.id.clone());
     let request = flight.request(shared.config.acks, timeout_ms, id);
     if shared.config.acks == Acks::None {
-        connection.send_unanswered(&request).await?;
-        return Ok(None);
+        // Records that counted as sent any sooner would be lost when the program ends.
+        let gone = timeout(within, connection.start_unanswered(&request).await?);
+        return Ok(gone.map(|_| Ok(ProduceResponse::default())).left_future());
     }
-    connection.start(&request, within).await.map(Some)
+    Ok(connection.start(&request, within).await?.right_future())
 }
 
 /// The answer of each partition.

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use synod_wire::ErrorCode;
 use synod_wire::messages::init_producer_id::InitProducerIdRequest;
 use synod_wire::messages::produce::ProduceResponse;
 use tokio::time::{Instant, sleep_until};
@@ -164,16 +165,18 @@ impl Sender {
         let mut due: BTreeMap<i32, Vec<Key>> = BTreeMap::new();
         let mut accumulator = shared.accumulator();
         let flush = accumulator.flushes > 0 || accumulator.is_closed || shared.is_full();
+        let spared_until = accumulator.spared_until.filter(|until| *until > now);
         for key in accumulator.active() {
             let Some(queue) = accumulator.queue(&key) else { continue };
-            let mut over = queue.expire(now, timeout);
+            let mut over =
+                if spared_until.is_some() { Vec::new() } else { queue.expire(now, timeout) };
             over.extend(queue.recover());
             let is_idle = queue.is_idle();
             let (leader, round) =
                 (metadata.leader(&key.0, key.1), metadata.leader_epoch(&key.0, key.1));
             let awaits_leader = queue.handle_leader(leader, round);
             let state = queue.due(now, shared.config.linger, flush);
-            earliest(wake_at, queue.expires_at(timeout));
+            earliest(wake_at, queue.expires_at(timeout).max(spared_until));
             // Another leader may be known long before the one that failed is tried again.
             self.wants_refresh |= awaits_leader && state != Due::No;
             match state {
@@ -189,7 +192,9 @@ impl Sender {
                     }
                 },
             }
-            for batch in over {
+            for mut batch in over {
+                batch.last_error =
+                    batch.last_error.or_else(|| self.hindrance(leader).map(Arc::new));
                 let error = expired_error(&batch, &key.0, key.1, timeout);
                 shared.settle(&mut accumulator, &batch, Err(error));
             }
@@ -198,6 +203,20 @@ impl Sender {
             }
         }
         due
+    }
+
+    /// What keeps batches from being sent at all.
+    fn hindrance(&self, leader: Option<i32>) -> Option<Error> {
+        let is_reached = |id| self.links.get(&id).is_some_and(|link| link.connection.is_some());
+        let (code, what) = match (leader, &self.producer) {
+            (None, _) => (ErrorCode::LEADER_NOT_AVAILABLE, "waiting for a leader".into()),
+            (_, Producer::Unknown | Producer::Asking) => {
+                (ErrorCode::REQUEST_TIMED_OUT, "asking for a producer id".into())
+            }
+            (Some(id), _) if is_reached(id) => return None,
+            (Some(id), _) => (ErrorCode::NETWORK_EXCEPTION, format!("connecting to broker {id}")),
+        };
+        Some(Error::broker(code, what, None))
     }
 
     /// Sees to it that there is a producer id, if one is needed. True: sending may begin.
@@ -266,12 +285,7 @@ impl Sender {
             let (number, abandoned) = link.handle_sent(partitions);
             let answer = request::start(&connection, &flight, &self.shared).await;
             self.events.push(Box::pin(async move {
-                let answered = async {
-                    match answer? {
-                        Some(answer) => answer.await,
-                        None => Ok(ProduceResponse::default()),
-                    }
-                };
+                let answered = async { answer?.await };
                 let answer = tokio::select! {
                     answer = answered => answer,
                     () = abandoned.cancelled() => Err(superseded(connection.address())),
@@ -312,6 +326,9 @@ impl Sender {
                 if let Some(link) = self.links.get_mut(&flight.broker) {
                     link.handle_answered(number);
                 }
+                if let Ok(ProduceResponse { throttle_time_ms: 1.., .. }) = answer {
+                    self.spare(flight.broker, now);
+                }
                 self.handle_produced(flight, answer, now);
             }
             Outcome::Connected(broker, result) => {
@@ -321,7 +338,12 @@ impl Sender {
                     // The partitions may have a leader elsewhere by now.
                     self.wants_refresh = true;
                 }
-                link.handle_connected(result, now);
+                link.handle_connected(result.clone(), now);
+                if let Some(error) = result.err().filter(Error::is_distrust) {
+                    let metadata = self.shared.cluster.metadata();
+                    let is_led = |key: &Key| metadata.leader(&key.0, key.1) == Some(broker);
+                    self.refuse(now, |key| is_led(key).then(|| error.clone()));
+                }
             }
             Outcome::Refreshed => {
                 self.is_refreshing = false;
@@ -330,6 +352,8 @@ impl Sender {
                 let config = self.shared.cluster.config();
                 let pause = (waited / REFRESH_SHARE).max(config.backoff_first);
                 self.refresh_not_before = Some(now + pause.min(config.backoff_max));
+                let metadata = self.shared.cluster.metadata();
+                self.refuse(now, |key| metadata.denial(&key.0));
             }
             Outcome::Identified(Ok((id, epoch))) => {
                 self.producer_backoff.reset();
@@ -341,6 +365,34 @@ impl Sender {
                 if !error.is_retriable() {
                     self.abandon(&error);
                 }
+            }
+        }
+    }
+
+    /// A broker imposes a pause for a quota.
+    fn spare(&self, broker: i32, now: Instant) {
+        if self.shared.config.waits_for_quota {
+            let until = now + self.channel.throttle(broker) + self.shared.config.delivery_timeout;
+            let spared_until = &mut self.shared.accumulator().spared_until;
+            *spared_until = Some(until).max(*spared_until);
+        }
+    }
+
+    /// Ends the wait of the records of every partition to which this client is not admitted.
+    fn refuse(&self, now: Instant, reason: impl Fn(&Key) -> Option<Error>) {
+        let mut accumulator = self.shared.accumulator();
+        for key in accumulator.active() {
+            let (Some(error), Some(queue)) = (reason(&key), accumulator.queue(&key)) else {
+                continue;
+            };
+            for mut batch in queue.expire(now, Duration::ZERO) {
+                batch.last_error = Some(Arc::new(error.clone()));
+                // The refusal alone would say that it is not written.
+                let error = match batch.maybe_written {
+                    true => expired_error(&batch, &key.0, key.1, now - batch.created),
+                    false => error.clone(),
+                };
+                self.shared.settle(&mut accumulator, &batch, Err(error));
             }
         }
     }

@@ -15,5 +15,6 @@ mod group;
 mod model;
 mod patience;
 mod producer;
+mod security;
 mod sessions;
 mod world;

@@ -93,6 +93,9 @@ api_keys! {
     SHARE_GROUP_DESCRIBE ShareGroupDescribe = 77;
     SHARE_FETCH ShareFetch = 78;
     SHARE_ACKNOWLEDGE ShareAcknowledge = 79;
+    ADD_RAFT_VOTER AddRaftVoter = 80;
+    REMOVE_RAFT_VOTER RemoveRaftVoter = 81;
+    OPERATE_CLUSTER OperateCluster = 21337;
 }
 
 impl ApiKey {

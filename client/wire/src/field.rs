@@ -43,6 +43,16 @@ pub trait Field: Sized {
     fn error_codes(&self, note: &mut impl FnMut(ErrorCode)) {
         let _ = note;
     }
+
+    /// For how many ms a response asks the client to be silent; 0 for every other value.
+    fn throttle(&self) -> i32 {
+        0
+    }
+
+    /// Raises the `throttle_time_ms` of a response to `ms`, if it has one.
+    fn set_throttle(&mut self, ms: i32) {
+        let _ = ms;
+    }
 }
 
 macro_rules! number {

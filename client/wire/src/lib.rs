@@ -63,6 +63,7 @@ pub mod consumer_protocol;
 pub mod field;
 pub mod messages;
 pub mod offsets_topic;
+pub mod security;
 pub mod transactions_topic;
 mod versioned;
 

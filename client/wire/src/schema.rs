@@ -40,9 +40,18 @@ macro_rules! structs {
         }
     )*) => {$(
         $(#[$meta])*
-        #[derive(Clone, Debug, PartialEq)]
+        #[derive(Clone, PartialEq)]
         pub struct $name {
             $( $(#[$field_meta])* pub $field: $type, )*
+        }
+
+        impl std::fmt::Debug for $name {
+            #[inline]
+            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                f.debug_struct(stringify!($name))
+                    $( .field(stringify!($field), $crate::schema::shown!($field, &self.$field)) )*
+                    .finish()
+            }
         }
 
         impl Default for $name {
@@ -131,6 +140,8 @@ macro_rules! structs {
             fn error_codes(&self, note: &mut impl FnMut($crate::ErrorCode)) {
                 $( $crate::field::Field::error_codes(&self.$field, note); )*
             }
+
+            $( $crate::schema::throttle_methods!($field); )*
         }
 
         impl $crate::field::Struct for $name {}
@@ -149,6 +160,33 @@ macro_rules! structs {
             }
         }
     )*};
+}
+
+/// What `Debug` shows of a field: nothing of those that carry secrets.
+macro_rules! shown {
+    (auth_bytes, $value:expr) => {
+        &..
+    };
+    (salted_password, $value:expr) => {
+        &..
+    };
+    ($field:ident, $value:expr) => {
+        $value
+    };
+}
+
+/// The methods of a struct that has a throttle time; nothing for any other field.
+macro_rules! throttle_methods {
+    (throttle_time_ms) => {
+        fn throttle(&self) -> i32 {
+            self.throttle_time_ms
+        }
+
+        fn set_throttle(&mut self, ms: i32) {
+            self.throttle_time_ms = self.throttle_time_ms.max(ms);
+        }
+    };
+    ($field:ident) => {};
 }
 
 /// A field's declared default, or its type's own.
@@ -207,7 +245,7 @@ macro_rules! api {
     };
 }
 
-pub(crate) use {api, default_of, in_body, in_tags, structs};
+pub(crate) use {api, default_of, in_body, in_tags, shown, structs, throttle_methods};
 
 /// Versions in which a field may be null.
 pub(crate) trait Versions {

@@ -31,6 +31,22 @@ pub struct ClaimedDir {
 }
 
 impl DataDir {
+    /// The node id of whoever takes the directory's own, or waits to be allotted one.
+    pub const UNNUMBERED: u32 = u32::MAX;
+
+    /// Keeps the cluster's roster, one line of text, durably.
+    ///
+    /// # Errors
+    /// Whatever the storage reports.
+    pub fn keep_roster(&self, roster: &str) -> io::Result<()> {
+        let path = self.path.join(ENROLMENT);
+        let found = Enrolment::decode(&read_file(&*self.storage, &path, Enrolment::MAX_SIZE)?);
+        let found =
+            found.map_err(|_| io::Error::other(format!("{} is damaged", path.display())))?;
+        let enrolment = Enrolment { roster: Some(roster.to_owned()), ..found };
+        replace_file(&*self.storage, &path, enrolment.encode().as_bytes())
+    }
+
     /// Takes the directory for one start of a node: created with its parents when missing, locked,
     /// and counted. A directory without an id gets `new_directory`.
     ///
@@ -48,6 +64,8 @@ impl DataDir {
         let is_formatted = storage.exists(&path.join(META)).map_err(fail)?;
         let meta = if is_formatted { Some(read_meta(&*storage, path)?) } else { None };
         let found = read_enrolment(&*storage, path)?;
+        let known = found.as_ref().filter(|_| node_id == Self::UNNUMBERED);
+        let node_id = known.map_or(node_id, |known| known.node_id);
         let incomplete = |missing| DataDirError::Incomplete { path: path.to_owned(), missing };
         match (&meta, &found) {
             (None, Some(enrolment)) if enrolment.is_formatted => return Err(incomplete(META)),
@@ -63,7 +81,11 @@ impl DataDir {
             starts: 0,
             is_formatted,
             membership: None,
+            roster: None,
         });
+        if enrolment.node_id == Self::UNNUMBERED {
+            enrolment.node_id = node_id;
+        }
         check_node(path, enrolment.node_id, node_id)?;
         let starts = Starts::next(storage.clone(), path.join(STARTS), enrolment.starts);
         let starts = Arc::new(starts.map_err(fail)?);
@@ -104,6 +126,35 @@ impl ClaimedDir {
     #[must_use]
     pub fn membership(&self) -> Option<&Membership> {
         self.enrolment.membership.as_ref()
+    }
+
+    /// The node that the directory is of.
+    #[must_use]
+    pub fn node_id(&self) -> u32 {
+        self.enrolment.node_id
+    }
+
+    /// What was [kept](DataDir::keep_roster) last.
+    #[must_use]
+    pub fn roster(&self) -> Option<&str> {
+        self.enrolment.roster.as_deref()
+    }
+
+    /// Makes the directory, durably, a part of a running cluster that has admitted it.
+    ///
+    /// # Errors
+    /// Whatever the storage reports.
+    pub fn admit(
+        &mut self,
+        node_id: u32,
+        membership: Membership,
+        roster: String,
+    ) -> Result<(), DataDirError> {
+        assert!(self.meta.is_none(), "what holds data is of its cluster already");
+        let enrolment = &mut self.enrolment;
+        (enrolment.node_id, enrolment.membership, enrolment.roster) =
+            (node_id, Some(membership), Some(roster));
+        self.write().map_err(|source| io_error(&self.path, source))
     }
 
     /// Whether it holds the data of a broker that is its own cluster.
@@ -195,7 +246,7 @@ fn read_enrolment(storage: &dyn Storage, path: &Path) -> Result<Option<Enrolment
     let content = read_file(storage, &file, Enrolment::MAX_SIZE).map_err(|e| io_error(path, e))?;
     Enrolment::decode(&content).map(Some).map_err(|error| match error {
         MetaError::Newer(found) => {
-            DataDirError::NewerFormat { path: path.to_owned(), found, supported: Meta::FORMAT }
+            DataDirError::NewerFormat { path: path.to_owned(), found, supported: Enrolment::FORMAT }
         }
         MetaError::Damaged(reason) => DataDirError::DamagedMeta { path: file, reason },
     })

@@ -15,6 +15,9 @@
 //!
 //! The lines from `cluster` on are there once a cluster of several brokers has formed. The checksum
 //! covers everything before its line. It is written anew, by rename, at each start.
+//!
+//! Once brokers have joined or left, a line `roster …` before the checksum holds the newest list of
+//! them, and the format is 4: a build that knows only the founders must not vote.
 
 use super::meta::MetaError;
 use super::sheet::{self, field};
@@ -31,27 +34,31 @@ pub(super) struct Enrolment {
     /// The rest of the directory has been made: what is missing of it now was lost.
     pub(super) is_formatted: bool,
     pub(super) membership: Option<Membership>,
+    pub(super) roster: Option<String>,
 }
 
 impl Enrolment {
-    const FORMAT: u32 = 1;
+    pub(super) const FORMAT: u32 = 4;
 
     /// No such file is longer, in bytes.
-    pub(super) const MAX_SIZE: u64 = 16 << 10;
+    pub(super) const MAX_SIZE: u64 = 4 << 20;
 
     pub(super) fn encode(&self) -> String {
-        let Self { directory, node_id, starts, is_formatted, membership } = self;
+        let Self { directory, node_id, starts, is_formatted, membership, roster } = self;
         let formatted = if *is_formatted { "yes" } else { "no" };
         let mut text = format!(
             "{TITLE}\nformat {}\ndirectory {directory}\nnode {node_id}\nstarts {starts}\n\
              formatted {formatted}\n",
-            Self::FORMAT
+            if roster.is_some() { Self::FORMAT } else { 1 }
         );
         if let Some(membership) = membership {
             text.push_str(&format!("cluster {}\n", membership.cluster_id));
             for Member { node_id, directory } in &membership.members {
                 text.push_str(&format!("member {node_id} {directory}\n"));
             }
+        }
+        if let Some(roster) = roster {
+            text.push_str(&format!("roster {roster}\n"));
         }
         sheet::seal(&text)
     }
@@ -77,7 +84,8 @@ impl Enrolment {
             }
             None => None,
         };
-        let enrolment = Self { directory, node_id, starts, is_formatted, membership };
+        let roster = field(lines.next(), "roster");
+        let enrolment = Self { directory, node_id, starts, is_formatted, membership, roster };
         // There is one way to write it, so this compares the checksum and all else.
         if enrolment.encode() == text {
             Ok(enrolment)
@@ -101,6 +109,7 @@ mod tests {
     fn any_damage_is_noticed() {
         let member = |node_id| Member { node_id, directory: DirectoryId([node_id as u8; 16]) };
         let alone = Enrolment {
+            roster: None,
             directory: DirectoryId(*b"0123456789abcdef"),
             node_id: 17,
             starts: 3,

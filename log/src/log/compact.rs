@@ -17,7 +17,7 @@ pub struct Dirt {
     pub dirty_size: u64,
     /// First offset behind them; 0 if there are none.
     pub end: u64,
-    /// Timestamp of the first batch of the oldest of them, if it has one.
+    /// The earliest time at which one of them begins, if that is known.
     pub oldest_ms: Option<i64>,
 }
 
@@ -41,9 +41,10 @@ impl Log {
         (progress.compacted_end > 0).then_some(progress.time_ms)
     }
 
-    /// What there is to compact below `upto`, as far as no record is newer than `newest_ms`. The
-    /// active segment takes no part.
-    pub fn dirt(&self, upto: u64, newest_ms: i64) -> Dirt {
+    /// What there is to compact below `upto`; with `newest_ms`, as far as no record is newer than
+    /// that. Records without a timestamp are as old as their file. The active segment takes no
+    /// part.
+    pub fn dirt(&self, upto: u64, newest_ms: Option<i64>) -> Dirt {
         let (compacted_end, limit) = (self.compacted_end(), upto.min(self.settled_end));
         let segments = self.shared.segments();
         let mut dirt = Dirt::default();
@@ -51,12 +52,13 @@ impl Log {
             if segment.end() <= compacted_end {
                 assert_eq!(dirt.dirty_size, 0, "a log is compacted from its beginning on");
                 dirt.clean_size += segment.size();
-            } else if segment.max_timestamp() > newest_ms {
+            } else if newest_ms.is_some() && self.newest_ms(segment) > newest_ms {
                 break;
             } else {
-                if dirt.dirty_size == 0 {
-                    dirt.oldest_ms = segment.first_timestamp().filter(|time| *time >= 0);
-                }
+                let first_ms = segment.first_timestamp().filter(|time| *time >= 0);
+                // Files are written in order: the oldest alone is asked for its time.
+                let first_ms = first_ms.or(dirt.oldest_ms).or_else(|| self.newest_ms(segment));
+                dirt.oldest_ms = dirt.oldest_ms.into_iter().chain(first_ms).min();
                 dirt.dirty_size += segment.size();
                 dirt.end = segment.end();
             }

@@ -126,8 +126,8 @@ pub(crate) fn open(
     let start = recovery.drop_before_start(&mut found, &start_file)?;
     recovery.drop_headless(&mut found, start)?;
     recovery.recover_segments(&found.segments, start)?;
-    let start = recovery.settle_start(start)?;
-    recovery.settle_epochs(start, &epochs_file)?;
+    let start = recovery.recover_start(start)?;
+    recovery.recover_epochs(start, &epochs_file)?;
     let Recovery { epochs, mut report, segments, unsealed, tail_faulty, .. } = recovery;
     let Some(active) = segments.last().cloned() else { unreachable!("a log has a segment") };
     let end = active.end();

@@ -54,10 +54,15 @@ impl Log {
 
     fn is_expired(&self, segment: &Segment, now_ms: i64) -> bool {
         let Some(retention_ms) = self.config.retention_ms else { return false };
-        let newest = Some(segment.max_timestamp()).filter(|time| *time >= 0);
-        let newest = newest.or_else(|| self.storage.modified_ms(segment.path()).ok().flatten());
+        let newest = self.newest_ms(segment);
         let age = newest.and_then(|time| u64::try_from(now_ms.saturating_sub(time)).ok());
         age.is_some_and(|age| age > retention_ms)
+    }
+
+    /// The greatest timestamp of a segment, or the time of its file where no record has one.
+    pub(super) fn newest_ms(&self, segment: &Segment) -> Option<i64> {
+        let newest = Some(segment.max_timestamp()).filter(|time| *time >= 0);
+        newest.or_else(|| self.storage.modified_ms(segment.path()).ok().flatten())
     }
 
     /// Begins a new, empty active segment. The old one is wholly durable.

@@ -176,7 +176,7 @@ impl FileNode {
 enum DirChange {
     Link { name: String, node: NodeId },
     Unlink { name: String, node: NodeId },
-    Rename { to: String, node: NodeId, replaced: Option<NodeId> },
+    Rename { from: String, to: String, node: NodeId, replaced: Option<NodeId> },
 }
 
 type Names = BTreeMap<String, NodeId>;
@@ -201,8 +201,13 @@ impl DirChange {
                     names.remove(name);
                 }
             }
-            Self::Rename { to, node, .. } => {
-                names.retain(|_, other| other != node);
+            Self::Rename { from, to, node, .. } => {
+                if names.get(from) == Some(node) {
+                    names.remove(from);
+                } else {
+                    // A power loss took the change that had given it that name.
+                    names.retain(|_, other| other != node);
+                }
                 names.insert(to.clone(), *node);
             }
         }
@@ -350,14 +355,14 @@ impl Disk {
     pub(super) fn rename(&mut self, from: &Path, to: &Path) -> io::Result<()> {
         assert_eq!(from.parent(), to.parent(), "entries never move between directories");
         let node = self.find(from)?;
-        let (dir, name) = self.split(to)?;
         let replaced = self.find(to).ok().filter(|target| *target != node);
         if let Some(target) = replaced
             && !matches!((&self.nodes[&node], &self.nodes[&target]), (Node::File(_), Node::File(_)))
         {
             return Err(io::ErrorKind::AlreadyExists.into());
         }
-        self.dir_mut(dir)?.change(DirChange::Rename { to: name, node, replaced });
+        let ((dir, from), (_, to)) = (self.split(from)?, self.split(to)?);
+        self.dir_mut(dir)?.change(DirChange::Rename { from, to, node, replaced });
         Ok(())
     }
 
@@ -399,13 +404,11 @@ impl Disk {
             change.apply(&mut dir.durable);
         }
         debug_assert_eq!(dir.durable, dir.current, "a sync makes all names durable");
-        // Entries never move between directories, so this one is the only place to look for names.
-        let named: BTreeSet<NodeId> = dir.current.values().copied().collect();
-        let gone: BTreeSet<NodeId> = changes.iter().filter_map(DirChange::loser).collect();
-        for id in gone.difference(&named) {
-            match self.nodes.get_mut(id) {
+        // Nothing ever has two names.
+        for id in changes.iter().filter_map(DirChange::loser) {
+            match self.nodes.get_mut(&id) {
                 Some(Node::File(file)) if file.handle_count > 0 => file.dead = true,
-                Some(_) => drop(self.nodes.remove(id)),
+                Some(_) => drop(self.nodes.remove(&id)),
                 None => {}
             }
         }

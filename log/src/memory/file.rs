@@ -71,7 +71,8 @@ impl File for MemoryFile {
     }
 
     fn write_at(&self, parts: &[IoSlice<'_>], position: u64) -> io::Result<()> {
-        let bytes: Vec<u8> = parts.iter().flat_map(|part| part.iter().copied()).collect();
+        let parts: Vec<&[u8]> = parts.iter().map(|part| &**part).collect();
+        let bytes = parts.concat();
         let end = position.checked_add(bytes.len() as u64).ok_or(io::ErrorKind::InvalidInput)?;
         self.apply(Write::Bytes { position, bytes: bytes.into() }, end)
     }

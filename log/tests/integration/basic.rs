@@ -330,6 +330,22 @@ fn records_without_a_time_expire_by_the_time_of_their_file() {
 }
 
 #[test]
+fn records_without_a_time_wait_for_compaction_by_the_time_of_their_file() {
+    let (bench, mut log) = bench();
+    log.set_config(LogConfig { segment_ms: Some(0), ..small_config() });
+    for offset in 0..3 {
+        log.append(&[BatchSpec::new(offset, 1).timestamp(-1).batch()]).expect("appended");
+    }
+    sync(&mut log);
+    let file = std::fs::File::options().write(true).open(bench.path.join(format!("{:020}.log", 0)));
+    let long_ago = SystemTime::UNIX_EPOCH + Duration::from_secs(70);
+    file.and_then(|file| file.set_modified(long_ago)).expect("made older");
+    let ends = [Some(69_999), Some(70_000), None].map(|newest_ms| log.dirt(3, newest_ms).end);
+    assert_eq!(ends, [0, 1, 2]);
+    assert_eq!(log.dirt(3, None).oldest_ms, Some(70_000));
+}
+
+#[test]
 fn records_without_a_time_roll_by_the_age_of_their_segment() {
     for timestamps in [[-1, -1, -1], [1000, -1, -1], [-1, 1000, 1000]] {
         let (bench, mut log) = bench();

@@ -1,11 +1,11 @@
-//! A log that is cut while a compaction is out.
+//! A log that is cut, or loses power, while a compaction is out.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_log::batch::{BatchHeader, HEADER_SIZE};
 use synod_log::compaction::{Compaction, Kept, Step};
-use synod_log::memory::MemoryStorage;
+use synod_log::memory::{Fault, MemoryStorage};
 use synod_log::storage::Storage;
 use synod_log::{Log, LogConfig, LogError};
 
@@ -27,8 +27,12 @@ fn append(log: &mut Log, count: u64) {
 
 /// Segments of ten batches each, and a compaction of the first three.
 fn begun() -> (Arc<dyn Storage>, LogConfig, Log, Compaction) {
-    let storage: Arc<dyn Storage> = Arc::new(MemoryStorage::new(0));
+    begun_on(Arc::new(MemoryStorage::new(0)))
+}
+
+fn begun_on(storage: Arc<dyn Storage>) -> (Arc<dyn Storage>, LogConfig, Log, Compaction) {
     storage.create_dir(DIR.as_ref()).expect("created");
+    storage.sync_dir("/".as_ref()).expect("synced");
     let segment_size = (11 * BATCH_SIZE as u32 - 1).try_into().expect("not zero");
     let config = LogConfig { segment_size, ..small_config() };
     let mut log = Log::create(storage.clone(), DIR.as_ref(), config.clone()).expect("created");
@@ -94,5 +98,29 @@ fn a_cut_lasts_though_the_log_has_yet_to_hear_of_a_compaction() {
         assert_eq!(log.compacted_end(), 0, "what comes in its place is not compacted");
         append(&mut log, 3);
         finish(&storage, &config, log, compaction);
+    }
+}
+
+#[test]
+fn power_lost_at_any_moment_of_a_compaction_loses_nothing_at_this_start_or_the_next() {
+    for (seed, of) in (0..8).zip([10, 30].into_iter().cycle()) {
+        for operation in 0.. {
+            let device = Arc::new(MemoryStorage::new(seed));
+            let (storage, config, log, mut compaction) = begun_on(device.clone());
+            let kept = read_all(&log.view(), 29, 35);
+            device.schedule(device.operation_count() + operation, Fault::PowerOff);
+            if compaction.step(usize::MAX, keep_last(of)).is_ok() {
+                assert!(operation > 10, "power was never lost");
+                break;
+            }
+            drop((compaction, log));
+            device.crash();
+            for _ in 0..2 {
+                let (log, report) = open(&storage, DIR.as_ref(), &config, 35);
+                assert_eq!(report.faulty, [], "seed {seed}, operation {operation}");
+                read_all(&log.view(), 0, 35);
+                assert_eq!(read_all(&log.view(), 29, 35), kept);
+            }
+        }
     }
 }

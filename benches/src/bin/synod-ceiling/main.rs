@@ -11,6 +11,7 @@ mod majority;
 mod replica;
 mod sink;
 mod space;
+mod tls;
 
 use std::io::{self, Write};
 use std::path::PathBuf;
@@ -65,6 +66,11 @@ struct Args {
 enum Role {
     /// Answers Kafka's producers and keeps nothing: what a client reaches with a broker for free
     Sink(sink::SinkArgs),
+    /// Measures rustls alone, over loopback TCP
+    Tls {
+        /// A directory that `synod cert` has made
+        certificates: PathBuf,
+    },
     /// Used by the program itself: writes what one connection brings
     #[command(hide = true)]
     Replica(replica::ReplicaArgs),
@@ -75,6 +81,7 @@ fn main() -> ExitCode {
     let result = match &args.role {
         Some(Role::Replica(replica)) => replica::run(replica),
         Some(Role::Sink(sink)) => sink::run(sink),
+        Some(Role::Tls { certificates }) => tls::run(certificates).map_err(io::Error::other),
         None => measure(&args),
     };
     match result {

@@ -62,6 +62,17 @@ impl World {
         World { disk, log, random, history, aborted, sequences, marker_count: 0 }
     }
 
+    /// One that was compacted, written to and opened again; and up to where it was compacted.
+    fn half_compacted(seed: u64) -> (World, u64) {
+        let mut world = World::new(seed);
+        (0..15).for_each(|_| world.write_some());
+        world.compact(0).unwrap();
+        let compacted_end = world.log().compacted_end();
+        (0..15).for_each(|_| world.write_some());
+        world.reopen();
+        (world, compacted_end)
+    }
+
     fn log(&mut self) -> &mut Log {
         self.log.as_mut().unwrap()
     }
@@ -120,7 +131,7 @@ impl World {
         }
     }
 
-    fn settle(&mut self) -> Result<(), LogError> {
+    fn quiesce(&mut self) -> Result<(), LogError> {
         while let Some(job) = self.log().poll_sync() {
             self.log().handle_synced(job.run())?;
         }
@@ -138,7 +149,7 @@ impl World {
         while self.log().compacted_end() < end {
             // Seals the last segment, too. Work that a full disk has stopped goes on with a tick.
             self.log().tick(0);
-            self.settle()?;
+            self.quiesce()?;
             let Some(mut pass) = Pass::begin(self.log(), end, goal, &CONFIG, 1)? else { continue };
             let mut step = Ok(PassStep::More);
             while matches!(step, Ok(PassStep::More)) {
@@ -153,7 +164,7 @@ impl World {
     }
 
     fn reopen(&mut self) {
-        self.settle().unwrap();
+        self.quiesce().unwrap();
         self.log.take().unwrap().close().unwrap();
         assert!(self.open().is_clean());
     }
@@ -276,12 +287,7 @@ fn a_reader_comes_to_the_same_values_before_and_after() {
 #[test]
 fn a_power_cut_at_any_operation_loses_nothing() {
     for seed in 0..4 {
-        let mut world = World::new(seed);
-        (0..15).for_each(|_| world.write_some());
-        world.compact(0).unwrap();
-        let removed_end = world.log().compacted_end();
-        (0..15).for_each(|_| world.write_some());
-        world.reopen();
+        let (world, removed_end) = World::half_compacted(seed);
         for cut_after in 0.. {
             let mut copy = world.fork(seed * 10_000 + cut_after);
             copy.disk.schedule(copy.disk.operation_count() + cut_after, Fault::PowerOff);
@@ -306,12 +312,7 @@ fn a_power_cut_at_any_operation_loses_nothing() {
 fn a_full_disk_at_any_operation_only_puts_it_off() {
     let mut put_off_count = 0;
     for seed in 0..4 {
-        let mut world = World::new(seed);
-        (0..15).for_each(|_| world.write_some());
-        world.compact(0).unwrap();
-        let removed_end = world.log().compacted_end();
-        (0..15).for_each(|_| world.write_some());
-        world.reopen();
+        let (world, removed_end) = World::half_compacted(seed);
         for full_after in 0.. {
             let mut copy = world.fork(seed);
             let struck = copy.disk.operation_count() + full_after;

@@ -1,19 +1,28 @@
 //! What an operator can set, and what that is if nobody does.
 
 mod groups;
+mod kv;
+mod security;
 mod transactions;
 mod units;
 
 pub use groups::GroupConfig;
+pub use kv::KvConfig;
+pub use security::{
+    AclConfig, AuditConfig, HttpConfig, ListenerConfig, OAuthConfig, PeersConfig, SaslConfig,
+    TlsConfig,
+};
 pub use transactions::TransactionConfig;
 pub use units::{
-    ByteSize, Cluster, HostPort, LogFormat, LogLevel, NotAValue, ReplicaSelector, Voter,
-    parse_duration, show_duration,
+    ByteSize, ClientAuth, Cluster, HostPort, LogFormat, LogLevel, NotAValue, PeerTls,
+    ReplicaSelector, Seed, Voter, parse_duration, show_duration,
 };
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
+
+use synod_wire::security::Protocol;
 
 /// Everything an operator can set.
 ///
@@ -22,7 +31,7 @@ use std::time::Duration;
 /// than 0; voters in `cluster` have distinct node ids and addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// This broker's id: Kafka's broker id and the Paxos member id, from 1.
+    /// This broker's id: Kafka's broker id and the Paxos member id, from 0.
     pub node_id: u32,
     /// Directory of the partitions' logs and the journal; created when absent.
     pub data_dir: PathBuf,
@@ -30,12 +39,20 @@ pub struct Config {
     pub listen: HostPort,
     /// The address given to clients in Metadata. `None`: the address a client connected to.
     pub advertise: Option<HostPort>,
+    /// All listeners for clients, if the operator names any: see [`Config::client_listeners`].
+    pub listeners: Vec<ListenerConfig>,
     /// Where other brokers connect. Port 0 picks a free one.
     pub peer_listen: HostPort,
     /// Where `/metrics`, `/healthz` and `/readyz` are served. Port 0 picks a free one.
     pub http_listen: HostPort,
-    /// The metadata group's voters, identical on every broker. `None`: this broker alone.
+    /// Where etcd's clients connect. `None`: nowhere.
+    pub kv_listen: Option<HostPort>,
+    /// The brokers that found the cluster, identical on each. `None`: this broker alone.
     pub cluster: Option<Cluster>,
+    /// A broker of the running cluster that an empty directory is to become part of.
+    pub join: Option<Seed>,
+    /// Where other brokers are told to connect.
+    pub peer_advertise: Option<HostPort>,
     /// Name of the failure domain this broker stands in.
     pub rack: Option<String>,
     /// What sends consumers to other replicas than a partition's leader. `None`: nothing does.
@@ -52,6 +69,12 @@ pub struct Config {
     pub producer_id_expiration: Duration,
     /// How long a broker is silent before its replicas are copied to others. Zero: for ever.
     pub broker_replacement_delay: Duration,
+    /// Whether the cluster evens out its load without being asked.
+    pub auto_rebalance: bool,
+    /// How long all brokers run a newer version before the cluster uses it. Zero: for ever.
+    pub upgrade_delay: Duration,
+    /// Which of the settings that the cluster would choose the operator has chosen.
+    pub chosen: Vec<&'static str>,
     /// Bounds that keep memory and descriptors in check.
     pub limits: Limits,
     /// The durable log.
@@ -60,6 +83,16 @@ pub struct Config {
     pub groups: GroupConfig,
     /// The coordinators of transactions.
     pub transactions: TransactionConfig,
+    /// The store of keys.
+    pub kv: KvConfig,
+    /// What listeners begin with; peers and HTTP use its files, too.
+    pub tls: TlsConfig,
+    pub sasl: SaslConfig,
+    pub oauth: OAuthConfig,
+    pub acl: AclConfig,
+    pub peers: PeersConfig,
+    pub http: HttpConfig,
+    pub audit: AuditConfig,
     /// What the broker says on stderr.
     pub logging: Logging,
     /// Kafka's topic settings (`retention.ms`, …) for topics that do not set their own.
@@ -81,6 +114,8 @@ pub struct Limits {
     pub connections_per_address: usize,
     /// A connection without a request for this long is closed.
     pub idle_timeout: Duration,
+    /// How long a client may take for TLS and SASL.
+    pub authentication_timeout: Duration,
     /// Partitions named in one request; more are refused.
     pub partitions_per_request: usize,
     /// Partitions hosted in all; creating more is refused.
@@ -119,9 +154,16 @@ impl Default for Config {
             data_dir: PathBuf::from("./synod-data"),
             listen: HostPort::loopback(9092),
             advertise: None,
+            listeners: Vec::new(),
             peer_listen: HostPort::loopback(9192),
             http_listen: HostPort::loopback(9644),
+            kv_listen: None,
             cluster: None,
+            join: None,
+            peer_advertise: None,
+            auto_rebalance: true,
+            upgrade_delay: DAY,
+            chosen: Vec::new(),
             rack: None,
             replica_selector_class: None,
             shards: std::thread::available_parallelism().map_or(1, |cores| cores.get().min(256)),
@@ -134,6 +176,14 @@ impl Default for Config {
             storage: Storage::default(),
             groups: GroupConfig::default(),
             transactions: TransactionConfig::default(),
+            kv: KvConfig::default(),
+            tls: TlsConfig::default(),
+            sasl: SaslConfig::default(),
+            oauth: OAuthConfig::default(),
+            acl: AclConfig::default(),
+            peers: PeersConfig { tls: PeerTls::Off, certificate: None, key: None, authority: None },
+            http: HttpConfig::default(),
+            audit: AuditConfig { file: None, level: LogLevel::Info, format: None },
             logging: Logging { level: LogLevel::Info, format: LogFormat::Text },
             topic_defaults: BTreeMap::new(),
         }
@@ -148,6 +198,7 @@ impl Default for Limits {
             connections: 10_000,
             connections_per_address: 10_000,
             idle_timeout: Duration::from_secs(10 * 60),
+            authentication_timeout: Duration::from_secs(10),
             partitions_per_request: 100_000,
             partitions: 100_000,
             fetch_size: ByteSize(55 * MIB),
@@ -166,6 +217,30 @@ impl Default for Storage {
 }
 
 impl Config {
+    /// Where clients connect: the named listeners, or else `listen`. Never empty.
+    pub fn client_listeners(&self) -> Vec<ListenerConfig> {
+        if !self.listeners.is_empty() {
+            return self.listeners.clone();
+        }
+        vec![self.as_listener(ListenerConfig::PLAINTEXT, Protocol::Plaintext)]
+    }
+
+    /// A listener at `listen`, with the settings of this configuration.
+    pub fn as_listener(&self, name: &str, protocol: Protocol) -> ListenerConfig {
+        let Config { listen: address, advertise, tls, sasl, oauth, .. } = self.clone();
+        ListenerConfig { name: name.into(), address, advertise, protocol, tls, sasl, oauth }
+    }
+
+    /// The files by which brokers prove who they are.
+    pub fn peers_tls(&self) -> TlsConfig {
+        let (own, mut tls) = (self.peers.clone(), self.tls.clone());
+        if own.certificate.is_some() {
+            (tls.certificate, tls.key) = (own.certificate, own.key);
+        }
+        let authority = own.authority.or(tls.authority);
+        TlsConfig { authority, client_auth: ClientAuth::Required, ..tls }
+    }
+
     /// Voters of the metadata group: 1 without a `cluster`.
     pub fn voter_count(&self) -> usize {
         self.cluster.as_ref().map_or(1, |cluster| cluster.voters().len())
@@ -175,6 +250,11 @@ impl Config {
     pub fn own_voter(&self) -> Option<&Voter> {
         let voters = self.cluster.as_ref()?.voters();
         voters.iter().find(|voter| voter.node_id == self.node_id)
+    }
+
+    /// The least that a setting for the number of replicas counts as among three brokers or more.
+    pub fn grown_replicas(&self, key: &str) -> u16 {
+        if self.chosen.contains(&key) { 1 } else { 3 }
     }
 
     /// The defaults of a broker in a cluster of three.
@@ -187,6 +267,13 @@ impl Config {
 
     /// Sets the defaults that follow from other settings, except those that are set.
     pub fn derive_defaults(&mut self, is_set: impl Fn(&str) -> bool) {
+        let open = [
+            "node_id",
+            "default_replication_factor",
+            "groups.offsets_replication_factor",
+            "transactions.state_replication_factor",
+        ];
+        self.chosen = open.into_iter().filter(|key| is_set(key)).collect();
         if !is_set("default_replication_factor") {
             self.default_replication_factor = if self.voter_count() >= 3 { 3 } else { 1 };
         }
@@ -221,6 +308,21 @@ impl Config {
             let node_id = self.node_id;
             problems.push(("cluster", format!("a list that has this broker's node_id {node_id}")));
         }
+        let is_named = |seed: &Seed| seed.node_id.is_some() && self.chosen.contains(&"node_id");
+        match &self.join {
+            Some(_) if self.cluster.is_some() => {
+                problems.push(("join", "unset beside a cluster list".into()))
+            }
+            Some(seed) if self.peers.tls != PeerTls::Off && !is_named(seed) => {
+                let expected =
+                    "ID@HOST:PORT, with node_id set: certificates of brokers name their ids";
+                problems.push(("join", expected.into()));
+            }
+            _ => {}
+        }
+        if self.peer_advertise.as_ref().is_some_and(|it| it.port() == 0 || it.is_unspecified()) {
+            problems.push(("peer_advertise", "a host and port that brokers can connect to".into()));
+        }
         let listeners = [
             ("listen", &self.listen),
             ("peer_listen", &self.peer_listen),
@@ -241,6 +343,17 @@ impl Config {
                 "a host and port that clients can connect to, not 0.0.0.0, [::] or port 0".into(),
             ));
         }
+        let TlsConfig { certificate, authority, .. } = self.peers_tls();
+        if self.peers.tls != PeerTls::Off && certificate.and(authority).is_none() {
+            problems.push((
+                "peers.tls",
+                "off, unless tls.certificate and tls.authority are set".into(),
+            ));
+        }
+        if self.http.tls && self.tls.certificate.is_none() {
+            problems.push(("http.tls", "false, unless tls.certificate is set".into()));
+        }
+        problems.extend(self.check_kv().map(|lacks| ("kv_listen", lacks.into())));
         problems
     }
 }

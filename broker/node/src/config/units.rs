@@ -179,8 +179,11 @@ pub struct Voter {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cluster(Vec<Voter>);
 
+/// Most brokers in a list: each introduction carries it. More come by joining.
+const MOST_FOUNDERS: usize = 64;
+
 impl Cluster {
-    /// The voters in order of node id: from one to seven, with distinct ids and addresses.
+    /// The voters in order of node id: at least one, with distinct ids and addresses.
     pub fn voters(&self) -> &[Voter] {
         &self.0
     }
@@ -202,11 +205,40 @@ impl FromStr for Cluster {
             }
             voters.push(voter);
         }
-        if voters.len() > 7 {
+        if voters.len() > MOST_FOUNDERS {
             return Err(NotAValue);
         }
         voters.sort_by_key(|voter| voter.node_id);
         Ok(Cluster(voters))
+    }
+}
+
+/// A broker by which another one joins its cluster, written `host:port` or `1@host:port`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Seed {
+    /// Its id, which TLS needs to check its certificate.
+    pub node_id: Option<u32>,
+    /// Where it listens for other brokers.
+    pub address: HostPort,
+}
+
+impl FromStr for Seed {
+    type Err = NotAValue;
+
+    fn from_str(text: &str) -> Result<Seed, NotAValue> {
+        Ok(match text.split_once('@') {
+            Some((id, address)) => {
+                Seed { node_id: Some(parse_node_id(id)?), address: address.parse()? }
+            }
+            None => Seed { node_id: None, address: text.parse()? },
+        })
+    }
+}
+
+impl fmt::Display for Seed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.node_id.map_or(Ok(()), |id| write!(f, "{id}@"))?;
+        self.address.fmt(f)
     }
 }
 
@@ -284,6 +316,33 @@ macro_rules! words {
             }
         }
     };
+}
+
+words! {
+    /// Whether clients show a certificate.
+    ClientAuth {
+        /// They are not asked.
+        None = "none",
+        /// They may; those who do not are anonymous.
+        Requested = "requested",
+        /// They have to.
+        Required = "required"
+    }
+}
+
+words! {
+    /// TLS between brokers. Neighbouring steps work together, so a running cluster can take one
+    /// after the other.
+    PeerTls {
+        /// There is none.
+        Off = "off",
+        /// Others may come with it.
+        Accept = "accept",
+        /// This broker uses it, and others may still come without.
+        Dial = "dial",
+        /// Nothing else is spoken.
+        Require = "require"
+    }
 }
 
 words! {

@@ -5,30 +5,34 @@
 //! hands in ticks, what other brokers say, and requests; after each turn it calls [`Group::step`]
 //! and sends what [`Group::take_messages`] yields.
 
+use std::cmp::Ordering;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use synod_log::LogError;
 use synod_log::data_dir::Starts;
 use synod_log::key::PartitionKey;
 use synod_paxos::{
-    Ballot, Election, ElectionConfig, ElectionOutput, NodeId, Replica, ReplicaConfig, ReplicaSet,
-    Role,
+    Ballot, Election, ElectionConfig, ElectionOutput, Message, NodeId, Prepare, Replica,
+    ReplicaConfig, Role,
 };
 
 use super::open::OpenedMetadata;
 use super::publish::Publish;
 use super::registering::Registering;
 use super::requests::{Controller, Requests};
+use super::rosters::{KeepRoster, Rosters};
 use super::service::MetadataService;
 use crate::host::{Host, Load, Loaded};
 use crate::limits::{BROKER_TIMEOUT_TICKS, HEARTBEAT_TICKS};
-use crate::messages::{BrokerHeartbeat, ControlMessage, Incarnation, LinkedPeer};
+use crate::messages::{BrokerHeartbeat, ControlMessage, Incarnation, LinkedPeer, PartitionMessage};
 use crate::metadata::connectivity::{Connectivity, Report, Sighting};
 use crate::metadata::{
-    Ask, BrokerId, ControllerContext, ControllerRequest, IncarnationId, MetadataImage,
-    RegisterBroker, TopicId, named,
+    AdminError, Ask, BrokerId, ControllerContext, ControllerRequest, IncarnationId, MetadataImage,
+    RegisterBroker, Roster, TopicId, named,
 };
 use crate::partition::{Effects, Marks, Partition, PartitionError};
+use crate::planted::{PlantedBug, is_planted};
 use crate::state_log::{Now, Service};
 
 /// Partition of the metadata group's own log.
@@ -40,8 +44,7 @@ pub const METADATA_KEY: PartitionKey =
 pub struct GroupParts {
     pub opened: OpenedMetadata,
     pub replica: ReplicaConfig,
-    /// The group's voters: the brokers of the cluster.
-    pub voters: ReplicaSet,
+    pub keep_roster: KeepRoster,
     pub publish: Publish,
     pub context: Arc<ControllerContext>,
     /// This start of the broker.
@@ -57,7 +60,7 @@ pub struct GroupParts {
 #[derive(Debug)]
 pub struct Group {
     me: NodeId,
-    voters: ReplicaSet,
+    rosters: Rosters,
     replica: ReplicaConfig,
     partition: Partition,
     host: Host<MetadataService>,
@@ -74,20 +77,22 @@ pub struct Group {
 impl Group {
     pub fn new(parts: GroupParts) -> Group {
         let me = parts.replica.node;
-        assert!(parts.voters.is_voter(me), "every broker of the cluster votes on its metadata");
+        let rosters = Rosters::new(parts.context.roster.clone(), parts.keep_roster);
+        let mut connectivity = Connectivity::new(BrokerId(me.0), BROKER_TIMEOUT_TICKS);
+        connectivity.handle_roster(rosters.kept.clone());
         let promised = parts.opened.durable.promised;
         let election = Election::new(
             ElectionConfig {
                 heartbeat_ticks: HEARTBEAT_TICKS,
                 timeout_ticks: BROKER_TIMEOUT_TICKS,
-                ..ElectionConfig::new(me, parts.voters.clone(), parts.seed)
+                ..ElectionConfig::new(me, rosters.kept.replica_set(), parts.seed)
             },
             promised,
         );
         // Ids of a start must be none of an earlier one.
         let first_request = parts.registration.start.wrapping_shl(32);
         let service = MetadataService::new(
-            Connectivity::new(BrokerId(me.0), BROKER_TIMEOUT_TICKS),
+            connectivity,
             Requests::new(first_request),
             parts.publish,
             parts.context,
@@ -97,7 +102,7 @@ impl Group {
             me,
             partition: begin(parts.opened, &parts.replica),
             replica: parts.replica,
-            voters: parts.voters,
+            rosters,
             host: Host::new(service),
             election,
             told: (Role::Follower, promised),
@@ -119,6 +124,7 @@ impl Group {
         self.partition.tick(&|_| false, effects)?;
         let controller = self.controller();
         self.host.service_mut().handle_tick(controller);
+        self.tell_unheard();
         let has_controller = !matches!(controller, Controller::Unknown);
         let image = self.host.service().log().state();
         let registration = self.registering.handle_tick(image, has_controller)?;
@@ -136,12 +142,27 @@ impl Group {
         message: ControlMessage,
         effects: &mut Effects,
     ) -> Result<(), PartitionError> {
-        if from == self.me || !self.voters.is_voter(from) {
-            tracing::debug!(%from, "a message of no other broker of the cluster is dropped");
-            return Ok(());
-        }
         match message {
+            _ if from == self.me => {}
+            // Also of a broker that joined while this one was away.
+            ControlMessage::Roster { version, body } => {
+                match version.cmp(&self.rosters.kept.version) {
+                    Ordering::Less => self.tell_roster(from),
+                    Ordering::Equal => {}
+                    Ordering::Greater => Roster::decode(&body)
+                        .map_or(Ok(()), |it| self.handle_roster(&Arc::new(it)))?,
+                }
+            }
+            _ if !self.is_member(from) => tracing::debug!(%from, "a stranger's message is dropped"),
             ControlMessage::Heartbeat(heartbeat) => self.handle_heartbeat(from, heartbeat),
+            ControlMessage::Candidacy { roster, prepare } => {
+                self.handle_candidacy(from, roster, prepare, effects)?
+            }
+            ControlMessage::Partition(PartitionMessage {
+                key: METADATA_KEY,
+                message: Message::Prepare(prepare),
+                ..
+            }) => self.handle_candidacy(from, 0, prepare, effects)?,
             ControlMessage::Partition(it) if it.key == METADATA_KEY => {
                 self.partition.handle_message(from, it, effects)?;
             }
@@ -164,17 +185,87 @@ impl Group {
         Ok(())
     }
 
+    fn is_member(&self, node: NodeId) -> bool {
+        self.rosters.kept.member(BrokerId(node.0)).is_some()
+    }
+
+    fn exchanges_heartbeats(&self, node: NodeId) -> bool {
+        node != self.me && [self.me, node].iter().any(|it| self.rosters.kept.is_hub(BrokerId(it.0)))
+    }
+
+    fn handle_candidacy(
+        &mut self,
+        from: NodeId,
+        roster: u64,
+        prepare: Prepare,
+        effects: &mut Effects,
+    ) -> Result<(), PartitionError> {
+        if roster != self.rosters.kept.version {
+            self.tell_roster(from);
+            return Ok(());
+        }
+        let message = PartitionMessage {
+            key: METADATA_KEY,
+            message: Message::Prepare(prepare),
+            payload: Vec::new(),
+            is_checked: true,
+            producers: Bytes::new(),
+        };
+        self.partition.handle_message(from, message, effects)
+    }
+
+    fn handle_roster(&mut self, roster: &Arc<Roster>) -> Result<(), PartitionError> {
+        if self.rosters.keep(roster)? {
+            let voters: Vec<u32> = roster.voters.iter().map(|it| it.number()).collect();
+            tracing::info!(brokers = roster.members.len(), ?voters, "the cluster has changed");
+            self.tell_role();
+            let set = match self.partition.replica().replica_set() {
+                Some(old) if is_planted(PlantedBug::OldVotersDecide) => old.clone(),
+                _ => roster.replica_set(),
+            };
+            self.election.handle_set(set);
+            Arc::make_mut(&mut self.host.service_mut().connectivity).handle_roster(roster.clone());
+        }
+        Ok(())
+    }
+
+    fn tell_roster(&mut self, to: NodeId) {
+        self.host.service_mut().out.push((to, self.rosters.message()));
+    }
+
+    /// Whoever sends no heartbeats may not know that it should.
+    fn tell_unheard(&mut self) {
+        let (connectivity, roster) = (&self.host.service().connectivity, &self.rosters.kept);
+        if roster.version > 0 && connectivity.tick().is_multiple_of(BROKER_TIMEOUT_TICKS.into()) {
+            let expected =
+                roster.ids().map(|id| NodeId(id.0)).filter(|it| self.exchanges_heartbeats(*it));
+            let unheard: Vec<_> =
+                expected.filter(|it| connectivity.steady_ticks(BrokerId(it.0)) == 0).collect();
+            unheard.into_iter().for_each(|node| self.tell_roster(node));
+        }
+    }
+
+    /// Whether this broker leads with a roster that another has followed. It proposes nothing.
+    fn is_outdated(&self) -> bool {
+        let newest =
+            self.image().roster().map_or(0, |it| it.version).max(self.rosters.kept.version);
+        matches!(self.partition.role(), Role::Leader { .. }) && self.rosters.stood_with < newest
+    }
+
     fn handle_heartbeat(&mut self, from: NodeId, heartbeat: BrokerHeartbeat) {
         let BrokerHeartbeat { election, hears, linked, incarnation, metadata_end, .. } = heartbeat;
-        let is_voter = |node: &NodeId| self.voters.is_voter(*node);
         let report = Report {
             start: incarnation.start,
             incarnation: IncarnationId(incarnation.random),
             metadata_end,
-            hears: hears.iter().filter(|it| is_voter(it)).map(|it| BrokerId(it.0)).collect(),
+            hears: hears
+                .iter()
+                .filter(|it| self.is_member(**it))
+                .map(|it| BrokerId(it.0))
+                .collect(),
             linked: linked
                 .into_iter()
-                .filter(|it| is_voter(&NodeId(it.node)))
+                .filter(|it| self.is_member(NodeId(it.node)))
                 .map(|LinkedPeer { node, random, metadata_end }| {
                     let incarnation = IncarnationId(random);
                     (BrokerId(node), Sighting { incarnation, metadata_end })
@@ -250,8 +341,9 @@ impl Group {
 
     /// Why the cluster does not take this start of the broker, if it does not: a later start, or a
     /// copy, is registered under its number.
-    pub fn refusal(&self) -> Option<&crate::metadata::AdminError> {
-        self.registering.refusal()
+    pub fn refusal(&self) -> Option<AdminError> {
+        let released = || AdminError::released(BrokerId(self.me.0));
+        (!self.is_member(self.me)).then(released).or_else(|| self.registering.refusal().cloned())
     }
 
     /// Closes the metadata log.
@@ -274,12 +366,22 @@ impl Group {
             let registration = self.registering.hurry(image)?;
             registration.into_iter().for_each(|it| self.host.service_mut().requests.add(it));
         }
+        if let Some(roster) =
+            self.image().roster().filter(|it| it.version > self.rosters.kept.version)
+        {
+            // Nothing is in flight just after a decision: nobody loses an answer by a new ballot.
+            self.handle_roster(&roster.clone())?;
+            self.elect(effects)?;
+            self.host.follow(&mut self.partition, now)?;
+        }
         // Relieved of all else, it no longer speaks as a leader: another is elected at once.
         let me = BrokerId(self.me.0);
         self.leaving |= self.stopping && self.image().broker(me).is_some_and(|it| it.lost);
         let controller = self.controller();
         self.host.service_mut().control(controller);
-        self.host.propose(&mut self.partition, now, effects)?;
+        if !self.is_outdated() {
+            self.host.propose(&mut self.partition, now, effects)?;
+        }
         self.collect(effects);
         Ok(())
     }
@@ -308,15 +410,19 @@ impl Group {
         self.tell_role();
         while let Some(output) = self.election.poll_output() {
             match output {
+                ElectionOutput::Heartbeat { to, .. } if !self.exchanges_heartbeats(to) => {}
                 ElectionOutput::Heartbeat { to, heartbeat } => {
-                    let heartbeat = self.heartbeat(heartbeat);
+                    let heartbeat = self.heartbeat(to, heartbeat);
                     let out = &mut self.host.service_mut().out;
                     out.push((to, ControlMessage::Heartbeat(heartbeat)));
                 }
                 ElectionOutput::Campaign { .. } if self.leaving || self.partition.has_ended() => {}
                 ElectionOutput::Campaign { ballot } => {
                     tracing::info!(%ballot, "standing for election to lead the metadata group");
-                    self.partition.appoint(ballot, self.voters.clone(), effects)?;
+                    self.partition.appoint(ballot, self.rosters.kept.replica_set(), effects)?;
+                    if self.partition.ballot() == ballot {
+                        self.rosters.stood_with = self.rosters.kept.version;
+                    }
                     self.tell_role();
                 }
             }
@@ -332,24 +438,31 @@ impl Group {
         }
     }
 
-    fn heartbeat(&self, mut election: synod_paxos::Heartbeat) -> BrokerHeartbeat {
+    fn heartbeat(&self, to: NodeId, mut election: synod_paxos::Heartbeat) -> BrokerHeartbeat {
         // A leader whose followers do not answer is none, whatever it hears.
         let unanswered = matches!(self.told.0, Role::Leader { quorum: false, .. });
         // So is one that cannot write: others may have space.
         let is_full = self.partition.is_short();
-        let gives_up = self.leaving || self.partition.has_ended() || is_full;
+        let gives_up = self.leaving || self.partition.has_ended() || is_full || self.is_outdated();
         let service = self.host.service();
         if unanswered || gives_up || service.supervisor.is_yielding() {
             election.quorum = false;
             election.follows = election.follows.filter(|ballot| ballot.node != self.me);
         }
-        let hears = service.connectivity.heard().map(|broker| NodeId(broker.0)).collect();
         let peer = |(broker, it): (BrokerId, Sighting)| LinkedPeer {
             node: broker.0,
             random: it.incarnation.0,
             metadata_end: it.metadata_end,
         };
-        let linked = service.connectivity.linked().map(peer).collect();
+        // Only a hub may come to judge links. The others need to know that they are heard.
+        let (connectivity, receiver) = (&service.connectivity, BrokerId(to.0));
+        let (hears, linked) = match connectivity.is_hub(receiver) {
+            true => (
+                connectivity.heard().map(|it| NodeId(it.0)).collect(),
+                connectivity.linked().map(peer).collect(),
+            ),
+            false => (Vec::from_iter(connectivity.is_heard(receiver).then_some(to)), Vec::new()),
+        };
         let incarnation = self.registering.incarnation();
         let metadata_end = service.log().end();
         BrokerHeartbeat { election, hears, linked, incarnation, metadata_end, progress: 0 }
@@ -367,7 +480,15 @@ impl Group {
     fn collect(&mut self, effects: &mut Effects) {
         let out = &mut self.host.service_mut().out;
         for outgoing in effects.messages.extract_if(.., |it| it.message.key == METADATA_KEY) {
-            out.push((outgoing.to, ControlMessage::Partition(outgoing.message)));
+            let message = match (&outgoing.message.message, self.rosters.stood_with) {
+                // It has waited for the disk, and may be of an earlier roster.
+                (Message::Prepare(it), _) if it.ballot != self.partition.ballot() => continue,
+                (Message::Prepare(it), roster @ 1..) => {
+                    ControlMessage::Candidacy { roster, prepare: it.clone() }
+                }
+                _ => ControlMessage::Partition(outgoing.message),
+            };
+            out.push((outgoing.to, message));
         }
         // Nobody appoints the group's leader; a campaign in a stale round is followed by another.
         effects.resignations.retain(|resignation| resignation.key != METADATA_KEY);

@@ -10,8 +10,10 @@ use synod_log::{Log, LogError};
 use synod_wire::batch::Batches;
 
 use crate::messages::Incarnation;
+use crate::metadata::MetadataImage;
 use crate::metadata::MetadataRecord;
 use crate::state_log::batches::decode;
+use crate::state_log::{StateError, StateMachine};
 
 /// Bytes that are read at a time.
 const READ_SIZE: usize = 1 << 20;
@@ -63,4 +65,23 @@ fn note(known: &mut BTreeMap<u32, Incarnation>, value: &[u8]) {
         }
         _ => {}
     }
+}
+
+/// The fold of all that a log holds, decided or not: what a cluster has that goes on with it alone.
+///
+/// # Errors
+/// Some of it cannot be read or folded.
+pub fn fold_all(log: &Log) -> Result<MetadataImage, StateError> {
+    let (mut image, mut from) = (MetadataImage::default(), log.start());
+    while from < log.end() {
+        let slice = log.view().read(from, READ_SIZE, true, log.end())?;
+        from = slice.next_offset.max(from + 1);
+        for batch in slice.batches.into_iter().flat_map(Batches::new) {
+            let (base, records) = decode(&batch?)?;
+            for (offset, record) in (base..).zip(&records) {
+                image.apply(offset, &MetadataImage::decode(record)?)?;
+            }
+        }
+    }
+    Ok(image)
 }

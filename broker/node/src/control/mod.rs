@@ -14,8 +14,10 @@ mod registering;
 mod released;
 mod reopening;
 mod requests;
+mod rosters;
 mod served;
 mod service;
+mod steward;
 mod supervisor;
 #[cfg(test)]
 mod tests;
@@ -35,10 +37,11 @@ use crate::state_log::Now;
 #[cfg(any(test, feature = "simulator"))]
 pub use crate::state_log::batches::decode;
 pub use group::{Group, GroupParts, METADATA_KEY};
-pub use known::known_starts;
+pub use known::{fold_all, known_starts};
 pub use open::{MetadataConfig, OpenedMetadata, open_metadata};
 pub use publish::Publish;
 use reopening::Reopening;
+pub use rosters::KeepRoster;
 
 /// The metadata group, whose log is opened anew when it had to stop; lives on one shard.
 #[derive(Debug)]
@@ -98,7 +101,7 @@ impl Control {
         self.group.handle_tick(effects)?;
         self.reopening.handle_tick();
         match self.group.refusal() {
-            Some(refusal) => Err(PartitionError::Refused(refusal.clone())),
+            Some(refusal) => Err(PartitionError::Refused(refusal)),
             None => Ok(()),
         }
     }

@@ -121,7 +121,7 @@ impl Registering {
 }
 
 /// Whether a note was taken; a full disk may take it later.
-fn is_noted(result: io::Result<()>) -> Result<bool, PartitionError> {
+pub(super) fn is_noted(result: io::Result<()>) -> Result<bool, PartitionError> {
     match result {
         Ok(()) => Ok(true),
         Err(error) if error.kind() == ErrorKind::StorageFull => Ok(false),

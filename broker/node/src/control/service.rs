@@ -11,6 +11,7 @@ use super::publish::Publish;
 use super::released::{Origin, Released};
 use super::requests::{Controller, Out, Requests};
 use super::served::{Known, Served};
+use super::steward::Steward;
 use super::supervisor::Supervisor;
 use crate::limits::CONTROL_BODY_SIZE;
 use crate::messages::ControlMessage;
@@ -54,7 +55,7 @@ impl MetadataService {
             log: StateLog::new(Fold::default()),
             led_round: None,
             connectivity: Arc::new(connectivity),
-            supervisor: Supervisor::new(context.replacement_delay),
+            supervisor: Supervisor::default(),
             requests,
             served: Served::default(),
             released: Released::default(),
@@ -69,6 +70,10 @@ impl MetadataService {
     pub(super) fn handle_tick(&mut self, controller: Controller) {
         Arc::make_mut(&mut self.connectivity).handle_tick();
         self.supervisor.handle_tick();
+        // A controller that merely stands again, with another roster, goes on where it was.
+        if matches!(controller, Controller::There(_)) {
+            self.supervisor.steward = Steward::default();
+        }
         self.served.handle_tick();
         self.requests.handle_tick(controller, &mut self.out);
     }
@@ -80,7 +85,7 @@ impl MetadataService {
             self.submit(ask, Origin::Own(id));
         }
         if self.has_begun() {
-            self.supervisor.supervise(&mut self.log, &self.connectivity);
+            self.supervisor.supervise(&mut self.log, &self.connectivity, &self.context);
         }
     }
 

@@ -1,23 +1,18 @@
 //! The controller's watch over brokers and leaders, while this broker leads the metadata group.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::time::Duration;
 
-use crate::limits::REPLICA_TICK;
+use super::steward::Steward;
 use crate::metadata::connectivity::Connectivity;
-use crate::metadata::controller::{Resignations, drain, failover, should_yield};
+use crate::metadata::controller::{Resignations, failover, should_yield};
 use crate::metadata::pacing::Pacing;
 use crate::metadata::request::{Resign, ResignReason, Resigned};
-use crate::metadata::{Ask, BrokerId, MetadataImage, MetadataRecord, TopicId};
+use crate::metadata::{Ask, ControllerContext, MetadataImage, MetadataRecord, TopicId};
 use crate::state_log::StateLog;
 
 /// A resignation holds for this long unless it is said again.
 const RESIGNATION_TICKS: u64 = 40;
-
-/// Drained and silent brokers are looked at this often: each second.
-const DRAIN_TICKS: u64 = 20;
 
 /// What the controller remembers of what it did and heard. Drive it with ticks and decided records.
 #[derive(Debug, Default)]
@@ -27,11 +22,7 @@ pub(super) struct Supervisor {
     resignations: Resignations,
     /// Something may have changed since the last look.
     due: bool,
-    /// When drained and silent brokers are looked at next.
-    drain_tick: u64,
-    /// Since when this controller has seen brokers lost, and after how long they are replaced.
-    lost_since: BTreeMap<BrokerId, u64>,
-    replacement_ticks: Option<u64>,
+    pub(super) steward: Steward,
     /// Records of a failover are on their way.
     under_way: Arc<AtomicBool>,
     /// Another broker would be the better controller.
@@ -39,11 +30,6 @@ pub(super) struct Supervisor {
 }
 
 impl Supervisor {
-    pub(super) fn new(replacement_delay: Option<Duration>) -> Supervisor {
-        let ticks = |delay: Duration| delay.as_millis().div_ceil(REPLICA_TICK.as_millis()) as u64;
-        Supervisor { replacement_ticks: replacement_delay.map(ticks), ..Supervisor::default() }
-    }
-
     pub(super) fn handle_tick(&mut self) {
         self.tick += 1;
         self.pacing.handle_tick();
@@ -52,6 +38,7 @@ impl Supervisor {
 
     /// A record was decided while this broker leads.
     pub(super) fn handle_decided(&mut self, record: &MetadataRecord) {
+        self.steward.handle_decided(record);
         match record {
             MetadataRecord::Appointed { topic, partition, .. } => {
                 self.pacing.note_appointed(topic.partition(*partition));
@@ -61,14 +48,16 @@ impl Supervisor {
             // It begins a round as well, but because somebody wants it: the next leader that fails
             // is replaced at once.
             MetadataRecord::ReplicasChanged { .. } => self.due = true,
-            MetadataRecord::BrokerLost { broker, .. } => self.pacing.note_lost(*broker),
+            MetadataRecord::BrokerLost { broker, .. } => {
+                self.pacing.note_lost(*broker);
+                self.due = true;
+            }
             _ => {}
         }
     }
 
     pub(super) fn handle_lost_leadership(&mut self) {
         self.resignations.clear();
-        self.lost_since.clear();
         self.under_way = Arc::default();
         self.yielding = false;
     }
@@ -86,6 +75,8 @@ impl Supervisor {
             Ask::ReturnLeadership(nominated) => nominated
                 .partitions
                 .retain(|it| self.pacing.is_quiet(it.topic.partition(it.partition))),
+            Ask::NoteSizes(sizes) => self.steward.handle_sizes(sizes),
+            Ask::Operate(it) => it.survey = self.steward.survey(),
             Ask::ShutDown(it) => self.pacing.note_leaving(it.broker, it.incarnation),
             _ => {}
         }
@@ -106,24 +97,12 @@ impl Supervisor {
         }
     }
 
-    /// Brokers that have been lost for so long that others are to take their place.
-    fn abandoned(&mut self, image: &MetadataImage) -> BTreeSet<BrokerId> {
-        let lost: BTreeSet<BrokerId> =
-            image.brokers().filter(|broker| broker.lost).map(|broker| broker.id).collect();
-        self.lost_since.retain(|broker, _| lost.contains(broker));
-        for broker in lost {
-            self.lost_since.entry(broker).or_insert(self.tick);
-        }
-        let Some(patience) = self.replacement_ticks else { return BTreeSet::new() };
-        let is_over = |since: u64| self.tick - since >= patience;
-        self.lost_since.iter().filter(|(_, since)| is_over(**since)).map(|(id, _)| *id).collect()
-    }
-
     /// Proposes what the state of the cluster asks for, if anything.
     pub(super) fn supervise(
         &mut self,
         log: &mut StateLog<MetadataImage>,
         connectivity: &Connectivity,
+        context: &ControllerContext,
     ) {
         if !self.due || self.under_way.load(Relaxed) {
             return;
@@ -141,10 +120,8 @@ impl Supervisor {
             resigned.until_tick > tick && known.is_some_and(|known| resigned.is_of(known))
         });
         let mut records = failover(image, connectivity, &self.pacing, &self.resignations);
-        if records.is_empty() && tick >= self.drain_tick {
-            self.drain_tick = tick + DRAIN_TICKS;
-            let abandoned = self.abandoned(image);
-            records = drain(image, connectivity, &abandoned);
+        if records.is_empty() {
+            records = self.steward.look(tick, image, connectivity, context);
         }
         if records.is_empty() {
             return;
@@ -190,6 +167,6 @@ fn report(records: &[MetadataRecord]) {
         tracing::info!(appointments, "new leaders are appointed");
     }
     if moves > 0 {
-        tracing::info!(partitions = moves, "replicas of drained and silent brokers are replaced");
+        tracing::info!(partitions = moves, "partitions get other replicas");
     }
 }

@@ -79,12 +79,6 @@ impl<K: Ord + Hash + Clone, V: Clone> SharedMap<K, V> {
         self.buckets.iter().flat_map(|bucket| bucket.iter())
     }
 
-    /// All entries as they are now, whatever becomes of the map meanwhile.
-    pub fn entries(&self) -> impl Iterator<Item = (K, V)> + use<K, V> {
-        let buckets = Arc::clone(&self.buckets);
-        (0..buckets.len()).flat_map(move |index| BTreeMap::clone(&buckets[index]))
-    }
-
     fn place<Q: Hash + ?Sized>(&self, key: &Q) -> Option<usize> {
         let mask = self.buckets.len().checked_sub(1)?;
         let mut hasher = Fnv(0xcbf2_9ce4_8422_2325);

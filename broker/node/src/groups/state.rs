@@ -7,7 +7,7 @@ use synod_wire::Str;
 
 use super::record::{CommittedOffset, GroupRecord, StoredGroup, TopicPartition};
 use super::shared_map::SharedMap;
-use crate::state_log::{EncodedRecord, Parts, StateError, StateMachine};
+use crate::state_log::{EncodedRecord, StateError, StateMachine};
 
 /// The groups of one partition of the offsets topic. Cheap to clone.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -16,17 +16,6 @@ pub struct GroupsState {
     newest_ms: i64,
     /// Groups with offsets that wait for the transaction of a producer, by its id.
     waiting: SharedMap<i64, BTreeSet<Str>>,
-}
-
-/// A part of what is decided about a group.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum GroupPart {
-    /// Its generation with its members.
-    Members,
-    /// One committed offset.
-    Offset(TopicPartition),
-    /// An offset that waits for the transaction of a producer.
-    Pending((TopicPartition, i64)),
 }
 
 /// What is decided about one group. There is something, or the group is not in the state.
@@ -110,8 +99,6 @@ impl GroupsState {
 impl StateMachine for GroupsState {
     type Record = GroupRecord;
 
-    type Part = (Str, GroupPart);
-
     fn apply(&mut self, _: u64, record: &GroupRecord) -> Result<(), StateError> {
         match record {
             GroupRecord::Committed { group, partition, offset } => {
@@ -154,34 +141,5 @@ impl StateMachine for GroupsState {
 
     fn decode(record: &EncodedRecord) -> Result<GroupRecord, StateError> {
         GroupRecord::decode(record)
-    }
-
-    /// Each record stands for itself, so a fold may begin anywhere.
-    fn parts(&self) -> Parts<Self::Part> {
-        Box::new(self.groups.entries().flat_map(|(id, facts)| {
-            let offsets =
-                facts.offsets.entries().map(|(partition, _)| GroupPart::Offset(partition));
-            let pending = facts.pending.entries().map(|(key, _)| GroupPart::Pending(key));
-            let parts = std::iter::once(GroupPart::Members).chain(offsets).chain(pending);
-            parts.map(move |part| (id.clone(), part))
-        }))
-    }
-
-    fn restate(&self, (id, part): &Self::Part) -> Vec<GroupRecord> {
-        let Some(facts) = self.group(id) else { return Vec::new() };
-        let group = id.clone();
-        let record = match part {
-            GroupPart::Members => {
-                facts.stored.clone().map(|stored| GroupRecord::Group { group, stored })
-            }
-            GroupPart::Offset(partition) => facts.offsets.get(partition).cloned().map(|offset| {
-                GroupRecord::Committed { group, partition: partition.clone(), offset }
-            }),
-            GroupPart::Pending(key) => facts.pending.get(key).cloned().map(|offset| {
-                let ((partition, producer_id), offset) = (key.clone(), Some(offset));
-                GroupRecord::Pending { group, partition, producer_id, offset }
-            }),
-        };
-        record.into_iter().collect()
     }
 }

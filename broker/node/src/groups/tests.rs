@@ -5,7 +5,6 @@ mod joining;
 mod moves;
 mod offsets;
 mod schedules;
-mod snapshots;
 mod statics;
 
 use std::sync::Arc;

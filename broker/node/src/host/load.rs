@@ -10,8 +10,8 @@ use synod_wire::batch::Batches;
 
 use crate::metadata::named;
 use crate::partition::PartitionView;
-use crate::state_log::batches::decode;
-use crate::state_log::{EncodedRecord, Fold, StateError, StateMachine};
+use crate::state_log::batches::{Run, runs};
+use crate::state_log::{Fold, StateError, StateMachine, step_size};
 
 /// Bytes that are read at a time on another thread.
 const LOAD_SIZE: usize = 1 << 20;
@@ -43,12 +43,10 @@ impl Loaded {
 /// sees the error.
 fn load<S: StateMachine>(view: &PartitionView, mut fold: Fold<S>) -> Fold<S> {
     while fold.end() < view.high_watermark() {
-        let batches = read(view, fold.end(), LOAD_SIZE).map_err(StateError::from);
+        let batches = read(view, fold.end(), step_size(LOAD_SIZE)).map_err(StateError::from);
         let folded = batches.and_then(|batches| {
             let mut batches = batches.into_iter();
-            batches.try_for_each(|bytes| {
-                each_batch(bytes, |base, records| fold.apply(base, records, drop))
-            })
+            batches.try_for_each(|bytes| each_run(bytes, |run| fold.apply_run(&run)))
         });
         if let Err(error) = folded {
             tracing::debug!(partition = %named(view.key()), %error, "not all could be folded");
@@ -76,13 +74,12 @@ pub(super) enum ReadError {
 }
 
 /// Decodes batches that lie back to back.
-pub(super) fn each_batch(
+pub(super) fn each_run(
     bytes: Bytes,
-    mut handle: impl FnMut(u64, &[EncodedRecord]) -> Result<(), StateError>,
+    mut handle: impl FnMut(Run) -> Result<(), StateError>,
 ) -> Result<(), StateError> {
     for batch in Batches::new(bytes) {
-        let (base, records) = decode(&batch?)?;
-        handle(base, &records)?;
+        runs(&batch?)?.into_iter().try_for_each(&mut handle)?;
     }
     Ok(())
 }

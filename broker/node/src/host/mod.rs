@@ -21,7 +21,7 @@ use crate::metadata::named;
 use crate::partition::{AppendError, Effects, Partition, PartitionError};
 use crate::planted::{PlantedBug, is_planted};
 use crate::state_log::batches::encode;
-use crate::state_log::{Fold, NotDone, Now, Service, StateMachine};
+use crate::state_log::{Fold, NotDone, Now, Service, StateMachine, step_size};
 
 use load::ReadError;
 pub use load::{Load, Loaded};
@@ -89,9 +89,9 @@ impl<S: Service> Host<S> {
         }
         self.fold_decided(partition)?;
         // What an interrupted time of leading left in the log is decided before more is proposed.
-        let is_settled = self.service.log().end() == partition.replica().log_end()
+        let is_folded = self.service.log().end() == partition.replica().log_end()
             || is_planted(PlantedBug::BegunTooEarly);
-        let Some(round) = leading.filter(|_| self.round.is_none() && is_settled) else {
+        let Some(round) = leading.filter(|_| self.round.is_none() && is_folded) else {
             return Ok(false);
         };
         if !self.service.log().state().is_whole() {
@@ -117,7 +117,7 @@ impl<S: Service> Host<S> {
             if end.max(start) >= decided_end {
                 break;
             }
-            let batches = match load::read(partition.view(), end.max(start), READ_SIZE) {
+            let batches = match load::read(partition.view(), end.max(start), step_size(READ_SIZE)) {
                 Ok(batches) => batches,
                 // The others have it: what is folded so far holds, and goes on once it is repaired.
                 Err(ReadError::Log(LogError::Corrupt { offsets, .. }))
@@ -141,7 +141,7 @@ impl<S: Service> Host<S> {
                 break;
             }
             for bytes in batches {
-                load::each_batch(bytes, |base, records| self.service.handle_decided(base, records))
+                load::each_run(bytes, |run| self.service.handle_run(&run))
                     .map_err(PartitionError::State)?;
             }
             if self.round.is_none() && self.service.log().end() < decided_end {

@@ -35,7 +35,7 @@ pub(crate) fn image(name: &str) -> MetadataImage {
         leader,
         round: 1,
     });
-    let formed = MetadataRecord::ClusterFormed { cluster_id: "c".into() };
+    let formed = MetadataRecord::ClusterFormed { cluster_id: "c".into(), version: 0 };
     let created = MetadataRecord::TopicCreated { topic, name: name.into() };
     let mut image = MetadataImage::default();
     for record in [formed, created].into_iter().chain(partitions) {
@@ -86,7 +86,7 @@ impl World {
     }
 
     /// Lets all come to rest, several times over: answers lead to new proposals.
-    fn settle(&mut self) {
+    fn quiesce(&mut self) {
         for _ in 0..20 {
             self.step();
             self.cluster.run(1);
@@ -102,10 +102,10 @@ impl World {
         answer
     }
 
-    fn settled(&mut self, broker: usize, name: &str, by: u64) -> Result<u64, Refusal> {
-        self.settle();
+    fn answered(&mut self, broker: usize, name: &str, by: u64) -> Result<u64, Refusal> {
+        self.quiesce();
         let answer = self.add(broker, name, by);
-        self.settle();
+        self.quiesce();
         answer.try_recv().expect("answered")
     }
 
@@ -120,19 +120,19 @@ fn the_leader_serves_and_the_next_one_goes_on() {
     let mut world = World::new();
     let early = world.add(0, "a", 1);
     assert!(early.try_recv().is_err(), "it waits until the service begins");
-    assert_eq!(world.settled(0, "a", 1), Ok(2));
+    assert_eq!(world.answered(0, "a", 1), Ok(2));
     assert_eq!(early.try_recv().expect("told"), Ok(1));
-    assert_eq!(world.settled(0, "a", 3), Ok(5));
-    assert_eq!(world.settled(1, "a", 1), Err(Refusal::Unserved(Unserved::NotLeading)));
+    assert_eq!(world.answered(0, "a", 3), Ok(5));
+    assert_eq!(world.answered(1, "a", 1), Err(Refusal::Unserved(Unserved::NotLeading)));
     world.cluster.appoint(2);
     let early = world.add(1, "a", 0);
     assert!(early.try_recv().is_err(), "it waits until this one leads");
-    assert_eq!(world.settled(1, "a", 1), Ok(6));
+    assert_eq!(world.answered(1, "a", 1), Ok(6));
     assert_eq!(early.try_recv().expect("told"), Ok(5));
-    assert_eq!(world.settled(0, "a", 1), Err(Refusal::Unserved(Unserved::NotLeading)));
+    assert_eq!(world.answered(0, "a", 1), Err(Refusal::Unserved(Unserved::NotLeading)));
     world.cluster.nodes[1].crash();
     world.cluster.appoint(3);
-    assert_eq!(world.settled(2, "a", 0), Ok(6));
+    assert_eq!(world.answered(2, "a", 0), Ok(6));
 }
 
 #[test]
@@ -140,21 +140,21 @@ fn a_log_stays_short_and_whoever_was_away_goes_on_from_a_snapshot() {
     set_small_log_size(2_000);
     let mut world = World::new();
     for name in ["x", "y", "z"] {
-        assert_eq!(world.settled(0, name, 7), Ok(7));
+        assert_eq!(world.answered(0, name, 7), Ok(7));
     }
     world.cluster.nodes[2].crash();
     for count in 1..=300 {
-        assert_eq!(world.settled(0, "a", 1), Ok(count));
+        assert_eq!(world.answered(0, "a", 1), Ok(count));
     }
     let starts = world.log_starts();
     assert!(starts.len() == 2 && starts.iter().all(|start| *start > 100), "{starts:?}");
     world.cluster.nodes[2].start();
     world.cluster.appoint(1);
-    world.settle();
+    world.quiesce();
     world.cluster.appoint(3);
-    assert_eq!(world.settled(2, "a", 0), Ok(300));
+    assert_eq!(world.answered(2, "a", 0), Ok(300));
     for name in ["x", "y", "z"] {
-        assert_eq!(world.settled(2, name, 0), Ok(7), "{name} was in the snapshots alone");
+        assert_eq!(world.answered(2, name, 0), Ok(7), "{name} was in the snapshots alone");
     }
 }
 
@@ -210,7 +210,7 @@ fn run_seed(seed: u64) {
         history.hear();
     }
     let leader = heal(&mut world.cluster, &mut random);
-    let sum = world.settled(leader as usize - 1, "a", 0).expect("it leads");
+    let sum = world.answered(leader as usize - 1, "a", 0).expect("it leads");
     history.hear();
     let possible = history.added..=history.added + history.unknown;
     assert!(possible.contains(&sum), "{sum} is none of {possible:?}");

@@ -18,6 +18,7 @@ use crate::state_log::{Fold, Now, Request, StateLog, TopicService, Unserved};
 /// A kind of state, and the topic whose partitions are its logs.
 pub struct Kind {
     topic: &'static str,
+    has_standbys: bool,
     host: Box<dyn Fn(PartitionKey, u64) -> Box<dyn Hosted> + Send>,
 }
 
@@ -31,7 +32,12 @@ impl Kind {
             let service = serve(key, StateLog::new(Fold::new(start)));
             Box::new(Host::new(service)) as Box<dyn Hosted>
         };
-        Kind { topic, host: Box::new(host) }
+        Kind { topic, has_standbys: false, host: Box::new(host) }
+    }
+
+    /// Followers fold the log, too, so that a large state is served at once after a failover.
+    pub fn with_standbys(self) -> Kind {
+        Kind { has_standbys: true, ..self }
     }
 }
 
@@ -155,7 +161,7 @@ pub struct Hosts {
     kinds: Vec<Kind>,
     /// Partitions of this shard that are logs of some kind, by its index.
     keys: BTreeMap<PartitionKey, usize>,
-    /// Of those that this broker leads.
+    /// Of those that this broker leads, or stands by for.
     slots: BTreeMap<PartitionKey, Slot>,
     /// Topics deleted since the services last heard of any.
     deleted: BTreeSet<Uuid>,
@@ -173,7 +179,8 @@ struct Early {
 
 #[derive(Debug)]
 struct Slot {
-    round: u32,
+    /// The round in which the replica leads.
+    round: Option<u32>,
     /// `None`: its log cannot be folded in this round.
     host: Option<Box<dyn Hosted>>,
 }
@@ -300,17 +307,21 @@ impl Hosts {
         for (key, kind) in &self.keys {
             let mut partition = partitions.partition_mut(*key);
             let round = partition.as_ref().and_then(|it| it.view().leading_round());
-            if self.slots.get(key).is_some_and(|slot| Some(slot.round) != round)
+            let stands_by = self.kinds[*kind].has_standbys && partition.is_some();
+            let is_wanted = stands_by || round.is_some();
+            let goes_on = |slot: &Slot| slot.round == round || (stands_by && slot.host.is_some());
+            if self.slots.get(key).is_some_and(|slot| !is_wanted || !goes_on(slot))
                 && let Some(slot) = self.slots.remove(key)
             {
                 tracing::debug!(partition = %named(*key), slot.round, "serves its state no more");
                 slot.stop(Unserved::NotLeading);
             }
-            let (Some(partition), Some(round)) = (&mut partition, round) else { continue };
+            let (Some(partition), true) = (&mut partition, is_wanted) else { continue };
             let slot = self.slots.entry(*key).or_insert_with(|| {
                 let host = (self.kinds[*kind].host)(*key, partition.view().log().start());
                 Slot { round, host: Some(host) }
             });
+            slot.round = round;
             let Some(host) = &mut slot.host else { continue };
             if !deleted.is_empty() {
                 host.handle_deleted_topics(&deleted);

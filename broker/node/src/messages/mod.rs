@@ -4,7 +4,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use synod_log::identity::Start;
 use synod_log::key::PartitionKey;
-use synod_paxos::{Heartbeat, Message, NodeId};
+use synod_paxos::{Heartbeat, Message, NodeId, Prepare};
 
 pub mod serde_forms;
 
@@ -64,6 +64,11 @@ pub enum ControlMessage {
     LagAnswer(Vec<LagTold>),
     /// Which replicas lag, as far as the sender knows.
     Standing(Standing),
+    /// The metadata group's `Prepare`, of a ballot with the voters of this roster. Under the first
+    /// roster it travels as any other message.
+    Candidacy { roster: u64, prepare: Prepare },
+    /// The newest roster that the sender knows to be decided.
+    Roster { version: u64, body: Bytes },
 }
 
 /// Which replicas are not in sync: of the sender's own those that are out of service, and the
@@ -112,6 +117,18 @@ pub struct LagTold {
 }
 
 impl ControlMessage {
+    /// Whether only brokers understand it that know how a cluster grows.
+    pub fn is_of_growth(&self) -> bool {
+        match self {
+            ControlMessage::Partition(it) => {
+                matches!(it.message, Message::Learn(_) | Message::Learned(_))
+            }
+            other => {
+                matches!(other, ControlMessage::Candidacy { .. } | ControlMessage::Roster { .. })
+            }
+        }
+    }
+
     /// Whether it is about lag, of groups or replicas, which only what is shown depends on.
     pub fn is_about_lag(&self) -> bool {
         use ControlMessage::{LagAnswer, LagQuestion, Standing};
@@ -125,9 +142,10 @@ impl ControlMessage {
                 MESSAGE_FORM_SIZE + 8 * heartbeat.hears.len() + 40 * heartbeat.linked.len()
             }
             ControlMessage::Partition(message) => message.cost(),
-            ControlMessage::Request { body, .. } | ControlMessage::Answer { body, .. } => {
-                MESSAGE_FORM_SIZE + body.len()
-            }
+            ControlMessage::Candidacy { .. } => MESSAGE_FORM_SIZE,
+            ControlMessage::Roster { body, .. }
+            | ControlMessage::Request { body, .. }
+            | ControlMessage::Answer { body, .. } => MESSAGE_FORM_SIZE + body.len(),
             ControlMessage::LagQuestion(asked) => MESSAGE_FORM_SIZE + size_of_val(&asked[..]),
             ControlMessage::LagAnswer(told) => MESSAGE_FORM_SIZE + size_of_val(&told[..]),
             ControlMessage::Standing(Standing { lagging, crowded, .. }) => {

@@ -7,7 +7,7 @@
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use synod_paxos::{
     Accept, Accepted, Adopt, Ballot, Batch, Confirm, Confirmed, Copied, Decide, Delete, Deleted,
-    Entries, Heartbeat, Message, Nack, NodeId, Prepare, Promise, Read, RoundStart,
+    Entries, Heartbeat, Learn, Learned, Message, Nack, NodeId, Prepare, Promise, Read, RoundStart,
 };
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -67,11 +67,13 @@ pub enum MessageForm {
     Confirmed(#[serde(with = "ConfirmedForm")] Confirmed),
     Delete(#[serde(with = "DeleteForm")] Delete),
     Deleted(#[serde(with = "DeletedForm")] Deleted),
+    Learn(#[serde(with = "LearnForm")] Learn),
+    Learned(#[serde(with = "LearnedForm")] Learned),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(remote = "Prepare")]
-struct PrepareForm {
+pub struct PrepareForm {
     #[serde(with = "BallotForm")]
     ballot: Ballot,
     #[serde(with = "BallotForm")]
@@ -207,6 +209,28 @@ struct DeletedForm {
     #[serde(with = "BallotForm")]
     ballot: Ballot,
     end: u64,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(remote = "Learn")]
+struct LearnForm {
+    #[serde(with = "BallotForm")]
+    ballot: Ballot,
+    from: u64,
+    max_size: u64,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(remote = "Learned")]
+struct LearnedForm {
+    #[serde(with = "BallotForm")]
+    ballot: Ballot,
+    from: u64,
+    prev_round: Option<u32>,
+    restart: bool,
+    #[serde(with = "batches")]
+    batches: Vec<Batch>,
+    is_all: bool,
 }
 
 /// serde's `with` reaches a field, not what is inside an option or a list; these carry it there.

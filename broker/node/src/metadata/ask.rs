@@ -6,18 +6,23 @@ use std::{
 };
 
 use serde::{Deserialize, Serialize};
+use synod_wire::messages::operate_cluster::Outlook;
 
+use super::ids::TopicId;
+use super::roster::Roster;
 use super::{
     BrokerId, MetadataImage, MetadataRecord,
     connectivity::Connectivity,
     controller::{self, ControllerContext},
     error::AdminError,
     request::{
-        AdvanceReplicas, AlterConfigs, BeginControl, ChangeReplicas, CompactionReport,
-        CreatePartitions, CreateTopics, CreatedTopic, DeletedTopic, ElectLeaders, ElectionOutcome,
-        Outcomes, ProducerIdBlock, RegisterBroker, Resign, ReturnLeadership, ShutDown, TopicRef,
+        Admit, AdvanceReplicas, AlterConfigs, AlterSecurity, BeginControl, ChangeReplicas,
+        CompactionReport, CreatePartitions, CreateTopics, CreatedTopic, DeletedTopic, ElectLeaders,
+        ElectionOutcome, Operate, Outcomes, ProducerIdBlock, RegisterBroker, Resign,
+        ReturnLeadership, ShutDown, TopicRef,
     },
 };
+use crate::security::Change;
 use crate::state_log::{NotDone, StateLog};
 
 /// What can be asked of the controller; each is a method of
@@ -53,6 +58,14 @@ pub enum Ask {
     ChangeReplicas(ChangeReplicas),
     /// To go on with that.
     AdvanceReplicas(AdvanceReplicas),
+    /// To change users, access rules and quotas.
+    AlterSecurity(AlterSecurity),
+    /// To take in an empty data directory.
+    Admit(Admit),
+    /// To grow, shrink, heal or upgrade.
+    Operate(Operate),
+    /// To note how many bytes partitions hold.
+    NoteSizes(Vec<(TopicId, u32, u64)>),
 }
 
 /// What the controller answers to an [`Ask`].
@@ -71,6 +84,12 @@ pub enum Answer {
     ProducerIds(Result<ProducerIdBlock, AdminError>),
     /// For leaders to move.
     Elections(Vec<ElectionOutcome>),
+    /// For users, access rules and quotas: what has changed.
+    Security(Outcomes<Vec<Change>>),
+    /// For an empty data directory: the roster that has it.
+    Admitted(Result<Roster, AdminError>),
+    /// For an operation.
+    Outlook(Result<Outlook, AdminError>),
 }
 
 impl Ask {
@@ -88,7 +107,9 @@ impl Ask {
             (records, answer(outcome))
         }
         match self {
-            Self::BeginControl(it) => with(controller::begin_control(image, it), Answer::Done),
+            Self::BeginControl(it) => {
+                with(controller::begin_control(image, it, context), Answer::Done)
+            }
             Self::RegisterBroker(it) => with(controller::register_broker(image, it), Answer::Done),
             Self::CreateTopics(it) => {
                 with(controller::create_topics(image, it, context), Answer::TopicsCreated)
@@ -109,14 +130,19 @@ impl Ask {
             Self::ElectLeaders(it) => {
                 with(controller::elect_leaders(image, it, connectivity), Answer::Elections)
             }
-            // The controller only remembers resignations; its failover answers them.
-            Self::Resign(_) => (Vec::new(), Answer::Done(Ok(()))),
+            // The controller only remembers these, and acts on them later.
+            Self::Resign(_) | Self::NoteSizes(_) => (Vec::new(), Answer::Done(Ok(()))),
             Self::ReturnLeadership(it) => {
                 with(controller::return_leadership(image, it, connectivity), Answer::Done)
             }
             Self::ShutDown(it) => {
                 with(controller::shut_down(image, it, connectivity), Answer::Done)
             }
+            Self::AlterSecurity(it) => {
+                with(controller::alter_security(image, it), Answer::Security)
+            }
+            Self::Admit(it) => with(controller::admit(image, it, context), Answer::Admitted),
+            Self::Operate(it) => with(controller::operate(image, it, context), Answer::Outlook),
             Self::Compact(it) => with(controller::compact(image, it, context), Answer::Done),
             Self::ChangeReplicas(it) => {
                 with(controller::change_replicas(image, it, connectivity), Answer::Items)
@@ -138,7 +164,10 @@ impl Ask {
             | Self::ShutDown(_)
             | Self::Compact(_)
             | Self::ChangeReplicas(_)
+            | Self::Admit(_)
+            | Self::NoteSizes(_)
             | Self::AdvanceReplicas(_) => true,
+            Self::Operate(it) => it.dry_run,
             // Ids that nobody uses are lost, and that is all.
             Self::AllocateProducerIds(..) => true,
             Self::BeginControl(_)
@@ -146,6 +175,7 @@ impl Ask {
             | Self::DeleteTopics(_)
             | Self::CreatePartitions(_)
             | Self::AlterConfigs(_)
+            | Self::AlterSecurity(_)
             | Self::ElectLeaders(_) => false,
         }
     }
@@ -167,6 +197,10 @@ impl Ask {
             | Self::DeleteTopics(_)
             | Self::CreatePartitions(_)
             | Self::AlterConfigs(_)
+            | Self::AlterSecurity(_)
+            | Self::Admit(_)
+            | Self::Operate(_)
+            | Self::NoteSizes(_)
             | Self::ElectLeaders(_) => true,
         }
     }

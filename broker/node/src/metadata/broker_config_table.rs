@@ -11,7 +11,7 @@ use super::{
     config_view::{ConfigSource, ConfigSynonym, ConfigView, Effective, followed_by},
     topic_config_table::TOPIC_KEYS,
 };
-use crate::config::{Config, HostPort};
+use crate::config::{Config, HostPort, ListenerConfig};
 use crate::limits::{DATA_TICKS, FETCH_SESSIONS, IN_SYNC_LAG_TICKS, REPLICA_TICK};
 
 /// A setting of the broker's configuration under Kafka's name.
@@ -131,8 +131,13 @@ macro_rules! fixed {
     };
 }
 
-fn plaintext(address: &HostPort) -> String {
-    format!("PLAINTEXT://{address}")
+const AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+
+/// The listeners that have such an address, as Kafka lists them.
+fn listed(config: &Config, address: fn(&ListenerConfig) -> Option<&HostPort>) -> Option<String> {
+    let listeners = config.client_listeners();
+    let all = listeners.iter().filter_map(|it| Some(format!("{}://{}", it.name, address(it)?)));
+    all.reduce(|all, next| format!("{all},{next}"))
 }
 
 /// Settings of the broker's configuration.
@@ -140,14 +145,14 @@ static FIXED: &[FixedKey] = &[
     fixed!(
         "advertised.listeners",
         List,
-        |c| c.advertise.as_ref().map(plaintext),
+        |c| listed(c, |it| it.advertise.as_ref()),
         "The address that clients are told (advertise); unset: the one a client connected to."
     ),
     fixed!(
         "authorizer.class.name",
         String,
-        |_| Some(std::string::String::new()),
-        "There is no authorizer: everyone may do everything."
+        |c| Some(if c.acl.enabled { AUTHORIZER } else { "" }.into()),
+        "Set where access rules are in force (acl.enabled)."
     ),
     fixed!(
         "auto.create.topics.enable",
@@ -238,7 +243,7 @@ static FIXED: &[FixedKey] = &[
     fixed!(
         "listeners",
         List,
-        |c| Some(plaintext(&c.listen)),
+        |c| listed(c, |it| Some(&it.address)),
         "Where the broker listens for clients (listen)."
     ),
     fixed!(

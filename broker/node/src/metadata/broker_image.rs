@@ -9,6 +9,7 @@ use super::{
     ids::{BrokerId, IncarnationId},
     record::{Endpoint, Listener, is_first_level},
 };
+use crate::config::ListenerConfig;
 
 /// A registered broker.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,7 +40,14 @@ impl BrokerImage {
         Start { number: self.start, random: self.incarnation.0 }
     }
 
-    /// The address of the given kind.
+    /// Where the clients of the listener with that name reach it.
+    #[must_use]
+    pub fn client_endpoint(&self, name: &str) -> Option<&Endpoint> {
+        let mut all = self.endpoints.iter().filter(|it| it.listener == Listener::Kafka);
+        all.find(|it| it.name.as_deref().unwrap_or(ListenerConfig::PLAINTEXT) == name)
+    }
+
+    /// The first address of the given kind.
     #[must_use]
     pub fn endpoint(&self, listener: Listener) -> Option<&Endpoint> {
         self.endpoints.iter().find(|endpoint| endpoint.listener == listener)

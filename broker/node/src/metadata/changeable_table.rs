@@ -5,7 +5,7 @@
 //! tools and clients' test suites set them all the same, so they are kept and shown.
 
 use super::config_key::{ConfigKey, ConfigType, Effect, MAX, Rule};
-use super::cordon::{CORDONED, DRAINED};
+use super::cordon::{CORDONED, DRAINED, MAINTENANCE, REBALANCING};
 use crate::config::Config;
 
 use ConfigType::{Boolean, Double, Int, List, Long, Short, String};
@@ -13,15 +13,14 @@ use ConfigType::{Boolean, Double, Int, List, Long, Short, String};
 const COUNT: Rule = Rule::Range(1, MAX);
 const SIZE: Rule = Rule::Range(0, MAX);
 
-const REPLICATION: &str =
-    "Kept for tools that move replicas. Replication is flow-controlled by itself.";
+const REPLICATION: &str = "Kept for tools that move replicas. A broker has one directory.";
 const THREADS: &str =
     "Kept for tools. The broker has as many threads as shards and storage.sync_threads say.";
 const CLEANER: &str =
     "Kept for tools. A broker compacts one partition at a time, a few megabytes at a step.";
 const GROUPS: &str = "Kept for tools. It tunes coordinators that this broker does not have.";
 const TIERS: &str = "Kept for tools. All segments are on the broker's own disk.";
-const LISTENERS: &str = "Kept for tools. Clients are served in plain text and without a login.";
+const LISTENERS: &str = "Kept for tools. Listeners follow the broker's own configuration alone.";
 const PLUGINS: &str = "Kept for tools. The broker loads no classes.";
 
 /// All rows.
@@ -43,8 +42,26 @@ pub(super) static CHANGEABLE: &[ConfigKey] = &[
         "How long an idempotent producer that writes nothing is remembered; \
          producer_id_expiration, until it is changed here.",
     ),
-    kept("follower.replication.throttled.rate", Long, "9223372036854775807", SIZE, REPLICATION),
-    kept("leader.replication.throttled.rate", Long, "9223372036854775807", SIZE, REPLICATION),
+    rate(
+        "follower.replication.throttled.rate",
+        "9223372036854775807",
+        "Bytes a second that this broker copies for its new replicas of throttled topics.",
+    ),
+    rate(
+        "leader.replication.throttled.rate",
+        "9223372036854775807",
+        "Bytes a second that this broker gives to new replicas of throttled topics.",
+    ),
+    rate(
+        "synod.copy.rate",
+        "104857600",
+        "Bytes a second that this broker gives to new replicas, and copies for its own, while clients write.",
+    ),
+    flag(
+        MAINTENANCE,
+        "Whether this broker leaves leading to others, and is waited for however long it is away.",
+    ),
+    flag(REBALANCING, "Whether this broker is taking its share of the replicas."),
     kept(
         "replica.alter.log.dirs.io.max.bytes.per.second",
         Long,
@@ -98,16 +115,7 @@ pub(super) static CHANGEABLE: &[ConfigKey] = &[
             "If it names anything, this broker gets new replicas only where the others do not suffice.",
         )
     },
-    ConfigKey {
-        effect: Effect::Acts,
-        ..kept(
-            DRAINED,
-            Boolean,
-            "false",
-            Rule::Any,
-            "Whether the replicas of this broker are to be given to others.",
-        )
-    },
+    flag(DRAINED, "Whether the replicas of this broker are to be given to others."),
     kept("follower.fetch.last.tiered.offset.enable", Boolean, "false", Rule::Any, TIERS),
     kept("remote.fetch.max.wait.ms", Int, "500", COUNT, TIERS),
     kept("remote.list.offsets.request.timeout.ms", Long, "30000", COUNT, TIERS),
@@ -124,16 +132,10 @@ pub(super) static CHANGEABLE: &[ConfigKey] = &[
     ),
     kept("remote.log.manager.follower.thread.pool.size", Int, "2", COUNT, TIERS),
     kept("remote.log.reader.threads", Int, "10", COUNT, TIERS),
-    kept(
-        "listener.security.protocol.map",
-        String,
-        "PLAINTEXT:PLAINTEXT",
-        Rule::Only("PLAINTEXT:PLAINTEXT", "Clients are served in plain text only"),
-        LISTENERS,
-    ),
+    guards("listener.security.protocol.map", String, "PLAINTEXT:PLAINTEXT"),
     kept("max.connection.creation.rate", Int, "2147483647", SIZE, LISTENERS),
     kept("max.connections.per.ip.overrides", String, "", Rule::Any, LISTENERS),
-    kept("sasl.enabled.mechanisms", List, "", Rule::Any, LISTENERS),
+    guards("sasl.enabled.mechanisms", List, ""),
     kept("sasl.kerberos.kinit.cmd", String, "/usr/bin/kinit", Rule::Any, LISTENERS),
     kept("sasl.kerberos.min.time.before.relogin", Long, "60000", SIZE, LISTENERS),
     kept("sasl.kerberos.principal.to.local.rules", List, "DEFAULT", Rule::Any, LISTENERS),
@@ -145,15 +147,9 @@ pub(super) static CHANGEABLE: &[ConfigKey] = &[
     kept("sasl.login.refresh.window.factor", Double, "0.8", Rule::Fraction, LISTENERS),
     kept("sasl.login.refresh.window.jitter", Double, "0.05", Rule::Fraction, LISTENERS),
     kept("sasl.mechanism.inter.broker.protocol", String, "", Rule::Any, LISTENERS),
-    kept("ssl.cipher.suites", List, "", Rule::Any, LISTENERS),
-    kept(
-        "ssl.client.auth",
-        String,
-        "none",
-        Rule::OneOf(&["required", "requested", "none"]),
-        LISTENERS,
-    ),
-    kept("ssl.enabled.protocols", List, "TLSv1.2,TLSv1.3", Rule::Any, LISTENERS),
+    guards("ssl.cipher.suites", List, ""),
+    guards("ssl.client.auth", String, "none"),
+    guards("ssl.enabled.protocols", List, "TLSv1.2,TLSv1.3"),
     kept("ssl.endpoint.identification.algorithm", String, "https", Rule::Any, LISTENERS),
     kept("ssl.keymanager.algorithm", String, "SunX509", Rule::Any, LISTENERS),
     kept("ssl.protocol", String, "TLSv1.3", Rule::Any, LISTENERS),
@@ -166,9 +162,17 @@ pub(super) static CHANGEABLE: &[ConfigKey] = &[
 ];
 
 /// What the broker's own configuration says of these settings.
-pub(super) fn configured(config: &Config) -> [(&'static str, std::string::String); 5] {
+pub(super) fn configured(config: &Config) -> [(&'static str, std::string::String); 8] {
     let (limits, expiration) = (&config.limits, config.producer_id_expiration);
+    let listeners = config.client_listeners();
+    let protocols: Vec<_> =
+        listeners.iter().map(|it| format!("{}:{}", it.name, it.protocol)).collect();
+    let has_sasl = listeners.iter().any(|it| it.protocol.has_sasl());
+    let mechanisms = config.sasl.mechanisms.iter().filter(|_| has_sasl).map(|it| it.name());
     [
+        ("listener.security.protocol.map", protocols.join(",")),
+        ("sasl.enabled.mechanisms", mechanisms.collect::<Vec<_>>().join(",")),
+        ("ssl.client.auth", config.tls.client_auth.to_string()),
         ("max.connections", limits.connections.to_string()),
         ("max.connections.per.ip", limits.connections_per_address.to_string()),
         ("num.io.threads", config.storage.sync_threads.to_string()),
@@ -185,6 +189,20 @@ const fn kept(
     doc: &'static str,
 ) -> ConfigKey {
     ConfigKey { name, kind, default, rule, effect: Effect::Kept, doc, follows: &[] }
+}
+
+/// A change that was only kept would have its author believe in a protection that there is not.
+const fn guards(name: &'static str, kind: ConfigType, default: &'static str) -> ConfigKey {
+    let rule = Rule::Only(default, "Listeners follow the broker's own configuration alone");
+    kept(name, kind, default, rule, LISTENERS)
+}
+
+const fn rate(name: &'static str, default: &'static str, doc: &'static str) -> ConfigKey {
+    ConfigKey { effect: Effect::Acts, ..kept(name, Long, default, SIZE, doc) }
+}
+
+const fn flag(name: &'static str, doc: &'static str) -> ConfigKey {
+    ConfigKey { effect: Effect::Acts, ..kept(name, Boolean, "false", Rule::Any, doc) }
 }
 
 const fn acts(name: &'static str, default: &'static str, doc: &'static str) -> ConfigKey {

@@ -245,7 +245,7 @@ mod tests {
     fn image(settings: &[(ConfigScope, &str, &str)]) -> MetadataImage {
         let mut image = MetadataImage::default();
         let fixed = [
-            MetadataRecord::ClusterFormed { cluster_id: "c".into() },
+            MetadataRecord::ClusterFormed { cluster_id: "c".into(), version: 0 },
             MetadataRecord::TopicCreated { topic: id(), name: "t".into() },
         ];
         let set = settings.iter().map(|(resource, name, value)| MetadataRecord::ConfigSet {
@@ -340,7 +340,15 @@ mod tests {
         let statics = statics(&[]).unwrap();
         let view = ConfigView { image: &image, statics: &statics, broker: BrokerId(1) };
         let config = TopicConfig::new(image.topic("t").unwrap(), &view);
+        let rate = crate::metadata::topic_config::CopyRate {
+            throttled: u64::MAX,
+            beside_clients: 100 << 20,
+        };
         let expected = TopicConfig {
+            giving: rate,
+            taking: rate,
+            is_internal: false,
+            fence_lock: None,
             delete: true,
             compact: true,
             compression: Some(synod_wire::batch::Compression::Zstd),

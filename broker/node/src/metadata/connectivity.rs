@@ -6,8 +6,10 @@
 //! ticks, and nothing here decides about safety.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use super::link_history::{CALM_TICKS, Links};
+use super::roster::Roster;
 use super::{BrokerId, IncarnationId, image::BrokerImage};
 
 /// A broker is not judged by its links before it has been heard for this long: when it starts, it
@@ -64,6 +66,7 @@ pub struct Connectivity {
     tick: u64,
     heard: BTreeMap<BrokerId, Heard>,
     links: Links,
+    roster: Arc<Roster>,
 }
 
 impl Connectivity {
@@ -72,15 +75,47 @@ impl Connectivity {
     pub fn new(me: BrokerId, timeout_ticks: u32) -> Self {
         assert!(timeout_ticks > 0, "a heartbeat has to count for some time");
         let (heard, links) = (BTreeMap::new(), Links::default());
-        Self { me, timeout_ticks: timeout_ticks.into(), tick: 0, heard, links }
+        Self {
+            me,
+            timeout_ticks: timeout_ticks.into(),
+            tick: 0,
+            heard,
+            links,
+            roster: Arc::default(),
+        }
+    }
+
+    /// The cluster has these brokers from now on.
+    pub fn handle_roster(&mut self, roster: Arc<Roster>) {
+        self.heard.retain(|broker, _| roster.member(*broker).is_some());
+        self.roster = roster;
+    }
+
+    /// See [`Roster::is_hub`]. Two others count as linked while both are linked to this broker.
+    #[must_use]
+    pub fn is_hub(&self, broker: BrokerId) -> bool {
+        self.roster.is_hub(broker)
+    }
+
+    /// Whose link to `other` is known, and stands for that of `broker`.
+    fn witness(&self, broker: BrokerId, other: BrokerId) -> BrokerId {
+        if self.is_hub(broker) || self.is_hub(other) { broker } else { self.me }
+    }
+
+    /// Whether a broker has been heard for a while, and has the metadata log up to its own start.
+    #[must_use]
+    pub fn follows(&self, broker: &BrokerImage) -> bool {
+        let has_log = self.fresh(broker.id).is_some_and(|it| it.report.metadata_end > broker.since);
+        broker.id == self.me || has_log && self.is_reliable(broker.id)
     }
 
     /// A tick passed.
     pub fn handle_tick(&mut self) {
         self.tick += 1;
         let brokers: BTreeSet<BrokerId> = self.heard.keys().copied().chain([self.me]).collect();
-        for a in &brokers {
-            for b in brokers.range(a..).filter(|b| *b != a) {
+        let hubs: Vec<BrokerId> = brokers.iter().copied().filter(|it| self.is_hub(*it)).collect();
+        for a in &hubs {
+            for b in brokers.iter().filter(|b| *b > a || !hubs.contains(b)) {
                 // Of two that are both out of sight nothing is known.
                 if self.sees(*a) || self.sees(*b) {
                     let is_up = self.is_linked(*a, *b);
@@ -139,8 +174,15 @@ impl Connectivity {
 
     /// The other brokers that this one hears, whether or not they hear it.
     pub fn heard(&self) -> impl Iterator<Item = BrokerId> + '_ {
-        let fresh = |heard: &Heard| !heard.departed && self.tick - heard.tick < self.timeout_ticks;
-        self.heard.iter().filter(move |(_, heard)| fresh(heard)).map(|(broker, _)| *broker)
+        self.heard.keys().copied().filter(|broker| self.is_heard(*broker))
+    }
+
+    /// Whether a broker is one of them.
+    #[must_use]
+    pub fn is_heard(&self, broker: BrokerId) -> bool {
+        self.heard
+            .get(&broker)
+            .is_some_and(|it| !it.departed && self.tick - it.tick < self.timeout_ticks)
     }
 
     /// The other brokers that this one is linked to, to be told to all. Told of for a shorter time
@@ -159,6 +201,11 @@ impl Connectivity {
     /// where this broker is linked to one of them alone, its word does for both.
     #[must_use]
     pub fn is_linked(&self, a: BrokerId, b: BrokerId) -> bool {
+        if a != b && !self.is_hub(a) && !self.is_hub(b) {
+            let is_there =
+                |it| self.sees(it) || self.roster.voters.iter().any(|hub| self.tells(*hub, it));
+            return is_there(a) && is_there(b);
+        }
         a == b || self.hears(a, b) && self.hears(b, a) || self.tells(a, b) || self.tells(b, a)
     }
 
@@ -251,7 +298,7 @@ impl Connectivity {
     /// the replicas.
     #[must_use]
     pub fn is_steady(&self, broker: BrokerId, replicas: &[BrokerId]) -> bool {
-        let is_steady = |other| self.links.is_steady(self.tick, broker, other);
+        let is_steady = |other| self.links.is_steady(self.tick, self.witness(broker, other), other);
         is_steady(self.me) && is_majority(replicas, is_steady)
     }
 
@@ -260,7 +307,7 @@ impl Connectivity {
     /// the replicas.
     #[must_use]
     pub fn is_calm(&self, broker: BrokerId, replicas: &[BrokerId]) -> bool {
-        let is_calm = |other| self.links.is_calm(self.tick, broker, other);
+        let is_calm = |other| self.links.is_calm(self.tick, self.witness(broker, other), other);
         self.steady_ticks(broker) >= CALM_TICKS
             && is_calm(self.me)
             && is_majority(replicas, is_calm)
@@ -281,7 +328,7 @@ impl Connectivity {
 
     /// Whether what the broker's heartbeats tell of its links can be relied on.
     #[must_use]
-    pub fn is_settled(&self, broker: BrokerId) -> bool {
+    pub fn is_reliable(&self, broker: BrokerId) -> bool {
         self.steady_ticks(broker) >= STEADY_TIMEOUTS * self.timeout_ticks
     }
 
@@ -305,246 +352,4 @@ fn is_majority(replicas: &[BrokerId], counts: impl Fn(BrokerId) -> bool) -> bool
 }
 
 #[cfg(test)]
-mod tests {
-    use std::sync::Arc;
-
-    use super::*;
-
-    const INCARNATION: IncarnationId = IncarnationId([1; 16]);
-    const NEXT_INCARNATION: IncarnationId = IncarnationId([2; 16]);
-
-    fn id(broker: u32) -> BrokerId {
-        BrokerId(broker)
-    }
-
-    fn image(broker: u32, incarnation: IncarnationId) -> BrokerImage {
-        let endpoints = Arc::new([]);
-        let (id, rack, start, lost) = (id(broker), None, 1, false);
-        BrokerImage { id, incarnation, endpoints, rack, start, lost, since: 0, level: 0 }
-    }
-
-    fn report(start: u64, incarnation: IncarnationId, hears: &[u32]) -> Report {
-        let hears = hears.iter().map(|it| id(*it)).collect();
-        Report { start, incarnation, metadata_end: 0, hears, linked: BTreeMap::new() }
-    }
-
-    fn beat(connectivity: &mut Connectivity, from: u32, hears: &[u32]) {
-        connectivity.handle_heartbeat(id(from), report(1, INCARNATION, hears));
-    }
-
-    /// A heartbeat of a broker that hears broker 1 and is linked to `other`.
-    fn beat_linked(
-        connectivity: &mut Connectivity,
-        from: u32,
-        other: u32,
-        incarnation: IncarnationId,
-    ) {
-        let sighting = Sighting { incarnation, metadata_end: 7 };
-        let linked = BTreeMap::from([(id(other), sighting)]);
-        connectivity
-            .handle_heartbeat(id(from), Report { linked, ..report(1, INCARNATION, &[1, other]) });
-    }
-
-    fn pass(connectivity: &mut Connectivity, ticks: u64) {
-        (0..ticks).for_each(|_| connectivity.handle_tick());
-    }
-
-    #[test]
-    fn a_link_needs_both_directions() {
-        let mut connectivity = Connectivity::new(id(1), 10);
-        beat(&mut connectivity, 2, &[1, 3]);
-        beat(&mut connectivity, 3, &[1, 2, 4]);
-        beat(&mut connectivity, 4, &[3]);
-        let linked = |a, b| connectivity.is_linked(id(a), id(b));
-        assert!(linked(1, 1) && linked(1, 2) && linked(2, 1) && linked(2, 3));
-        assert!(!linked(1, 4), "4 does not hear this broker");
-        assert!(!linked(2, 4), "neither hears the other");
-        assert!(!linked(3, 4), "what 4 says counts for nothing");
-        assert_eq!(connectivity.heard().count(), 3, "it is heard all the same");
-        assert!(!linked(1, 5) && !linked(2, 5), "5 is not heard");
-        assert!(connectivity.reaches_majority(id(1), &[id(1), id(2), id(3)]));
-        assert!(!connectivity.reaches_majority(id(1), &[id(1), id(4), id(5)]));
-        assert!(!connectivity.reaches_majority(id(1), &[id(1), id(2), id(4), id(5)]), "2 of 4");
-    }
-
-    #[test]
-    fn silence_for_the_whole_time_out_ends_an_incarnation() {
-        let mut connectivity = Connectivity::new(id(1), 10);
-        beat(&mut connectivity, 2, &[1]);
-        pass(&mut connectivity, 9);
-        assert!(
-            connectivity.is_up(&image(2, INCARNATION))
-                && !connectivity.is_gone(&image(2, INCARNATION))
-        );
-        assert_eq!(connectivity.heard().collect::<Vec<_>>(), [id(2)]);
-        pass(&mut connectivity, 1);
-        assert!(
-            !connectivity.is_up(&image(2, INCARNATION))
-                && connectivity.is_gone(&image(2, INCARNATION))
-        );
-        assert!(!connectivity.is_linked(id(1), id(2)));
-        assert_eq!(connectivity.heard().count(), 0);
-        assert!(connectivity.is_up(&image(1, INCARNATION)), "this broker hears itself");
-    }
-
-    #[test]
-    fn a_process_that_ended_is_not_waited_for_and_may_turn_out_to_live() {
-        let mut connectivity = Connectivity::new(id(1), 10);
-        beat(&mut connectivity, 2, &[1]);
-        assert!(
-            !connectivity.handle_departed(id(2), NEXT_INCARNATION)
-                && !connectivity.is_gone(&image(2, INCARNATION))
-        );
-        assert!(connectivity.handle_departed(id(2), INCARNATION));
-        assert!(!connectivity.handle_departed(id(2), INCARNATION), "no news");
-        assert!(
-            connectivity.is_gone(&image(2, INCARNATION)) && !connectivity.is_linked(id(1), id(2))
-        );
-        assert_eq!((connectivity.heard().count(), connectivity.linked().count()), (0, 0));
-        beat_linked(&mut connectivity, 3, 2, INCARNATION);
-        assert!(!connectivity.is_gone(&image(2, INCARNATION)), "another broker is linked to it");
-        beat(&mut connectivity, 3, &[1]);
-        assert!(connectivity.is_gone(&image(2, INCARNATION)));
-        beat(&mut connectivity, 2, &[1]);
-        assert!(connectivity.is_up(&image(2, INCARNATION)));
-        assert_eq!(connectivity.steady_ticks(id(2)), 0);
-    }
-
-    #[test]
-    fn who_hears_nothing_of_this_broker_is_as_good_as_silent() {
-        let mut connectivity = Connectivity::new(id(1), 10);
-        for tick in 0..20 {
-            beat(&mut connectivity, 2, &[]);
-            assert_eq!(connectivity.is_gone(&image(2, INCARNATION)), tick >= 10, "{tick}");
-            assert!(!connectivity.is_up(&image(2, INCARNATION)));
-            pass(&mut connectivity, 1);
-        }
-        beat(&mut connectivity, 2, &[1]);
-        assert!(connectivity.is_up(&image(2, INCARNATION)));
-        for tick in 0..20 {
-            assert_eq!(connectivity.is_gone(&image(2, INCARNATION)), tick >= 10, "{tick}");
-            pass(&mut connectivity, 1);
-            beat(&mut connectivity, 2, &[]);
-        }
-    }
-
-    #[test]
-    fn who_is_not_heard_is_there_as_long_as_others_are_linked_to_it() {
-        let mut connectivity = Connectivity::new(id(1), 10);
-        beat(&mut connectivity, 3, &[1, 2]);
-        beat_linked(&mut connectivity, 2, 3, INCARNATION);
-        assert_eq!(connectivity.detached_end(&image(3, INCARNATION)), None, "it is heard");
-        for tick in 0..30 {
-            pass(&mut connectivity, 1);
-            beat_linked(&mut connectivity, 2, 3, INCARNATION);
-            assert!(!connectivity.is_gone(&image(3, INCARNATION)), "{tick}");
-            assert_eq!(connectivity.is_up(&image(3, INCARNATION)), tick < 9, "{tick}");
-        }
-        assert_eq!(connectivity.detached_end(&image(3, INCARNATION)), Some(7));
-        assert!(connectivity.is_gone(&image(3, NEXT_INCARNATION)), "another incarnation was seen");
-        assert!(connectivity.is_linked(id(2), id(3)) && connectivity.is_linked(id(3), id(2)));
-        assert!(!connectivity.is_linked(id(1), id(3)), "nobody can tell of that");
-        assert!(connectivity.reaches_majority(id(3), &[id(3), id(1), id(2)]));
-        beat(&mut connectivity, 2, &[1, 3]);
-        assert!(connectivity.is_gone(&image(3, INCARNATION)), "to hear it is not enough");
-    }
-
-    #[test]
-    fn a_link_is_told_of_for_a_shorter_time_than_it_counts() {
-        let mut connectivity = Connectivity::new(id(1), 10);
-        beat(&mut connectivity, 2, &[1]);
-        beat(&mut connectivity, 3, &[2]);
-        let linked = |it: &Connectivity| it.linked().map(|(other, _)| other).collect::<Vec<_>>();
-        pass(&mut connectivity, 5);
-        assert_eq!(linked(&connectivity), [id(2)]);
-        pass(&mut connectivity, 1);
-        assert_eq!(linked(&connectivity), []);
-        assert!(connectivity.is_up(&image(2, INCARNATION)));
-    }
-
-    #[test]
-    fn who_was_never_heard_gets_time_to_start() {
-        let mut connectivity = Connectivity::new(id(1), 10);
-        pass(&mut connectivity, 59);
-        assert!(
-            !connectivity.is_gone(&image(2, INCARNATION))
-                && !connectivity.is_up(&image(2, INCARNATION))
-        );
-        pass(&mut connectivity, 1);
-        assert!(connectivity.is_gone(&image(2, INCARNATION)));
-    }
-
-    #[test]
-    fn the_next_incarnation_gets_time_to_register() {
-        let mut connectivity = Connectivity::new(id(1), 10);
-        beat(&mut connectivity, 2, &[1]);
-        connectivity.handle_heartbeat(id(2), report(2, NEXT_INCARNATION, &[1]));
-        assert!(
-            !connectivity.is_up(&image(2, INCARNATION))
-                && !connectivity.is_gone(&image(2, INCARNATION))
-        );
-        assert!(connectivity.is_up(&image(2, NEXT_INCARNATION)));
-        for _ in 0..10 {
-            pass(&mut connectivity, 1);
-            connectivity.handle_heartbeat(id(2), report(2, NEXT_INCARNATION, &[1]));
-        }
-        assert!(connectivity.is_gone(&image(2, INCARNATION)));
-        beat(&mut connectivity, 2, &[]);
-        assert!(
-            connectivity.is_linked(id(1), id(2)),
-            "the earlier incarnation's heartbeat came late"
-        );
-    }
-
-    #[test]
-    fn a_gap_and_a_new_incarnation_begin_a_new_run() {
-        let mut connectivity = Connectivity::new(id(1), 10);
-        beat(&mut connectivity, 2, &[1]);
-        pass(&mut connectivity, 9);
-        beat(&mut connectivity, 2, &[1]);
-        pass(&mut connectivity, 9);
-        assert_eq!(connectivity.steady_ticks(id(2)), 18);
-        assert!(!connectivity.is_settled(id(2)));
-        pass(&mut connectivity, 1);
-        assert_eq!(connectivity.steady_ticks(id(2)), 0, "silent");
-        beat(&mut connectivity, 2, &[1]);
-        assert_eq!(connectivity.steady_ticks(id(2)), 0, "heard again");
-        pass(&mut connectivity, 3);
-        connectivity.handle_heartbeat(id(2), report(2, NEXT_INCARNATION, &[1]));
-        assert_eq!(connectivity.steady_ticks(id(2)), 0, "another incarnation");
-        assert_eq!(connectivity.steady_ticks(id(1)), connectivity.tick());
-    }
-
-    #[test]
-    fn links_are_remembered_as_they_were() {
-        let mut connectivity = Connectivity::new(id(1), 10);
-        let replicas = [id(1), id(2), id(3)];
-        let all = |it: &mut Connectivity, ticks, cut: bool| {
-            for _ in 0..ticks {
-                let (of_2, of_3): (&[u32], &[u32]) =
-                    if cut { (&[1], &[1]) } else { (&[1, 3], &[1, 2]) };
-                beat(it, 2, of_2);
-                beat(it, 3, of_3);
-                pass(it, 1);
-            }
-        };
-        all(&mut connectivity, CALM_TICKS, false);
-        assert!(
-            connectivity.is_steady(id(2), &replicas) && !connectivity.is_calm(id(2), &replicas)
-        );
-        all(&mut connectivity, 10, false);
-        assert!(connectivity.is_calm(id(2), &replicas), "heard without a gap for long enough");
-        // The link between the two others: one of two is left to each.
-        all(&mut connectivity, 5, true);
-        assert_eq!(connectivity.alone_ticks(id(2), &replicas), 0);
-        assert_eq!(connectivity.alone_ticks(id(2), &[id(2), id(3)]), 4);
-        assert!(connectivity.is_steady(id(2), &replicas));
-        assert!(!connectivity.is_steady(id(2), &[id(2), id(3)]));
-        all(&mut connectivity, 1, false);
-        assert!(!connectivity.is_steady(id(2), &[id(2), id(3)]), "it is there again, and was lost");
-        // Of those out of sight nothing is said.
-        pass(&mut connectivity, 200);
-        assert_eq!(connectivity.alone_ticks(id(2), &[id(2), id(3)]), 0);
-        assert!(!connectivity.is_steady(id(2), &[id(2), id(3)]), "the link to this one is lost");
-    }
-}
+mod tests;

@@ -4,22 +4,29 @@
 //! decided together or not at all. Items of one request succeed or fail by themselves; each sees
 //! what the items before it made.
 
+mod admission;
 mod compaction;
 mod configs;
 mod create_partitions;
 mod create_topics;
 mod delete_topics;
 mod draft;
-mod draining;
 mod failover;
 mod handover;
 mod leadership;
 mod lifecycle;
+mod minorities;
+mod operations;
 mod replicas;
+mod security;
+mod voters;
 mod yielding;
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use super::record::LEVEL;
+use super::roster::Roster;
 use super::{
     BrokerId,
     config_view::{ConfigView, StaticConfigs},
@@ -28,16 +35,20 @@ use super::{
 };
 use crate::config::Config;
 
+pub use admission::admit;
 pub use compaction::compact;
 pub use configs::alter_configs;
 pub use create_partitions::create_partitions;
 pub use create_topics::{create_topics, validate_topic_name};
 pub use delete_topics::delete_topics;
-pub use draining::drain;
 pub use failover::{APPOINTMENTS_PER_BATCH, Resignations, failover};
-pub use handover::{elect_leaders, return_leadership, shut_down};
+pub use handover::{elect_leaders, relieve, return_leadership, shut_down};
 pub use lifecycle::{allocate_producer_ids, begin_control, register_broker};
-pub use replicas::{advance_replicas, change_replicas};
+pub use minorities::{losses, unblock};
+pub use operations::operate;
+pub use replicas::{advance_replicas, begin_moves, change_replicas};
+pub use security::alter_security;
+pub use voters::choose_voters;
 pub use yielding::should_yield;
 
 /// Round of a partition's first appointment; 0 means "none yet" to the core.
@@ -55,10 +66,20 @@ pub struct ControllerContext {
     pub partition_count: u32,
     /// Replicas of a partition whose creator names no number.
     pub replication_factor: u16,
+    /// The least that this is among three brokers or more.
+    pub grown_replication_factor: u16,
     /// Partitions that the cluster may have in all.
     pub partition_limit: usize,
     /// After so long without a sign of life a broker's replicas are copied to others, if ever.
     pub replacement_delay: Option<Duration>,
+    /// After so long with newer brokers only the cluster's version is raised, if ever.
+    pub upgrade_delay: Option<Duration>,
+    /// Whether load is evened out without being asked.
+    pub rebalances: bool,
+    /// The newest version that this broker knows.
+    pub level: u16,
+    /// The roster that this broker started with.
+    pub roster: Arc<Roster>,
     /// Defaults of topic settings in the broker's configuration.
     pub statics: StaticConfigs,
 }
@@ -75,8 +96,19 @@ impl ControllerContext {
             replication_factor: config.default_replication_factor,
             partition_limit: config.limits.partitions,
             replacement_delay: Some(config.broker_replacement_delay).filter(|it| !it.is_zero()),
+            upgrade_delay: Some(config.upgrade_delay).filter(|it| !it.is_zero()),
+            rebalances: config.auto_rebalance,
+            level: LEVEL,
+            grown_replication_factor: config.grown_replicas("default_replication_factor"),
+            roster: Arc::new(Roster::of([(config.node_id, String::new(), String::new())])),
             statics: StaticConfigs::new(config)?,
         })
+    }
+
+    /// The cluster's brokers.
+    #[must_use]
+    pub fn roster<'a>(&'a self, image: &'a MetadataImage) -> &'a Roster {
+        image.roster().unwrap_or(&self.roster)
     }
 
     /// The values of settings on this broker.

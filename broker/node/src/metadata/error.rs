@@ -17,6 +17,16 @@ pub struct AdminError {
 }
 
 impl AdminError {
+    /// What a data directory is told that the cluster has given up.
+    #[must_use]
+    pub fn released(broker: impl fmt::Display) -> Self {
+        let message = format!(
+            "broker {broker} was removed or replaced, and this data directory is refused for ever; \
+             to join again, start with an empty one"
+        );
+        Self::new(AdminErrorKind::StaleIncarnation, message)
+    }
+
     /// Joins a kind and its sentence.
     #[must_use]
     pub fn new(kind: AdminErrorKind, message: impl fmt::Display) -> Self {
@@ -59,6 +69,8 @@ pub enum AdminErrorKind {
     TopicDeletionDisabled,
     /// No such broker.
     UnknownBroker,
+    /// A user has no password for that mechanism.
+    UnknownCredential,
     /// The preferred leader cannot lead now.
     PreferredLeaderNotAvailable,
     /// No replica can lead now.
@@ -67,6 +79,12 @@ pub enum AdminErrorKind {
     ElectionNotNeeded,
     /// The partition's replicas are not being changed.
     NoReassignment,
+    /// The cluster cannot have that version.
+    InvalidVersion,
+    /// The broker votes already.
+    DuplicateVoter,
+    /// It does not vote.
+    NoVoter,
     /// The request came from an incarnation of a broker that has been replaced.
     StaleIncarnation,
     /// This broker does not lead the metadata group; nothing was done.

@@ -6,32 +6,41 @@ use serde::{Deserialize, Serialize};
 use synod_log::key::PartitionKey;
 use synod_wire::Uuid;
 
-/// A broker's number, unique in its cluster and chosen by the operator; never negative.
+/// A broker with one data directory: what replica sets and ballots name. Never used again.
 ///
-/// It is Kafka's broker id; the same number names the broker in replica sets.
+/// The first directory of a broker has the broker's number, which is Kafka's broker id. Later ones
+/// have the highest bit set, their generation below it, and the number in the lowest 20 bits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct BrokerId(pub u32);
 
 impl BrokerId {
-    /// The number as Kafka's requests and responses carry it.
-    ///
-    /// Broker numbers are checked against `i32::MAX` where they enter (configuration and wire).
+    const LATER: u32 = 1 << 31;
+    const GENERATION: u32 = 1 << 20;
+
+    /// What operators and clients call the broker, whichever directory it has.
     #[must_use]
-    pub fn as_wire(self) -> i32 {
-        i32::try_from(self.0).unwrap_or(i32::MAX)
+    pub fn number(self) -> u32 {
+        if self.0 < Self::LATER { self.0 } else { self.0 % Self::GENERATION }
     }
 
-    /// The broker that a client's request names, or `None` for a negative number.
+    /// The number as Kafka's requests and responses carry it.
     #[must_use]
-    pub fn from_wire(id: i32) -> Option<Self> {
-        u32::try_from(id).ok().map(Self)
+    pub fn as_wire(self) -> i32 {
+        self.number().cast_signed()
+    }
+
+    /// The id of the same broker's next directory, if there is one.
+    #[must_use]
+    pub fn successor(self) -> Option<Self> {
+        let next = (self.0 | Self::LATER).checked_add(Self::GENERATION)?;
+        (self.number() < Self::GENERATION && next < u32::MAX).then_some(Self(next))
     }
 }
 
 impl fmt::Display for BrokerId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
+        self.number().fmt(f)
     }
 }
 

@@ -5,19 +5,24 @@
 //! copied only where they change. The copy of a changed map costs one pointer pair per entry and
 //! happens once per decided batch, however many records the batch has.
 
+mod brokers;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use synod_log::key::PartitionKey;
 
 pub use super::broker_image::BrokerImage;
+use super::roster::Roster;
 use super::{
     CompactionImage, METADATA_TOPIC, ReplicaChange,
-    ids::{BrokerId, IncarnationId, TopicId},
+    ids::{BrokerId, TopicId},
     record::{ClusterSnapshot, ConfigScope, MetadataRecord},
 };
 use crate::planted::{PlantedBug, is_planted};
-use crate::state_log::{EncodedRecord, Parts, StateError, StateMachine};
+use crate::security::SecurityImage;
+use crate::state_log::{EncodedRecord, Parts, Restate, StateError, StateMachine};
 
 /// Settings that were set dynamically: name to canonical value.
 pub type ConfigMap = BTreeMap<String, String>;
@@ -36,6 +41,9 @@ pub struct MetadataImage {
     names: Arc<BTreeMap<Arc<str>, TopicId>>,
     broker_configs: Arc<BTreeMap<BrokerId, ConfigMap>>,
     default_configs: Arc<ConfigMap>,
+    security: SecurityImage,
+    version: u16,
+    roster: Option<Arc<Roster>>,
     producer_id_end: u64,
     partition_count: usize,
     deleted: Arc<VecDeque<TopicId>>,
@@ -109,6 +117,9 @@ pub struct PartitionImage {
     /// What is still to be done until it has the replicas that it shall have.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub change: Option<Arc<ReplicaChange>>,
+    /// The one of two replicas without which the other goes on, until there are two again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub absent: Option<BrokerId>,
 }
 
 /// A record that does not follow from the records before it: a bug or a damaged log.
@@ -146,29 +157,6 @@ impl MetadataImage {
         self.controller.map(|(_, round)| round)
     }
 
-    /// The registered broker of that number.
-    #[must_use]
-    pub fn broker(&self, id: BrokerId) -> Option<&BrokerImage> {
-        self.brokers.get(&id)
-    }
-
-    /// Whether that broker is registered and not lost.
-    #[must_use]
-    pub fn is_live(&self, id: BrokerId) -> bool {
-        self.broker(id).is_some_and(|broker| !broker.lost)
-    }
-
-    /// All registered brokers by number.
-    pub fn brokers(&self) -> impl ExactSizeIterator<Item = &BrokerImage> + Clone {
-        self.brokers.values()
-    }
-
-    /// Whether all registered brokers understand what came with a [level](super::LEVEL).
-    #[must_use]
-    pub fn has_level(&self, level: u16) -> bool {
-        self.brokers().all(|broker| broker.level >= level)
-    }
-
     /// The topic of that name.
     #[must_use]
     pub fn topic(&self, name: &str) -> Option<&Arc<TopicImage>> {
@@ -190,6 +178,12 @@ impl MetadataImage {
     /// All topics, ordered by name.
     pub fn topics(&self) -> impl Iterator<Item = &Arc<TopicImage>> + Clone {
         self.names.values().filter_map(|id| self.topics.get(id))
+    }
+
+    /// All partitions of all topics.
+    pub fn partitions(&self) -> impl Iterator<Item = (PartitionKey, &PartitionImage)> {
+        self.topics()
+            .flat_map(|topic| (0..).map(|index| topic.id.partition(index)).zip(&topic.partitions))
     }
 
     /// How many topics there are.
@@ -220,6 +214,12 @@ impl MetadataImage {
     #[must_use]
     pub fn default_configs(&self) -> &ConfigMap {
         &self.default_configs
+    }
+
+    /// Users, access rules and quotas.
+    #[must_use]
+    pub fn security(&self) -> &SecurityImage {
+        &self.security
     }
 
     /// The first producer id that no broker has been given.
@@ -285,15 +285,13 @@ impl MetadataImage {
     }
 
     fn fold(&mut self, record: &MetadataRecord) -> Applied {
-        let begins = matches!(
-            record,
-            MetadataRecord::ClusterFormed { .. } | MetadataRecord::SnapshotBegun { .. }
-        );
+        use MetadataRecord::{ClusterFormed, SnapshotBegun};
+        let begins = matches!(record, ClusterFormed { .. } | SnapshotBegun { .. });
         ensure(begins || self.cluster_id.is_some(), "the first record must form the cluster")?;
         match record {
-            MetadataRecord::ClusterFormed { cluster_id } => {
+            MetadataRecord::ClusterFormed { cluster_id, version } => {
                 ensure(self.cluster_id.is_none(), "the cluster is formed already")?;
-                self.cluster_id = Some(cluster_id.as_str().into());
+                (self.cluster_id, self.version) = (Some(cluster_id.as_str().into()), *version);
             }
             MetadataRecord::ControllerElected { broker, round } => {
                 let newer = self.controller.is_none_or(|(_, old)| *round > old);
@@ -359,21 +357,10 @@ impl MetadataImage {
             }
             MetadataRecord::SnapshotBegun { cluster } => self.begin_with(cluster)?,
             MetadataRecord::TopicSnapshot { topic } => self.restore_topic(topic)?,
+            MetadataRecord::SecurityChanged { change } => self.security.apply(change),
+            MetadataRecord::VersionRaised { version } => self.raise_version(*version)?,
+            MetadataRecord::RosterChanged { roster } => self.set_roster(roster)?,
             MetadataRecord::SnapshotEnded => self.is_partial = false,
-        }
-        Ok(())
-    }
-
-    fn set_lost(&mut self, id: BrokerId, incarnation: IncarnationId, lost: bool) -> Applied {
-        let known = self.brokers.get(&id).ok_or("no such broker")?;
-        ensure(
-            known.incarnation == incarnation,
-            "another incarnation of the broker is registered",
-        )?;
-        ensure(known.lost != lost, "the broker is lost, or is not, already")?;
-        if let Some(broker) = Arc::make_mut(&mut self.brokers).get_mut(&id) {
-            broker.lost = lost;
-            broker.since = self.end;
         }
         Ok(())
     }
@@ -417,6 +404,8 @@ impl MetadataImage {
             default_configs: ConfigMap::clone(&self.default_configs),
             producer_id_end: self.producer_id_end,
             deleted: self.deleted.iter().copied().collect(),
+            version: self.version,
+            roster: self.roster.clone(),
         })
     }
 
@@ -434,6 +423,8 @@ impl MetadataImage {
             default_configs: Arc::new(cluster.default_configs.clone()),
             producer_id_end: cluster.producer_id_end,
             deleted: Arc::new(cluster.deleted.iter().copied().collect()),
+            version: cluster.version,
+            roster: cluster.roster.clone(),
             is_partial: true,
             ..Self::default()
         };
@@ -525,6 +516,7 @@ pub(super) fn partition_image(
         since,
         compaction: None,
         change: None,
+        absent: None,
     })
 }
 
@@ -532,20 +524,8 @@ pub(super) fn ensure(condition: bool, reason: &'static str) -> Applied {
     if condition { Ok(()) } else { Err(reason) }
 }
 
-/// What a snapshot of the metadata consists of, in this order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SnapshotPart {
-    /// All but the topics.
-    Cluster,
-    /// A topic.
-    Topic(TopicId),
-    /// The word that no topic is missing.
-    End,
-}
-
 impl StateMachine for MetadataImage {
     type Record = MetadataRecord;
-    type Part = SnapshotPart;
 
     fn apply(&mut self, offset: u64, record: &MetadataRecord) -> Result<(), StateError> {
         Ok(self.apply(offset, record)?)
@@ -560,24 +540,25 @@ impl StateMachine for MetadataImage {
         Ok(MetadataRecord::decode(value)?)
     }
 
-    fn parts(&self) -> Parts<SnapshotPart> {
+    /// The cluster, then each topic, user, rule and quota, then the word that none is missing.
+    fn parts(&self) -> Option<Parts<MetadataImage>> {
+        let cluster: Restate<Self> = Box::new(|now| {
+            let begun = |cluster| MetadataRecord::SnapshotBegun { cluster: Box::new(cluster) };
+            now.cluster().map(begun).into_iter().collect()
+        });
         let topics: Vec<TopicId> = self.topics.keys().copied().collect();
-        let topics = topics.into_iter().map(SnapshotPart::Topic);
-        let (begin, end) = ([SnapshotPart::Cluster], [SnapshotPart::End]);
-        Box::new(begin.into_iter().chain(topics).chain(end))
-    }
-
-    fn restate(&self, part: &SnapshotPart) -> Vec<MetadataRecord> {
-        let record = match part {
-            SnapshotPart::Cluster => self
-                .cluster()
-                .map(|cluster| MetadataRecord::SnapshotBegun { cluster: Box::new(cluster) }),
-            SnapshotPart::Topic(id) => self.topic_by_id(*id).map(|topic| {
-                MetadataRecord::TopicSnapshot { topic: Box::new(TopicImage::clone(topic)) }
-            }),
-            SnapshotPart::End => Some(MetadataRecord::SnapshotEnded),
-        };
-        record.into_iter().collect()
+        let topics = topics.into_iter().map(|id| -> Restate<Self> {
+            Box::new(move |now| {
+                let topic = now.topic_by_id(id).map(|it| Box::new(TopicImage::clone(it)));
+                topic.map(|topic| MetadataRecord::TopicSnapshot { topic }).into_iter().collect()
+            })
+        });
+        // What holds no longer was changed by a record since the snapshot began.
+        let security = self.security.changes().into_iter().map(|it| -> Restate<Self> {
+            Box::new(move |now| now.security.holds(&it).then(|| it.into()).into_iter().collect())
+        });
+        let end: Restate<Self> = Box::new(|_| vec![MetadataRecord::SnapshotEnded]);
+        Some(Box::new([cluster].into_iter().chain(topics).chain(security).chain([end])))
     }
 
     fn is_whole(&self) -> bool {

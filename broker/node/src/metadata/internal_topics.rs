@@ -1,5 +1,5 @@
-//! Topics that the broker keeps its own state in: only a coordinator writes them, and only it knows
-//! what of them is no longer needed.
+//! Topics that the broker keeps its own state in: only a coordinator writes them, and they are
+//! compacted, whatever their settings say.
 //!
 //! Who could change them from outside, and what becomes of it:
 //!
@@ -7,12 +7,18 @@
 //! |---|---|
 //! | Produce, DeleteRecords | refused |
 //! | CreatePartitions | refused: a group's partition follows from their number |
-//! | `cleanup.policy` with `delete` | taken as Kafka takes it, but retention does not act on them |
+//! | `cleanup.policy` | taken as Kafka takes it, but retention does not act on them, and compaction does |
+//! | `segment.bytes` | taken, and held to [`INTERNAL_SEGMENT_SIZE`](crate::limits::INTERNAL_SEGMENT_SIZE) |
 //! | Metadata of a missing one | does not create it |
 //! | DeleteTopics | as Kafka: it goes, with all that it held |
+//!
+//! Kafka's clients may only describe and move [`KV_TOPIC`].
+
+/// The log of the store of keys. It has one partition.
+pub const KV_TOPIC: &str = "__synod_kv";
 
 /// Their names.
-const NAMES: [&str; 2] = ["__consumer_offsets", "__transaction_state"];
+const NAMES: [&str; 3] = ["__consumer_offsets", "__transaction_state", KV_TOPIC];
 
 /// Whether a topic is one of them.
 #[must_use]

@@ -142,27 +142,6 @@ impl Placement {
         Some(replicas)
     }
 
-    /// The replicas of a partition with others in place of those that do not stay. `None`: there
-    /// are not enough brokers for that.
-    pub fn replace(
-        &mut self,
-        topic: TopicId,
-        index: u32,
-        replicas: &[BrokerId],
-        stays: impl Fn(BrokerId) -> bool,
-    ) -> Option<Vec<BrokerId>> {
-        let mut replaced: Vec<_> = replicas.iter().copied().filter(|it| stays(*it)).collect();
-        let mut walk = self.walk(point_of(topic, index));
-        walk.retain(|broker| !self.candidates[broker].lost);
-        let before = replaced.len();
-        self.fill(&mut replaced, replicas.len(), &[&walk]);
-        let is_whole = replaced.len() == replicas.len();
-        is_whole.then(|| {
-            self.count(&replaced[before..]);
-            replaced
-        })
-    }
-
     /// Whether a broker has room for one of so many more replicas.
     fn has_room(&self, more: usize) -> impl Fn(&BrokerId) -> bool + '_ {
         let bound = self.bound(self.replica_total, more as u64);
@@ -234,7 +213,7 @@ impl Placement {
 }
 
 /// A partition's point on the ring.
-fn point_of(topic: TopicId, partition: u32) -> u64 {
+pub(super) fn point_of(topic: TopicId, partition: u32) -> u64 {
     let bits = u128::from_be_bytes(topic.bytes());
     let (high, low) = ((bits >> 64) as u64, bits as u64);
     hash(hash(high) ^ low.rotate_left(32) ^ hash(u64::from(partition)))

@@ -15,6 +15,8 @@ use serde::{Deserialize, Serialize};
 use super::ids::{BrokerId, IncarnationId, TopicId};
 use super::image::{BrokerImage, ConfigMap, TopicImage};
 use super::replica_change::ReplicaChange;
+use super::roster::Roster;
+use crate::security::Change;
 
 /// One decided fact.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,6 +26,9 @@ pub enum MetadataRecord {
     ClusterFormed {
         /// The cluster's stable id, as clients see it.
         cluster_id: String,
+        /// Its version; 0: that of its oldest broker.
+        #[serde(default, skip_serializing_if = "is_first_level")]
+        version: u16,
     },
     /// A broker began to lead the metadata group in `round`; first record of each such round.
     ControllerElected {
@@ -186,6 +191,9 @@ pub enum MetadataRecord {
         replicas: Vec<BrokerId>,
         /// What is still to be done.
         change: ReplicaChange,
+        /// The one of two replicas without which the other goes on.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        absent: Option<BrokerId>,
     },
     /// A partition has the replicas that it was to have: all others may delete its data.
     ReplicasSettled {
@@ -194,12 +202,39 @@ pub enum MetadataRecord {
         /// The partition's index.
         partition: u32,
     },
+    /// A user, an access rule or a quota is so from now on. Snapshots say it again.
+    SecurityChanged {
+        /// How.
+        change: Box<Change>,
+    },
+    /// The cluster uses what came with this [level](LEVEL). Older brokers cannot take part.
+    VersionRaised {
+        /// The level.
+        version: u16,
+    },
+    /// Brokers joined or left, or others vote.
+    RosterChanged {
+        /// All of them.
+        roster: Arc<Roster>,
+    },
+}
+
+impl From<Roster> for MetadataRecord {
+    fn from(roster: Roster) -> Self {
+        Self::RosterChanged { roster: Arc::new(roster) }
+    }
+}
+
+impl From<Change> for MetadataRecord {
+    fn from(change: Change) -> Self {
+        Self::SecurityChanged { change: Box::new(change) }
+    }
 }
 
 /// What this version understands: the metadata records up to [`MetadataRecord::SnapshotEnded`], and
 /// all that has a level below. Nothing is written, and nothing offered to clients, that a
 /// registered broker would refuse.
-pub const LEVEL: u16 = REPLICAS_LEVEL;
+pub const LEVEL: u16 = GROWTH_LEVEL;
 
 /// From this level on brokers know of compaction.
 pub const COMPACTION_LEVEL: u16 = 1;
@@ -209,6 +244,12 @@ pub const TRANSACTION_LEVEL: u16 = 2;
 
 /// From this level on a partition's replicas can be changed.
 pub const REPLICAS_LEVEL: u16 = 3;
+
+/// From this level on there are users, access rules and quotas.
+pub const SECURITY_LEVEL: u16 = 4;
+
+/// From this level on brokers join and leave. It is the first that a record has to put in force.
+pub const GROWTH_LEVEL: u16 = 5;
 
 /// The cluster without its topics, as a snapshot has it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -230,6 +271,12 @@ pub struct ClusterSnapshot {
     /// The topics that were deleted last: brokers that were away may still have their data.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub deleted: Vec<TopicId>,
+    /// The level that a record has put in force.
+    #[serde(default, skip_serializing_if = "is_first_level")]
+    pub version: u16,
+    /// The brokers, unless they are the founders.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub roster: Option<Arc<Roster>>,
 }
 
 fn is_zero(number: &u64) -> bool {
@@ -245,6 +292,9 @@ pub(super) fn is_first_level(level: &u16) -> bool {
 pub struct Endpoint {
     /// What listens there.
     pub listener: Listener,
+    /// The name of a listener for Kafka's clients; `None`: PLAINTEXT.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
     /// Host name or address; `None` means "the address that the client connected to".
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host: Option<String>,
@@ -291,7 +341,7 @@ pub enum MetadataDecodeError {
 }
 
 /// Names of all kinds, to tell a newer kind from a damaged record.
-const KINDS: [&str; 20] = [
+const KINDS: [&str; 23] = [
     "cluster_formed",
     "controller_elected",
     "broker_registered",
@@ -312,6 +362,9 @@ const KINDS: [&str; 20] = [
     "compaction_done",
     "replicas_changed",
     "replicas_settled",
+    "security_changed",
+    "version_raised",
+    "roster_changed",
 ];
 
 impl MetadataRecord {
@@ -342,6 +395,8 @@ impl MetadataRecord {
 
 #[cfg(test)]
 mod tests {
+    use synod_wire::security::ScramMechanism::Sha256;
+
     use std::collections::BTreeMap;
 
     use super::*;
@@ -354,9 +409,40 @@ mod tests {
     fn topic_image(configs: BTreeMap<String, String>) -> TopicImage {
         let leader = BrokerId(1);
         let replicas = [leader].into();
-        let partition =
-            PartitionImage { replicas, leader, round: 2, since: 6, compaction: None, change: None };
+        let partition = PartitionImage {
+            absent: None,
+            replicas,
+            leader,
+            round: 2,
+            since: 6,
+            compaction: None,
+            change: None,
+        };
         TopicImage { id: topic(), name: "t".into(), partitions: vec![partition], configs }
+    }
+
+    fn cluster_snapshot(endpoints: &[Endpoint], config: (String, String)) -> ClusterSnapshot {
+        let (topic, broker) = (topic(), BrokerId(1));
+        ClusterSnapshot {
+            version: 0,
+            roster: None,
+            cluster_id: "c".into(),
+            controller: Some((broker, 3)),
+            brokers: vec![BrokerImage {
+                id: broker,
+                incarnation: IncarnationId(topic.bytes()),
+                endpoints: endpoints.into(),
+                rack: Some("r".into()),
+                start: 7,
+                lost: true,
+                since: 2,
+                level: 0,
+            }],
+            broker_configs: vec![(broker, [config.clone()].into())],
+            default_configs: [config].into(),
+            producer_id_end: 1000,
+            deleted: vec![topic],
+        }
     }
 
     /// Every kind; `golden.jsonl` has the text of each in the log.
@@ -364,34 +450,17 @@ mod tests {
         let (topic, broker) = (topic(), BrokerId(1));
         let incarnation = IncarnationId(topic.bytes());
         let endpoints = vec![
-            Endpoint { listener: Listener::Kafka, host: None, port: 9092 },
-            Endpoint { listener: Listener::Peer, host: Some("b1".into()), port: 9192 },
+            Endpoint { listener: Listener::Kafka, name: None, host: None, port: 9092 },
+            Endpoint { listener: Listener::Peer, name: None, host: Some("b1".into()), port: 9192 },
         ];
         let replicas = vec![BrokerId(1), BrokerId(2)];
         let rack = Some("r".into());
         let (of_topic, of_all) = (ConfigScope::Topic(topic), ConfigScope::AllBrokers);
         let (name, value) = ("retention.ms".to_owned(), "1".to_owned());
-        let cluster = ClusterSnapshot {
-            cluster_id: "c".into(),
-            controller: Some((broker, 3)),
-            brokers: vec![BrokerImage {
-                id: broker,
-                incarnation,
-                endpoints: endpoints.as_slice().into(),
-                rack: Some("r".into()),
-                start: 7,
-                lost: true,
-                since: 2,
-                level: 0,
-            }],
-            broker_configs: vec![(broker, [(name.clone(), value.clone())].into())],
-            default_configs: [(name.clone(), value.clone())].into(),
-            producer_id_end: 1000,
-            deleted: vec![topic],
-        };
+        let cluster = cluster_snapshot(&endpoints, (name.clone(), value.clone()));
         let image = topic_image([(name.clone(), value.clone())].into());
         vec![
-            MetadataRecord::ClusterFormed { cluster_id: "c".into() },
+            MetadataRecord::ClusterFormed { cluster_id: "c".into(), version: 0 },
             MetadataRecord::ControllerElected { broker, round: 3 },
             MetadataRecord::BrokerRegistered {
                 broker,
@@ -435,8 +504,12 @@ mod tests {
                 round: 3,
                 replicas: vec![broker],
                 change: ReplicaChange::Copying(vec![BrokerId(2)]),
+                absent: None,
             },
             MetadataRecord::ReplicasSettled { topic, partition: 0 },
+            Change::CredentialRemoved { user: "alice".into(), mechanism: Sha256 }.into(),
+            MetadataRecord::VersionRaised { version: 5 },
+            Roster::of([(1, "d".into(), "a:1".into())]).into(),
         ]
     }
 

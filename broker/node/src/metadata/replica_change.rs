@@ -39,6 +39,29 @@ impl PartitionImage {
         }
     }
 
+    /// The replicas that can decide without the newcomers.
+    #[must_use]
+    pub fn established(&self) -> &[BrokerId] {
+        match self.change.as_deref() {
+            Some(ReplicaChange::Joint(before)) => before,
+            _ => &self.replicas,
+        }
+    }
+
+    /// The replicas that it has as operators count them: an absent one is still one.
+    #[must_use]
+    pub fn origin(&self) -> Vec<BrokerId> {
+        self.established().iter().copied().chain(self.absent).collect()
+    }
+
+    /// Which brokers come and which go, as operators count them; `None` if none does.
+    #[must_use]
+    pub fn reassignment(&self) -> Option<(Vec<BrokerId>, Vec<BrokerId>)> {
+        let origin = self.change.as_ref().map(|_| self.origin())?;
+        let (come, go) = (without(self.target(), &origin), without(&origin, self.target()));
+        (!come.is_empty() || !go.is_empty()).then_some((come, go))
+    }
+
     /// All brokers that have the partition's data, or are to have it: the replicas come first.
     pub fn hosts(&self) -> impl Iterator<Item = BrokerId> + '_ {
         let others: &[BrokerId] = match self.change.as_deref() {
@@ -49,8 +72,9 @@ impl PartitionImage {
                 | ReplicaChange::Leaving(others),
             ) => others,
         };
+        let absent = self.absent.filter(|it| !others.contains(it) && !self.replicas.contains(it));
         let others = others.iter().filter(|broker| !self.replicas.contains(broker));
-        self.replicas.iter().chain(others).copied()
+        self.replicas.iter().chain(others).copied().chain(absent)
     }
 
     /// Whether a broker is one of the [hosts](Self::hosts).
@@ -65,16 +89,6 @@ impl PartitionImage {
         match self.change.as_deref() {
             Some(ReplicaChange::Copying(target)) => without(target, &self.replicas),
             Some(ReplicaChange::Joint(before)) => without(&self.replicas, before),
-            Some(ReplicaChange::Leaving(_)) | None => Vec::new(),
-        }
-    }
-
-    /// The replicas that are on their way out, as long as they vote.
-    #[must_use]
-    pub fn removing(&self) -> Vec<BrokerId> {
-        match self.change.as_deref() {
-            Some(ReplicaChange::Copying(target)) => without(&self.replicas, target),
-            Some(ReplicaChange::Joint(before)) => without(before, &self.replicas),
             Some(ReplicaChange::Leaving(_)) | None => Vec::new(),
         }
     }
@@ -106,6 +120,10 @@ impl PartitionImage {
             next.replicas = Arc::clone(&self.replicas);
         }
         next.compaction = self.compaction.take();
+        next.absent = match record {
+            MetadataRecord::ReplicasChanged { absent, .. } => *absent,
+            _ => self.absent,
+        };
         let is_step = change.is_some();
         next.change = change.or_else(|| self.change.take());
         if is_step {

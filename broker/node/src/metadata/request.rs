@@ -1,12 +1,17 @@
 //! What can be asked of the controller, and what it answers: free of the wire's types.
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 use synod_log::identity::Lineage;
+use synod_wire::messages::operate_cluster::ClusterOperation;
 
+use super::plan::Survey;
 use super::{
     BrokerId, IncarnationId, TopicId, TopicImage, error::AdminError, image::PartitionImage,
     record::Endpoint,
 };
+use crate::security::{AclFilter, Change, Secret};
 
 /// Creates topics; each succeeds or fails by itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -159,6 +164,9 @@ pub struct RegisterBroker {
     /// Which records it understands: see [`LEVEL`](super::record::LEVEL).
     #[serde(default)]
     pub level: u16,
+    /// Where other brokers are to reach it.
+    #[serde(default)]
+    pub address: Option<String>,
 }
 
 /// Why a broker does not lead a partition that it was appointed for.
@@ -333,3 +341,41 @@ pub type Outcomes<T> = Vec<Result<T, AdminError>>;
 
 /// What creating a topic answers: the topic as it then is (or would be).
 pub type CreatedTopic = TopicImage;
+
+/// To change users, access rules and quotas.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AlterSecurity {
+    pub items: Vec<SecurityItem>,
+    /// Becomes the cluster's if it has none yet.
+    pub new_secret: Secret,
+}
+
+/// What succeeds or fails as a whole.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum SecurityItem {
+    Make(Vec<Change>),
+    RemoveAcls(AclFilter),
+}
+
+/// An empty data directory wants to become part of the cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Admit {
+    /// The broker's number, unless the cluster is to choose one.
+    pub number: Option<u32>,
+    pub directory: String,
+    /// Where other brokers are to reach it.
+    pub address: String,
+    /// It takes the place of a directory that was given up, or none.
+    pub only_replaces: bool,
+}
+
+/// What an operator wants of the cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Operate {
+    pub operation: ClusterOperation,
+    pub dry_run: bool,
+    /// The controller adds what it knows besides the metadata.
+    #[serde(skip)]
+    pub survey: Arc<Survey>,
+}

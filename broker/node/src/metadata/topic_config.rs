@@ -1,10 +1,11 @@
 //! A topic's settings in the types that the broker works with.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use synod_wire::batch::Compression;
 
-use crate::limits::COMPACTION_STEP_SIZE;
+use crate::limits::{COMPACTION_STEP_SIZE, INTERNAL_SEGMENT_SIZE};
 
 use super::{
     TopicImage, config_key::list_items, config_view::ConfigView, internal_topics::is_internal,
@@ -14,6 +15,8 @@ use super::{
 /// The values in force for one topic on one broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicConfig {
+    /// The broker keeps its own state in it.
+    pub is_internal: bool,
     /// Old segments are dropped by age and size.
     pub delete: bool,
     /// The last record of each key is kept; records without a key are refused.
@@ -45,6 +48,21 @@ pub struct TopicConfig {
     pub producer_expiration: Duration,
     /// When and how a compacted topic is compacted.
     pub compaction: CompactionConfig,
+    /// The lock whose holder alone may produce.
+    pub fence_lock: Option<Arc<str>>,
+    /// How fast this broker feeds new replicas.
+    pub giving: CopyRate,
+    /// How fast it copies for its own.
+    pub taking: CopyRate,
+}
+
+/// Most bytes a second that are copied for new replicas.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CopyRate {
+    /// At any time.
+    pub throttled: u64,
+    /// While clients write.
+    pub beside_clients: u64,
 }
 
 /// When and how a topic is compacted.
@@ -84,15 +102,24 @@ impl TopicConfig {
         let limit = |name| u64::try_from(number(name)).ok();
         let policy = text("cleanup.policy");
         let has_policy = |word| list_items(&policy).any(|item| item == word);
-        // The logs of groups and transactions are kept short by those who write them.
-        let is_clients = !is_internal(&topic.name);
+        let is_internal = is_internal(&topic.name);
+        let rate = |replicas, rate| CopyRate {
+            throttled: if text(replicas).is_empty() {
+                u64::MAX
+            } else {
+                view.changeable_number(rate)
+            },
+            beside_clients: view.changeable_number("synod.copy.rate"),
+        };
+        let longest = if is_internal { INTERNAL_SEGMENT_SIZE } else { u32::MAX };
         Self {
-            delete: has_policy("delete") && is_clients,
-            compact: has_policy("compact") && is_clients,
+            is_internal,
+            delete: has_policy("delete") && !is_internal,
+            compact: has_policy("compact") || is_internal,
             compression: compression_of(&text("compression.type")),
             retention: limit("retention.ms").map(Duration::from_millis),
             retention_size: limit("retention.bytes"),
-            segment_size: size("segment.bytes"),
+            segment_size: size("segment.bytes").min(longest),
             segment_age: millis("segment.ms"),
             index_interval_size: size("index.interval.bytes"),
             max_batch_size: size("max.message.bytes"),
@@ -105,6 +132,15 @@ impl TopicConfig {
             timestamp_after_max: millis("message.timestamp.after.max.ms"),
             producer_expiration: Duration::from_millis(
                 view.changeable_number("producer.id.expiration.ms"),
+            ),
+            fence_lock: Some(text("fence.lock")).filter(|it| !it.is_empty()).map(Arc::from),
+            giving: rate(
+                "leader.replication.throttled.replicas",
+                "leader.replication.throttled.rate",
+            ),
+            taking: rate(
+                "follower.replication.throttled.replicas",
+                "follower.replication.throttled.rate",
             ),
             compaction: CompactionConfig {
                 dirty_share: (share_of("min.cleanable.dirty.ratio", topic, view) * 1e6) as u32,

@@ -12,7 +12,8 @@ const MINUTE_MS: i64 = 60_000;
 /// The row of that name.
 #[must_use]
 pub fn topic_key(name: &str) -> Option<&'static ConfigKey> {
-    TOPIC_KEYS.binary_search_by_key(&name, |key| key.name).ok().map(|index| &TOPIC_KEYS[index])
+    let index = TOPIC_KEYS.binary_search_by_key(&name, |key| key.name).ok();
+    index.map(|index| &TOPIC_KEYS[index]).or((name == FENCE_LOCK.name).then_some(&FENCE_LOCK))
 }
 
 /// Refuses settings that contradict each other. `value` tells what a setting would be.
@@ -58,7 +59,18 @@ macro_rules! key {
 
 const CODECS: &[&str] = &["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"];
 
-/// All rows, ordered by name.
+/// A setting that Kafka does not have. Tools are told of it only where it is set.
+pub static FENCE_LOCK: ConfigKey = key!(
+    "fence.lock",
+    String = "",
+    Rule::Any,
+    Acts,
+    [],
+    "The name of a lock. Only a producer whose client id has fence-TOKEN in it, with the token of \
+     the lock's holder, may write."
+);
+
+/// All rows that Kafka has, ordered by name.
 pub static TOPIC_KEYS: &[ConfigKey] = &[
     key!(
         "cleanup.policy",
@@ -142,9 +154,9 @@ pub static TOPIC_KEYS: &[ConfigKey] = &[
         "follower.replication.throttled.replicas",
         List = "",
         Rule::ReplicaList,
-        Kept,
+        Acts,
         [],
-        "Kept for tools that move replicas. Replication is flow-controlled by itself."
+        "If it names any, the brokers' throttled rate holds for all new replicas of the topic."
     ),
     key!(
         "index.interval.bytes",
@@ -158,9 +170,9 @@ pub static TOPIC_KEYS: &[ConfigKey] = &[
         "leader.replication.throttled.replicas",
         List = "",
         Rule::ReplicaList,
-        Kept,
+        Acts,
         [],
-        "Kept for tools that move replicas. Replication is flow-controlled by itself."
+        "If it names any, the brokers' throttled rate holds for all new replicas of the topic."
     ),
     key!(
         "local.retention.bytes",

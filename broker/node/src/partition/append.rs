@@ -9,6 +9,7 @@ use std::task::Waker;
 use synod_log::batch::Batch;
 use synod_log::key::PartitionKey;
 
+use super::fence::Claim;
 use super::transactions::Verified;
 use crate::reply::Reply;
 
@@ -53,6 +54,8 @@ pub struct AppendItem {
     pub log_append_time: bool,
     /// For the first batch of a transaction: what its coordinator said.
     pub verified: Option<Verified>,
+    /// For a topic with `fence.lock`: the producer's token.
+    pub claim: Option<Box<Claim>>,
 }
 
 /// A producer's batch with the place for its outcome.
@@ -97,6 +100,8 @@ pub enum AppendError {
     /// Or it has ended, or may not write to this partition.
     #[error("the producer has no transaction open here")]
     NoTransaction,
+    #[error("the producer does not hold the topic's lock")]
+    Fenced,
     #[error("there is no space, or no file can be opened")]
     Shortage,
     #[error("acknowledged records of the partition cannot be read")]

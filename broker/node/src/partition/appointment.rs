@@ -125,6 +125,20 @@ impl Partition {
         }
     }
 
+    /// Counts these followers as heard from while they owe no answer: they send no heartbeats here.
+    pub fn presume_contact(&mut self, is_there: impl Fn(NodeId) -> bool) {
+        for (node, status) in self.replica.followers() {
+            if status.match_end == Some(self.replica.log_end()) && is_there(node) {
+                self.replica.handle_contact(node);
+            }
+        }
+    }
+
+    /// Whether a replica that does not vote for now counts for `min.insync.replicas`.
+    pub fn set_has_absent(&mut self, has_absent: bool) {
+        self.in_sync.has_absent = has_absent;
+    }
+
     /// Notes how far the followers are.
     pub(super) fn watch_followers(&mut self) {
         if self.is_ready() {

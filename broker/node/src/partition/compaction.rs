@@ -22,16 +22,17 @@ impl Partition {
     pub fn dirt(&self, now_ms: i64) -> Dirt {
         let lag = self.view.config().compaction.lag_min.as_millis();
         let newest_ms = now_ms.saturating_sub(i64::try_from(lag).unwrap_or(i64::MAX));
-        self.log.dirt(self.compactable_end(), newest_ms)
+        // Without a lag nothing is too new, not even what is dated in the future.
+        self.log.dirt(self.compactable_end(), (lag > 0).then_some(newest_ms))
     }
 
     /// How far a compacted log is, as operators are told.
     pub(super) fn compaction_status(&self) -> Option<CompactionStatus> {
-        let now_ms = i64::MAX;
         self.view.config().compact.then(|| CompactionStatus {
             end: self.compacted_end(),
             time_ms: self.log.compacted_ms(),
-            dirty_percent: (self.dirt(now_ms).ratio() * 100.0).round() as u8,
+            dirty_percent: (self.log.dirt(self.compactable_end(), None).ratio() * 100.0).round()
+                as u8,
         })
     }
 

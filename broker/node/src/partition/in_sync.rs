@@ -12,6 +12,8 @@ use crate::limits::{IN_SYNC_LAG_TICKS, LAGGING_TICKS};
 pub(super) struct InSync {
     /// The topic's `min.insync.replicas`.
     min_count: u32,
+    /// One of two replicas goes on alone.
+    pub(super) has_absent: bool,
     followers: Vec<Follower>,
     /// What was decided at the tick before: who holds that by now keeps up.
     decided_before: u64,
@@ -29,7 +31,7 @@ struct Follower {
 
 impl InSync {
     pub(super) fn new(min_count: u32) -> InSync {
-        InSync { min_count, followers: Vec::new(), decided_before: 0 }
+        InSync { min_count, has_absent: false, followers: Vec::new(), decided_before: 0 }
     }
 
     pub(super) fn set_min_count(&mut self, min_count: u32) {
@@ -38,7 +40,11 @@ impl InSync {
 
     /// How many replicas of a set must hold a batch before its producer hears of it.
     pub(super) fn needed(&self, voter_count: usize) -> usize {
-        (self.min_count as usize).min(voter_count)
+        (self.min_count as usize).min(if self.has_absent {
+            voter_count.max(2)
+        } else {
+            voter_count
+        })
     }
 
     /// Forgets everything: this replica does not lead.

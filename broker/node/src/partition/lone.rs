@@ -86,14 +86,14 @@ impl Harness {
     /// Leads a new round.
     pub fn lead(&mut self, round: u32) {
         self.appoint(round);
-        self.settle();
+        self.quiesce();
         assert_eq!(self.partition.view().leading_round(), Some(round));
     }
 
     /// One that is ready to serve.
     pub fn ready() -> Harness {
         let mut harness = Harness::new();
-        harness.settle();
+        harness.quiesce();
         assert!(harness.partition.is_ready());
         harness
     }
@@ -102,7 +102,8 @@ impl Harness {
         let (reply, answer) = Reply::channel();
         let reply = AppendReply::Outcomes(reply);
         let slot = PendingAppend::slots(1, reply, Arc::new(())).next().expect("one");
-        let item = AppendItem { key: KEY, batch, log_append_time: false, verified: None };
+        let item =
+            AppendItem { key: KEY, batch, log_append_time: false, verified: None, claim: None };
         let mut run = vec![Produced { item, acks, slot }];
         while !run.is_empty() {
             run = self.partition.append(run, 5, &mut self.effects).expect("log");
@@ -125,7 +126,7 @@ impl Harness {
         }
     }
 
-    pub fn settle(&mut self) {
+    pub fn quiesce(&mut self) {
         while !self.effects.syncs.is_empty() || !self.effects.journal.is_empty() {
             self.sync();
             self.journal();

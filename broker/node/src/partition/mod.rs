@@ -12,9 +12,11 @@ mod append;
 mod appointment;
 mod compaction;
 mod confirm;
+mod copying;
 mod deletion;
 mod durability;
 mod effects;
+pub mod fence;
 mod in_sync;
 #[cfg(any(test, feature = "simulator"))]
 pub mod lone;
@@ -47,6 +49,7 @@ use synod_paxos::{Ballot, Message, NodeId, Replica, Role, WriteId};
 
 use crate::messages::PartitionMessage;
 use crate::metadata::{AdminError, named};
+use crate::planted::{PlantedBug, is_planted};
 
 use answers::Answers;
 pub use append::{
@@ -127,7 +130,7 @@ pub struct Partition {
     /// Offsets found unreadable while running.
     corrupt: Vec<Range<u64>>,
     /// A peer's nonsense was logged in this tick.
-    complained: bool,
+    has_warned: bool,
     ticks: u64,
 }
 
@@ -169,7 +172,7 @@ impl Partition {
             jobs_out: 0,
             ended: None,
             corrupt: Vec::new(),
-            complained: false,
+            has_warned: false,
             ticks: 0,
             log,
             replica,
@@ -238,7 +241,9 @@ impl Partition {
         if !self.durability.writes.has_cut() {
             let end = self.replica.decided_end().min(self.readable_end());
             let end = end.max(self.view.high_watermark());
-            self.view.advance(end, self.log.stable_end(end));
+            let is_hasty = is_planted(PlantedBug::StableOffsetFalls);
+            let marked_end = if is_hasty { self.log.end() } else { end };
+            self.view.advance(end, self.log.stable_end(marked_end).min(end));
         }
     }
 
@@ -258,18 +263,18 @@ impl Partition {
             return Ok(());
         }
         if let Err(error) = self.transit.producer_snapshots.note(&message, producers) {
-            self.complain(from, error);
+            self.warn_of(from, error);
             return Ok(());
         }
         match payload::parse(payload, is_checked, message.batches()) {
             Ok(batches) => self.transit.incoming = batches.into(),
             Err(error) => {
-                self.complain(from, &error.to_string());
+                self.warn_of(from, &error.to_string());
                 return Ok(());
             }
         }
         if let Err(error) = self.replica.handle_message(from, message) {
-            self.complain(from, &error.to_string());
+            self.warn_of(from, &error.to_string());
         }
         let result = self.step(effects);
         self.transit.incoming.clear();
@@ -280,8 +285,8 @@ impl Partition {
     }
 
     /// Logs a peer's nonsense, once between two ticks.
-    fn complain(&mut self, from: NodeId, error: &str) {
-        if !std::mem::replace(&mut self.complained, true) {
+    fn warn_of(&mut self, from: NodeId, error: &str) {
+        if !std::mem::replace(&mut self.has_warned, true) {
             tracing::warn!(partition = %named(self.key), %from, error, "a peer's message is dropped");
         }
     }
@@ -295,7 +300,7 @@ impl Partition {
         heard: &dyn Fn(NodeId) -> bool,
         effects: &mut Effects,
     ) -> Result<(), PartitionError> {
-        self.complained = false;
+        self.has_warned = false;
         self.ticks += 1;
         if self.ended.is_none() {
             if let Some(appointment) = &self.appointment {
@@ -454,6 +459,6 @@ pub enum PartitionError {
     State(Box<dyn std::error::Error + Send + Sync>),
     #[error("the cluster does not take this start of the broker: {0}")]
     Refused(AdminError),
-    #[error("cannot note by which start the cluster knows this broker: {0}")]
+    #[error("cannot note how the cluster knows this broker: {0}")]
     Starts(std::io::Error),
 }

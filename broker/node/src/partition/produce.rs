@@ -103,6 +103,10 @@ impl Partition {
                 return Ok(());
             }
         }
+        if let Some(Err(refusal)) = item.claim.map(|claim| self.pass_fence(&claim)) {
+            slot.fill(Err(refusal));
+            return Ok(());
+        }
         if batch.header().is_transactional() {
             match self.judge(&batch, item.verified) {
                 Verdict::Append => {}

@@ -58,6 +58,7 @@ impl ProducerSnapshots {
     /// Where the receiver of a message may have to begin its log anew.
     pub(super) fn place(&self, message: &Message) -> Option<u64> {
         match message {
+            Message::Learned(learned) => learned.restart.then_some(learned.from),
             Message::Adopt(adopt) => adopt.restart.then_some(adopt.from),
             Message::Promise(Promise { ballot, log_start, .. }) => {
                 let (candidate, decided_end) = self.candidate?;

@@ -3,11 +3,12 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering};
 
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use synod_log::LogView;
 use synod_log::key::PartitionKey;
 use synod_paxos::NodeId;
 
+use super::fence::Fence;
 use super::waiters::Waiters;
 use crate::metadata::TopicConfig;
 use crate::topic_metrics::TopicMetrics;
@@ -36,6 +37,7 @@ pub struct PartitionView {
     is_sound: AtomicBool,
     /// How many ranges of offsets cannot be read.
     damaged_count: AtomicU64,
+    fence: ArcSwapOption<Fence>,
     waiters: Arc<Waiters>,
 }
 
@@ -62,6 +64,7 @@ impl PartitionView {
             lagging: ArcSwap::default(),
             is_sound: AtomicBool::new(false),
             damaged_count: AtomicU64::new(0),
+            fence: ArcSwapOption::empty(),
             waiters: Arc::default(),
         }
     }
@@ -73,6 +76,15 @@ impl PartitionView {
     /// The shard that owns the partition.
     pub fn shard(&self) -> usize {
         self.shard
+    }
+
+    /// The greatest token that this replica took when it last led.
+    pub fn fence(&self) -> Option<Arc<Fence>> {
+        self.fence.load_full()
+    }
+
+    pub(super) fn set_fence(&self, fence: Fence) {
+        self.fence.store(Some(Arc::new(fence)));
     }
 
     pub fn log(&self) -> &LogView {

@@ -1,6 +1,5 @@
 //! Compacting this shard's partitions as far as that is decided, one after the other.
 
-use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -13,7 +12,7 @@ use crate::compaction::{Goal, Pass, PassStep};
 use crate::limits::{COMPACTION_BACKOFF, LEADERSHIP_REQUEST_PARTITIONS};
 use crate::metadata::record::COMPACTION_LEVEL;
 use crate::metadata::request::{CompactionReport, DueCompaction, LedPartition};
-use crate::metadata::{Ask, TopicId, named};
+use crate::metadata::{Ask, CompactionConfig, TopicId, named};
 use crate::partition::{Partition, PartitionError};
 use crate::state_log::Now;
 
@@ -25,26 +24,42 @@ const BUSY_MS: u64 = 200;
 const REST_FACTOR: u64 = 4;
 const SHORT_STEP: usize = 8;
 
-/// A broker compacts one partition at a time, whatever the number of its shards: each pass takes
-/// memory for its keys.
+/// A broker compacts one partition of a [`Lane`] at a time, whatever the number of its shards: each
+/// pass takes memory for its keys.
 #[derive(Clone, Debug, Default)]
 pub struct CompactionTurn(Arc<Shared>);
 
 #[derive(Debug, Default)]
 struct Shared {
-    is_taken: AtomicBool,
+    are_taken: [AtomicBool; LANES.len()],
     /// When a shard last had something to sync, in monotonic time.
     synced_ms: AtomicU64,
 }
 
+/// The logs of groups and transactions wait neither for clients nor until a client's topic is
+/// through, which may take hours: their next coordinator has to read them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Lane {
+    Clients,
+    Internal,
+}
+
+const LANES: [Lane; 2] = [Lane::Clients, Lane::Internal];
+
+impl Lane {
+    fn of(partition: &Partition) -> Lane {
+        if partition.view().config().is_internal { Lane::Internal } else { Lane::Clients }
+    }
+}
+
 /// Held while a partition is compacted.
 #[derive(Debug)]
-struct Turn(CompactionTurn);
+struct Turn(CompactionTurn, Lane);
 
 impl CompactionTurn {
-    fn take(&self) -> Option<Turn> {
-        let was_taken = self.0.is_taken.swap(true, Ordering::AcqRel);
-        (!was_taken).then(|| Turn(self.clone()))
+    fn take(&self, lane: Lane) -> Option<Turn> {
+        let was_taken = self.0.are_taken[lane as usize].swap(true, Ordering::AcqRel);
+        (!was_taken).then(|| Turn(self.clone(), lane))
     }
 
     pub(super) fn note_sync(&self, now: Now) {
@@ -58,7 +73,7 @@ impl CompactionTurn {
 
 impl Drop for Turn {
     fn drop(&mut self) {
-        self.0.0.is_taken.store(false, Ordering::Release);
+        self.0.0.are_taken[self.1 as usize].store(false, Ordering::Release);
     }
 }
 
@@ -66,6 +81,14 @@ impl Drop for Turn {
 #[derive(Debug)]
 pub(super) struct Compactor {
     turn: CompactionTurn,
+    /// One for each of [`LANES`].
+    rounds: [Round; LANES.len()],
+    reporting: UnderWay,
+}
+
+/// The passes of one lane, partition after partition.
+#[derive(Debug, Default)]
+struct Round {
     current: Option<Current>,
     /// The partition that was compacted last.
     last: Option<PartitionKey>,
@@ -73,7 +96,6 @@ pub(super) struct Compactor {
     has_failed: bool,
     /// Before that, no pass begins.
     again_ms: u64,
-    reporting: UnderWay,
 }
 
 #[derive(Debug)]
@@ -82,28 +104,62 @@ struct Current {
     _turn: Turn,
     /// The pass between two of its steps.
     pass: Option<Box<Pass>>,
-    /// When the last step began, and when the next one may; `None` until the last one is done.
+    pace: Pace,
+}
+
+/// When the steps of a pass begin, and how large they are.
+#[derive(Debug, Default)]
+struct Pace {
+    /// When the last step began, and the bytes that it was to go over.
     began_ms: u64,
+    step_size: usize,
+    /// When the rest after it is over, and when the next one may begin; `None` until it is done.
+    rested_ms: Option<u64>,
     due_ms: Option<u64>,
 }
 
-impl Compactor {
-    pub(super) fn new(turn: CompactionTurn) -> Compactor {
-        let reporting = UnderWay::default();
-        Compactor { turn, current: None, last: None, has_failed: false, again_ms: 0, reporting }
+impl Pace {
+    /// The last step is done. Returns the size of the next one if that begins now.
+    fn poll_step(
+        &mut self,
+        config: &CompactionConfig,
+        is_busy: bool,
+        now_ms: u64,
+    ) -> Option<usize> {
+        let took_ms = (now_ms - self.began_ms).max(1);
+        let rest_ms = if is_busy { REST_FACTOR * took_ms } else { 0 };
+        let rested_ms = *self.rested_ms.get_or_insert(now_ms + rest_ms);
+        // Each byte is read, and most are written again. The limit may change meanwhile.
+        let least_ms = 2000 * self.step_size as u64 / config.size_per_second.max(1);
+        if now_ms < *self.due_ms.insert(rested_ms.max(self.began_ms + least_ms)) {
+            return None;
+        }
+        let step_size = config.step_size / if is_busy { SHORT_STEP } else { 1 };
+        *self = Pace { began_ms: now_ms, step_size, ..Pace::default() };
+        Some(step_size)
     }
 }
 
 impl Compactor {
+    pub(super) fn new(turn: CompactionTurn) -> Compactor {
+        Compactor { turn, rounds: Default::default(), reporting: UnderWay::default() }
+    }
+
     /// When the next step is due.
     pub(super) fn next_timer_ms(&self) -> Option<u64> {
-        self.current.as_ref()?.due_ms
+        self.rounds.iter().filter_map(|round| round.current.as_ref()?.pace.due_ms).min()
     }
 
     pub(super) fn turn(&self) -> &CompactionTurn {
         &self.turn
     }
 
+    fn round_of(&mut self, key: PartitionKey) -> Option<&mut Round> {
+        self.rounds.iter_mut().find(|round| round.current.as_ref().is_some_and(|it| it.key == key))
+    }
+}
+
+impl Round {
     /// A pass could not begin or go on. What is no failure of the device passes by itself, or is
     /// repaired.
     fn put_off(&mut self, key: PartitionKey, error: LogError) -> Result<(), PartitionError> {
@@ -114,49 +170,56 @@ impl Compactor {
         self.has_failed = true;
         Ok(())
     }
+
+    /// Whether the next pass may begin.
+    fn is_free(&mut self, now: Now) -> bool {
+        if std::mem::take(&mut self.has_failed) {
+            self.again_ms = now.mono_ms + COMPACTION_BACKOFF.as_millis() as u64;
+        }
+        self.current.is_none() && now.mono_ms >= self.again_ms
+    }
 }
 
 impl Shard {
-    /// Begins the next pass if there is one, and tells the controller of those that are through or
-    /// should be decided.
+    /// Begins the next passes if there are any, and tells the controller of those that are through
+    /// or should be decided.
     pub(super) fn compact(&mut self, now: Now) -> Result<(), PartitionError> {
         self.report_compaction(now);
-        if std::mem::take(&mut self.compactor.has_failed) {
-            self.compactor.again_ms = now.mono_ms + COMPACTION_BACKOFF.as_millis() as u64;
-        }
-        if self.compactor.current.is_some() || now.mono_ms < self.compactor.again_ms {
+        LANES.into_iter().try_for_each(|lane| self.begin_compaction(lane, now))
+    }
+
+    fn begin_compaction(&mut self, lane: Lane, now: Now) -> Result<(), PartitionError> {
+        if !self.compactor.rounds[lane as usize].is_free(now) {
             return Ok(());
         }
-        let Some(turn) = self.compactor.turn.take() else { return Ok(()) };
-        let mut behind: Vec<(PartitionKey, Goal)> = self.partitions_behind().collect();
+        let Some(turn) = self.compactor.turn.take(lane) else { return Ok(()) };
+        let mut behind: Vec<(PartitionKey, Goal)> = self.partitions_behind(lane).collect();
         behind.sort_unstable_by_key(|(key, _)| *key);
-        let last = self.compactor.last.map_or(Bound::Unbounded, Bound::Excluded);
-        let after = behind.partition_point(|(key, _)| match last {
-            Bound::Excluded(last) => *key <= last,
-            _ => false,
-        });
+        let round = &mut self.compactor.rounds[lane as usize];
+        let after = behind.partition_point(|(key, _)| round.last.is_some_and(|last| *key <= last));
         behind.rotate_left(after);
         for (key, goal) in behind {
             let Some(partition) = self.partitions.get_mut(&key) else { continue };
             match partition.begin_compaction(goal, now.wall_ms) {
                 Ok(None) => {}
                 Ok(Some(pass)) => {
-                    let (pass, began_ms, due_ms) = (Some(pass.into()), now.mono_ms, None);
-                    let current = Current { key, _turn: turn, pass, began_ms, due_ms };
-                    self.compactor.current = Some(current);
-                    self.compactor.last = Some(key);
+                    let pace = Pace { began_ms: now.mono_ms, ..Pace::default() };
+                    round.current =
+                        Some(Current { key, _turn: turn, pass: Some(pass.into()), pace });
+                    round.last = Some(key);
                     break;
                 }
-                Err(error) => return self.compactor.put_off(key, error),
+                Err(error) => return round.put_off(key, error),
             }
         }
         Ok(())
     }
 
-    /// Partitions whose logs are not as far as was decided.
-    fn partitions_behind(&self) -> impl Iterator<Item = (PartitionKey, Goal)> + '_ {
+    /// Partitions of a lane whose logs are not as far as was decided.
+    fn partitions_behind(&self, lane: Lane) -> impl Iterator<Item = (PartitionKey, Goal)> + '_ {
         let image = self.reconciler.image();
-        self.compacted().filter_map(move |(key, partition)| {
+        let compacted = self.compacted().filter(move |(_, partition)| Lane::of(partition) == lane);
+        compacted.filter_map(move |(key, partition)| {
             let known = image.partition(TopicId::of(*key), key.partition)?;
             let decided = known.compaction.as_deref()?;
             let goal = Goal { end: decided.end, removed_end: decided.removed_end };
@@ -169,32 +232,24 @@ impl Shard {
         self.partitions.iter().filter(|(_, partition)| partition.view().config().compact)
     }
 
-    /// Has the next step done if it is time.
+    /// Has the next steps done if it is time.
     pub(super) fn resume_compaction(&mut self, now: Now) {
-        let is_busy = self.compactor.turn.is_busy(now);
-        let Some(current) = &mut self.compactor.current else { return };
-        if current.pass.is_none() {
-            return;
-        }
+        LANES.into_iter().for_each(|lane| self.resume_pass(lane, now));
+    }
+
+    fn resume_pass(&mut self, lane: Lane, now: Now) {
+        let is_busy = lane == Lane::Clients && self.compactor.turn.is_busy(now);
+        let round = &mut self.compactor.rounds[lane as usize];
+        let Some(current) = round.current.as_mut().filter(|it| it.pass.is_some()) else { return };
         let Some(partition) = self.partitions.get(&current.key) else {
-            self.compactor.current = None;
+            round.current = None;
             return;
         };
         let config = partition.view().config().compaction;
-        let due_ms = *current.due_ms.get_or_insert_with(|| {
-            let took_ms = (now.mono_ms - current.began_ms).max(1);
-            let rest_ms = if is_busy { REST_FACTOR * took_ms } else { 0 };
-            // Each byte is read, and most are written again.
-            let least_ms = 2000 * config.step_size as u64 / config.size_per_second.max(1);
-            (current.began_ms + least_ms).max(now.mono_ms + rest_ms)
-        });
-        if now.mono_ms < due_ms {
-            return;
-        }
-        if let Some(mut pass) = current.pass.take() {
-            let step_size = config.step_size;
-            pass.set_step_size(if is_busy { step_size / SHORT_STEP } else { step_size });
-            (current.began_ms, current.due_ms) = (now.mono_ms, None);
+        if let Some(step_size) = current.pace.poll_step(&config, is_busy, now.mono_ms)
+            && let Some(mut pass) = current.pass.take()
+        {
+            pass.set_step_size(step_size);
             self.outputs.work.push(Work::Compact(current.key, pass));
         }
     }
@@ -206,24 +261,25 @@ impl Shard {
         mut pass: Box<Pass>,
         step: Result<PassStep, LogError>,
     ) -> Result<(), PartitionError> {
+        let Some(round) = self.compactor.round_of(key) else { return Ok(()) };
         let Some(partition) = self.partitions.get_mut(&key) else {
-            self.compactor.current = None;
+            round.current = None;
             return Ok(());
         };
         let goes_on = partition.handle_compacted(&mut pass);
         match step {
             Ok(PassStep::More) if goes_on => {
-                if let Some(current) = &mut self.compactor.current {
+                if let Some(current) = &mut round.current {
                     current.pass = Some(pass);
                 }
                 return Ok(());
             }
             Ok(_) => {}
-            Err(error) => self.compactor.put_off(key, error)?,
+            Err(error) => round.put_off(key, error)?,
         }
         drop(pass);
         partition.end_compaction();
-        self.compactor.current = None;
+        round.current = None;
         Ok(())
     }
 
@@ -256,5 +312,42 @@ impl Shard {
             let request = self.compactor.reporting.request(Ask::Compact(report));
             self.outputs.requests.push(request);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    fn limited(size_per_second: u64) -> CompactionConfig {
+        let (lag_min, lag_max, step_size) = (Duration::ZERO, Duration::MAX, 8_000);
+        CompactionConfig {
+            dirty_share: 0,
+            lag_min,
+            lag_max,
+            memory_size: 0,
+            size_per_second,
+            step_size,
+        }
+    }
+
+    #[test]
+    fn a_pass_reads_and_writes_as_much_as_the_limit_allows_whether_or_not_clients_write() {
+        for is_busy in [false, true] {
+            let mut pace = Pace::default();
+            let steps =
+                (0..10_000).filter_map(|now| pace.poll_step(&limited(16_000), is_busy, now));
+            assert_eq!(2 * steps.sum::<usize>(), 10 * 16_000);
+        }
+    }
+
+    #[test]
+    fn a_limit_that_is_raised_ends_the_wait() {
+        let mut pace = Pace::default();
+        assert!(pace.poll_step(&limited(1), false, 0).is_some());
+        assert!(pace.poll_step(&limited(1), false, 1_000).is_none());
+        assert!(pace.poll_step(&limited(16_000), false, 1_001).is_some());
     }
 }

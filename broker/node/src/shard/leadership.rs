@@ -131,8 +131,10 @@ impl Shard {
         let through = self.reconciler.changing.iter().filter_map(|key| {
             let partition = self.partitions.get(key)?;
             let entry = image.partition(TopicId::of(*key), key.partition)?;
-            let round = partition.view().leading_round()?;
-            let is_due = (entry.leader, entry.round) == (me, round) && has_copied(partition, entry);
+            let round = partition.ballot().round;
+            let is_through = partition.is_ready() && has_copied(partition, entry);
+            let is_due = (entry.leader, entry.round) == (me, round)
+                && (is_through || needs_absent(partition, entry));
             let topic = TopicId::of(*key);
             is_due.then_some(LedPartition { topic, partition: key.partition, round })
         });
@@ -153,6 +155,15 @@ fn has_copied(partition: &Partition, entry: &PartitionImage) -> bool {
     };
     let count = target.iter().filter(|broker| keeps_up(broker)).count();
     2 * count > target.len() && entry.adding().iter().all(keeps_up)
+}
+
+/// Whether the one of two replicas that was to go on alone is damaged, and the other is back. With
+/// a vote that one repairs it, if it has all that is missing.
+fn needs_absent(partition: &Partition, entry: &PartitionImage) -> bool {
+    let replica = partition.replica();
+    let has_promised = |it: BrokerId| replica.promisers().contains(&NodeId(it.0));
+    let is_alone = matches!(entry.change.as_deref(), Some(ReplicaChange::Copying(_)));
+    is_alone && replica.faulty_end().is_some() && entry.absent.is_some_and(has_promised)
 }
 
 /// The partition, if it should go back to its preferred leader.

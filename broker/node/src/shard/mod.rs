@@ -25,11 +25,13 @@
 
 mod carrying;
 mod compaction;
+mod copying;
 mod leadership;
 mod outputs;
 mod reconcile;
 mod reopen;
 mod requests;
+mod sizes;
 #[cfg(test)]
 mod tests;
 mod ticks;
@@ -59,6 +61,7 @@ use crate::topic_metrics::TopicsMetrics;
 
 pub use compaction::CompactionTurn;
 use compaction::Compactor;
+pub use copying::CopyBudgets;
 use leadership::LeadershipRequests;
 pub use outputs::Outputs;
 use reconcile::Reconciler;
@@ -78,6 +81,7 @@ pub struct ShardParts {
     pub carrier: Carrier,
     /// Shared by all shards of a broker.
     pub compaction_turn: CompactionTurn,
+    pub copy_budgets: CopyBudgets,
     /// Directories of this shard's partitions that the broker found when it started.
     pub leftovers: Vec<PartitionKey>,
     /// Every kind of state that has a topic for its logs.
@@ -137,6 +141,8 @@ pub struct Shard {
     appends: BTreeMap<PartitionKey, Vec<Produced>>,
     carrier: Carrier,
     compactor: Compactor,
+    copier: copying::Copier,
+    sizes: sizes::Sizes,
     /// Journal records that found the disk full.
     unwritten: Unwritten,
     clock: Clock,
@@ -160,6 +166,8 @@ impl Shard {
             appends: BTreeMap::new(),
             carrier: parts.carrier,
             compactor: Compactor::new(parts.compaction_turn),
+            copier: copying::Copier::new(parts.copy_budgets),
+            sizes: sizes::Sizes::default(),
             unwritten: Unwritten::default(),
             clock: Clock::default(),
             leadership: LeadershipRequests::default(),
@@ -274,6 +282,7 @@ impl Shard {
     pub fn end_turn(&mut self, now: Now) -> Result<(), PartitionError> {
         self.resume()?;
         self.append(now)?;
+        self.copy(now)?;
         self.resume_compaction(now);
         self.hosts.step(&mut self.partitions, now, &mut self.effects)?;
         let loads = self.hosts.take_loads().into_iter();
@@ -300,7 +309,8 @@ impl Shard {
     /// When services, or a compaction, want [`Shard::handle_timer`], by the monotonic time that was
     /// handed in.
     pub fn next_timer_ms(&self) -> Option<u64> {
-        let timers = [self.hosts.next_timer_ms(), self.compactor.next_timer_ms()];
+        let timers =
+            [self.hosts.next_timer_ms(), self.compactor.next_timer_ms(), self.copier.next_timer_ms];
         timers.into_iter().flatten().min()
     }
 

@@ -16,6 +16,7 @@ use synod_paxos::{Ballot, NodeId, Replica, ReplicaSet};
 
 use super::{Shard, Work};
 use crate::limits::{MOST_OPENED, SHARD_BLOCKING_THREADS};
+use crate::metadata::roster::nodes;
 use crate::metadata::{
     BrokerId, MetadataImage, PartitionImage, ReplicaChange, TopicId, TopicImage, named,
 };
@@ -185,7 +186,7 @@ impl Shard {
             if !self.place.owns(key) {
                 continue;
             }
-            let is_hosted = partition.is_hosted_by(self.place.broker);
+            let is_hosted = hosts(partition, self.place.broker);
             if let Some(open) = self.partitions.get_mut(&key) {
                 if !is_hosted {
                     open.leave();
@@ -194,6 +195,7 @@ impl Shard {
                 open.configure(&config, &self.configs.broker);
                 open.set_marks(marks(partition));
                 self.appoint(key, partition)?;
+                self.follow_copying(key, image, partition);
             } else if is_hosted && self.reconciler.may_open(key) {
                 let config = log_config(&config, &self.configs.broker);
                 self.reconciler.open(key, config, copies(partition));
@@ -208,7 +210,7 @@ impl Shard {
     /// Whether a partition is to be held here.
     pub(super) fn is_hosted(&self, key: PartitionKey) -> bool {
         let entry = self.reconciler.image.partition(TopicId::of(key), key.partition);
-        entry.is_some_and(|entry| entry.is_hosted_by(self.place.broker))
+        entry.is_some_and(|entry| hosts(entry, self.place.broker))
     }
 
     /// Opens a partition, perhaps anew, if it is still this broker's.
@@ -216,7 +218,7 @@ impl Shard {
         let image = self.reconciler.image.clone();
         let Some(topic) = image.topic_by_id(TopicId::of(key)) else { return };
         let entry = topic.partition(key.partition);
-        let Some(entry) = entry.filter(|entry| entry.is_hosted_by(self.place.broker)) else {
+        let Some(entry) = entry.filter(|entry| hosts(entry, self.place.broker)) else {
             return;
         };
         let config = log_config(&(self.configs.topic)(&image, topic), &self.configs.broker);
@@ -236,6 +238,7 @@ impl Shard {
             let topic = image.topic_by_id(TopicId::of(key));
             if let Some(partition) = topic.and_then(|topic| topic.partition(key.partition)) {
                 self.appoint(key, partition)?;
+                self.follow_copying(key, &image, partition);
             }
         }
         Ok(())
@@ -301,6 +304,7 @@ impl Shard {
     fn appoint(&mut self, key: PartitionKey, image: &PartitionImage) -> Result<(), PartitionError> {
         let me = self.place.broker;
         let Some(partition) = self.partitions.get_mut(&key) else { return Ok(()) };
+        partition.set_has_absent(image.absent.is_some());
         match image.leader == me && image.change.is_some() {
             true => self.reconciler.changing.insert(key),
             false => self.reconciler.changing.remove(&key),
@@ -411,6 +415,12 @@ impl Shard {
     }
 }
 
+fn hosts(partition: &PartitionImage, broker: BrokerId) -> bool {
+    let is_hasty = is_planted(PlantedBug::DeletedEarly)
+        && matches!(partition.change.as_deref(), Some(ReplicaChange::Leaving(left)) if left.contains(&broker));
+    partition.is_hosted_by(broker) && !is_hasty
+}
+
 /// Whether a partition has other replicas.
 fn copies(partition: &PartitionImage) -> Copies {
     if partition.hosts().nth(1).is_some() { Copies::Several } else { Copies::One }
@@ -423,9 +433,6 @@ fn marks(partition: &PartitionImage) -> Marks {
 
 /// The replica set in the core's words.
 fn replica_set(partition: &PartitionImage) -> ReplicaSet {
-    let nodes = |brokers: &[BrokerId]| -> Vec<NodeId> {
-        brokers.iter().map(|broker| NodeId(broker.0)).collect()
-    };
     let voters = nodes(&partition.replicas);
     match partition.change.as_deref() {
         Some(ReplicaChange::Copying(_)) if is_planted(PlantedBug::ObserverVotes) => {

@@ -82,6 +82,7 @@ impl Shard {
     /// Has the batches of one partition appended together, when the turn ends.
     fn gather_appends(&mut self, request: AppendRequest) {
         let AppendRequest { items, acks, reply, share } = request;
+        self.copier.is_busy = true;
         let slots = PendingAppend::slots(items.len(), reply, share);
         for (item, slot) in items.into_iter().zip(slots) {
             self.appends.entry(item.key).or_default().push(Produced { item, acks, slot });
@@ -130,6 +131,7 @@ impl Shard {
         messages: Vec<PartitionMessage>,
     ) -> Result<(), PartitionError> {
         for message in messages {
+            let Some(message) = self.copier.pass(from, message) else { continue };
             let key = message.key;
             match self.partitions.get_mut(&key) {
                 Some(partition) => partition.handle_message(from, message, &mut self.effects)?,

@@ -61,6 +61,7 @@ fn shard() -> Shard {
     let claim = ClusterClaim::AnyOrNew(ClusterId([1; 16]));
     let data_dir = DataDir::open(device.clone(), Path::new("/data"), claim, 1).expect("a new one");
     Shard::new(ShardParts {
+        copy_budgets: Default::default(),
         place: Place {
             broker: BrokerId(1),
             incarnation: IncarnationId([1; 16]),

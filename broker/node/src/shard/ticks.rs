@@ -6,6 +6,7 @@ use synod_paxos::NodeId;
 use super::Shard;
 use crate::control::METADATA_KEY;
 use crate::limits::{DATA_TICKS, SCRUB_INTERVAL, UPKEEP_TICKS};
+use crate::metadata::BrokerId;
 use crate::partition::{Partition, PartitionError};
 use crate::state_log::Now;
 
@@ -41,7 +42,14 @@ impl Shard {
         self.hosts.handle_tick(now);
         if self.clock.ticks.is_multiple_of(DATA_TICKS) {
             let since = std::mem::replace(&mut self.clock.replicas_ticked_ms, now.mono_ms);
+            let image = self.reconciler.image();
+            let large = image.roster().filter(|roster| !roster.is_hub(self.place.broker));
             for partition in self.partitions.values_mut() {
+                if let Some(roster) = large {
+                    partition.presume_contact(|NodeId(id)| {
+                        !roster.is_hub(BrokerId(id)) && image.is_live(BrokerId(id))
+                    });
+                }
                 partition.tick(&|node| heard(node, since), &mut self.effects)?;
             }
             self.resign_unopened();
@@ -85,6 +93,7 @@ impl Shard {
         self.hosts.upkeep(&mut self.partitions, now, &mut self.effects)?;
         self.compact(now)?;
         self.nominate();
+        self.tell_sizes(now);
         self.outputs.troubles = Some(self.troubles());
         Ok(())
     }

@@ -1,5 +1,6 @@
 //! The fold of a log up to some offset.
 
+use super::batches::Run;
 use super::snapshot::small_log_size;
 use super::{EncodedRecord, StateError, StateMachine};
 
@@ -7,6 +8,8 @@ use super::{EncodedRecord, StateError, StateMachine};
 #[derive(Clone, Debug, Default)]
 pub struct Fold<S> {
     pub(super) state: S,
+    /// Where it began.
+    start: u64,
     /// First offset that is not folded in.
     pub(super) end: u64,
     /// Bytes of the records that a fold from the log's start would have to pass.
@@ -19,7 +22,7 @@ impl<S: StateMachine> Fold<S> {
     /// Of a log that begins at `start`, nothing is folded as yet.
     #[must_use]
     pub fn new(start: u64) -> Self {
-        Self { end: start, ..Self::default() }
+        Self { start, end: start, ..Self::default() }
     }
 
     /// First offset that is not folded in.
@@ -28,10 +31,10 @@ impl<S: StateMachine> Fold<S> {
         self.end
     }
 
-    /// Whether it has passed no record, at least since the last snapshot was dropped.
+    /// Whether it has passed nothing.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.size == 0
+        self.end == self.start
     }
 
     /// Folds in a decided batch and shows its records to `see`. A log may begin inside of a batch:
@@ -46,7 +49,7 @@ impl<S: StateMachine> Fold<S> {
         records: &[EncodedRecord],
         mut see: impl FnMut(S::Record),
     ) -> Result<(), StateError> {
-        let is_next = base_offset == self.end || (base_offset < self.end && self.size == 0);
+        let is_next = base_offset == self.end || (base_offset < self.end && self.is_empty());
         if !is_next {
             return Err(format!("decided batch at {base_offset}, expected {}", self.end).into());
         }
@@ -63,17 +66,35 @@ impl<S: StateMachine> Fold<S> {
         Ok(())
     }
 
+    /// Passes what compaction has left empty, up to the next record.
+    pub(super) fn pass_gap(&mut self, next: u64) {
+        self.end = self.end.max(next);
+    }
+
+    /// Folds in what one run of a decided batch says.
+    ///
+    /// # Errors
+    /// As [`Fold::apply`].
+    pub fn apply_run(&mut self, run: &Run) -> Result<(), StateError> {
+        if !run.records.is_empty() {
+            self.apply(run.base, &run.records, drop)?;
+        }
+        self.pass_gap(run.next);
+        Ok(())
+    }
+
     /// The same state as if nothing had stood between its end and `start`.
     pub fn beyond_gap(self, start: u64) -> Self {
-        Self { end: start, size: 0, ..self }
+        Self { start, end: start, size: 0, ..self }
     }
 
     /// Reckons what a snapshot would take, if that may matter. Looks at the whole state.
     pub fn measure(&mut self) {
-        if self.size <= small_log_size() {
-            return;
+        if self.size > small_log_size()
+            && let Some(parts) = self.state.parts()
+        {
+            let records = parts.flat_map(|restate| restate(&self.state));
+            self.live_size = records.map(|record| S::encode(&record).size() as u64).sum();
         }
-        let records = self.state.parts().flat_map(|part| self.state.restate(&part));
-        self.live_size = records.map(|record| S::encode(&record).size() as u64).sum();
     }
 }

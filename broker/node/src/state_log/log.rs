@@ -205,9 +205,9 @@ impl<S: StateMachine> StateLog<S> {
         }
     }
 
-    /// Begins to write a snapshot.
+    /// Begins to write a snapshot, if this kind of state has any.
     pub fn write_snapshot(&mut self) {
-        self.snapshot = Some(Snapshot::new());
+        self.snapshot = self.fold.state.parts().map(|_| Snapshot::new());
     }
 
     /// The offset before which the log may be dropped: a whole snapshot begins there.
@@ -285,6 +285,11 @@ impl<S: StateMachine> StateLog<S> {
             return None;
         }
         Some((records, parked))
+    }
+
+    /// Passes what compaction has left empty, up to the next record.
+    pub fn pass_gap(&mut self, next: u64) {
+        self.fold.pass_gap(next);
     }
 
     /// Applies a decided batch, whoever proposed it.

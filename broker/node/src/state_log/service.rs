@@ -6,6 +6,7 @@ use std::fmt;
 
 use synod_wire::Uuid;
 
+use super::batches::Run;
 use super::{EncodedRecord, NotDone, Proposal, StateError, StateLog, StateMachine};
 
 /// The time, handed in.
@@ -76,7 +77,19 @@ pub trait Service {
         self.handle_answered();
     }
 
-    /// Folds in a decided batch and answers who waited for it.
+    /// Folds in what one run of a decided batch says, and answers who waited for it.
+    ///
+    /// # Errors
+    /// As [`Service::handle_decided`].
+    fn handle_run(&mut self, run: &Run) -> Result<(), StateError> {
+        if !run.records.is_empty() {
+            self.handle_decided(run.base, &run.records)?;
+        }
+        self.log_mut().pass_gap(run.next);
+        Ok(())
+    }
+
+    /// Folds in decided records and answers who waited for them.
     ///
     /// # Errors
     /// As [`StateLog::handle_decided`]: the owner must give this service up.

@@ -39,6 +39,11 @@ mod small {
 pub use small::set_small_log_size;
 pub(super) use small::small_log_size;
 
+/// A number of bytes to read or write at a time; small logs have small steps.
+pub(crate) fn step_size(most: usize) -> usize {
+    most.min(usize::try_from(small_log_size() / 8).unwrap_or(most))
+}
+
 /// A snapshot is written when the records are this many times as large as it would be.
 const WASTE_FACTOR: u64 = 2;
 
@@ -55,9 +60,7 @@ pub(super) struct Snapshot<S: StateMachine> {
 }
 
 struct Begun<S: StateMachine> {
-    parts: Parts<S::Part>,
-    /// The state as it was, where that bug is planted.
-    outdated: Option<S>,
+    parts: Parts<S>,
     /// Where it begins in the log.
     from: u64,
     /// Bytes of the records before it.
@@ -80,20 +83,18 @@ impl<S: StateMachine> Snapshot<S> {
     /// comes instead is of no use any more.
     pub(super) fn next_records(&mut self, fold: &mut Fold<S>) -> Result<Vec<EncodedRecord>, u64> {
         let begun = self.begun.get_or_insert_with(|| Begun {
-            parts: fold.state.parts(),
-            outdated: is_planted(PlantedBug::SnapshotOutdated).then(|| fold.state.clone()),
+            parts: fold.state.parts().unwrap_or_else(|| unreachable!("it writes snapshots")),
             from: fold.end,
             before_size: fold.size,
             size: 0,
         });
         let (mut records, mut size) = (Vec::new(), 0);
-        // Small logs have small chunks.
-        let most = CHUNK_SIZE.min(usize::try_from(small_log_size() / 8).unwrap_or(CHUNK_SIZE));
+        let most = step_size(CHUNK_SIZE);
         while records.len() < CHUNK_RECORDS
             && size < most
-            && let Some(part) = begun.parts.next()
+            && let Some(restate) = begun.parts.next()
         {
-            let restated = begun.outdated.as_ref().unwrap_or(&fold.state).restate(&part);
+            let restated = restate(&fold.state);
             if is_planted(PlantedBug::SnapshotPartMissing) {
                 begun.parts.next();
             }

@@ -8,6 +8,7 @@ use std::{
 use proptest::prelude::*;
 
 use super::*;
+use synod_wire::batch::Retained;
 
 /// Keys to numbers; a record sets one. A number over 1,000 cannot be applied.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -20,7 +21,6 @@ type Entry = (String, u64);
 
 impl StateMachine for Map {
     type Record = Entry;
-    type Part = String;
 
     fn apply(&mut self, offset: u64, (key, value): &Entry) -> Result<(), StateError> {
         if offset != self.end && self.end > 0 {
@@ -34,16 +34,12 @@ impl StateMachine for Map {
         Ok(())
     }
 
-    fn parts(&self) -> Parts<String> {
-        Box::new(self.values.clone().into_keys())
-    }
-
-    fn restate(&self, key: &String) -> Vec<Entry> {
-        self.values
-            .get_key_value(key)
-            .map(|(key, value)| (key.clone(), *value))
-            .into_iter()
-            .collect()
+    fn parts(&self) -> Option<Parts<Self>> {
+        Some(Box::new(self.values.clone().into_keys().map(|key| -> Restate<Self> {
+            Box::new(move |now| {
+                now.values.get(&key).map(|number| (key, *number)).into_iter().collect()
+            })
+        })))
     }
 
     fn encode((key, value): &Entry) -> EncodedRecord {
@@ -300,6 +296,28 @@ fn decided_batches_that_cannot_be_are_errors_and_change_nothing() {
     log.submit(|_| (vec![("a".into(), 1)], ()), |_| {});
     assert!(log.poll_proposal().is_some());
     assert!(log.handle_decided(0, &[record("b", 1), record("b", 2)]).is_err());
+}
+
+#[test]
+fn a_fold_passes_what_compaction_has_dropped() {
+    let entries = [("a", 1), ("b", 1), ("a", 2), ("b", 2), ("c", 3), ("c", 4)];
+    let records = entries.map(|(key, value)| Map::encode(&(key.to_owned(), value)));
+    let proposal = Proposal { base_offset: 0, records: records.to_vec() };
+    let written = batches::encode(&proposal, 0).unwrap().to_bytes();
+    let batch = synod_wire::batch::Batches::new(written).next().unwrap().unwrap();
+    let left = batch.retain(1000, |record| (2..4).contains(&record.offset)).unwrap();
+    let Retained::Some(left) = left else { unreachable!("some stay") };
+    let batch = synod_wire::batch::Batches::new(left).next().unwrap().unwrap();
+    let mut fold = Fold::<Map>::new(0);
+    for run in batches::runs(&batch).unwrap() {
+        fold.apply_run(&run).unwrap();
+    }
+    assert_eq!(fold.end(), 6);
+    // A gap behind it has grown over what was read before.
+    let gap = batches::Run { base: 4, records: Vec::new(), next: 9 };
+    fold.apply_run(&gap).unwrap();
+    assert_eq!(fold.end(), 9);
+    assert_eq!(fold.state.values, BTreeMap::from([("a".into(), 2), ("b".into(), 2)]));
 }
 
 #[test]

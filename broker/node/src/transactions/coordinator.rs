@@ -8,9 +8,9 @@ use synod_wire::Str;
 
 use super::error::TransactionError;
 use super::record::TransactionRecord;
-use super::request::{Ended, TransactionRequest};
+use super::request::{End, Ended, Next, TransactionRequest};
 use super::rules::{self, Step};
-use super::state::{Phase, Producer, Transaction, TransactionsState};
+use super::state::{Outcome, Phase, Producer, Transaction, TransactionsState};
 use crate::config::TransactionConfig;
 use crate::groups::TopicPartition;
 use crate::planted::{PlantedBug, is_planted};
@@ -65,8 +65,10 @@ pub struct Coordinator {
     /// Who begins the next transaction while partitions are still told of the last one, and when
     /// that was: each is served as soon as they know.
     early: BTreeMap<Str, Vec<(u64, TransactionRequest)>>,
-    /// The newest connection over which each transactional id was asked to end a transaction.
-    connections: BTreeMap<Str, u64>,
+    /// The newest and the last connection over which each transactional id was heard of.
+    connections: BTreeMap<Str, (u64, u64)>,
+    /// Open transactions that an earlier coordinator began.
+    inherited: BTreeSet<Str>,
 }
 
 impl Service for Coordinator {
@@ -93,6 +95,7 @@ impl Service for Coordinator {
         let all: Vec<_> =
             all.filter(|(_, it)| unfinished(it)).map(|(id, it)| (id.clone(), it.clone())).collect();
         all.into_iter().for_each(|(id, transaction)| self.follow(&id, &transaction));
+        self.inherited = self.open.keys().cloned().collect();
     }
 
     /// It is given up with its leadership, by [`TopicService::stop`].
@@ -191,6 +194,7 @@ impl Coordinator {
             next_idle_look_ms: 0,
             early: BTreeMap::new(),
             connections: BTreeMap::new(),
+            inherited: BTreeSet::new(),
         }
     }
 
@@ -204,7 +208,8 @@ impl Coordinator {
                 }
                 self.step(id, reply, move |known| rules::init(known, &init, now_ms));
             }
-            TransactionRequest::Add(id, who, partitions, reply) => {
+            TransactionRequest::Add(id, who, partitions, connection, reply) => {
+                self.hear(&id, connection);
                 let last_marker = self.last_marker();
                 self.step(id, reply, move |known| {
                     let (next, answer) = rules::add(known, who, &partitions, now_ms);
@@ -219,11 +224,15 @@ impl Coordinator {
                 });
             }
             TransactionRequest::End(id, end, reply) => {
-                let newest = self.connections.entry(id.clone()).or_insert(end.connection);
-                if end.connection < *newest && !is_planted(PlantedBug::LateEndObeyed) {
-                    return reply.send(Err(TransactionError::Overtaken));
+                if self.may_be_late(&id, &end) {
+                    return reply.send(Err(TransactionError::Concurrent));
                 }
-                *newest = end.connection;
+                if is_planted(PlantedBug::MarkerBeforeDecision)
+                    && let (Some(next), _) =
+                        rules::end(self.log.state().get(&id).map(|it| &**it), &end, now_ms)
+                {
+                    self.send_markers(&id, &next, end.outcome);
+                }
                 self.step(id, reply, move |known| rules::end(known, &end, now_ms));
             }
             TransactionRequest::Marked(id, number, partitions) => {
@@ -236,6 +245,25 @@ impl Coordinator {
                 });
             }
             TransactionRequest::List(reply) => reply.send(Ok(self.log.state().clone())),
+        }
+    }
+
+    /// Notes a client's connection. Returns the newest and the last one before it.
+    fn hear(&mut self, id: &Str, connection: u64) -> Option<(u64, u64)> {
+        self.log.state().get(id)?;
+        let newest = self.connections.get(id).map_or(connection, |it| connection.max(it.0));
+        self.connections.insert(id.clone(), (newest, connection))
+    }
+
+    /// Whether an end may be meant for the transaction before, which had the same epoch. A client
+    /// that still waits shows that by asking again over the same connection.
+    fn may_be_late(&mut self, id: &Str, end: &End) -> bool {
+        match self.hear(id, end.connection) {
+            _ if end.next != Next::SameEpoch || is_planted(PlantedBug::LateEndObeyed) => false,
+            Some((_, last)) if last == end.connection => false,
+            Some((newest, _)) if newest > end.connection => true,
+            // Only an earlier coordinator may know of a newer one.
+            _ => self.inherited.contains(id),
         }
     }
 
@@ -266,6 +294,7 @@ impl Coordinator {
             self.open.entry(id.clone()).or_insert(self.now.mono_ms);
         } else {
             self.open.remove(id);
+            self.inherited.remove(id);
         }
         let Phase::Prepared(outcome) = transaction.phase else {
             self.ended.remove(id);
@@ -273,21 +302,24 @@ impl Coordinator {
             early.into_iter().for_each(|(_, request)| self.serve(request));
             return;
         };
-        // A snapshot says again what is known. Markers with another number would be news to
-        // partitions that are in the next transaction by then.
-        if self.ended.contains_key(id) {
-            return;
+        assert!(!self.ended.contains_key(id), "an outcome is decided once");
+        let number = self.send_markers(id, transaction, outcome);
+        let Transaction { producer, partitions, .. } = transaction.clone();
+        self.ended.insert(id.clone(), Unmarked { number, producer, partitions });
+        if transaction.partitions.is_empty() {
+            self.complete(id.clone(), producer);
         }
+    }
+
+    /// Has the partitions of a transaction marked. Returns the number of the markers.
+    fn send_markers(&mut self, id: &Str, transaction: &Transaction, outcome: Outcome) -> u64 {
         self.ended_count += 1;
         let Transaction { producer, partitions, .. } = transaction.clone();
-        let number = self.last_marker();
-        let unmarked = Unmarked { number, producer, partitions: partitions.clone() };
-        self.ended.insert(id.clone(), unmarked);
-        if partitions.is_empty() {
-            return self.complete(id.clone(), producer);
+        let (id, number, coordinator_round) = (id.clone(), self.last_marker(), self.round);
+        if !partitions.is_empty() {
+            (self.outbox.0)(Ended { id, number, producer, outcome, coordinator_round, partitions });
         }
-        let (id, coordinator_round) = (id.clone(), self.round);
-        (self.outbox.0)(Ended { id, number, producer, outcome, coordinator_round, partitions });
+        number
     }
 
     /// The number of the markers that were sent last.

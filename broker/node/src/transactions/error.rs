@@ -26,9 +26,6 @@ pub enum TransactionError {
     /// The last transaction is not at its end yet.
     #[error("the last transaction of this id is being ended")]
     Concurrent,
-    /// The request came over an older connection than another one for the same transaction.
-    #[error("the client has used a newer connection for this transaction")]
-    Overtaken,
     /// There is no transaction that could be ended so.
     #[error("there is no transaction that could be ended so")]
     InvalidState,

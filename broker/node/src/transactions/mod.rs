@@ -22,6 +22,7 @@
 
 mod coordinator;
 mod error;
+mod marking;
 mod record;
 mod request;
 mod rules;
@@ -31,6 +32,7 @@ mod tests;
 
 pub use coordinator::{Coordinator, Outbox};
 pub use error::TransactionError;
+pub use marking::{Marking, check_adding};
 pub use record::TransactionRecord;
 pub use request::{End, Ended, Init, Next, TransactionRequest};
 pub use state::{Outcome, Phase, Producer, Transaction, TransactionsState};

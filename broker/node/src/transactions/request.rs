@@ -20,8 +20,8 @@ pub enum TransactionRequest {
     /// A producer begins, or begins anew: it gets an epoch that fences all others.
     Init(Str, Init, Answer<Producer>),
     /// The transaction is about to write to these partitions. The answer is a number that its
-    /// markers will exceed, and those of earlier ones do not.
-    Add(Str, Producer, BTreeSet<TopicPartition>, Answer<u64>),
+    /// markers will exceed, and those of earlier ones do not. The connection is as in [`End`].
+    Add(Str, Producer, BTreeSet<TopicPartition>, u64, Answer<u64>),
     /// Whether the transaction is open and may write to these partitions. The answer is as for
     /// [`TransactionRequest::Add`].
     Verify(Str, Producer, BTreeSet<TopicPartition>, Answer<u64>),

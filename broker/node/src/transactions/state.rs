@@ -7,7 +7,7 @@ use synod_wire::Str;
 
 use super::record::TransactionRecord;
 use crate::groups::{SharedMap, TopicPartition};
-use crate::state_log::{EncodedRecord, Parts, StateError, StateMachine};
+use crate::state_log::{EncodedRecord, StateError, StateMachine};
 
 /// A producer in one of its incarnations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -99,7 +99,6 @@ impl TransactionsState {
 
 impl StateMachine for TransactionsState {
     type Record = TransactionRecord;
-    type Part = Str;
 
     fn apply(&mut self, _: u64, record: &TransactionRecord) -> Result<(), StateError> {
         match record {
@@ -123,16 +122,5 @@ impl StateMachine for TransactionsState {
 
     fn decode(record: &EncodedRecord) -> Result<TransactionRecord, StateError> {
         TransactionRecord::decode(record)
-    }
-
-    /// Each record stands for itself, so a fold may begin anywhere.
-    fn parts(&self) -> Parts<Str> {
-        Box::new(self.transactions.entries().map(|(id, _)| id))
-    }
-
-    fn restate(&self, id: &Str) -> Vec<TransactionRecord> {
-        let transaction = self.get(id).cloned();
-        let known = |transaction| TransactionRecord::Known { id: id.clone(), transaction };
-        transaction.map(known).into_iter().collect()
     }
 }

@@ -97,7 +97,7 @@ impl Lab {
 
     fn add(&mut self, id: &str, who: Producer, partitions: &[i32]) -> Answer<u64> {
         let partitions = partitions.iter().map(|partition| on(*partition)).collect();
-        self.ask(|reply| TransactionRequest::Add(id.into(), who, partitions, reply))
+        self.ask(|reply| TransactionRequest::Add(id.into(), who, partitions, 0, reply))
     }
 
     fn end(&mut self, id: &str, who: Producer, outcome: Outcome) -> Answer<Producer> {
@@ -349,22 +349,6 @@ fn ids_that_nobody_uses_are_forgotten_and_open_ones_stay() {
 }
 
 #[test]
-fn what_a_snapshot_says_again_brings_no_other_markers() {
-    let mut lab = Lab::new();
-    let answer = lab.init("a", None);
-    let who = lab.now(answer).expect("begun");
-    let answer = lab.add("a", who, &[1]);
-    assert!(lab.now(answer).is_ok());
-    let answer = lab.end("a", who, Outcome::Commit);
-    assert_eq!(lab.now(answer), Ok(who));
-    let (at, again) = (lab.log.len() as u64, lab.log.last().cloned().expect("the outcome"));
-    lab.coordinator.handle_decided(at, std::slice::from_ref(&again)).expect("a record");
-    lab.log.push(again);
-    assert_eq!(lab.mark_all().len(), 1);
-    assert_eq!(lab.phase("a"), Phase::Complete(Outcome::Commit));
-}
-
-#[test]
 fn a_newer_epoch_follows_each_transaction_of_a_newer_client() {
     let mut lab = Lab::new();
     let answer = lab.init("a", None);
@@ -555,4 +539,24 @@ fn outcomes_stay_epochs_never_fall_and_nothing_is_stuck() {
         Some(seed) => run(seed),
         None => (0..number("SYNOD_SEEDS").unwrap_or(300)).for_each(run),
     }
+}
+
+#[test]
+fn a_late_end_ends_nothing_under_a_new_coordinator_either() {
+    let mut lab = Lab::new();
+    let answer = lab.init("a", None);
+    let who = lab.now(answer).expect("begun");
+    let end = |lab: &mut Lab, connection| {
+        let end = End { who, outcome: Outcome::Commit, connection, next: Next::SameEpoch };
+        let answer = lab.ask(|reply| TransactionRequest::End("a".into(), end, reply));
+        lab.now(answer).err()
+    };
+    lab.take_over();
+    let answer =
+        lab.ask(|reply| TransactionRequest::Add("a".into(), who, [on(1)].into(), 5, reply));
+    lab.now(answer).expect("added");
+    assert_eq!(end(&mut lab, 3), Some(TransactionError::Concurrent));
+    lab.take_over();
+    let again = Some(TransactionError::Concurrent);
+    assert_eq!([3, 4, 5, 5].map(|it| end(&mut lab, it)), [again, again, again, None]);
 }

@@ -50,7 +50,7 @@ impl Phase1 {
         assert_eq!(ballot.node, core.node(), "a replica stands for itself");
         assert!(set.is_voter(ballot.node), "a candidate votes");
         core.promised = ballot;
-        core.complained = false;
+        core.has_reported = false;
         let vow = core.write_vow();
         let mut phase = Phase1 {
             ballot,

@@ -236,7 +236,7 @@ fn adopt_without_proof_is_answered_with_where_one_stands() {
 }
 
 #[test]
-fn complaints_are_not_repeated_until_a_tick() {
+fn reports_are_not_repeated_until_a_tick() {
     let mut replica = promised(6);
     let bad = Message::Adopt(adopt(9, Some(1), 10, 3));
     for expected in [1, 0, 0] {

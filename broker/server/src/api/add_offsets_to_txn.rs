@@ -3,15 +3,16 @@
 use std::collections::BTreeSet;
 
 use synod_wire::messages::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
+use synod_wire::security::ResourceType::{Group, TransactionalId};
 use synod_wire::{ErrorCode, RequestHeader};
 
 use super::coordinator::partition_key;
 use super::error_codes::of_transaction_error;
 use super::internal_topics::ensure;
-use super::transactions::ask;
+use super::transactions::ask_partitions;
 use crate::context::Context;
 use synod_node::groups::{OFFSETS_TOPIC, TopicPartition};
-use synod_node::transactions::{Producer, TransactionRequest};
+use synod_node::transactions::Producer;
 
 /// First version whose clients know `PRODUCER_FENCED`.
 const FENCED_FROM: i16 = 2;
@@ -30,6 +31,8 @@ async fn add(
     header: &RequestHeader,
     request: AddOffsetsToTxnRequest,
 ) -> Result<(), ErrorCode> {
+    context.check(TransactionalId, &request.transactional_id)?;
+    context.check(Group, &request.group_id)?;
     if request.group_id.is_empty() {
         return Err(ErrorCode::INVALID_GROUP_ID);
     }
@@ -37,8 +40,7 @@ async fn add(
     let partition = offsets_partition(context, &request.group_id)?;
     let who = Producer { id: request.producer_id, epoch: request.producer_epoch };
     let partitions = BTreeSet::from([partition]);
-    let add = |id, reply| TransactionRequest::Add(id, who, partitions, reply);
-    let added = ask(context, &request.transactional_id, add).await;
+    let added = ask_partitions(context, &request.transactional_id, who, partitions, false).await;
     added.map(drop).map_err(|error| of_transaction_error(error, header.api_version >= FENCED_FROM))
 }
 

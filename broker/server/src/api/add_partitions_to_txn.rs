@@ -7,14 +7,15 @@ use synod_wire::messages::add_partitions_to_txn::{
     AddPartitionsToTxnResult, AddPartitionsToTxnTopic, AddPartitionsToTxnTopicResult,
     AddPartitionsToTxnTransaction,
 };
+use synod_wire::security::ResourceType::TransactionalId;
 use synod_wire::{ErrorCode, RequestHeader, Str};
 
 use super::error_codes::of_transaction_error;
-use super::offset_commit::exists;
+use super::topic_rights::TopicRights;
 use super::transactions::ask_partitions;
 use crate::context::Context;
 use synod_node::groups::TopicPartition;
-use synod_node::metadata::{MetadataImage, is_internal};
+use synod_node::metadata::is_internal;
 use synod_node::transactions::Producer;
 
 /// First version in which brokers ask, about several transactions at once.
@@ -41,6 +42,9 @@ pub(crate) async fn handle(
         let results_by_topic_v3_and_below = result.topic_results;
         return AddPartitionsToTxnResponse { results_by_topic_v3_and_below, ..Default::default() };
     }
+    if let Err(error_code) = context.check_cluster() {
+        return AddPartitionsToTxnResponse { error_code, ..Default::default() };
+    }
     let mut results_by_transaction = Vec::with_capacity(request.transactions.len());
     for transaction in request.transactions {
         results_by_transaction.push(add(context, transaction, true, true).await);
@@ -54,10 +58,16 @@ async fn add(
     knows_fenced: bool,
     is_of_broker: bool,
 ) -> AddPartitionsToTxnResult {
-    let image = context.image();
     let AddPartitionsToTxnTransaction { transactional_id, topics, verify_only, .. } = transaction;
     let who = Producer { id: transaction.producer_id, epoch: transaction.producer_epoch };
-    if let Some(codes) = refusals(&image, &topics, verify_only, is_of_broker) {
+    // A broker has checked the client that it asks for.
+    if !is_of_broker && let Err(code) = context.check(TransactionalId, &transactional_id) {
+        let topic_results = results(topics, |_, _| code);
+        return AddPartitionsToTxnResult { transactional_id, topic_results, synod: 0 };
+    }
+    let rights =
+        TopicRights::new(context, topics.iter().filter(|_| !is_of_broker).map(|it| &it.name));
+    if let Some(codes) = refusals(&rights, &topics, verify_only, is_of_broker) {
         let topic_results = results(topics, codes);
         return AddPartitionsToTxnResult { transactional_id, topic_results, synod: 0 };
     }
@@ -78,16 +88,16 @@ fn partitions_of(topic: &AddPartitionsToTxnTopic) -> impl Iterator<Item = TopicP
 
 /// What each partition is answered if one of them cannot be written to: then none is taken.
 fn refusals<'a>(
-    image: &'a MetadataImage,
+    rights: &'a TopicRights,
     topics: &[AddPartitionsToTxnTopic],
     verify_only: bool,
     is_of_broker: bool,
 ) -> Option<impl Fn(&Str, i32) -> ErrorCode + use<'a>> {
-    let code = move |topic: &Str, partition: i32| match exists(image, topic, partition) {
-        false => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+    let code = move |topic: &Str, partition: i32| match rights.check(topic, partition) {
+        Err(code) => code,
         // Brokers add the log of the group whose offsets a transaction commits.
-        true if is_internal(topic) && !is_of_broker => ErrorCode::TOPIC_AUTHORIZATION_FAILED,
-        true => ErrorCode::OPERATION_NOT_ATTEMPTED,
+        Ok(()) if is_internal(topic) && !is_of_broker => ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+        Ok(()) => ErrorCode::OPERATION_NOT_ATTEMPTED,
     };
     let all = topics.iter().flat_map(|it| it.partitions.iter().map(|at| (&it.name, *at)));
     let is_refused =

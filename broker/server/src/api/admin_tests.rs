@@ -59,11 +59,13 @@ pub(super) async fn with_shards<T>(
         presences: tokio::sync::watch::channel(Default::default()).1,
         calls: Calls::new(None, 0),
         ended_transactions: mpsc::unbounded_channel().0,
-        contacts: Arc::new(Contacts::new([])),
+        contacts: Arc::new(Contacts::among(config.voter_count() as u32).heard()),
     };
     let broker = Arc::new(Broker::new(parts));
-    let context = Context::new(broker, address(19092), address(50_000));
-    let control = Arc::new(ControllerContext::new(&config).unwrap());
+    let context = Context::new(broker, None, address(19092), address(50_000));
+    // From before versions were written down, so that older brokers may register.
+    let control =
+        Arc::new(ControllerContext { level: 0, ..ControllerContext::new(&config).unwrap() });
     let client = async {
         form_cluster(&controller, incarnation).await;
         test(&context).await
@@ -92,11 +94,19 @@ async fn register(
     host: Option<&str>,
 ) {
     let host = host.map(Into::into);
-    let endpoints = vec![Endpoint { listener: Listener::Kafka, host, port: 9092 }];
+    let endpoints = vec![Endpoint { listener: Listener::Kafka, name: None, host, port: 9092 }];
     let rack = (broker != 1).then(|| format!("rack{broker}"));
     let (broker, lineage) = (BrokerId(broker), Lineage::NEW);
-    let request =
-        RegisterBroker { broker, incarnation, endpoints, rack, start: 0, lineage, level: LEVEL };
+    let request = RegisterBroker {
+        address: None,
+        broker,
+        incarnation,
+        endpoints,
+        rack,
+        start: 0,
+        lineage,
+        level: LEVEL,
+    };
     controller.register_broker(request).await.unwrap();
 }
 

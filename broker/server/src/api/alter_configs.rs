@@ -3,8 +3,10 @@
 use synod_wire::messages::{alter_configs as replacing, incremental_alter_configs as incremental};
 use synod_wire::{ErrorCode, RequestHeader, Str};
 
-use super::config_entries::{BROKER, TOPIC};
+use super::config_entries::{BROKER, TOPIC, check};
 use super::error_codes::of_admin_error;
+use super::internal_topics::check_open;
+use super::mutations::sift;
 use crate::context::Context;
 use synod_node::metadata::cordon::DRAINED;
 use synod_node::metadata::request::{
@@ -23,12 +25,11 @@ pub(crate) async fn handle(
     _header: &RequestHeader,
     request: replacing::AlterConfigsRequest,
 ) -> replacing::AlterConfigsResponse {
-    let own = context.broker().id();
     let resources = request.resources.into_iter().map(|resource| {
         let (kind, name) = (resource.resource_type, resource.resource_name);
         let changes =
             resource.configs.into_iter().map(|config| change(SET, config.name, config.value));
-        let change = resource_change(own, kind, &name, true, changes.collect());
+        let change = resource_change(context, kind, &name, true, changes.collect());
         Resource { kind, name, change }
     });
     let altered = alter(context, resources.collect(), request.validate_only).await;
@@ -49,14 +50,13 @@ pub(crate) async fn handle_incremental(
     _header: &RequestHeader,
     request: incremental::IncrementalAlterConfigsRequest,
 ) -> incremental::IncrementalAlterConfigsResponse {
-    let own = context.broker().id();
     let resources = request.resources.into_iter().map(|resource| {
         let (kind, name) = (resource.resource_type, resource.resource_name);
         let changes = resource
             .configs
             .into_iter()
             .map(|config| change(config.config_operation, config.name, config.value));
-        let change = resource_change(own, kind, &name, false, changes.collect());
+        let change = resource_change(context, kind, &name, false, changes.collect());
         Resource { kind, name, change }
     });
     let altered = alter(context, resources.collect(), request.validate_only).await;
@@ -86,9 +86,11 @@ struct Altered {
     error_message: Option<Str>,
 }
 
-/// Hands the changes that can be to the controller; one answer per resource, in order. By then
+/// Hands the changes that can be to the controller; one answer per resource. By then
 /// this broker's partitions act on the new values.
 async fn alter(context: &Context, resources: Vec<Resource>, validate_only: bool) -> Vec<Altered> {
+    let (resources, denied) =
+        sift(resources, |it| check(context, it.kind, &it.name).and(check_open(&it.name)));
     let changes = resources.iter().filter_map(|one| one.change.as_ref().ok()).cloned().collect();
     let request = AlterConfigs { resources: changes, validate_only };
     let altered = context.controller().alter_configs(request).await;
@@ -106,7 +108,13 @@ async fn alter(context: &Context, resources: Vec<Resource>, validate_only: bool)
         let error_message = outcome.err().map(|error| error.message.into());
         Altered { kind, name, error_code, error_message }
     });
-    altered.collect()
+    let denied = denied.into_iter().map(|(Resource { kind, name, .. }, error_code)| Altered {
+        kind,
+        name,
+        error_code,
+        error_message: None,
+    });
+    altered.chain(denied).collect()
 }
 
 fn invalid(message: impl std::fmt::Display) -> AdminError {
@@ -114,7 +122,7 @@ fn invalid(message: impl std::fmt::Display) -> AdminError {
 }
 
 fn resource_change(
-    own: BrokerId,
+    context: &Context,
     kind: i8,
     name: &Str,
     replace: bool,
@@ -126,15 +134,26 @@ fn resource_change(
     let resource = match kind {
         TOPIC => ConfigResource::Topic(name.to_string()),
         BROKER if name.is_empty() => ConfigResource::AllBrokers,
-        BROKER => ConfigResource::Broker(broker_id(name, (!is_draining).then_some(own))?),
+        BROKER => ConfigResource::Broker(broker_id(
+            &context.image(),
+            name,
+            (!is_draining).then_some(context.broker().id()),
+        )?),
         other => return Err(invalid(format!("Unknown resource type {other}"))),
     };
     Ok(ResourceChange { resource, replace, changes })
 }
 
 /// The broker of that id. As a rule a broker's settings are changed at that broker.
-fn broker_id(name: &str, expected: Option<BrokerId>) -> Result<BrokerId, AdminError> {
-    let id = name.parse::<i32>().ok().map(|id| (id, BrokerId::from_wire(id)));
+fn broker_id(
+    image: &synod_node::metadata::MetadataImage,
+    name: &str,
+    expected: Option<BrokerId>,
+) -> Result<BrokerId, AdminError> {
+    let id = name
+        .parse::<i32>()
+        .ok()
+        .map(|id| (id, image.numbered(id).or(u32::try_from(id).ok().map(BrokerId))));
     match (id, expected) {
         (Some((_, Some(id))), None) => Ok(id),
         (Some((_, Some(id))), Some(own)) if id == own => Ok(own),

@@ -17,7 +17,9 @@ pub(crate) async fn handle(
     _header: &RequestHeader,
     request: AlterPartitionReassignmentsRequest,
 ) -> AlterPartitionReassignmentsResponse {
+    let error_code = context.check_cluster().err().unwrap_or_default();
     let mut response = AlterPartitionReassignmentsResponse {
+        error_code,
         allow_replication_factor_change: request.allow_replication_factor_change,
         ..AlterPartitionReassignmentsResponse::default()
     };
@@ -29,6 +31,7 @@ pub(crate) async fn handle(
             places.push((at, answers.len()));
             answers.push(ReassignablePartitionResponse {
                 partition_index: one.partition_index,
+                error_code,
                 ..ReassignablePartitionResponse::default()
             });
             let (topic, partition) = (topic.name.to_string(), one.partition_index);
@@ -37,6 +40,9 @@ pub(crate) async fn handle(
         response
             .responses
             .push(ReassignableTopicResponse { name: topic.name, partitions: answers });
+    }
+    if error_code.is_error() {
+        return response;
     }
     let may_change_count = request.allow_replication_factor_change;
     let ask = ChangeReplicas { partitions, may_change_count };

@@ -17,6 +17,7 @@ pub(crate) async fn handle(
     _header: &RequestHeader,
     request: AlterReplicaLogDirsRequest,
 ) -> AlterReplicaLogDirsResponse {
+    let allowed = context.check_cluster();
     let lookup = Lookup::new(context);
     let own = absolute(&context.config().data_dir).ok();
     let mut results = Vec::new();
@@ -24,8 +25,8 @@ pub(crate) async fn handle(
         let is_own = own.as_deref() == Some(Path::new(&*dir.path));
         for topic in dir.topics {
             let judge = |partition_index| {
-                let error_code = match lookup.hosted(&topic.name, partition_index) {
-                    _ if !is_own => ErrorCode::LOG_DIR_NOT_FOUND,
+                let error_code = match allowed.and(lookup.hosted(&topic.name, partition_index)) {
+                    _ if !is_own && allowed.is_ok() => ErrorCode::LOG_DIR_NOT_FOUND,
                     Ok(_) => ErrorCode::NONE,
                     // Clients ask again: it may be on its way.
                     Err(ErrorCode::NOT_LEADER_OR_FOLLOWER) => ErrorCode::REPLICA_NOT_AVAILABLE,

@@ -3,11 +3,12 @@
 use synod_wire::messages::api_versions::{
     ApiVersion, ApiVersionsRequest, ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey,
 };
+use synod_wire::messages::operate_cluster::{OperateClusterRequest, VERSION_FEATURE};
 use synod_wire::{EncodeError, ErrorCode, Frame, Message, RequestHeader, Str, encode_response};
 
 use super::{produce, served};
 use crate::context::Context;
-use synod_node::metadata::TRANSACTION_LEVEL;
+use synod_node::metadata::{LEVEL, MetadataImage, TRANSACTION_LEVEL};
 
 pub(super) const KEY: i16 = ApiVersionsRequest::KEY.0;
 
@@ -38,29 +39,45 @@ pub(super) async fn handle(
     if named {
         context.note_software(&request.client_software_name, &request.client_software_version);
     }
-    let supported = SupportedFeatureKey {
-        name: TRANSACTION_VERSION,
-        min_version: 0,
-        max_version: NEWEST_TRANSACTION_VERSION,
-    };
+    let supported = [
+        SupportedFeatureKey {
+            name: Str::from_static(VERSION_FEATURE),
+            min_version: 1,
+            max_version: LEVEL.cast_signed(),
+        },
+        SupportedFeatureKey {
+            name: TRANSACTION_VERSION,
+            min_version: 0,
+            max_version: NEWEST_TRANSACTION_VERSION,
+        },
+    ];
+    let is_known = |it: &SupportedFeatureKey| it.min_version > 0 || header.api_version >= ZERO_FROM;
     let image = context.image();
-    // Each broker has to understand those clients, whichever they come to.
-    let in_force = image.has_level(TRANSACTION_LEVEL).then_some(FinalizedFeatureKey {
-        name: TRANSACTION_VERSION,
-        max_version_level: NEWEST_TRANSACTION_VERSION,
-        min_version_level: NEWEST_TRANSACTION_VERSION,
-    });
     ApiVersionsResponse {
         api_keys: api_keys(),
-        supported_features: (header.api_version >= ZERO_FROM)
-            .then_some(supported)
-            .into_iter()
-            .collect(),
+        supported_features: supported.into_iter().filter(is_known).collect(),
         // Clients believe the answer with the highest number.
         finalized_features_epoch: i64::try_from(image.end()).unwrap_or(i64::MAX),
-        finalized_features: in_force.into_iter().collect(),
+        finalized_features: finalized(&image),
         ..Default::default()
     }
+}
+
+/// The features that are in force.
+pub(super) fn finalized(image: &MetadataImage) -> Vec<FinalizedFeatureKey> {
+    // Each broker has to understand those clients, whichever they come to.
+    let transactions =
+        if image.has_level(TRANSACTION_LEVEL) { NEWEST_TRANSACTION_VERSION } else { 0 };
+    let all = [
+        (Str::from_static(VERSION_FEATURE), image.version().cast_signed()),
+        (TRANSACTION_VERSION, transactions),
+    ];
+    let key = |(name, level)| FinalizedFeatureKey {
+        name,
+        max_version_level: level,
+        min_version_level: level,
+    };
+    all.into_iter().filter(|(_, level)| *level > 0).map(key).collect()
 }
 
 /// The answer to a version that is not known, in the form of version 0, which every client reads.
@@ -75,11 +92,13 @@ pub(super) fn refuse_version(correlation_id: i32) -> Result<Frame, EncodeError> 
 
 fn api_keys() -> Vec<ApiVersion> {
     let produce = std::iter::once((produce::KEY, produce::ADVERTISED));
-    let all = produce.chain(served()).map(|(api_key, versions)| ApiVersion {
-        api_key,
-        min_version: *versions.start(),
-        max_version: *versions.end(),
-    });
+    let all = produce.chain(served().filter(|(key, _)| *key != OperateClusterRequest::KEY.0)).map(
+        |(api_key, versions)| ApiVersion {
+            api_key,
+            min_version: *versions.start(),
+            max_version: *versions.end(),
+        },
+    );
     all.collect()
 }
 

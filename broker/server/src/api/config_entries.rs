@@ -1,9 +1,12 @@
 //! Settings as tools see them: the numbers that the wire has for types, sources and resources.
 
+use crate::context::Context;
+use synod_wire::ErrorCode;
 use synod_wire::Str;
 use synod_wire::messages::describe_configs::{
     DescribeConfigsResourceResult, DescribeConfigsSynonym,
 };
+use synod_wire::security::ResourceType;
 
 use synod_node::metadata::config_key::ConfigType;
 use synod_node::metadata::config_view::{ConfigSource, ConfigSynonym, Effective};
@@ -12,6 +15,7 @@ use synod_node::metadata::config_view::{ConfigSource, ConfigSynonym, Effective};
 pub(super) const TOPIC: i8 = 2;
 pub(super) const BROKER: i8 = 4;
 pub(super) const BROKER_LOGGER: i8 = 8;
+pub(super) const GROUP: i8 = 32;
 
 /// The source of a broker's log levels.
 pub(super) const LOGGER_SOURCE: i8 = 6;
@@ -72,5 +76,14 @@ fn synonym(synonym: ConfigSynonym) -> DescribeConfigsSynonym {
         name: Str::from_static(synonym.name),
         value: Some(synonym.value.into()),
         source: source_code(synonym.source),
+    }
+}
+
+/// Checks the client's right to the settings of a resource.
+pub(super) fn check(context: &Context, kind: i8, name: &str) -> Result<(), ErrorCode> {
+    match kind {
+        TOPIC => context.check(ResourceType::Topic, name),
+        GROUP => context.check(ResourceType::Group, name),
+        _ => context.check_cluster(),
     }
 }

@@ -9,17 +9,33 @@ use synod_wire::messages::create_partitions::{
 use synod_wire::{ErrorCode, RequestHeader, Str};
 
 use super::error_codes::of_admin_error;
+use super::mutations::{self, sift};
 use super::timeout::within;
 use crate::context::Context;
 use synod_node::metadata::AdminError;
 use synod_node::metadata::request::{CreatePartitions, MorePartitions};
 
+/// First version whose clients know `THROTTLING_QUOTA_EXCEEDED`.
+const QUOTA_FROM: i16 = 3;
+
 pub(crate) async fn handle(
     context: &Context,
-    _header: &RequestHeader,
+    header: &RequestHeader,
     request: CreatePartitionsRequest,
 ) -> CreatePartitionsResponse {
     let (asked, duplicates) = once_each(request.topics);
+    let judge = mutations::judge(context, header.api_version >= QUOTA_FROM);
+    let (asked, denied) = sift(asked, |topic| judge(&topic.name));
+    let added = asked.iter().filter(|_| !request.validate_only).filter_map(|topic| {
+        let had = context.image().topic(&topic.name)?.partitions.len();
+        usize::try_from(topic.count).ok()?.checked_sub(had)
+    });
+    mutations::charge(context, added);
+    let denied = denied.into_iter().map(|(topic, error_code)| CreatePartitionsTopicResult {
+        name: topic.name,
+        error_code,
+        error_message: None,
+    });
     let names: Vec<Str> = asked.iter().map(|topic| topic.name.clone()).collect();
     let topics = asked.into_iter().map(more_partitions).collect();
     let more = CreatePartitions { topics, validate_only: request.validate_only };
@@ -32,7 +48,7 @@ pub(crate) async fn handle(
         error_message: Some(Str::from_static("Duplicate topic name.")),
     });
     CreatePartitionsResponse {
-        results: results.chain(duplicates).collect(),
+        results: results.chain(duplicates).chain(denied).collect(),
         ..CreatePartitionsResponse::default()
     }
 }

@@ -6,10 +6,12 @@ use synod_wire::messages::create_topics::{
     CreatableTopic, CreatableTopicConfigs, CreatableTopicResult, CreateTopicsRequest,
     CreateTopicsResponse,
 };
+use synod_wire::security::{Operation, ResourceType};
 use synod_wire::{ErrorCode, RequestHeader, Str, Uuid};
 
 use super::config_entries::source_code;
 use super::error_codes::of_admin_error;
+use super::mutations::{self, sift};
 use super::timeout::within;
 use crate::context::Context;
 use crate::controller_handle::ControllerHandle;
@@ -18,40 +20,56 @@ use synod_node::metadata::request::{CreateTopics, CreatedTopic, NewTopic};
 use synod_node::metadata::{AdminError, ConfigView, topic_config_table::TOPIC_KEYS};
 
 /// What whoever creates a topic with two replicas should know.
-const TWO_REPLICAS: &str = "With 2 replicas the topic takes no records while either of them is \
-    away; with 3 it survives the loss of one.";
+const TWO_REPLICAS: &str = "With 2 replicas records are on one disk only while either is away, \
+    or refused if min.insync.replicas is 2; with 3 they are always on two.";
+
+/// First version whose clients know `THROTTLING_QUOTA_EXCEEDED`.
+const QUOTA_FROM: i16 = 6;
 
 pub(crate) async fn handle(
     context: &Context,
-    _header: &RequestHeader,
+    header: &RequestHeader,
     request: CreateTopicsRequest,
 ) -> CreateTopicsResponse {
     let timeout_ms = request.timeout_ms;
     let (asked, duplicates) = once_each(request.topics);
+    let judge = mutations::judge(context, header.api_version >= QUOTA_FROM);
+    let (asked, denied) = sift(asked, |topic| judge(&topic.name));
+    let is_made =
+        |it: &&CreatableTopic| !request.validate_only && context.image().topic(&it.name).is_none();
+    mutations::charge(context, asked.iter().filter(is_made).map(|it| partition_count(context, it)));
     let names: Vec<Str> = asked.iter().map(|topic| topic.name.clone()).collect();
     let work = create(context.controller(), asked, request.validate_only);
     let outcomes = within(timeout_ms, work).await;
     let image = context.image();
     let view = context.config_view(&image);
-    let results = match outcomes {
-        Ok(outcomes) => names.into_iter().zip(outcomes).map(|(name, outcome)| match outcome {
-            Ok(topic) => created(name, &topic, &view),
-            Err(error) => refused(name, &error),
-        }),
-        Err(error) => {
-            return CreateTopicsResponse {
-                topics: names.into_iter().map(|name| refused(name, &error)).collect(),
-                ..CreateTopicsResponse::default()
-            };
+    let outcomes = outcomes.unwrap_or_else(|error| vec![Err(error); names.len()]);
+    let results = names.into_iter().zip(outcomes).map(|(name, outcome)| match outcome {
+        Ok(topic) if context.may_also(Operation::DescribeConfigs, ResourceType::Topic, &name) => {
+            created(name, &topic, &view)
         }
-    };
+        Ok(topic) => CreatableTopicResult {
+            topic_id: Uuid(topic.id.bytes()),
+            topic_config_error_code: ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+            ..result(name, ErrorCode::NONE, None)
+        },
+        Err(error) => refused(name, &error),
+    });
+    let denied = denied.into_iter().map(|(topic, code)| result(topic.name, code, None));
     let duplicates = duplicates.into_iter().map(|name| {
         let error_message = Some(Str::from_static("Duplicate topic name."));
         result(name, ErrorCode::INVALID_REQUEST, error_message)
     });
     CreateTopicsResponse {
-        topics: results.chain(duplicates).collect(),
+        topics: results.chain(duplicates).chain(denied).collect(),
         ..CreateTopicsResponse::default()
+    }
+}
+
+fn partition_count(context: &Context, topic: &CreatableTopic) -> usize {
+    match topic.assignments.len() {
+        0 => topic.num_partitions.try_into().unwrap_or(context.config().num_partitions as usize),
+        count => count,
     }
 }
 

@@ -4,7 +4,6 @@
 use synod_wire::Str;
 use synod_wire::messages::produce::{LeaderIdAndEpoch, NodeEndpoint};
 
-use super::metadata::address;
 use crate::context::Context;
 use crate::fetch_sessions::TopicKey;
 use synod_node::metadata::{BrokerId, MetadataImage};
@@ -39,9 +38,9 @@ impl<'a> CurrentLeaders<'a> {
         if self.endpoints.iter().any(|known| known.node_id == node_id) {
             return;
         }
-        if let Some(broker) = image.broker(leader) {
-            let own = (self.context.broker().id(), self.context.advertised());
-            let (host, port) = address(broker, &own);
+        if let Some(broker) = image.broker(leader)
+            && let Some((host, port)) = self.context.address_of(broker)
+        {
             let rack = broker.rack.as_deref().map(Str::from);
             self.endpoints.push(NodeEndpoint { node_id, host, port, rack });
         }

@@ -4,6 +4,7 @@ use futures_util::stream::{self, StreamExt};
 use synod_wire::messages::delete_groups::{
     DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse,
 };
+use synod_wire::security::ResourceType::Group;
 use synod_wire::{ErrorCode, RequestHeader, Str};
 
 use super::coordinator::{GROUPS_AT_ONCE, ask_group, code_of};
@@ -23,6 +24,9 @@ pub(super) async fn handle(
 }
 
 async fn delete(context: &Context, group_id: Str) -> DeletableGroupResult {
+    if let Err(error_code) = context.check(Group, &group_id) {
+        return DeletableGroupResult { group_id, error_code };
+    }
     let names = vec![group_id.detached()];
     let asked = ask_group(context, &group_id, |reply| GroupRequest::Delete(names, reply)).await;
     let error_code = match asked {

@@ -14,6 +14,7 @@ use super::error_codes::of_deletion_error;
 use super::lookup::Lookup;
 use super::once::each_once;
 use super::produce::{MIN_TIMEOUT, wire_offset};
+use super::topic_rights::TopicRights;
 use crate::answer::answer;
 use crate::context::Context;
 use synod_node::metadata::is_internal;
@@ -34,6 +35,7 @@ pub(super) async fn handle(
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let deadline = Instant::now() + timeout.max(MIN_TIMEOUT);
     let lookup = Lookup::new(context);
+    let rights = TopicRights::new(context, request.topics.iter().map(|topic| &topic.name));
     let asked = request.topics.into_iter().flat_map(|topic| {
         let name = topic.name;
         topic.partitions.into_iter().map(move |partition| (name.clone(), partition))
@@ -41,7 +43,10 @@ pub(super) async fn handle(
     let asked = each_once(asked.collect(), |(name, it)| (name.clone(), it.partition_index));
     let mut begun = Vec::with_capacity(asked.len());
     for (name, partition) in asked {
-        let deleted = begin(context, &lookup, &name, &partition).await;
+        let deleted = match rights.check(&name, partition.partition_index) {
+            Ok(()) => begin(context, &lookup, &name, &partition).await,
+            Err(code) => Err(code),
+        };
         begun.push((name, partition.partition_index, deleted));
     }
     let mut topics: Vec<DeleteRecordsTopicResult> = Vec::new();

@@ -5,9 +5,12 @@ use std::collections::BTreeMap;
 use synod_wire::messages::delete_topics::{
     DeletableTopicResult, DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse,
 };
+use synod_wire::security::Operation::Describe;
+use synod_wire::security::ResourceType::Topic;
 use synod_wire::{ErrorCode, RequestHeader, Str, Uuid};
 
 use super::error_codes::of_admin_error;
+use super::mutations::{self, sift};
 use super::timeout::within;
 use crate::context::Context;
 use synod_node::metadata::request::{DeletedTopic, TopicRef};
@@ -16,6 +19,9 @@ use synod_node::metadata::{AdminError, TopicId};
 /// First version whose topics may be named by id.
 const BY_ID_VERSION: i16 = 6;
 
+/// First version whose clients know `THROTTLING_QUOTA_EXCEEDED`.
+const QUOTA_FROM: i16 = 5;
+
 pub(crate) async fn handle(
     context: &Context,
     header: &RequestHeader,
@@ -23,6 +29,36 @@ pub(crate) async fn handle(
 ) -> DeleteTopicsResponse {
     let named = named(&request, header.api_version);
     let (refs, mut responses) = once_each(&named);
+    let (image, judge) =
+        (context.image(), mutations::judge(context, header.api_version >= QUOTA_FROM));
+    let find = |topic: &TopicRef| match topic {
+        TopicRef::Name(name) => image.topic(name),
+        TopicRef::Id(id) => image.topic_by_id(*id),
+    };
+    let may_all = context.may_cluster();
+    let seeing = context.with_rights(&[(Describe, Topic)]);
+    let (refs, denied) = sift(refs, |(state, topic)| match (&state.name, find(topic)) {
+        (Some(name), found) if !may_all => {
+            seeing.check(Topic, name)?;
+            match judge(name) {
+                Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED) if found.is_none() => {
+                    Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
+                }
+                judged => judged,
+            }
+        }
+        (Some(name), _) => judge(name),
+        (None, Some(found)) => judge(&found.name),
+        // The controller may know it, and the rules go by its name.
+        (None, None) if !may_all => Err(ErrorCode::UNKNOWN_TOPIC_ID),
+        (None, None) => Ok(()),
+    });
+    responses.extend(denied.into_iter().map(|((state, topic), error_code)| {
+        let seen = find(&topic).filter(|it| seeing.may(Topic, &it.name));
+        let name = seen.map(|it| Str::from(&*it.name)).or(state.name.clone());
+        DeletableTopicResult { error_code, name, ..result(state) }
+    }));
+    mutations::charge(context, refs.iter().filter_map(|it| Some(find(&it.1)?.partitions.len())));
     let asked: Vec<DeleteTopicState> = refs.iter().map(|(state, _)| state.clone()).collect();
     let refs = refs.into_iter().map(|(_, topic)| topic).collect();
     let work = context.controller().delete_topics(refs);

@@ -6,13 +6,12 @@ use synod_wire::messages::describe_cluster::{
 };
 use synod_wire::{ErrorCode, RequestHeader, Str};
 
-use super::metadata::{address, controller_id, listed};
-use super::operations::CLUSTER_OPERATIONS;
+use super::metadata::{controller_id, listed};
+use super::operations;
 use crate::context::Context;
-use synod_node::config::HostPort;
+use synod_node::metadata::MetadataImage;
 use synod_node::metadata::image::BrokerImage;
 use synod_node::metadata::record::Listener;
-use synod_node::metadata::{BrokerId, MetadataImage};
 
 /// The endpoint types of the request: ordinary listeners, and those of dedicated controllers.
 const BROKERS: i8 = 1;
@@ -23,22 +22,7 @@ pub(crate) async fn handle(
     _header: &RequestHeader,
     request: DescribeClusterRequest,
 ) -> DescribeClusterResponse {
-    let own = (context.broker().id(), context.advertised());
-    let gone = context.broker().majority_lost().map_or_else(Vec::new, |lost| lost.gone);
-    let is_older_copy = |broker| context.broker().is_older_copy(broker);
-    answer(&context.image(), &own, (&gone, &is_older_copy), &request)
-}
-
-/// What this broker itself knows of the others: those that are gone, and whether one of them came
-/// with an older copy of its data directory.
-type Missing<'a> = (&'a [i32], &'a dyn Fn(BrokerId) -> bool);
-
-fn answer(
-    image: &MetadataImage,
-    own: &(BrokerId, HostPort),
-    missing: Missing<'_>,
-    request: &DescribeClusterRequest,
-) -> DescribeClusterResponse {
+    let image = &*context.image();
     let refusal = match request.endpoint_type {
         BROKERS => None,
         CONTROLLERS => Some((
@@ -59,26 +43,26 @@ fn answer(
         };
     }
     let shown = |broker: &BrokerImage, is_fenced| {
-        let (host, port) = address(broker, own);
+        let (host, port) = context.address_of(broker)?;
         let rack = broker.rack.as_deref().map(Str::from);
-        DescribeClusterBroker { broker_id: broker.id.as_wire(), host, port, rack, is_fenced }
+        Some(DescribeClusterBroker { broker_id: broker.id.as_wire(), host, port, rack, is_fenced })
     };
     let brokers = match request.include_fenced_brokers {
         // Kafka's word for a broker that its controller does not hear.
-        true => image.brokers().map(|broker| shown(broker, broker.lost)).collect(),
-        false => listed(image).map(|broker| shown(broker, false)).collect(),
+        true => image.brokers().filter_map(|broker| shown(broker, broker.lost)).collect(),
+        false => listed(image).filter_map(|broker| shown(broker, false)).collect(),
     };
     let mut response = DescribeClusterResponse {
         cluster_id: image.cluster_id().map(|id| Str::from(&**id)).unwrap_or_default(),
-        controller_id: controller_id(image),
+        controller_id: controller_id(context, image),
         brokers,
         ..DescribeClusterResponse::default()
     };
-    if request.synod {
-        response.synod = registered(image, own, missing);
+    if request.synod && context.may_cluster() {
+        response.synod = registered(context, image);
     }
     if request.include_cluster_authorized_operations {
-        response.cluster_authorized_operations = CLUSTER_OPERATIONS;
+        response.cluster_authorized_operations = operations::of_cluster(context);
     }
     response
 }
@@ -91,6 +75,8 @@ struct Registered<'a> {
     kafka: String,
     peer: Option<String>,
     http: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    kv: Option<String>,
     rack: Option<&'a str>,
     /// How many times its data directory has been started.
     start: u64,
@@ -101,30 +87,30 @@ struct Registered<'a> {
     older_copy: bool,
 }
 
-/// All registered brokers as JSON, those included that are lost. Of those that are `gone` no record
+/// All registered brokers as JSON, those included that are lost. Of those that are gone no record
 /// can say so for want of a majority.
-fn registered(
-    image: &MetadataImage,
-    own: &(BrokerId, HostPort),
-    (gone, is_older_copy): Missing<'_>,
-) -> Str {
+fn registered(context: &Context, image: &MetadataImage) -> bytes::Bytes {
+    let gone = context.broker().majority_lost().map_or_else(Vec::new, |lost| lost.gone);
     let brokers = image.brokers().map(|broker| {
-        let (host, port) = address(broker, own);
         let other = |listener| {
             let endpoint = broker.endpoint(listener)?;
             Some(format!("{}:{}", endpoint.host.as_deref()?, endpoint.port))
         };
         let lost = broker.lost || gone.contains(&broker.id.as_wire());
         Registered {
-            id: broker.id.0,
-            kafka: format!("{host}:{port}"),
+            id: broker.id.number(),
+            kafka: context
+                .address_of(broker)
+                .map(|(host, port)| format!("{host}:{port}"))
+                .unwrap_or_default(),
             peer: other(Listener::Peer),
             http: other(Listener::Http),
+            kv: context.kv_url_of(broker),
             rack: broker.rack.as_deref(),
             start: broker.start,
             incarnation: broker.incarnation.to_string(),
             lost,
-            older_copy: lost && is_older_copy(broker.id),
+            older_copy: lost && context.broker().is_older_copy(broker.id),
         }
     });
     let brokers: Vec<Registered<'_>> = brokers.collect();

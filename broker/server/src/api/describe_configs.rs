@@ -6,14 +6,14 @@ use synod_wire::messages::describe_configs::{
 };
 use synod_wire::{ErrorCode, RequestHeader, Str};
 
-use super::config_entries::{BROKER, BROKER_LOGGER, Entry, LOGGER_SOURCE, TOPIC, type_code};
+use super::config_entries::{BROKER, BROKER_LOGGER, Entry, LOGGER_SOURCE, TOPIC, check, type_code};
 use super::error_codes::of_admin_error;
 use crate::context::Context;
 use synod_node::config::Config;
 use synod_node::metadata::broker_config_table::BrokerKey;
 use synod_node::metadata::config_key::ConfigType;
 use synod_node::metadata::config_view::ConfigSource;
-use synod_node::metadata::topic_config_table::TOPIC_KEYS;
+use synod_node::metadata::topic_config_table::{FENCE_LOCK, TOPIC_KEYS};
 use synod_node::metadata::{AdminError, AdminErrorKind, ConfigView, validate_topic_name};
 
 pub(crate) async fn handle(
@@ -24,18 +24,26 @@ pub(crate) async fn handle(
     let image = context.image();
     let view = context.config_view(&image);
     DescribeConfigsResponse {
-        results: describe(&view, context.config(), request),
+        results: describe(&view, context, request),
         ..DescribeConfigsResponse::default()
     }
 }
 
 fn describe(
     view: &ConfigView<'_>,
-    config: &Config,
+    context: &Context,
     request: DescribeConfigsRequest,
 ) -> Vec<DescribeConfigsResult> {
+    let config = context.config();
     let (synonyms, doc) = (request.include_synonyms, request.include_documentation);
     let results = request.resources.into_iter().map(|resource| {
+        if let Err(error_code) = check(context, resource.resource_type, &resource.resource_name) {
+            return DescribeConfigsResult {
+                error_code,
+                error_message: Some(error_code.message().into()),
+                ..result(resource, Ok(Vec::new()))
+            };
+        }
         let described = match resource.resource_type {
             TOPIC => topic(view, &resource, synonyms, doc),
             BROKER => broker(view, config, &resource, synonyms, doc),
@@ -84,7 +92,9 @@ fn topic(
     validate_topic_name(name)?;
     let unknown = || AdminError::new(AdminErrorKind::UnknownTopic, "");
     let topic = view.image.topic(name).ok_or_else(unknown)?;
-    let wanted = TOPIC_KEYS.iter().filter(|key| is_wanted(resource, key.name));
+    let is_fenced = view.topic_setting(&FENCE_LOCK, topic).value.is_some_and(|it| !it.is_empty());
+    let keys = TOPIC_KEYS.iter().chain(is_fenced.then_some(&FENCE_LOCK));
+    let wanted = keys.filter(|key| is_wanted(resource, key.name));
     let entries = wanted.map(|key| Entry {
         name: key.name,
         kind: key.kind,

@@ -4,10 +4,11 @@ use futures_util::stream::{self, StreamExt};
 use synod_wire::messages::describe_groups::{
     DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup, DescribedGroupMember,
 };
+use synod_wire::security::ResourceType::Group;
 use synod_wire::{ErrorCode, RequestHeader, Str};
 
 use super::coordinator::{GROUPS_AT_ONCE, ask_group};
-use super::operations::GROUP_OPERATIONS;
+use super::operations;
 use crate::context::Context;
 use synod_node::groups::GroupRequest;
 
@@ -33,12 +34,17 @@ pub(super) async fn handle(
     }
     if with_operations {
         let found = groups.iter_mut().filter(|group| group.error_code.is_none());
-        found.for_each(|group| group.authorized_operations = GROUP_OPERATIONS);
+        found.for_each(|group| {
+            group.authorized_operations = operations::of_group(context, &group.group_id)
+        });
     }
     DescribeGroupsResponse { groups, ..DescribeGroupsResponse::default() }
 }
 
 async fn describe(context: &Context, group_id: Str) -> DescribedGroup {
+    if let Err(error_code) = context.check(Group, &group_id) {
+        return DescribedGroup { error_code, group_id, ..Default::default() };
+    }
     let names = vec![group_id.detached()];
     let asked = ask_group(context, &group_id, |reply| GroupRequest::Describe(names, reply)).await;
     let described = match asked {

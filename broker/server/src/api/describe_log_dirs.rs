@@ -24,6 +24,9 @@ pub(crate) async fn handle(
     _header: &RequestHeader,
     request: DescribeLogDirsRequest,
 ) -> DescribeLogDirsResponse {
+    if let Err(error_code) = context.check_cluster() {
+        return DescribeLogDirsResponse { error_code, ..Default::default() };
+    }
     let wanted = Wanted::of(request.topics);
     let standing = if request.synod { context.broker().standing().await } else { HashMap::new() };
     let told = |key: &PartitionKey| {

@@ -4,6 +4,7 @@ use synod_wire::messages::describe_producers::{
     DescribeProducersRequest, DescribeProducersResponse, PartitionResponse, ProducerState,
     TopicResponse,
 };
+use synod_wire::security::ResourceType::Topic;
 use synod_wire::{ErrorCode, RequestHeader};
 
 use super::lookup::Lookup;
@@ -18,10 +19,13 @@ pub(super) async fn handle(
     let lookup = Lookup::new(context);
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
+        let allowed = context.check(Topic, &topic.name);
         let mut partitions = Vec::with_capacity(topic.partition_indexes.len());
         for partition_index in topic.partition_indexes {
             let (error_code, active_producers) =
-                match producers(context, &lookup, &topic.name, partition_index).await {
+                match producers(context, &lookup, allowed.map(|()| &*topic.name), partition_index)
+                    .await
+                {
                     Ok(producers) => (ErrorCode::NONE, producers),
                     Err(error_code) => (error_code, Vec::new()),
                 };
@@ -40,10 +44,10 @@ pub(super) async fn handle(
 async fn producers(
     context: &Context,
     lookup: &Lookup<'_>,
-    topic: &str,
+    topic: Result<&str, ErrorCode>,
     partition: i32,
 ) -> Result<Vec<ProducerState>, ErrorCode> {
-    let view = lookup.hosted(topic, partition)?;
+    let view = lookup.hosted(topic?, partition)?;
     let producers = context.broker().producers(view.key()).await;
     let producers = producers.ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?.into_iter();
     let producers = producers.map(|(producer_id, state)| ProducerState {

@@ -15,7 +15,7 @@ use super::produce::wire_offset;
 use crate::clock::unix_time_ms;
 use crate::context::Context;
 use crate::standings::Followed;
-use synod_node::metadata::{BrokerId, METADATA_TOPIC, MetadataImage, record};
+use synod_node::metadata::{BrokerId, METADATA_TOPIC, MetadataImage, Roster, record};
 
 /// What the brokers' addresses for each other are called.
 const PEER: &str = "PEER";
@@ -25,16 +25,16 @@ pub(super) async fn handle(
     _: &RequestHeader,
     request: DescribeQuorumRequest,
 ) -> DescribeQuorumResponse {
-    let own = context.broker().id();
-    let voters = match &context.config().cluster {
-        Some(cluster) => cluster.voters().iter().map(|voter| BrokerId(voter.node_id)).collect(),
-        None => vec![own],
-    };
+    if let Err(error_code) = context.check_cluster() {
+        return DescribeQuorumResponse { error_code, ..Default::default() };
+    }
+    let roster = context.broker().roster();
     let image = context.image();
     let group = Group {
         image: &image,
         is_led: context.broker().majority_lost().is_none(),
-        voters: voters.iter().map(|id| (*id, context.broker().standings().followed(*id))).collect(),
+        members: roster.ids().map(|id| (id, context.broker().standings().followed(id))).collect(),
+        roster: &roster,
         now_ms: unix_time_ms(),
     };
     group.answer(request)
@@ -45,7 +45,8 @@ struct Group<'a> {
     image: &'a MetadataImage,
     /// Whether it has a majority.
     is_led: bool,
-    voters: Vec<(BrokerId, Option<Followed>)>,
+    roster: &'a Roster,
+    members: Vec<(BrokerId, Option<Followed>)>,
     now_ms: i64,
 }
 
@@ -59,7 +60,7 @@ impl Group<'_> {
         let topic_name = Str::from_static(METADATA_TOPIC);
         DescribeQuorumResponse {
             topics: vec![TopicResponse { topic_name, partitions }],
-            nodes: self.voters.iter().filter_map(|(id, _)| self.node(*id)).collect(),
+            nodes: self.roster.voters.iter().filter_map(|id| self.node(*id)).collect(),
             ..DescribeQuorumResponse::default()
         }
     }
@@ -71,7 +72,7 @@ impl Group<'_> {
             return PartitionResponse { error_code, leader_id: -1, ..PartitionResponse::default() };
         };
         // Another broker may have heard of more than this one.
-        let told = self.voters.iter().filter_map(|(_, followed)| Some(followed.as_ref()?.end));
+        let told = self.members.iter().filter_map(|(_, followed)| Some(followed.as_ref()?.end));
         let end = told.fold(self.image.end(), u64::max);
         let state = |(id, followed): &(BrokerId, Option<Followed>)| {
             let time = |age: Option<Duration>| {
@@ -88,17 +89,32 @@ impl Group<'_> {
             };
             ReplicaState {
                 replica_id,
+                replica_directory_id: self
+                    .roster
+                    .member(*id)
+                    .and_then(|it| it.directory.as_ref()?.parse().ok())
+                    .unwrap_or_default(),
                 log_end_offset,
                 last_fetch_timestamp: time(heard),
                 last_caught_up_timestamp: time(caught_up),
-                ..ReplicaState::default()
             }
         };
         PartitionResponse {
             leader_id: leader.as_wire(),
             leader_epoch: i32::try_from(round).unwrap_or(i32::MAX),
             high_watermark: wire_offset(end),
-            current_voters: self.voters.iter().map(state).collect(),
+            current_voters: self
+                .members
+                .iter()
+                .filter(|it| self.roster.is_voter(it.0))
+                .map(state)
+                .collect(),
+            observers: self
+                .members
+                .iter()
+                .filter(|it| !self.roster.is_voter(it.0))
+                .map(state)
+                .collect(),
             ..PartitionResponse::default()
         }
     }

@@ -7,6 +7,7 @@ use futures_util::future::join_all;
 use synod_wire::messages::describe_transactions::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, TopicData, TransactionState,
 };
+use synod_wire::security::ResourceType::{Topic, TransactionalId};
 use synod_wire::{ErrorCode, RequestHeader, Str};
 
 use super::error_codes::of_transaction_error;
@@ -26,19 +27,26 @@ pub(super) async fn handle(
 
 async fn describe(context: &Context, id: Str) -> TransactionState {
     let none = TransactionState { transactional_id: id.clone(), ..Default::default() };
+    if let Err(error_code) = context.check(TransactionalId, &id) {
+        return TransactionState { error_code, ..none };
+    }
     match ask(context, &id, TransactionRequest::Describe).await {
-        Ok(Some(transaction)) => state_of(&transaction, none),
+        Ok(Some(transaction)) => state_of(context, &transaction, none),
         Ok(None) => TransactionState { error_code: ErrorCode::TRANSACTIONAL_ID_NOT_FOUND, ..none },
         Err(error) => TransactionState { error_code: of_transaction_error(error, true), ..none },
     }
 }
 
-fn state_of(transaction: &Arc<Transaction>, none: TransactionState) -> TransactionState {
+fn state_of(
+    context: &Context,
+    transaction: &Arc<Transaction>,
+    none: TransactionState,
+) -> TransactionState {
     let mut topics: BTreeMap<&Str, Vec<i32>> = BTreeMap::new();
     for at in &transaction.partitions {
         topics.entry(&at.topic).or_default().push(at.partition);
     }
-    let topics = topics.into_iter();
+    let topics = topics.into_iter().filter(|(topic, _)| context.may(Topic, topic));
     TransactionState {
         transaction_state: Str::from_static(transaction.phase.name()),
         transaction_timeout_ms: transaction.timeout_ms,

@@ -20,6 +20,9 @@ pub(crate) async fn handle(
     _header: &RequestHeader,
     request: ElectLeadersRequest,
 ) -> ElectLeadersResponse {
+    if let Err(error_code) = context.check_cluster() {
+        return refused(request, error_code);
+    }
     if !matches!(request.election_type, PREFERRED | UNCLEAN) {
         let error_code = ErrorCode::INVALID_REQUEST;
         return ElectLeadersResponse { error_code, ..ElectLeadersResponse::default() };
@@ -44,6 +47,17 @@ pub(crate) async fn handle(
             answer(of_admin_error(&error), outcomes)
         }
     }
+}
+
+/// Each partition is told, too: version 0 has no other place for an error.
+fn refused(request: ElectLeadersRequest, error_code: ErrorCode) -> ElectLeadersResponse {
+    let refused = |partition_id| PartitionResult { partition_id, error_code, error_message: None };
+    let topics = request.topic_partitions.into_iter().flatten().map(|it| ReplicaElectionResult {
+        topic: it.topic,
+        partition_result: it.partitions.into_iter().map(refused).collect(),
+    });
+    let replica_election_results = topics.collect();
+    ElectLeadersResponse { error_code, replica_election_results, ..Default::default() }
 }
 
 /// The outcomes by topic, in the order in which topics were named first.

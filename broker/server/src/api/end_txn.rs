@@ -1,15 +1,14 @@
 //! EndTxn (26): commits or aborts a transaction.
 
 use synod_wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
+use synod_wire::security::ResourceType::TransactionalId;
 use synod_wire::{ErrorCode, RequestHeader};
 
 use super::error_codes::of_transaction_error;
 use super::init_producer_id::next_id;
 use super::transactions::ask;
 use crate::context::Context;
-use synod_node::transactions::{
-    End, Next, Outcome, Producer, TransactionError, TransactionRequest,
-};
+use synod_node::transactions::{End, Next, Outcome, Producer, TransactionRequest};
 
 /// First version whose clients know `PRODUCER_FENCED`.
 const FENCED_FROM: i16 = 2;
@@ -35,6 +34,7 @@ async fn end(
     header: &RequestHeader,
     request: &EndTxnRequest,
 ) -> Result<Producer, ErrorCode> {
+    context.check(TransactionalId, &request.transactional_id)?;
     let who = Producer { id: request.producer_id, epoch: request.producer_epoch };
     let outcome = if request.committed { Outcome::Commit } else { Outcome::Abort };
     let next = match header.api_version >= NEW_EPOCH_FROM {
@@ -46,12 +46,5 @@ async fn end(
     let asked = ask(context, &request.transactional_id, |id, reply| {
         TransactionRequest::End(id, end, reply)
     });
-    match asked.await {
-        Err(TransactionError::Overtaken) => {
-            // A client that still lives connects anew and repeats it.
-            context.hang_up().ask();
-            std::future::pending().await
-        }
-        ended => ended.map_err(|it| of_transaction_error(it, header.api_version >= FENCED_FROM)),
-    }
+    asked.await.map_err(|it| of_transaction_error(it, header.api_version >= FENCED_FROM))
 }

@@ -24,11 +24,15 @@ pub(crate) fn of_admin_error(error: &AdminError) -> ErrorCode {
         AdminErrorKind::InvalidRequest => ErrorCode::INVALID_REQUEST,
         AdminErrorKind::LimitExceeded => ErrorCode::POLICY_VIOLATION,
         AdminErrorKind::TopicDeletionDisabled => ErrorCode::TOPIC_DELETION_DISABLED,
+        AdminErrorKind::UnknownCredential => ErrorCode::RESOURCE_NOT_FOUND,
         AdminErrorKind::UnknownBroker => ErrorCode::BROKER_ID_NOT_REGISTERED,
         AdminErrorKind::PreferredLeaderNotAvailable => ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE,
         AdminErrorKind::EligibleLeadersNotAvailable => ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE,
         AdminErrorKind::ElectionNotNeeded => ErrorCode::ELECTION_NOT_NEEDED,
         AdminErrorKind::NoReassignment => ErrorCode::NO_REASSIGNMENT_IN_PROGRESS,
+        AdminErrorKind::InvalidVersion => ErrorCode::INVALID_UPDATE_VERSION,
+        AdminErrorKind::DuplicateVoter => ErrorCode::DUPLICATE_VOTER,
+        AdminErrorKind::NoVoter => ErrorCode::VOTER_NOT_FOUND,
         AdminErrorKind::StaleIncarnation => ErrorCode::STALE_BROKER_EPOCH,
         AdminErrorKind::NotController => ErrorCode::NOT_CONTROLLER,
         AdminErrorKind::OutcomeUnknown => ErrorCode::REQUEST_TIMED_OUT,
@@ -74,9 +78,7 @@ pub(crate) fn of_transaction_error(error: TransactionError, knows_fenced: bool) 
         TransactionError::UnknownProducer => ErrorCode::INVALID_PRODUCER_ID_MAPPING,
         TransactionError::Fenced if knows_fenced => ErrorCode::PRODUCER_FENCED,
         TransactionError::Fenced => ErrorCode::INVALID_PRODUCER_EPOCH,
-        TransactionError::Concurrent | TransactionError::Overtaken => {
-            ErrorCode::CONCURRENT_TRANSACTIONS
-        }
+        TransactionError::Concurrent => ErrorCode::CONCURRENT_TRANSACTIONS,
         TransactionError::InvalidState => ErrorCode::INVALID_TXN_STATE,
         TransactionError::InvalidTimeout => ErrorCode::INVALID_TRANSACTION_TIMEOUT,
     }
@@ -99,6 +101,7 @@ pub(crate) fn of_append_error(error: AppendError, version: i16) -> ErrorCode {
         AppendError::Busy => ErrorCode::REQUEST_TIMED_OUT,
         AppendError::OutOfOrderSequence => ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
         AppendError::InvalidProducerEpoch => ErrorCode::INVALID_PRODUCER_EPOCH,
+        AppendError::Fenced => ErrorCode::PRODUCER_FENCED,
         AppendError::NoTransaction => ErrorCode::INVALID_TXN_STATE,
         AppendError::Shortage | AppendError::Faulty if version < STORAGE_ERROR_FROM => {
             ErrorCode::NOT_LEADER_OR_FOLLOWER

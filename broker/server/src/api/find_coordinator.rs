@@ -5,11 +5,11 @@
 use synod_wire::messages::find_coordinator::{
     Coordinator, FindCoordinatorRequest, FindCoordinatorResponse,
 };
+use synod_wire::security::ResourceType::{Group, TransactionalId};
 use synod_wire::{ErrorCode, RequestHeader, Str};
 
 use super::coordinator::partition_key;
 use super::internal_topics::ensure;
-use super::metadata::address;
 use super::succession::carried_out_image;
 use crate::context::Context;
 use synod_node::groups::OFFSETS_TOPIC;
@@ -35,7 +35,15 @@ pub(super) async fn handle(
         TRANSACTION => Some(TRANSACTIONS_TOPIC),
         _ => None,
     };
-    if let Some(topic) = topic.filter(|_| !keys.is_empty()) {
+    let kind = if request.key_type == GROUP { Group } else { TransactionalId };
+    let topics: Vec<_> = keys
+        .iter()
+        .map(|key| {
+            let topic = topic.ok_or(ErrorCode::INVALID_REQUEST)?;
+            context.check(kind, key).map(|()| topic)
+        })
+        .collect();
+    if let Some(topic) = topics.iter().flatten().next() {
         ensure(context, topic).await;
     }
     let leads = |image: &MetadataImage, broker| {
@@ -43,7 +51,7 @@ pub(super) async fn handle(
         coordinators.into_iter().any(|it| it.id == broker)
     };
     let image = carried_out_image(context, leads).await;
-    let found = keys.into_iter().map(|key| find(context, &image, topic, key));
+    let found = keys.into_iter().zip(topics).map(|(key, topic)| find(context, &image, topic, key));
     let found: Vec<Coordinator> = found.collect();
     if batch {
         return FindCoordinatorResponse { coordinators: found, ..Default::default() };
@@ -62,7 +70,12 @@ pub(super) async fn handle(
     }
 }
 
-fn find(context: &Context, image: &MetadataImage, topic: Option<&str>, key: Str) -> Coordinator {
+fn find(
+    context: &Context,
+    image: &MetadataImage,
+    topic: Result<&str, ErrorCode>,
+    key: Str,
+) -> Coordinator {
     let refused = |key, error_code| Coordinator {
         key,
         node_id: -1,
@@ -71,11 +84,11 @@ fn find(context: &Context, image: &MetadataImage, topic: Option<&str>, key: Str)
         error_message: Some(Str::from_static(error_code.message())),
         ..Coordinator::default()
     };
-    let Some(topic) = topic else { return refused(key, ErrorCode::INVALID_REQUEST) };
-    let Some(leader) = coordinator(image, topic, &key) else {
-        return refused(key, ErrorCode::COORDINATOR_NOT_AVAILABLE);
+    let leader = topic.ok().and_then(|topic| coordinator(image, topic, &key));
+    let Some((leader, (host, port))) = leader.and_then(|it| Some((it, context.address_of(it)?)))
+    else {
+        return refused(key, topic.err().unwrap_or(ErrorCode::COORDINATOR_NOT_AVAILABLE));
     };
-    let (host, port) = address(leader, &(context.broker().id(), context.advertised()));
     let (node_id, error_message) = (leader.id.as_wire(), Some(Str::EMPTY));
     Coordinator { key, node_id, host, port, error_message, ..Coordinator::default() }
 }

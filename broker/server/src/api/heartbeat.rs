@@ -1,6 +1,7 @@
 //! Heartbeat (12): a group member's sign of life.
 
 use synod_wire::messages::heartbeat::{HeartbeatRequest, HeartbeatResponse};
+use synod_wire::security::ResourceType::Group;
 use synod_wire::{ErrorCode, RequestHeader};
 
 use super::coordinator::{ask_group, detached};
@@ -13,6 +14,9 @@ pub(super) async fn handle(
     _: &RequestHeader,
     request: HeartbeatRequest,
 ) -> HeartbeatResponse {
+    if let Err(error_code) = context.check(Group, &request.group_id) {
+        return HeartbeatResponse { error_code, ..Default::default() };
+    }
     let claim = Claim {
         group: request.group_id.detached(),
         member: request.member_id.detached(),

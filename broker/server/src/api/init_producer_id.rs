@@ -1,6 +1,7 @@
 //! InitProducerId (22): ids and epochs for idempotent and transactional producers.
 
 use synod_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use synod_wire::security::ResourceType::{Topic, TransactionalId};
 use synod_wire::{ErrorCode, RequestHeader};
 
 use super::error_codes::{of_admin_error, of_transaction_error};
@@ -16,15 +17,21 @@ pub(super) async fn handle(
     header: &RequestHeader,
     request: InitProducerIdRequest,
 ) -> InitProducerIdResponse {
-    let producer = match request.transactional_id.as_deref() {
+    let allowed = match request.transactional_id.as_deref() {
+        Some(id) => context.check(TransactionalId, id),
+        None if context.may_cluster() => Ok(()),
+        None => context.check_any(Topic).or(Err(ErrorCode::CLUSTER_AUTHORIZATION_FAILED)),
+    };
+    let producer = match allowed.map(|()| request.transactional_id.as_deref()) {
+        Err(code) => Err(code),
         // An id and its epoch make sense together only; without a transactional id a producer gets
         // a new id whatever it had.
-        None if (request.producer_id < 0) != (request.producer_epoch < 0) => {
+        Ok(None) if (request.producer_id < 0) != (request.producer_epoch < 0) => {
             Err(ErrorCode::INVALID_REQUEST)
         }
-        None => next_id(context).await.map(|id| Producer { id, epoch: 0 }),
-        Some("") => Err(ErrorCode::INVALID_REQUEST),
-        Some(_) => begin(context, header, &request).await,
+        Ok(None) => next_id(context).await.map(|id| Producer { id, epoch: 0 }),
+        Ok(Some("")) => Err(ErrorCode::INVALID_REQUEST),
+        Ok(Some(_)) => begin(context, header, &request).await,
     };
     match producer {
         Ok(Producer { id: producer_id, epoch: producer_epoch }) => {

@@ -3,21 +3,27 @@
 use crate::context::Context;
 use crate::random::random_topic_id;
 use synod_node::groups::OFFSETS_TOPIC;
+use synod_node::kv::KV_TOPIC;
+use synod_node::limits::INTERNAL_SEGMENT_SIZE;
 use synod_node::metadata::request::{CreateTopics, NewTopic};
 use synod_node::metadata::{AdminError, AdminErrorKind};
 use synod_node::transactions::TRANSACTIONS_TOPIC;
-
-/// Bytes of a segment of such a topic, as Kafka sets it.
-const SEGMENT_SIZE: &str = "104857600";
+use synod_wire::ErrorCode;
 
 /// Creates an internal topic that is missing, and waits until this broker can use it. What goes
 /// wrong is logged: whoever needs the topic sees that it is not there, and asks again.
-pub(super) async fn ensure(context: &Context, name: &'static str) {
+pub(crate) async fn ensure(context: &Context, name: &'static str) {
     if context.image().topic(name).is_none()
         && let Err(error) = create(context, name).await
     {
         tracing::warn!(%error, "{name} cannot be created");
     }
+}
+
+/// The store's log is not read, written, created, changed or deleted through Kafka's API: that
+/// would go around the rules of its own port, and could make fencing tokens begin anew.
+pub(super) fn check_open(topic: &str) -> Result<(), ErrorCode> {
+    if topic == KV_TOPIC { Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED) } else { Ok(()) }
 }
 
 async fn create(context: &Context, name: &'static str) -> Result<(), AdminError> {
@@ -30,22 +36,36 @@ async fn create(context: &Context, name: &'static str) -> Result<(), AdminError>
         TRANSACTIONS_TOPIC => {
             (transactions.state_partitions, transactions.state_replication_factor, "uncompressed")
         }
+        KV_TOPIC => (1, groups.offsets_replication_factor, "uncompressed"),
         _ => {
-            assert_eq!(name, OFFSETS_TOPIC, "there are two");
+            assert_eq!(name, OFFSETS_TOPIC, "there are three");
             (groups.offsets_partitions, groups.offsets_replication_factor, "producer")
         }
     };
+    let key = if name == TRANSACTIONS_TOPIC {
+        "transactions.state_replication_factor"
+    } else {
+        "groups.offsets_replication_factor"
+    };
+    let is_grown = context.image().brokers().len() >= 3;
+    let replicas =
+        if is_grown { replicas.max(context.config().grown_replicas(key)) } else { replicas };
     let config = |name: &str, value: &str| (name.to_owned(), Some(value.to_owned()));
-    let topic = NewTopic {
+    let mut topic = NewTopic {
         partition_count: Some(i32::try_from(partitions).unwrap_or(i32::MAX)),
         replication_factor: i16::try_from(replicas).ok(),
         configs: vec![
             config("cleanup.policy", "compact"),
             config("compression.type", compression),
-            config("segment.bytes", SEGMENT_SIZE),
+            config("segment.bytes", &INTERNAL_SEGMENT_SIZE.to_string()),
         ],
         ..NewTopic::with_defaults(random_topic_id()?, name)
     };
+    if name == KV_TOPIC {
+        // Each version leaves a tombstone, and only a fold that is under way still needs it.
+        topic.configs.push(config("delete.retention.ms", "3600000"));
+        topic.configs.push(config("min.compaction.lag.ms", "0"));
+    }
     let request = CreateTopics { topics: vec![topic], validate_only: false };
     for outcome in context.controller().create_topics(request).await? {
         match outcome {

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use synod_wire::messages::join_group::{
     JoinGroupRequest, JoinGroupResponse, JoinGroupResponseMember,
 };
+use synod_wire::security::ResourceType::Group;
 use synod_wire::{ErrorCode, RequestHeader, Str};
 
 use super::coordinator::{ask, detached};
@@ -30,6 +31,13 @@ pub(super) async fn handle(
     header: &RequestHeader,
     request: JoinGroupRequest,
 ) -> JoinGroupResponse {
+    if let Err(error_code) = context.check(Group, &request.group_id) {
+        return JoinGroupResponse {
+            error_code,
+            protocol_name: Some(Str::EMPTY),
+            ..Default::default()
+        };
+    }
     let member = request.member_id.detached();
     let answer = match new_member_id(header, &request) {
         Ok(new_member) => {

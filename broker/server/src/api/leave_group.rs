@@ -3,6 +3,7 @@
 use synod_wire::messages::leave_group::{
     LeaveGroupRequest, LeaveGroupResponse, MemberIdentity, MemberResponse,
 };
+use synod_wire::security::ResourceType::Group;
 use synod_wire::{ErrorCode, RequestHeader};
 
 use super::coordinator::{ask_group, code_of, detached};
@@ -18,6 +19,9 @@ pub(super) async fn handle(
     header: &RequestHeader,
     request: LeaveGroupRequest,
 ) -> LeaveGroupResponse {
+    if let Err(error_code) = context.check(Group, &request.group_id) {
+        return LeaveGroupResponse { error_code, ..Default::default() };
+    }
     let batch = header.api_version >= BATCH_VERSION;
     let members = match batch {
         true => request.members,

@@ -5,14 +5,13 @@ use synod_wire::messages::list_config_resources::{
 };
 use synod_wire::{ErrorCode, RequestHeader, Str};
 
-use super::config_entries::{BROKER, BROKER_LOGGER, TOPIC};
+use super::config_entries::{BROKER, BROKER_LOGGER, GROUP, TOPIC};
 use super::metadata::listed;
 use crate::context::Context;
 use synod_node::metadata::MetadataImage;
 
-/// Kinds that Kafka knows and of which there are none here.
+/// A kind that Kafka knows and of which there are none here.
 const CLIENT_METRICS: i8 = 16;
-const GROUP: i8 = 32;
 
 const ALL: [i8; 5] = [TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP];
 
@@ -21,6 +20,9 @@ pub(super) async fn handle(
     header: &RequestHeader,
     request: ListConfigResourcesRequest,
 ) -> ListConfigResourcesResponse {
+    if let Err(error_code) = context.check_cluster() {
+        return ListConfigResourcesResponse { error_code, ..Default::default() };
+    }
     let wanted = match (header.api_version, &request.resource_types[..]) {
         (0, _) => &[CLIENT_METRICS][..],
         (_, []) => &ALL,

@@ -2,6 +2,7 @@
 
 use futures_util::future::join_all;
 use synod_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup};
+use synod_wire::security::ResourceType::Group;
 use synod_wire::{RequestHeader, Str};
 
 use super::coordinator::{ask_service, hosted};
@@ -35,8 +36,11 @@ pub(super) async fn handle(
     let named = |filter: &[Str], name: &str| {
         filter.is_empty() || filter.iter().any(|one| one.trim().eq_ignore_ascii_case(name))
     };
+    let sees_all = context.may_cluster();
     let wanted = |group: &Listed| {
-        named(&request.states_filter, group.state) && named(&request.types_filter, CLASSIC)
+        named(&request.states_filter, group.state)
+            && named(&request.types_filter, CLASSIC)
+            && (sees_all || context.may(Group, &group.group))
     };
     let groups = groups.into_iter().filter(wanted).map(|group| ListedGroup {
         group_id: group.group,

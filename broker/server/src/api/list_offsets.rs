@@ -8,6 +8,7 @@ use synod_wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse,
     ListOffsetsTopicResponse,
 };
+use synod_wire::security::ResourceType::Topic;
 use synod_wire::{ErrorCode, RequestHeader, Str, batch};
 
 use super::error_codes::of_log_error;
@@ -57,12 +58,19 @@ pub(super) async fn handle(
     let is_isolated = is_isolated(request.isolation_level);
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in &request.topics {
+        let allowed = context.check(Topic, &topic.name);
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for asked in &topic.partitions {
             // A partition that is named twice gets one answer, and not to either question.
             let answer = match counts.remove(&(&topic.name, asked.partition_index)) {
                 Some(1) => {
-                    answer(&lookup, &topic.name, asked, (header.api_version, is_isolated)).await
+                    answer(
+                        &lookup,
+                        allowed.map(|()| &*topic.name),
+                        asked,
+                        (header.api_version, is_isolated),
+                    )
+                    .await
                 }
                 Some(_) => Err(ErrorCode::INVALID_REQUEST),
                 None => continue,
@@ -84,12 +92,12 @@ pub(super) async fn handle(
 
 async fn answer(
     lookup: &Lookup<'_>,
-    topic: &str,
+    topic: Result<&str, ErrorCode>,
     asked: &ListOffsetsPartition,
     (version, is_isolated): (i16, Result<bool, ErrorCode>),
 ) -> Result<ListOffsetsPartitionResponse, ErrorCode> {
     let (view, round) =
-        lookup.led(topic, asked.partition_index, asked.current_leader_epoch).await?;
+        lookup.led(topic?, asked.partition_index, asked.current_leader_epoch).await?;
     let end = if is_isolated? { view.last_stable_offset() } else { view.high_watermark() };
     let found = match asked.timestamp {
         LATEST => Some((wire_offset(end), -1)),

@@ -16,6 +16,9 @@ pub(crate) async fn handle(
     _header: &RequestHeader,
     request: ListPartitionReassignmentsRequest,
 ) -> ListPartitionReassignmentsResponse {
+    if let Err(error_code) = context.check_cluster() {
+        return ListPartitionReassignmentsResponse { error_code, ..Default::default() };
+    }
     let wanted: Option<BTreeMap<_, _>> = request
         .topics
         .map(|topics| topics.into_iter().map(|it| (it.name, it.partition_indexes)).collect());
@@ -26,15 +29,13 @@ pub(crate) async fn handle(
     let topics = image.topics().filter_map(|topic| {
         let all = (0..).zip(&topic.partitions);
         let moving = all.filter_map(|(partition_index, partition)| {
-            let (adding, removing) = (partition.adding(), partition.removing());
-            let is_moving = !adding.is_empty() || !removing.is_empty();
-            (is_moving && is_wanted(&topic.name, partition_index)).then(|| {
-                OngoingPartitionReassignment {
-                    partition_index,
-                    replicas: wire_ids(&replicas(partition)),
-                    adding_replicas: wire_ids(&adding),
-                    removing_replicas: wire_ids(&removing),
-                }
+            let (adding, mut removing) = partition.reassignment()?;
+            removing.retain(|it| replicas(partition).contains(it));
+            is_wanted(&topic.name, partition_index).then(|| OngoingPartitionReassignment {
+                partition_index,
+                replicas: wire_ids(&replicas(partition)),
+                adding_replicas: wire_ids(&adding),
+                removing_replicas: wire_ids(&removing),
             })
         });
         let partitions: Vec<_> = moving.collect();

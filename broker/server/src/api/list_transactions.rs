@@ -5,6 +5,7 @@ use regex_lite::Regex;
 use synod_wire::messages::list_transactions::{
     ListTransactionsRequest, ListTransactionsResponse, TransactionState,
 };
+use synod_wire::security::ResourceType::TransactionalId;
 use synod_wire::{ErrorCode, RequestHeader, Str};
 
 use super::coordinator::{ask_service, hosted};
@@ -48,6 +49,7 @@ pub(super) async fn handle(
             && (request.duration_filter < 0
                 || age_ms.is_some_and(|age_ms| age_ms > request.duration_filter))
             && pattern.as_ref().is_none_or(|pattern| pattern.is_match(id))
+            && context.may(TransactionalId, id)
     };
     let views = hosted(context, TRANSACTIONS_TOPIC);
     let all = views.iter().map(|view| ask_service(context, view, TransactionRequest::List));

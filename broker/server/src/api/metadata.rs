@@ -5,24 +5,23 @@
 //! new topic can be used, so that a client's first produce need not be retried. So does an answer
 //! that would name a leader which has just died: see `succession`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use synod_wire::messages::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseBroker,
     MetadataResponsePartition, MetadataResponseTopic,
 };
-use synod_wire::{ErrorCode, RequestHeader, Str, Uuid};
+use synod_wire::security::ResourceType::Topic;
+use synod_wire::{ApiKey, ErrorCode, RequestHeader, Str, Uuid};
 
 use super::error_codes::of_admin_error;
-use super::operations::{CLUSTER_OPERATIONS, TOPIC_OPERATIONS};
+use super::mutations::{self, sift};
 use super::succession::carried_out_image;
+use super::{operations, rights};
 use crate::context::Context;
 use crate::controller_handle::ControllerHandle;
 use crate::random::random_topic_id;
-use crate::standings::Standings;
-use synod_node::config::HostPort;
-use synod_node::metadata::record::Listener;
 use synod_node::metadata::request::{CreateTopics, NewTopic};
 use synod_node::metadata::{
     AdminError, AdminErrorKind, BrokerId, MetadataImage, PartitionImage, TopicId, TopicImage,
@@ -44,42 +43,54 @@ pub(crate) async fn handle(
     let version = header.api_version;
     let wanted = Wanted::of(&request, version);
     let image = context.image();
-    let mut failed = Vec::new();
+    let mut failed = Failed::new();
     let may_create = version < AUTO_CREATE_VERSION || request.allow_auto_topic_creation;
     if may_create && context.config().auto_create_topics {
-        let missing = wanted.creatable(&image);
+        let creating = context.with_rights(rights(ApiKey::CREATE_TOPICS));
+        let visible = wanted.creatable(&image).into_iter().filter(|name| context.may(Topic, name));
+        let (missing, denied) =
+            sift(visible.collect(), |name| mutations::judge(&creating, false)(name));
+        failed.extend(denied);
         if !missing.is_empty() {
-            failed = create(context.controller(), missing).await;
+            mutations::charge(
+                context,
+                missing.iter().map(|_| context.config().num_partitions as usize),
+            );
+            let errors = create(context.controller(), missing).await;
+            failed.extend(errors.into_iter().map(|(name, error)| (name, code_of(&error))));
             context.carried_out().await;
         }
     }
     let image = carried_out_image(context, |image, broker| wanted.is_led_by(image, broker)).await;
-    let own = (context.broker().id(), context.advertised());
     let brokers: Vec<&BrokerImage> = match context.is_librdkafka() {
         true => context.broker().absences().told(&image, Instant::now()).collect(),
         false => listed(&image).collect(),
     };
-    let mut response = cluster(&image, &brokers, &own);
-    let seen = Seen { image: &image, standings: context.broker().standings() };
+    let mut response = cluster(&image, &brokers, context);
+    let seen = Seen { image: &image, context };
     response.topics = wanted.answer(&seen, &failed);
     if request.include_topic_authorized_operations {
-        let found = response.topics.iter_mut().filter(|t| t.error_code == ErrorCode::NONE);
-        found.for_each(|topic| topic.topic_authorized_operations = TOPIC_OPERATIONS);
+        let refusals = [ErrorCode::TOPIC_AUTHORIZATION_FAILED, ErrorCode::INVALID_REQUEST];
+        for topic in response.topics.iter_mut().filter(|it| !refusals.contains(&it.error_code)) {
+            if let Some(name) = &topic.name {
+                topic.topic_authorized_operations = operations::of_topic(context, name);
+            }
+        }
     }
     if request.include_cluster_authorized_operations {
-        response.cluster_authorized_operations = CLUSTER_OPERATIONS;
+        response.cluster_authorized_operations = operations::of_cluster(context);
     }
     response
 }
 
 /// What answers are made of.
-struct Seen<'a> {
-    image: &'a MetadataImage,
-    standings: &'a Standings,
+pub(super) struct Seen<'a> {
+    pub(super) image: &'a MetadataImage,
+    pub(super) context: &'a Context,
 }
 
-/// A topic that could not be created, by name.
-type Failed = (Str, AdminError);
+/// The topics that could not be created.
+type Failed = BTreeMap<Str, ErrorCode>;
 
 /// What a client asks for.
 #[derive(Debug)]
@@ -134,9 +145,12 @@ impl Wanted {
         }
     }
 
-    fn answer(&self, seen: &Seen<'_>, failed: &[Failed]) -> Vec<MetadataResponseTopic> {
+    fn answer(&self, seen: &Seen<'_>, failed: &Failed) -> Vec<MetadataResponseTopic> {
         match self {
-            Self::All => seen.image.topics().map(|topic| seen.topic(topic)).collect(),
+            Self::All => {
+                let visible = seen.image.topics().filter(|it| seen.context.may(Topic, &it.name));
+                visible.map(|topic| seen.topic(topic)).collect()
+            }
             Self::These(asked) => asked.iter().map(|one| one.answer(seen, failed)).collect(),
         }
     }
@@ -164,8 +178,23 @@ impl Asked {
         topic.map(|topic| &**topic)
     }
 
-    fn answer(&self, seen: &Seen<'_>, failed: &[Failed]) -> MetadataResponseTopic {
-        if let Some(topic) = self.topic(seen.image) {
+    fn answer(&self, seen: &Seen<'_>, failed: &Failed) -> MetadataResponseTopic {
+        let found = self.topic(seen.image);
+        // Who may not see a topic is told nothing but what it has asked with.
+        let (allowed, name, topic_id) = match (self, found) {
+            (Self::Name(name), _) => (seen.context.check(Topic, name), Some(name), Uuid::default()),
+            (Self::Id(id), Some(topic)) => (seen.context.check(Topic, &topic.name), None, *id),
+            _ => (Ok(()), None, Uuid::default()),
+        };
+        if let Err(error_code) = allowed {
+            return MetadataResponseTopic {
+                error_code,
+                name: name.cloned(),
+                topic_id,
+                ..Default::default()
+            };
+        }
+        if let Some(topic) = found {
             return seen.topic(topic);
         }
         match self {
@@ -186,25 +215,28 @@ impl Asked {
     }
 }
 
-fn missing(name: &Str, failed: &[Failed]) -> MetadataResponseTopic {
-    let error_code = match failed.iter().find(|(failed, _)| failed == name) {
-        _ if validate_topic_name(name).is_err() => ErrorCode::INVALID_TOPIC_EXCEPTION,
-        // Clients ask again after this one: it may well work, or have worked, by then.
-        Some((_, error)) if is_passing(error.kind) => ErrorCode::LEADER_NOT_AVAILABLE,
-        Some((_, error)) => of_admin_error(error),
-        None => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+fn missing(name: &Str, failed: &Failed) -> MetadataResponseTopic {
+    let error_code = match validate_topic_name(name) {
+        Ok(()) => failed.get(name).copied().unwrap_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
+        Err(_) => ErrorCode::INVALID_TOPIC_EXCEPTION,
     };
     let name = Some(name.clone());
     MetadataResponseTopic { error_code, name, ..MetadataResponseTopic::default() }
 }
 
-fn is_passing(kind: AdminErrorKind) -> bool {
+fn code_of(error: &AdminError) -> ErrorCode {
     use AdminErrorKind::{Busy, DiskFull, NotController, OutcomeUnknown, TopicExists};
-    matches!(kind, Busy | DiskFull | NotController | OutcomeUnknown | TopicExists)
+    match error.kind {
+        // Clients ask again after this one: it may well work, or have worked, by then.
+        Busy | DiskFull | NotController | OutcomeUnknown | TopicExists => {
+            ErrorCode::LEADER_NOT_AVAILABLE
+        }
+        _ => of_admin_error(error),
+    }
 }
 
 /// Creates topics with the broker's defaults; returns those that could not be.
-async fn create(controller: &ControllerHandle, names: Vec<Str>) -> Vec<Failed> {
+async fn create(controller: &ControllerHandle, names: Vec<Str>) -> Vec<(Str, AdminError)> {
     let fail_all = |names: Vec<Str>, error: AdminError| {
         names.into_iter().map(|name| (name, error.clone())).collect()
     };
@@ -225,21 +257,17 @@ async fn create(controller: &ControllerHandle, names: Vec<Str>) -> Vec<Failed> {
     }
 }
 
-/// The answer without topics. This client reaches the broker that it talks to as `own` says.
-fn cluster(
-    image: &MetadataImage,
-    brokers: &[&BrokerImage],
-    own: &(BrokerId, HostPort),
-) -> MetadataResponse {
-    let brokers = brokers.iter().map(|broker| {
-        let (host, port) = address(broker, own);
+/// The answer without topics.
+fn cluster(image: &MetadataImage, brokers: &[&BrokerImage], context: &Context) -> MetadataResponse {
+    let brokers = brokers.iter().filter_map(|broker| {
+        let (host, port) = context.address_of(broker)?;
         let rack = broker.rack.as_deref().map(Str::from);
-        MetadataResponseBroker { node_id: broker.id.as_wire(), host, port, rack }
+        Some(MetadataResponseBroker { node_id: broker.id.as_wire(), host, port, rack })
     });
     MetadataResponse {
         brokers: brokers.collect(),
         cluster_id: image.cluster_id().map(|id| Str::from(&**id)),
-        controller_id: controller_id(image),
+        controller_id: controller_id(context, image),
         ..MetadataResponse::default()
     }
 }
@@ -252,25 +280,10 @@ pub(super) fn listed(image: &MetadataImage) -> impl Iterator<Item = &BrokerImage
 }
 
 /// A live broker to send administrative requests to; every broker passes them on.
-pub(super) fn controller_id(image: &MetadataImage) -> i32 {
-    let controller = image.controller_id().filter(|id| image.is_live(*id));
-    let any = || listed(image).next().map(|broker| broker.id);
-    controller.or_else(any).map_or(-1, BrokerId::as_wire)
-}
-
-/// Where a client reaches a broker: where it says, and all say the same. One that registered no
-/// host is reached where this one is.
-pub(super) fn address(broker: &BrokerImage, own: &(BrokerId, HostPort)) -> (Str, i32) {
-    let (own_id, own_address) = own;
-    let endpoint = broker.endpoint(Listener::Kafka);
-    match endpoint.and_then(|endpoint| Some((endpoint.host.as_deref()?, endpoint.port))) {
-        Some((host, port)) => (host.into(), port.into()),
-        None if broker.id == *own_id => (own_address.host().into(), own_address.port().into()),
-        None => {
-            let port = endpoint.map_or(own_address.port(), |endpoint| endpoint.port);
-            (own_address.host().into(), port.into())
-        }
-    }
+pub(super) fn controller_id(context: &Context, image: &MetadataImage) -> i32 {
+    let controller = image.controller_id().and_then(|id| image.broker(id)).filter(|it| !it.lost);
+    let mut all = controller.into_iter().chain(listed(image));
+    all.find(|it| context.address_of(it).is_some()).map_or(-1, |it| it.id.as_wire())
 }
 
 impl Seen<'_> {
@@ -287,7 +300,7 @@ impl Seen<'_> {
         }
     }
 
-    fn partition(
+    pub(super) fn partition(
         &self,
         topic: TopicId,
         partition: &PartitionImage,
@@ -296,7 +309,10 @@ impl Seen<'_> {
         let replicas = replicas(partition);
         let mut offline = replicas.clone();
         offline.retain(|broker| !self.image.is_live(*broker));
-        let led = self.image.is_live(partition.leader);
+        // While a new listener is rolled out, some leaders cannot be reached by it.
+        let leader = self.image.broker(partition.leader).filter(|it| !it.lost);
+        let led =
+            leader.is_some_and(|it| it.client_endpoint(self.context.listener_name()).is_some());
         let key = topic.partition(index);
         MetadataResponsePartition {
             error_code: if led { ErrorCode::NONE } else { ErrorCode::LEADER_NOT_AVAILABLE },
@@ -304,7 +320,9 @@ impl Seen<'_> {
             leader_id: if led { partition.leader.as_wire() } else { -1 },
             leader_epoch: i32::try_from(partition.round).unwrap_or(i32::MAX),
             replica_nodes: wire_ids(&replicas),
-            isr_nodes: wire_ids(&self.standings.in_sync(self.image, key, partition)),
+            isr_nodes: wire_ids(
+                &self.context.broker().standings().in_sync(self.image, key, partition),
+            ),
             offline_replicas: wire_ids(&offline),
         }
     }
@@ -312,7 +330,12 @@ impl Seen<'_> {
 
 /// A partition's replicas as clients see them: those that there shall be, then those that leave.
 pub(super) fn replicas(partition: &PartitionImage) -> Vec<BrokerId> {
-    partition.target().iter().copied().chain(partition.removing()).collect()
+    let mut all = partition.target().to_vec();
+    let mut leaving = partition.reassignment().unwrap_or_default().1;
+    // A directory that its broker's next one replaces is the same replica to them.
+    leaving.retain(|it| all.iter().all(|other| other.number() != it.number()));
+    all.extend(leaving);
+    all
 }
 
 pub(super) fn wire_ids(brokers: &[BrokerId]) -> Vec<i32> {

@@ -8,6 +8,7 @@ mod admin_tests;
 mod alter_configs;
 mod alter_partition_reassignments;
 mod alter_replica_log_dirs;
+mod alter_security;
 mod api_versions;
 mod config_entries;
 mod consumer_group_heartbeat;
@@ -18,13 +19,13 @@ mod current_leaders;
 mod delete_groups;
 mod delete_records;
 mod delete_topics;
-mod describe_client_quotas;
 mod describe_cluster;
 mod describe_configs;
 mod describe_groups;
 mod describe_log_dirs;
 mod describe_producers;
 mod describe_quorum;
+mod describe_topic_partitions;
 mod describe_transactions;
 mod elect_leaders;
 mod end_txn;
@@ -33,7 +34,7 @@ pub(crate) mod fetch;
 mod find_coordinator;
 mod heartbeat;
 mod init_producer_id;
-mod internal_topics;
+pub(crate) mod internal_topics;
 mod join_group;
 mod leave_group;
 mod list_config_resources;
@@ -43,41 +44,48 @@ mod list_partition_reassignments;
 mod list_transactions;
 mod lookup;
 mod metadata;
+mod mutations;
 mod named;
 mod offset_commit;
 mod offset_delete;
 mod offset_fetch;
 mod offset_for_leader_epoch;
 mod once;
+mod operate_cluster;
 mod operations;
 mod produce;
+mod quotas;
 #[cfg(test)]
 mod reading_tests;
+mod sasl;
 mod succession;
 mod sync_group;
 mod timeout;
+mod topic_rights;
 mod transactions;
 mod txn_offset_commit;
+mod users;
 pub(crate) mod write_txn_markers;
 
 use std::ops::RangeInclusive;
-use std::rc::Rc;
+use std::pin::pin;
 use std::time::Instant;
 
 use bytes::Bytes;
-use futures_util::future::{FutureExt, LocalBoxFuture};
+use futures_util::future::{FutureExt, LocalBoxFuture, lazy};
 use synod_wire::field::Field;
 use synod_wire::messages::add_partitions_to_txn::AddPartitionsToTxnRequest;
 use synod_wire::messages::create_partitions::{CreatePartitionsRequest, CreatePartitionsResponse};
 use synod_wire::messages::create_topics::{CreateTopicsRequest, CreateTopicsResponse};
 use synod_wire::messages::write_txn_markers::WriteTxnMarkersRequest;
+use synod_wire::security::{Operation, ResourceType};
 use synod_wire::{
     ApiKey, DecodeError, EncodeError, ErrorCode, Frame, Message, Reader, Request, RequestHeader,
-    encode_response,
+    encode_response, messages,
 };
 
 use self::named::Named;
-use crate::context::Context;
+use crate::context::{Context, Rights};
 use crate::net::InboundFrame;
 
 /// What becomes of a request.
@@ -118,7 +126,7 @@ pub(crate) type Pending = LocalBoxFuture<'static, Result<Answer, ApiError>>;
 /// One request, read up to its body.
 #[derive(Debug)]
 pub(crate) struct Call {
-    pub(crate) context: Rc<Context>,
+    pub(crate) context: Context,
     pub(crate) header: RequestHeader,
 }
 
@@ -139,11 +147,15 @@ impl Call {
     }
 
     /// The answer that carries `response`, whose error codes are counted.
-    fn answer<R: Request>(&self, response: &R::Response) -> Result<Answer, ApiError> {
+    fn answer<R: Request>(&self, mut response: R::Response) -> Result<Answer, ApiError> {
+        if let Some(until) = self.context.muted_until() {
+            let wait = until.into_std().saturating_duration_since(Instant::now());
+            response.set_throttle(wait.as_micros().div_ceil(1000).try_into().unwrap_or(i32::MAX));
+        }
         let RequestHeader { api_key, correlation_id, api_version, .. } = self.header;
         let metrics = self.context.broker().metrics();
         response.error_codes(&mut |error| metrics.error(api_key, error.code()));
-        Ok(Answer::Frame(encode_response(correlation_id, api_version, response)?))
+        Ok(Answer::Frame(encode_response(correlation_id, api_version, &response)?))
     }
 }
 
@@ -152,52 +164,70 @@ impl Call {
 ///
 /// # Errors
 /// The connection has to end.
-pub(crate) async fn start(context: &Rc<Context>, frame: InboundFrame) -> Result<Pending, ApiError> {
+pub(crate) async fn start(context: &Context, frame: InboundFrame) -> Result<Pending, ApiError> {
     let started = Instant::now();
     let InboundFrame { body, share } = frame;
     let (header, reader) = read_header(body)?;
     context.note_client(header.client_id.as_deref());
     let key = header.api_key;
+    let context = context.of_request(&header, rights(header.key()));
     let call = Call { context: context.clone(), header };
-    let pending = if key == produce::KEY {
-        produce::start(call, reader, share).await?
+    let mut pending = if key == produce::KEY {
+        context.timed(pin!(produce::start(call, reader, share))).await?
     } else {
-        let pending = dispatch(call, reader)?;
+        let pending = context.timed(lazy(|_| dispatch(call, reader))).await?;
         // The request's bytes are decoded; what is left of them is names.
         drop(share);
         pending
     };
-    let context = context.clone();
+    if context.is_metered() {
+        let context = context.clone();
+        pending = async move { context.timed(pending).await }.boxed_local();
+    }
     Ok(pending
         .inspect(move |_| context.broker().metrics().request(key, started.elapsed()))
         .boxed_local())
 }
 
-fn read_header(body: Bytes) -> Result<(RequestHeader, Reader), ApiError> {
+pub(crate) fn read_header(body: Bytes) -> Result<(RequestHeader, Reader), ApiError> {
     let mut reader = Reader::new(body);
     let header = RequestHeader::decode(&mut reader)?;
     Ok((header, reader))
 }
 
-/// Declares which handler serves which API: the one list of what this broker answers.
+/// Declares which handler serves which API, and which [`Rights`] that takes: the one list of what
+/// this broker answers.
 macro_rules! apis {
-    ($($request:path, $versions:expr => $handler:path;)*) => {
+    ($(
+        $module:ident::$request:ident, $versions:expr, [$($operation:ident $kind:ident),*]
+            => $handler:path;
+    )*) => {
+        fn rights(key: ApiKey) -> Rights {
+            match key {
+                ApiKey::PRODUCE => produce::RIGHTS,
+                $(messages::$module::$request::KEY => {
+                    &[$((Operation::$operation, ResourceType::$kind)),*]
+                })*
+                _ => &[],
+            }
+        }
+
         /// Keys and version ranges of the APIs that [`dispatch`] serves.
         fn served() -> impl Iterator<Item = (i16, RangeInclusive<i16>)> {
-            [$((<$request as Message>::KEY.0, $versions)),*].into_iter()
+            [$((<messages::$module::$request as Message>::KEY.0, $versions)),*].into_iter()
         }
 
         fn dispatch(call: Call, reader: Reader) -> Result<Pending, ApiError> {
             let RequestHeader { api_key, api_version, .. } = call.header;
             $(
-                if api_key == <$request as Message>::KEY.0 {
+                if api_key == <messages::$module::$request as Message>::KEY.0 {
                     if !$versions.contains(&api_version) {
                         return refuse_version(&call, $versions);
                     }
-                    let request = call.body::<$request>(reader)?;
+                    let request = call.body::<messages::$module::$request>(reader)?;
                     return Ok(async move {
                         let response = $handler(&call.context, &call.header, request).await;
-                        call.answer::<$request>(&response)
+                        call.answer::<messages::$module::$request>(response)
                     }
                     .boxed_local());
                 }
@@ -208,74 +238,94 @@ macro_rules! apis {
 }
 
 apis! {
-    synod_wire::messages::fetch::FetchRequest, 4..=18 => fetch::handle;
-    synod_wire::messages::list_offsets::ListOffsetsRequest, 1..=11 => list_offsets::handle;
-    synod_wire::messages::metadata::MetadataRequest, 0..=13 => metadata::handle;
-    synod_wire::messages::offset_commit::OffsetCommitRequest, 2..=10 => offset_commit::handle;
-    synod_wire::messages::offset_fetch::OffsetFetchRequest, 1..=10 => offset_fetch::handle;
-    synod_wire::messages::find_coordinator::FindCoordinatorRequest, 0..=6
+    fetch::FetchRequest, 4..=18, [Read Topic, ClusterAction Cluster] => fetch::handle;
+    list_offsets::ListOffsetsRequest, 1..=11, [Describe Topic] => list_offsets::handle;
+    metadata::MetadataRequest, 0..=13, [Describe Topic, Describe Cluster] => metadata::handle;
+    offset_commit::OffsetCommitRequest, 2..=10, [Read Group, Read Topic] => offset_commit::handle;
+    offset_fetch::OffsetFetchRequest, 1..=10, [Describe Group, Describe Topic]
+        => offset_fetch::handle;
+    find_coordinator::FindCoordinatorRequest, 0..=6, [Describe Group, Describe TransactionalId]
         => find_coordinator::handle;
-    synod_wire::messages::join_group::JoinGroupRequest, 0..=9 => join_group::handle;
-    synod_wire::messages::heartbeat::HeartbeatRequest, 0..=4 => heartbeat::handle;
-    synod_wire::messages::leave_group::LeaveGroupRequest, 0..=5 => leave_group::handle;
-    synod_wire::messages::sync_group::SyncGroupRequest, 0..=5 => sync_group::handle;
-    synod_wire::messages::describe_groups::DescribeGroupsRequest, 0..=6
-        => describe_groups::handle;
-    synod_wire::messages::list_groups::ListGroupsRequest, 0..=5 => list_groups::handle;
-    synod_wire::messages::delete_groups::DeleteGroupsRequest, 0..=2 => delete_groups::handle;
-    synod_wire::messages::offset_delete::OffsetDeleteRequest, 0..=0 => offset_delete::handle;
-    synod_wire::messages::api_versions::ApiVersionsRequest, 0..=4 => api_versions::handle;
-    synod_wire::messages::create_topics::CreateTopicsRequest, 2..=7 => create_topics_and_wait;
-    synod_wire::messages::delete_topics::DeleteTopicsRequest, 1..=6 => delete_topics::handle;
-    synod_wire::messages::delete_records::DeleteRecordsRequest, 0..=2 => delete_records::handle;
-    synod_wire::messages::init_producer_id::InitProducerIdRequest, 0..=5
-        => init_producer_id::handle;
-    synod_wire::messages::offset_for_leader_epoch::OffsetForLeaderEpochRequest, 2..=4
-        => offset_for_leader_epoch::handle;
-    synod_wire::messages::describe_configs::DescribeConfigsRequest, 1..=4
+    join_group::JoinGroupRequest, 0..=9, [Read Group] => join_group::handle;
+    heartbeat::HeartbeatRequest, 0..=4, [Read Group] => heartbeat::handle;
+    leave_group::LeaveGroupRequest, 0..=5, [Read Group] => leave_group::handle;
+    sync_group::SyncGroupRequest, 0..=5, [Read Group] => sync_group::handle;
+    describe_groups::DescribeGroupsRequest, 0..=6, [Describe Group] => describe_groups::handle;
+    list_groups::ListGroupsRequest, 0..=5, [Describe Cluster, Describe Group]
+        => list_groups::handle;
+    delete_groups::DeleteGroupsRequest, 0..=2, [Delete Group] => delete_groups::handle;
+    offset_delete::OffsetDeleteRequest, 0..=0, [Delete Group, Read Topic] => offset_delete::handle;
+    api_versions::ApiVersionsRequest, 0..=4, [] => api_versions::handle;
+    create_topics::CreateTopicsRequest, 2..=7, [Create Cluster, Create Topic]
+        => create_topics_and_wait;
+    delete_topics::DeleteTopicsRequest, 1..=6, [Delete Cluster, Delete Topic]
+        => delete_topics::handle;
+    delete_records::DeleteRecordsRequest, 0..=2, [Delete Topic] => delete_records::handle;
+    init_producer_id::InitProducerIdRequest, 0..=5,
+        [Write TransactionalId, IdempotentWrite Cluster, Write Topic] => init_producer_id::handle;
+    offset_for_leader_epoch::OffsetForLeaderEpochRequest, 2..=4,
+        [ClusterAction Cluster, Describe Topic] => offset_for_leader_epoch::handle;
+    describe_configs::DescribeConfigsRequest, 1..=4,
+        [DescribeConfigs Topic, DescribeConfigs Group, DescribeConfigs Cluster]
         => describe_configs::handle;
-    synod_wire::messages::alter_configs::AlterConfigsRequest, 0..=2 => alter_configs::handle;
-    synod_wire::messages::describe_log_dirs::DescribeLogDirsRequest, 1..=5
+    alter_configs::AlterConfigsRequest, 0..=2,
+        [AlterConfigs Topic, AlterConfigs Group, AlterConfigs Cluster] => alter_configs::handle;
+    describe_log_dirs::DescribeLogDirsRequest, 1..=5, [Describe Cluster]
         => describe_log_dirs::handle;
-    synod_wire::messages::create_partitions::CreatePartitionsRequest, 0..=3
-        => create_partitions_and_wait;
-    synod_wire::messages::elect_leaders::ElectLeadersRequest, 0..=2 => elect_leaders::handle;
-    synod_wire::messages::alter_replica_log_dirs::AlterReplicaLogDirsRequest, 1..=2
+    create_partitions::CreatePartitionsRequest, 0..=3, [Alter Topic] => create_partitions_and_wait;
+    elect_leaders::ElectLeadersRequest, 0..=2, [Alter Cluster] => elect_leaders::handle;
+    alter_replica_log_dirs::AlterReplicaLogDirsRequest, 1..=2, [Alter Cluster]
         => alter_replica_log_dirs::handle;
-    synod_wire::messages::alter_partition_reassignments::AlterPartitionReassignmentsRequest, 0..=1
+    alter_partition_reassignments::AlterPartitionReassignmentsRequest, 0..=1, [Alter Cluster]
         => alter_partition_reassignments::handle;
-    synod_wire::messages::incremental_alter_configs::IncrementalAlterConfigsRequest, 0..=1
+    incremental_alter_configs::IncrementalAlterConfigsRequest, 0..=1,
+        [AlterConfigs Topic, AlterConfigs Group, AlterConfigs Cluster]
         => alter_configs::handle_incremental;
-    synod_wire::messages::list_partition_reassignments::ListPartitionReassignmentsRequest, 0..=0
+    list_partition_reassignments::ListPartitionReassignmentsRequest, 0..=0, [Describe Cluster]
         => list_partition_reassignments::handle;
-    synod_wire::messages::describe_cluster::DescribeClusterRequest, 0..=2
-        => describe_cluster::handle;
-    synod_wire::messages::describe_acls::DescribeAclsRequest, 1..=3 => acls::describe;
-    synod_wire::messages::create_acls::CreateAclsRequest, 1..=3 => acls::create;
-    synod_wire::messages::delete_acls::DeleteAclsRequest, 1..=3 => acls::delete;
-    synod_wire::messages::describe_client_quotas::DescribeClientQuotasRequest, 0..=1
-        => describe_client_quotas::handle;
-    synod_wire::messages::describe_quorum::DescribeQuorumRequest, 0..=2
-        => describe_quorum::handle;
-    synod_wire::messages::describe_producers::DescribeProducersRequest, 0..=0
-        => describe_producers::handle;
-    synod_wire::messages::add_partitions_to_txn::AddPartitionsToTxnRequest, 0..=5
+    describe_cluster::DescribeClusterRequest, 0..=2, [Describe Cluster] => describe_cluster::handle;
+    describe_acls::DescribeAclsRequest, 1..=3, [Describe Cluster] => acls::describe;
+    create_acls::CreateAclsRequest, 1..=3, [Alter Cluster] => acls::create;
+    delete_acls::DeleteAclsRequest, 1..=3, [Alter Cluster] => acls::delete;
+    describe_client_quotas::DescribeClientQuotasRequest, 0..=1, [DescribeConfigs Cluster]
+        => quotas::describe;
+    describe_quorum::DescribeQuorumRequest, 0..=2, [Describe Cluster] => describe_quorum::handle;
+    describe_producers::DescribeProducersRequest, 0..=0, [Read Topic] => describe_producers::handle;
+    add_partitions_to_txn::AddPartitionsToTxnRequest, 0..=5,
+        [Write TransactionalId, Write Topic, ClusterAction Cluster]
         => add_partitions_to_txn::handle;
-    synod_wire::messages::add_offsets_to_txn::AddOffsetsToTxnRequest, 0..=4
+    add_offsets_to_txn::AddOffsetsToTxnRequest, 0..=4, [Write TransactionalId, Read Group]
         => add_offsets_to_txn::handle;
-    synod_wire::messages::end_txn::EndTxnRequest, 0..=5 => end_txn::handle;
-    synod_wire::messages::write_txn_markers::WriteTxnMarkersRequest, 1..=2
+    end_txn::EndTxnRequest, 0..=5, [Write TransactionalId] => end_txn::handle;
+    write_txn_markers::WriteTxnMarkersRequest, 1..=2, [ClusterAction Cluster]
         => write_txn_markers::handle;
-    synod_wire::messages::txn_offset_commit::TxnOffsetCommitRequest, 0..=5
-        => txn_offset_commit::handle;
-    synod_wire::messages::describe_transactions::DescribeTransactionsRequest, 0..=0
-        => describe_transactions::handle;
-    synod_wire::messages::list_transactions::ListTransactionsRequest, 0..=2
+    txn_offset_commit::TxnOffsetCommitRequest, 0..=5,
+        [Write TransactionalId, Read Group, Read Topic] => txn_offset_commit::handle;
+    describe_transactions::DescribeTransactionsRequest, 0..=0,
+        [Describe TransactionalId, Describe Topic] => describe_transactions::handle;
+    list_transactions::ListTransactionsRequest, 0..=2, [Describe TransactionalId]
         => list_transactions::handle;
-    synod_wire::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest, 0..=1
+    consumer_group_heartbeat::ConsumerGroupHeartbeatRequest, 0..=1, []
         => consumer_group_heartbeat::handle;
-    synod_wire::messages::list_config_resources::ListConfigResourcesRequest, 0..=1
+    list_config_resources::ListConfigResourcesRequest, 0..=1, [DescribeConfigs Cluster]
         => list_config_resources::handle;
+    alter_client_quotas::AlterClientQuotasRequest, 0..=1, [AlterConfigs Cluster] => quotas::alter;
+    describe_user_scram_credentials::DescribeUserScramCredentialsRequest, 0..=0, [Describe Cluster]
+        => users::describe;
+    alter_user_scram_credentials::AlterUserScramCredentialsRequest, 0..=0, [Alter Cluster]
+        => users::alter;
+    describe_topic_partitions::DescribeTopicPartitionsRequest, 0..=0, [Describe Topic]
+        => describe_topic_partitions::handle;
+    update_features::UpdateFeaturesRequest, 0..=2, [Alter Cluster]
+        => operate_cluster::update_features;
+    unregister_broker::UnregisterBrokerRequest, 0..=0, [Alter Cluster]
+        => operate_cluster::unregister;
+    add_raft_voter::AddRaftVoterRequest, 0..=1, [Alter Cluster] => operate_cluster::add_voter;
+    remove_raft_voter::RemoveRaftVoterRequest, 0..=0, [Alter Cluster]
+        => operate_cluster::remove_voter;
+    operate_cluster::OperateClusterRequest, 0..=0, [Alter Cluster] => operate_cluster::handle;
+    sasl_handshake::SaslHandshakeRequest, 0..=1, [] => sasl::handshake;
+    sasl_authenticate::SaslAuthenticateRequest, 0..=2, [] => sasl::authenticate;
 }
 
 /// Answers a request that another broker makes on behalf of a transaction.

@@ -83,6 +83,17 @@ named! {
 
 // Of these, the controller bounds those that make partitions.
 nameless! {
+    describe_topic_partitions::DescribeTopicPartitionsRequest;
+    update_features::UpdateFeaturesRequest;
+    unregister_broker::UnregisterBrokerRequest;
+    add_raft_voter::AddRaftVoterRequest;
+    remove_raft_voter::RemoveRaftVoterRequest;
+    operate_cluster::OperateClusterRequest;
+    alter_client_quotas::AlterClientQuotasRequest;
+    describe_user_scram_credentials::DescribeUserScramCredentialsRequest;
+    alter_user_scram_credentials::AlterUserScramCredentialsRequest;
+    sasl_handshake::SaslHandshakeRequest;
+    sasl_authenticate::SaslAuthenticateRequest;
     create_topics::CreateTopicsRequest;
     create_partitions::CreatePartitionsRequest;
     delete_topics::DeleteTopicsRequest;

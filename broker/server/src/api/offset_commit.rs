@@ -4,9 +4,11 @@ use synod_wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestTopic, OffsetCommitResponse,
     OffsetCommitResponsePartition, OffsetCommitResponseTopic,
 };
+use synod_wire::security::ResourceType::Group;
 use synod_wire::{ErrorCode, RequestHeader, Str, Uuid};
 
 use super::coordinator::{ask_group, code_of, detached};
+use super::topic_rights::TopicRights;
 use crate::context::Context;
 use synod_node::groups::request::{Claim, Commit};
 use synod_node::groups::{CommittedOffset, GroupRequest, TopicPartition};
@@ -34,9 +36,11 @@ pub(super) async fn handle(
     for topic in request.topics.iter_mut().filter(|_| by_id) {
         topic.name = name_of(&image, topic.topic_id);
     }
-    let offsets = offsets(&image, &request.topics);
+    let allowed = context.check(Group, &request.group_id);
+    let rights = TopicRights::new(context, request.topics.iter().map(|topic| &topic.name));
+    let offsets = offsets(&rights, &request.topics);
     let retention_ms = Some(request.retention_time_ms).filter(|retention| *retention != -1);
-    let mut outcomes = if offsets.is_empty() {
+    let mut outcomes = if offsets.is_empty() || allowed.is_err() {
         Ok(Vec::new())
     } else {
         let commit = Commit { claim, retention_ms, producer_id: None, offsets };
@@ -52,13 +56,15 @@ pub(super) async fn handle(
     let topics = request.topics.into_iter().filter(|topic| !topic.partitions.is_empty());
     let topics = topics.map(|topic| {
         let partitions = topic.partitions.iter().map(|partition| {
-            let error_code = match &mut outcomes {
-                _ if by_id && topic.name.is_empty() => ErrorCode::UNKNOWN_TOPIC_ID,
-                _ if !exists(&image, &topic.name, partition.partition_index) => {
-                    ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
+            let checked = match by_id && topic.name.is_empty() {
+                true => Err(ErrorCode::UNKNOWN_TOPIC_ID),
+                false => rights.check(&topic.name, partition.partition_index),
+            };
+            let error_code = match (allowed.and(checked), &mut outcomes) {
+                (Err(code), _) | (_, &mut Err(code)) => code,
+                (_, Ok(outcomes)) => {
+                    outcomes.next().map_or(ErrorCode::UNKNOWN_SERVER_ERROR, code_of)
                 }
-                Ok(outcomes) => outcomes.next().map_or(ErrorCode::UNKNOWN_SERVER_ERROR, code_of),
-                Err(error_code) => *error_code,
             };
             let partition_index = partition.partition_index;
             OffsetCommitResponsePartition { partition_index, error_code }
@@ -69,17 +75,17 @@ pub(super) async fn handle(
     OffsetCommitResponse { topics: topics.collect(), ..OffsetCommitResponse::default() }
 }
 
-/// The offsets of partitions that exist.
+/// The offsets of partitions that pass.
 fn offsets(
-    image: &MetadataImage,
+    rights: &TopicRights,
     topics: &[OffsetCommitRequestTopic],
 ) -> Vec<(TopicPartition, CommittedOffset)> {
     let mut offsets = Vec::new();
     for topic in topics {
         let name = topic.name.detached();
-        let topic_id = image.topic_id(&name).map_or(Uuid::default(), |id| Uuid(id.bytes()));
+        let topic_id = rights.image.topic_id(&name).map_or(Uuid::default(), |id| Uuid(id.bytes()));
         for partition in &topic.partitions {
-            if !exists(image, &name, partition.partition_index) {
+            if rights.check(&name, partition.partition_index).is_err() {
                 continue;
             }
             let key = TopicPartition { topic: name.clone(), partition: partition.partition_index };
@@ -107,11 +113,4 @@ async fn is_unknown(context: &Context, group: &Str) -> bool {
 pub(super) fn name_of(image: &MetadataImage, id: Uuid) -> Str {
     let topic = image.topic_by_id(TopicId::from_bytes(id.0));
     topic.map_or(Str::EMPTY, |topic| Str::from(&*topic.name))
-}
-
-/// Whether there is such a partition.
-pub(super) fn exists(image: &MetadataImage, topic: &str, partition: i32) -> bool {
-    let index = u32::try_from(partition).ok();
-    let topic = image.topic(topic);
-    index.zip(topic).is_some_and(|(index, topic)| topic.partition(index).is_some())
 }

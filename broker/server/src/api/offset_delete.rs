@@ -4,10 +4,11 @@ use synod_wire::messages::offset_delete::{
     OffsetDeleteRequest, OffsetDeleteResponse, OffsetDeleteResponsePartition,
     OffsetDeleteResponseTopic,
 };
+use synod_wire::security::ResourceType::Group;
 use synod_wire::{ErrorCode, RequestHeader};
 
 use super::coordinator::{ask_group, code_of};
-use super::offset_commit::exists;
+use super::topic_rights::TopicRights;
 use crate::context::Context;
 use synod_node::groups::request::Forget;
 use synod_node::groups::{GroupRequest, TopicPartition};
@@ -17,7 +18,10 @@ pub(super) async fn handle(
     _: &RequestHeader,
     request: OffsetDeleteRequest,
 ) -> OffsetDeleteResponse {
-    let image = context.image();
+    if let Err(error_code) = context.check(Group, &request.group_id) {
+        return OffsetDeleteResponse { error_code, ..Default::default() };
+    }
+    let rights = TopicRights::new(context, request.topics.iter().map(|topic| &topic.name));
     let all = request.topics.iter().flat_map(|topic| {
         let name = topic.name.detached();
         topic.partitions.iter().map(move |partition| TopicPartition {
@@ -25,7 +29,7 @@ pub(super) async fn handle(
             partition: partition.partition_index,
         })
     });
-    let partitions = all.filter(|one| exists(&image, &one.topic, one.partition)).collect();
+    let partitions = all.filter(|one| rights.check(&one.topic, one.partition).is_ok()).collect();
     let forget = Forget { group: request.group_id.detached(), partitions };
     let asked = ask_group(context, &request.group_id, |reply| GroupRequest::Forget(forget, reply));
     let mut outcomes = match asked.await {
@@ -35,9 +39,9 @@ pub(super) async fn handle(
     let topics = request.topics.into_iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|partition| {
             let partition_index = partition.partition_index;
-            let error_code = match exists(&image, &topic.name, partition_index) {
-                false => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
-                true => outcomes.next().map_or(ErrorCode::UNKNOWN_SERVER_ERROR, code_of),
+            let error_code = match rights.check(&topic.name, partition_index) {
+                Err(code) => code,
+                Ok(()) => outcomes.next().map_or(ErrorCode::UNKNOWN_SERVER_ERROR, code_of),
             };
             OffsetDeleteResponsePartition { partition_index, error_code }
         });

@@ -6,6 +6,7 @@ use synod_wire::messages::offset_fetch::{
     OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
     OffsetFetchResponseTopic, OffsetFetchResponseTopics,
 };
+use synod_wire::security::ResourceType::{Group, Topic};
 use synod_wire::{ErrorCode, RequestHeader, Str, Uuid};
 
 use super::coordinator::{GROUPS_AT_ONCE, ask_group};
@@ -98,6 +99,9 @@ async fn fetch(
     require_stable: bool,
 ) -> OffsetFetchResponseGroup {
     let OffsetFetchRequestGroup { group_id, topics, .. } = group;
+    if let Err(error_code) = context.check(Group, &group_id) {
+        return OffsetFetchResponseGroup { group_id, topics: Vec::new(), error_code };
+    }
     let partitions = topics.as_ref().map(|topics| {
         let all = topics.iter().flat_map(|topic| {
             let name = topic.name.detached();
@@ -112,7 +116,7 @@ async fn fetch(
     let (topics, error_code) = match asked {
         Ok(mut fetched) => {
             fetched.iter_mut().for_each(|it| it.is_unstable &= require_stable);
-            (by_topic(topics, fetched), ErrorCode::NONE)
+            (by_topic(context, topics, fetched), ErrorCode::NONE)
         }
         Err(error_code) => (Vec::new(), error_code),
     };
@@ -121,6 +125,7 @@ async fn fetch(
 
 /// The offsets as they were asked for; if all were, in their own order.
 fn by_topic(
+    context: &Context,
     topics: Option<Vec<OffsetFetchRequestTopics>>,
     fetched: Vec<Fetched>,
 ) -> Vec<OffsetFetchResponseTopics> {
@@ -136,6 +141,7 @@ fn by_topic(
                 topic.partitions.push(partition(one));
             }
         }
+        topics.retain(|topic| context.may(Topic, &topic.name));
         return topics;
     };
     let topics = topics.into_iter().map(|topic| {
@@ -148,7 +154,10 @@ fn by_topic(
             partition(one)
         });
         let partitions = partitions.collect();
-        OffsetFetchResponseTopics { name: topic.name, topic_id: topic.topic_id, partitions }
+        match context.check(Topic, &topic.name) {
+            Ok(()) => OffsetFetchResponseTopics { name: topic.name, topic_id: id, partitions },
+            Err(code) => failed(topic, code),
+        }
     });
     topics.collect()
 }
@@ -183,7 +192,7 @@ fn failed(topic: OffsetFetchRequestTopics, error_code: ErrorCode) -> OffsetFetch
         ..OffsetFetchResponsePartitions::default()
     });
     let partitions = partitions.collect();
-    OffsetFetchResponseTopics { name: topic.name, partitions, ..Default::default() }
+    OffsetFetchResponseTopics { name: topic.name, topic_id: topic.topic_id, partitions }
 }
 
 fn older_topic(topic: OffsetFetchResponseTopics) -> OffsetFetchResponseTopic {

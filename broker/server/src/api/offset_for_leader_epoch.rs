@@ -4,6 +4,7 @@ use synod_wire::messages::offset_for_leader_epoch::{
     EpochEndOffset, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
     OffsetForLeaderPartition, OffsetForLeaderTopic, OffsetForLeaderTopicResult,
 };
+use synod_wire::security::ResourceType::Topic;
 use synod_wire::{ErrorCode, RequestHeader};
 
 use super::lookup::Lookup;
@@ -16,11 +17,13 @@ pub(super) async fn handle(
     request: OffsetForLeaderEpochRequest,
 ) -> OffsetForLeaderEpochResponse {
     let lookup = Lookup::new(context);
+    let may_all = context.may_cluster();
     let mut topics = Vec::with_capacity(request.topics.len());
     for OffsetForLeaderTopic { topic, partitions: asked } in request.topics {
+        let allowed = if may_all { context.check_cluster() } else { context.check(Topic, &topic) };
         let mut partitions = Vec::with_capacity(asked.len());
         for asked in &asked {
-            partitions.push(answer(&lookup, &topic, asked).await);
+            partitions.push(answer(&lookup, allowed.map(|()| &*topic), asked).await);
         }
         topics.push(OffsetForLeaderTopicResult { topic, partitions });
     }
@@ -29,11 +32,11 @@ pub(super) async fn handle(
 
 async fn answer(
     lookup: &Lookup<'_>,
-    topic: &str,
+    topic: Result<&str, ErrorCode>,
     asked: &OffsetForLeaderPartition,
 ) -> EpochEndOffset {
     let partition = asked.partition;
-    let led = lookup.led(topic, partition, asked.current_leader_epoch).await;
+    let led = async { lookup.led(topic?, partition, asked.current_leader_epoch).await }.await;
     let end = led.map(|(view, round)| {
         if asked.leader_epoch < 0 {
             return None;

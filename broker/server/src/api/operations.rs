@@ -1,35 +1,28 @@
-//! What a client may do, as the bit fields that tools ask for.
-//!
-//! Bit n stands for Kafka's ACL operation n. Everyone may do everything here, as with a Kafka
-//! that has no authorizer.
+//! What a client may do, as the bit fields that tools ask for: bit n stands for operation n.
 
-const CREATE: i32 = 1 << 5;
-const DELETE: i32 = 1 << 6;
-const ALTER: i32 = 1 << 7;
-const DESCRIBE: i32 = 1 << 8;
-const CLUSTER_ACTION: i32 = 1 << 9;
-const DESCRIBE_CONFIGS: i32 = 1 << 10;
-const ALTER_CONFIGS: i32 = 1 << 11;
-const IDEMPOTENT_WRITE: i32 = 1 << 12;
-const READ: i32 = 1 << 3;
-const WRITE: i32 = 1 << 4;
+use synod_wire::security::Operation::{
+    self, Alter, AlterConfigs, ClusterAction, Create, Delete, Describe, DescribeConfigs,
+    IdempotentWrite, Read, Write,
+};
+use synod_wire::security::{CLUSTER_NAME, ResourceType};
 
-/// On the cluster.
-pub(super) const CLUSTER_OPERATIONS: i32 = CREATE
-    | ALTER
-    | DESCRIBE
-    | CLUSTER_ACTION
-    | DESCRIBE_CONFIGS
-    | ALTER_CONFIGS
-    | IDEMPOTENT_WRITE;
+use crate::context::Context;
 
-/// On each topic.
-pub(super) const TOPIC_OPERATIONS: i32 =
-    READ | WRITE | CREATE | DELETE | ALTER | DESCRIBE | DESCRIBE_CONFIGS | ALTER_CONFIGS;
+/// Nothing is told to a client that may not describe the cluster.
+pub(super) fn of_cluster(context: &Context) -> i32 {
+    let own = [Create, Alter, ClusterAction, IdempotentWrite];
+    if context.may_cluster() { bits(context, ResourceType::Cluster, CLUSTER_NAME, &own) } else { 0 }
+}
 
-/// On each group.
-pub(super) const GROUP_OPERATIONS: i32 =
-    READ | DELETE | DESCRIBE | DESCRIBE_CONFIGS | ALTER_CONFIGS;
+pub(super) fn of_topic(context: &Context, name: &str) -> i32 {
+    bits(context, ResourceType::Topic, name, &[Read, Write, Create, Delete, Alter])
+}
 
-// As a Kafka without an authorizer answers.
-const _: () = assert!(CLUSTER_OPERATIONS == 8096 && TOPIC_OPERATIONS == 3576);
+pub(super) fn of_group(context: &Context, name: &str) -> i32 {
+    bits(context, ResourceType::Group, name, &[Read, Delete])
+}
+
+fn bits(context: &Context, kind: ResourceType, name: &str, own: &[Operation]) -> i32 {
+    let all = own.iter().chain(&[Describe, DescribeConfigs, AlterConfigs]);
+    all.filter(|it| context.may_also(**it, kind, name)).map(|it| 1 << it.code()).sum()
+}

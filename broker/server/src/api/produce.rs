@@ -1,5 +1,6 @@
 //! Produce (0): checks batches and hands them to the shards of their partitions.
 
+mod fenced;
 mod transactional;
 mod validate;
 
@@ -13,6 +14,8 @@ use synod_wire::messages::produce::{
     BatchIndexAndErrorMessage, PartitionProduceData, PartitionProduceResponse, ProduceRequest,
     ProduceResponse, TopicProduceResponse,
 };
+use synod_wire::security::Operation::Write;
+use synod_wire::security::ResourceType::{Topic, TransactionalId};
 use synod_wire::{ApiKey, ErrorCode, Message, Reader, Str};
 use tokio::sync::oneshot;
 
@@ -23,16 +26,21 @@ use super::succession::taken_over;
 use super::{Answer, ApiError, Call, Pending};
 use crate::answer::answer;
 use crate::budget::BudgetShare;
+use crate::context::Rights;
 use crate::fetch_sessions::TopicKey;
+use fenced::Claims;
 use synod_node::metadata::is_internal;
 use synod_node::partition::{
     Acks, AppendItem, AppendOutcome, AppendReply, AppendRequest, PartitionView,
 };
+use synod_node::security::QuotaKey;
 use synod_node::shard::ShardRequest;
-use transactional::check_transactions;
+use transactional::{check_transactions, is_plain};
 use validate::{Effort, Refusal, parse, validate};
 
 pub(super) const KEY: i16 = ProduceRequest::KEY.0;
+
+pub(super) const RIGHTS: Rights = &[(Write, Topic), (Write, TransactionalId)];
 
 /// Versions that are decoded.
 const VERSIONS: std::ops::RangeInclusive<i16> = 3..=13;
@@ -82,6 +90,7 @@ pub(super) async fn start(
     if !VERSIONS.contains(&version) {
         return Err(ApiError::UnknownVersion { api: ApiKey(KEY), version, served: VERSIONS });
     }
+    call.context.charge(QuotaKey::ProducerByteRate, reader.position() + reader.remaining());
     let request: ProduceRequest = call.body(reader)?;
     let acks = match request.acks {
         0 => Some(Acks::None),
@@ -96,7 +105,7 @@ pub(super) async fn start(
     check_transactions(&call, id, &mut dispatches, &mut response).await;
     dispatches.retain(|_, dispatch| !dispatch.items.is_empty());
     let Some(acks) = acks else {
-        return Ok(std::future::ready(call.answer::<ProduceRequest>(&response)).boxed_local());
+        return Ok(std::future::ready(call.answer::<ProduceRequest>(response)).boxed_local());
     };
     let share = Arc::new(share);
     let mut due = Vec::with_capacity(dispatches.len());
@@ -130,7 +139,7 @@ pub(super) async fn start(
         if version >= LEADERS_FROM {
             name_leaders(&call, &mut response);
         }
-        call.answer::<ProduceRequest>(&response)
+        call.answer::<ProduceRequest>(response)
     }
     .boxed_local())
 }
@@ -141,22 +150,26 @@ async fn prepare(
     request: ProduceRequest,
     acks: Option<Acks>,
 ) -> (ProduceResponse, BTreeMap<usize, Dispatch>) {
-    let lookup = Lookup::new(&call.context);
+    let (lookup, mut claims) = (Lookup::new(&call.context), Claims::default());
     let mut dispatches: BTreeMap<usize, Dispatch> = BTreeMap::new();
     let mut response = ProduceResponse::default();
     response.responses.reserve_exact(request.topic_data.len());
+    let id = request.transactional_id.as_deref().filter(|id| !id.is_empty() && !is_plain(&request));
+    let may_transact = id.map_or(Ok(()), |id| call.context.check(TransactionalId, id));
     for (topic_place, topic) in request.topic_data.into_iter().enumerate() {
         let name = match call.header.api_version >= TOPIC_IDS_FROM {
             true => lookup.name(&TopicKey::Id(topic.topic_id)).map(Str::from),
             false => Ok(topic.name),
         };
+        let allowed = may_transact.and(name.as_ref().map_err(|code| *code));
+        let allowed = allowed.and_then(|name| call.context.check(Topic, name).map(|()| name));
         let mut partitions = Vec::with_capacity(topic.partition_data.len());
         for (place, partition) in topic.partition_data.into_iter().enumerate() {
             let index = partition.index;
-            let checked = match (acks, &name) {
+            let checked = match (acks, allowed) {
+                (_, Err(code)) => Err((code.into(), -1)),
                 (None, _) => Err((ErrorCode::INVALID_REQUIRED_ACKS.into(), -1)),
-                (_, Err(code)) => Err(((*code).into(), -1)),
-                (_, Ok(name)) => check(call, &lookup, name, partition).await,
+                (_, Ok(name)) => check(call, &lookup, &mut claims, name, partition).await,
             };
             partitions.push(match checked {
                 Ok((view, item)) => {
@@ -185,6 +198,7 @@ async fn prepare(
 async fn check(
     call: &Call,
     lookup: &Lookup<'_>,
+    claims: &mut Claims,
     topic: &Str,
     partition: PartitionProduceData,
 ) -> Result<(Arc<PartitionView>, AppendItem), (Refusal, i64)> {
@@ -199,7 +213,8 @@ async fn check(
         let tells = refusal.tells_start;
         (refusal, if tells { wire_offset(view.log().start()) } else { -1 })
     })?;
-    let item = AppendItem { key: view.key(), batch, log_append_time, verified: None };
+    let claim = claims.make(call, &view).await.map_err(|refusal| (refusal, -1))?;
+    let item = AppendItem { key: view.key(), batch, log_append_time, verified: None, claim };
     Ok((view, item))
 }
 

@@ -129,7 +129,7 @@ async fn what_is_not_decided_yet_is_waited_for() {
             assert_eq!((found.error_code, waited), (code, waits), "offset {offset}");
             assert_eq!(found.records.size(), 0);
         }
-        harness.settle();
+        harness.quiesce();
         assert!(answer.try_recv().is_ok());
         let (response, waited) = fetch(context, 12, &[("t", 1)]).await;
         assert!(!waited && partitions(&response)[0].records.size() > 0);
@@ -185,7 +185,7 @@ async fn the_end_is_told_with_the_leaders_own_epoch_which_every_later_leader_kno
         assert_eq!(end_of(context, 2, -1).await, (2, 0), "nobody has written yet");
         let _answer = harness.append(plain(&["a", "b"]), Acks::All);
         assert_eq!(end_of(context, 3, -1).await, (3, 2), "a reader at the end is not ahead");
-        harness.settle();
+        harness.quiesce();
         harness.lead(4);
         harness.lead(5);
         assert_eq!(offset_at(context, LATEST).await, (2, 5));

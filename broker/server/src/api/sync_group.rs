@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use synod_wire::messages::sync_group::{SyncGroupRequest, SyncGroupResponse};
+use synod_wire::security::ResourceType::Group;
 use synod_wire::{ErrorCode, RequestHeader, Str};
 
 use super::coordinator::{ask_group, detached};
@@ -17,6 +18,9 @@ pub(super) async fn handle(
     header: &RequestHeader,
     request: SyncGroupRequest,
 ) -> SyncGroupResponse {
+    if let Err(error_code) = context.check(Group, &request.group_id) {
+        return refused(error_code);
+    }
     let named = request.protocol_type.is_some() && request.protocol_name.is_some();
     if header.api_version >= PROTOCOL_VERSION && !named {
         return refused(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);

@@ -1,6 +1,7 @@
 //! The way from a transactional id to its coordinator, here or on another broker.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use synod_log::batch::BatchHeader;
 use synod_paxos::NodeId;
@@ -18,7 +19,7 @@ use synod_node::metadata::TopicId;
 use synod_node::partition::{PartitionView, Verified};
 use synod_node::reply::Reply;
 use synod_node::transactions::{
-    Producer, TRANSACTIONS_TOPIC, TransactionError, TransactionRequest,
+    Producer, TRANSACTIONS_TOPIC, TransactionError, TransactionRequest, check_adding,
 };
 
 /// Version in which brokers ask about partitions of a transaction.
@@ -35,13 +36,26 @@ pub(super) async fn ask<T: Send + 'static>(
     id: &Str,
     request: impl FnOnce(Str, Reply<Result<T, TransactionError>>) -> TransactionRequest,
 ) -> Result<T, TransactionError> {
+    let view = coordinating(context, id).await?;
+    ask_at(context, &view, |reply| request(id.detached(), reply)).await
+}
+
+/// The log of a transactional id's coordinator, once this broker leads it, if it is about to.
+async fn coordinating(context: &Context, id: &str) -> Result<Arc<PartitionView>, TransactionError> {
     let key = partition_key(&context.image(), TRANSACTIONS_TOPIC, id);
     let view = key.and_then(|at| context.partitions().partition(TopicId::of(at), at.partition));
     let view = view.ok_or(TransactionError::NotCoordinator)?;
     taken_over(context, &view, 0).await;
-    let answer = ask_service(context, &view, |reply| request(id.detached(), reply)).await;
+    Ok(view)
+}
+
+async fn ask_at<T: Send + 'static>(
+    context: &Context,
+    log: &PartitionView,
+    request: impl FnOnce(Reply<Result<T, TransactionError>>) -> TransactionRequest,
+) -> Result<T, TransactionError> {
     // Without an answer the shard has stopped: another broker will know the id.
-    answer.unwrap_or(Err(TransactionError::NotCoordinator))
+    ask_service(context, log, request).await.unwrap_or(Err(TransactionError::NotCoordinator))
 }
 
 /// For a batch that is the first of a transaction in its partition: what the coordinator says.
@@ -53,7 +67,8 @@ pub(super) async fn verified(
     (header, partition): (&BatchHeader, TopicPartition),
     version: i16,
 ) -> Result<Option<Verified>, ErrorCode> {
-    let id = id.ok_or(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED)?;
+    let id =
+        id.filter(|id| !id.is_empty()).ok_or(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED)?;
     let producer_id = header.producer_id().ok_or(ErrorCode::INVALID_RECORD)?;
     let has_own_epoch = version >= ADDS_FROM;
     // The last transaction may still be open here when the next one begins with its own epoch.
@@ -108,9 +123,16 @@ pub(super) async fn ask_partitions(
     partitions: BTreeSet<TopicPartition>,
     verify_only: bool,
 ) -> Result<u64, TransactionError> {
-    ask(context, id, |id, reply| match verify_only {
-        true => TransactionRequest::Verify(id, who, partitions, reply),
-        false => TransactionRequest::Add(id, who, partitions, reply),
+    if verify_only {
+        return ask(context, id, |id, reply| {
+            TransactionRequest::Verify(id, who, partitions, reply)
+        })
+        .await;
+    }
+    let log = coordinating(context, id).await?;
+    check_adding(&context.image(), (log.key(), log.leading_round()), &partitions)?;
+    ask_at(context, &log, |reply| {
+        TransactionRequest::Add(id.detached(), who, partitions, context.number(), reply)
     })
     .await
 }

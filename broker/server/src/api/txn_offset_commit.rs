@@ -4,16 +4,16 @@ use synod_wire::messages::txn_offset_commit::{
     TxnOffsetCommitRequest, TxnOffsetCommitRequestTopic, TxnOffsetCommitResponse,
     TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
 };
+use synod_wire::security::ResourceType::{Group, TransactionalId};
 use synod_wire::{ErrorCode, RequestHeader, Str, Uuid};
 
 use super::add_offsets_to_txn::offsets_partition;
 use super::coordinator::{ask_group, code_of, detached};
-use super::offset_commit::exists;
+use super::topic_rights::TopicRights;
 use super::transactions::ask_wherever;
 use crate::context::Context;
 use synod_node::groups::request::{Claim, Commit, EndTransaction};
 use synod_node::groups::{CommittedOffset, GroupRequest, TopicPartition};
-use synod_node::metadata::MetadataImage;
 use synod_node::transactions::Producer;
 
 /// First version whose clients know `TRANSACTION_ABORTABLE`.
@@ -27,17 +27,20 @@ pub(super) async fn handle(
     header: &RequestHeader,
     request: TxnOffsetCommitRequest,
 ) -> TxnOffsetCommitResponse {
-    let image = context.image();
-    let mut outcomes = commit(context, header, &image, &request).await.map(Vec::into_iter);
+    let allowed = context.check(TransactionalId, &request.transactional_id);
+    let allowed = allowed.and_then(|()| context.check(Group, &request.group_id));
+    let rights = TopicRights::new(context, request.topics.iter().map(|topic| &topic.name));
+    let mut outcomes = match allowed {
+        Ok(()) => commit(context, header, &rights, &request).await.map(Vec::into_iter),
+        Err(code) => Err(code),
+    };
     let topics = request.topics.into_iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|partition| {
             let partition_index = partition.partition_index;
-            let error_code = match &mut outcomes {
-                _ if !exists(&image, &topic.name, partition_index) => {
-                    ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
-                }
-                Ok(outcomes) => outcomes.next().unwrap_or(ErrorCode::UNKNOWN_SERVER_ERROR),
-                Err(error_code) => *error_code,
+            let checked = allowed.and(rights.check(&topic.name, partition_index));
+            let error_code = match (checked, &mut outcomes) {
+                (Err(code), _) | (_, &mut Err(code)) => code,
+                (_, Ok(outcomes)) => outcomes.next().unwrap_or(ErrorCode::UNKNOWN_SERVER_ERROR),
             };
             TxnOffsetCommitResponsePartition { partition_index, error_code }
         });
@@ -46,14 +49,14 @@ pub(super) async fn handle(
     TxnOffsetCommitResponse { topics: topics.collect(), ..Default::default() }
 }
 
-/// The outcome for each partition that exists.
+/// The outcome for each partition that passes.
 async fn commit(
     context: &Context,
     header: &RequestHeader,
-    image: &MetadataImage,
+    rights: &TopicRights,
     request: &TxnOffsetCommitRequest,
 ) -> Result<Vec<ErrorCode>, ErrorCode> {
-    let mut offsets: Vec<_> = request.topics.iter().flat_map(|it| offsets_of(image, it)).collect();
+    let mut offsets: Vec<_> = request.topics.iter().flat_map(|it| offsets_of(rights, it)).collect();
     if offsets.is_empty() {
         return Ok(Vec::new());
     }
@@ -102,14 +105,15 @@ fn to_client(code: ErrorCode, version: i16) -> ErrorCode {
     }
 }
 
-/// The offsets of partitions that exist.
+/// The offsets of partitions that pass.
 fn offsets_of(
-    image: &MetadataImage,
+    rights: &TopicRights,
     topic: &TxnOffsetCommitRequestTopic,
 ) -> Vec<(TopicPartition, CommittedOffset)> {
     let name = topic.name.detached();
-    let topic_id = image.topic_id(&name).map_or(Uuid::default(), |id| Uuid(id.bytes()));
-    let known = topic.partitions.iter().filter(|it| exists(image, &name, it.partition_index));
+    let topic_id = rights.image.topic_id(&name).map_or(Uuid::default(), |id| Uuid(id.bytes()));
+    let known =
+        topic.partitions.iter().filter(|it| rights.check(&name, it.partition_index).is_ok());
     let offsets = known.map(|it| {
         let key = TopicPartition { topic: name.clone(), partition: it.partition_index };
         let offset = CommittedOffset {

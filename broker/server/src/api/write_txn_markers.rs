@@ -8,17 +8,20 @@ use synod_wire::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult,
     WritableTxnMarkerTopicResult, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
+use synod_wire::security::{CLUSTER_NAME, Operation, ResourceType};
 use synod_wire::{ErrorCode, RequestHeader, Str};
 use tokio::sync::oneshot;
 
 use super::coordinator::ask_service;
 use super::error_codes::{of_append_error, of_group_error};
+use super::internal_topics::check_open;
 use super::lookup::Lookup;
 use crate::answer::answer;
 use crate::clock::unix_time_ms;
 use crate::context::Context;
 use synod_node::groups::request::EndTransaction;
 use synod_node::groups::{GroupError, GroupRequest, OFFSETS_TOPIC};
+use synod_node::metadata::is_internal;
 use synod_node::partition::{
     Acks, AppendItem, AppendOutcome, AppendReply, AppendRequest, PartitionView,
 };
@@ -42,6 +45,9 @@ pub(crate) async fn handle(
     _: &RequestHeader,
     request: WriteTxnMarkersRequest,
 ) -> WriteTxnMarkersResponse {
+    // Administrators end hanging transactions this way.
+    let is_administrator = context.may_also(Operation::Alter, ResourceType::Cluster, CLUSTER_NAME);
+    let allowed = if is_administrator { Ok(()) } else { context.check_cluster() };
     let lookup = Lookup::new(context);
     let mut dispatches: BTreeMap<usize, Dispatch> = BTreeMap::new();
     let mut offsets = Vec::new();
@@ -52,12 +58,17 @@ pub(crate) async fn handle(
             let mut partitions = Vec::with_capacity(topic.partition_indexes.len());
             for (partition_at, index) in topic.partition_indexes.iter().enumerate() {
                 let place = (at, topic_at, partition_at);
-                let led = lookup.led(&topic.name, *index, -1).await;
+                let led = match allowed.and(check_open(&topic.name)) {
+                    Ok(()) => lookup.led(&topic.name, *index, -1).await,
+                    Err(code) => Err(code),
+                };
                 let error_code = match led {
                     Ok((view, _)) if &*topic.name == OFFSETS_TOPIC => {
                         offsets.push((view, place));
                         ErrorCode::NONE
                     }
+                    // No transaction is open there, and only its coordinator may append.
+                    Ok(_) if is_internal(&topic.name) => ErrorCode::NONE,
                     Ok((view, _)) => {
                         let dispatch = dispatches.entry(view.shard()).or_default();
                         dispatch.items.push(item(&view, marker));
@@ -113,6 +124,7 @@ fn item(view: &PartitionView, marker: &WritableTxnMarker) -> AppendItem {
         batch: batch.batch(unix_time_ms()),
         log_append_time: false,
         verified: None,
+        claim: None,
     }
 }
 

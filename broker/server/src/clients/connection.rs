@@ -1,106 +1,139 @@
 //! One client's connection: requests in, answers out in the order of the requests.
 
 use std::io;
-use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{FutureExt, LocalBoxFuture};
 use futures_util::stream::{FuturesOrdered, StreamExt};
+use synod_node::security::QuotaKey;
 use synod_wire::LENGTH_SIZE;
+use synod_wire::security::Protocol;
 use tokio::net::TcpStream;
-use tokio::net::tcp::OwnedWriteHalf;
 use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until, timeout};
 
+use super::error::ConnectionError;
 use super::listener::Accepted;
+use super::login::{Login, Session, note_login};
 use crate::api::{self, Answer, ApiError};
 use crate::broker::Broker;
 use crate::context::Context;
-use crate::limits::{PIPELINE_DEPTH, WRITE_BATCH_SIZE};
-use crate::net::{FrameError, FrameReader, InboundFrame, Segments};
+use crate::limits::{LOGIN_FRAME_SIZE, PIPELINE_DEPTH, WRITE_BATCH_SIZE};
+use crate::net::{Dismissed, FrameError, FrameReader, InboundFrame, Segments, Stream, WriteHalf};
+use crate::security::{Failure, Listener};
 
 /// Answers that are not ready yet, in the order in which they must leave.
 type Pipeline = FuturesOrdered<LocalBoxFuture<'static, Result<Answer, ApiError>>>;
 
-/// Why a connection ended before its client closed it.
-#[derive(Debug, thiserror::Error)]
-enum ConnectionError {
-    #[error(transparent)]
-    Frame(#[from] FrameError),
-    #[error("{0}")]
-    Api(#[from] ApiError),
-    #[error("cannot answer: {0}")]
-    Write(io::Error),
-}
+/// Longest that a new connection waits for its address's quota; then it is closed.
+const CONNECTION_WAIT: Duration = Duration::from_secs(1);
 
 /// Serves one connection until the client closes it, breaks the protocol, or the broker stops.
 pub(crate) async fn serve(accepted: Accepted, broker: Arc<Broker>) {
-    let Accepted { socket, peer, slot: _slot } = accepted;
+    let Accepted { socket, peer, listener, slot: _slot } = accepted;
     let _counted = broker.metrics().connection_opened();
-    match open(socket, &broker) {
-        Ok(connection) => {
-            let context = connection.context.clone();
-            match connection.run(broker.stopping()).await {
-                Ok(()) => tracing::debug!(%peer, "connection closed"),
-                Err(ConnectionError::Frame(FrameError::Io(error))) => {
-                    tracing::debug!(%peer, %error, "connection lost");
-                }
-                Err(ConnectionError::Write(error)) => {
-                    tracing::debug!(%peer, %error, "connection lost");
-                }
-                Err(ConnectionError::Frame(error @ FrameError::Idle(_))) => {
-                    broker.metrics().connections.idle_closed.add(1);
-                    tracing::debug!(%peer, %error, "connection closed");
-                }
-                Err(error) => {
-                    let counters = &broker.metrics().connections;
-                    let counter = match error {
-                        ConnectionError::Api(ApiError::UnanswerableRefusal) => {
-                            &counters.refusal_closed
-                        }
-                        ConnectionError::Frame(FrameError::NoMemory { .. }) => &counters.refused,
-                        ConnectionError::Frame(FrameError::SlowFrame | FrameError::Stalled) => {
-                            &counters.stalled_closed
-                        }
-                        _ => &counters.invalid_closed,
-                    };
-                    counter.add(1);
-                    let client = context.client();
-                    tracing::warn!(%peer, client, %error, "connection closed");
-                }
-            }
-        }
-        Err(error) => tracing::debug!(%peer, %error, "connection lost before its first request"),
+    let Ok(local) = socket.local_addr() else { return };
+    let context = Context::new(broker.clone(), Some(listener.clone()), local, peer);
+    let served = async {
+        wait_for_quota(&context).await?;
+        let open = Box::pin(Connection::open(TcpStream::from_std(socket)?, &context, &listener));
+        let connection = match listener.config.protocol {
+            Protocol::Plaintext => open.await?,
+            _ => broker.strangers().meet(peer.ip(), open).await??,
+        };
+        connection.run(broker.stopping()).await
+    };
+    match served.await {
+        Ok(()) => tracing::debug!(%peer, "connection closed"),
+        Err(error) => error.report(&context),
     }
 }
 
-struct Connection {
-    context: Rc<Context>,
+async fn wait_for_quota(context: &Context) -> Result<(), ConnectionError> {
+    let quota = context.image().security().quotas.of_address(context.peer().ip());
+    let (Some(quota), broker) = (quota, context.broker()) else { return Ok(()) };
+    let take = |count| broker.throttles().take(QuotaKey::ConnectionCreationRate, &quota, count);
+    let wait = take(1.0);
+    let is_refused = wait > CONNECTION_WAIT;
+    if is_refused {
+        take(-1.0);
+    }
+    if !wait.is_zero() {
+        broker.metrics().security.throttled.add(1);
+        tokio::time::sleep(wait.min(CONNECTION_WAIT)).await;
+    }
+    if is_refused { Err(ConnectionError::OverQuota) } else { Ok(()) }
+}
+
+struct Connection<'a> {
+    context: &'a Context,
+    listener: &'a Listener,
     reader: FrameReader,
-    writer: OwnedWriteHalf,
+    writer: WriteHalf,
     pipeline: Pipeline,
+    session: Option<Session>,
 }
 
-fn open(socket: std::net::TcpStream, broker: &Arc<Broker>) -> io::Result<Connection> {
-    let socket = TcpStream::from_std(socket)?;
-    let context = Rc::new(Context::new(broker.clone(), socket.local_addr()?, socket.peer_addr()?));
-    let (read, writer) = socket.into_split();
-    let limits = &broker.config().limits;
-    let reader = FrameReader::new(
-        read,
-        limits.frame_size.bytes(),
-        limits.idle_timeout,
-        broker.budget().clone(),
-    );
-    Ok(Connection { context, reader, writer, pipeline: Pipeline::new() })
-}
+impl<'a> Connection<'a> {
+    /// Finds out who the client is, as its listener's protocol says.
+    async fn open(
+        socket: TcpStream,
+        context: &'a Context,
+        listener: &'a Listener,
+    ) -> Result<Connection<'a>, ConnectionError> {
+        const TLS: &str = "TLS";
+        let stream =
+            Stream::accept(socket, listener.tls()).await.map_err(|error| match error.kind() {
+                io::ErrorKind::InvalidData => ConnectionError::Login(TLS, Failure::new("", error)),
+                _ => error.into(),
+            })?;
+        let (protocol, user) = (listener.config.protocol, listener.user_of(stream.certificate()));
+        let (read, writer) = stream.into_split();
+        let (limits, budget) = (&context.config().limits, context.broker().budget().clone());
+        let reader = FrameReader::new(read, LOGIN_FRAME_SIZE, limits.idle_timeout, budget);
+        let pipeline = Pipeline::new();
+        let mut connection =
+            Connection { context, listener, reader, writer, pipeline, session: None };
+        if protocol.has_sasl() {
+            connection.session = connection.login().begin().await?;
+        } else {
+            context.note_user(&user.map_err(|failure| ConnectionError::Login(TLS, failure))?);
+            if protocol.has_tls() {
+                note_login(context, TLS);
+            }
+        }
+        connection.reader.set_frame_limit(limits.frame_size.bytes());
+        Ok(connection)
+    }
 
-impl Connection {
+    fn login(&mut self) -> Login<'_> {
+        let Connection { context, listener, reader, writer, session, .. } = self;
+        Login { context, listener, reader, writer, session: *session }
+    }
+
+    /// Has the client log in again, once its earlier requests are answered.
+    async fn renew(&mut self, handshake: Bytes) -> Result<(), ConnectionError> {
+        while let Some(answer) = self.pipeline.next().await {
+            self.answer(answer?).await?;
+        }
+        let limits = &self.context.config().limits;
+        self.reader.set_frame_limit(LOGIN_FRAME_SIZE);
+        let renewed = timeout(limits.authentication_timeout, self.login().handshake(handshake));
+        self.session = renewed.await.or(Err(Dismissed::Late))??;
+        self.reader.set_frame_limit(limits.frame_size.bytes());
+        Ok(())
+    }
+
     async fn run(mut self, mut stopping: watch::Receiver<bool>) -> Result<(), ConnectionError> {
         // Why nothing more is read. The requests before it are answered first.
         let mut end = None;
         while end.is_none() || !self.pipeline.is_empty() {
-            let room = self.pipeline.len() < PIPELINE_DEPTH;
+            // What holds memory that others may need is read to its end.
+            let muted = self.context.muted_until().filter(|_| !self.reader.holds_budget());
+            let unmuted = async { sleep_until(muted.unwrap_or_else(Instant::now)).await };
+            let room = self.pipeline.len() < PIPELINE_DEPTH && muted.is_none();
             tokio::select! {
                 biased;
                 Some(answer) = self.pipeline.next(), if !self.pipeline.is_empty() => {
@@ -109,8 +142,9 @@ impl Connection {
                 () = self.context.hang_up().asked(), if end.is_none() => {
                     end = Some(Err(ApiError::UnanswerableRefusal.into()));
                 }
+                () = unmuted, if muted.is_some() => self.reader.renew_deadline(),
                 frame = self.reader.next(), if end.is_none() && room => match frame {
-                    Ok(Some(frame)) => end = self.start(frame).await.err().map(|it| Err(it.into())),
+                    Ok(Some(frame)) => end = self.start(frame).await.err().map(Err),
                     // Without its client nobody waits for the answers that are still due.
                     Ok(None) => return Ok(()),
                     Err(error @ (FrameError::TooLarge { .. } | FrameError::OtherProtocol(_))) => {
@@ -125,10 +159,16 @@ impl Connection {
     }
 
     /// Starts to handle a request; its answer takes its place behind the others.
-    async fn start(&mut self, frame: InboundFrame) -> Result<(), ApiError> {
+    async fn start(&mut self, frame: InboundFrame) -> Result<(), ConnectionError> {
         let metrics = &self.context.broker().metrics().connections;
         metrics.received_size.add((LENGTH_SIZE + frame.body.len()) as u64);
-        let answer = api::start(&self.context, frame).await?;
+        if let Some(session) = self.session
+            && session.is_renewed_by(&frame.body, self.context)?
+        {
+            drop(frame.share);
+            return Box::pin(self.renew(frame.body)).await;
+        }
+        let answer = api::start(self.context, frame).await?;
         self.pipeline.push_back(answer);
         Ok(())
     }
@@ -153,10 +193,7 @@ impl Connection {
             }
         }
         self.context.broker().metrics().connections.sent_size.add(size as u64);
-        Segments::new(&segments)
-            .write(&mut self.writer, None)
-            .await
-            .map_err(ConnectionError::Write)?;
+        Segments::new(&segments).write(&mut self.writer, None).await?;
         failed.map_or(Ok(()), |error| Err(error.into()))
     }
 }

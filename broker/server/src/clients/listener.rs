@@ -9,16 +9,18 @@ use std::time::Duration;
 
 use synod_log::descriptors::may_keep_connection;
 use tokio::net::TcpListener;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 
-use crate::metrics::Metrics;
+use crate::broker::Broker;
 use crate::net::plain;
+use crate::security::Listener;
 
 /// A client's socket on its way to the shard that will serve it.
 #[derive(Debug)]
 pub(crate) struct Accepted {
     pub(crate) socket: std::net::TcpStream,
     pub(crate) peer: SocketAddr,
+    pub(crate) listener: Arc<Listener>,
     pub(crate) slot: ConnectionSlot,
 }
 
@@ -57,7 +59,7 @@ impl ConnectionSlots {
 
     /// A place for one more connection from `address`, unless a bound is reached. Its socket tells
     /// whether there are descriptors left.
-    fn take(&self, address: IpAddr, socket: impl AsFd) -> Option<ConnectionSlot> {
+    pub(crate) fn take(&self, address: IpAddr, socket: impl AsFd) -> Option<ConnectionSlot> {
         let mut taken = self.taken.lock().unwrap_or_else(PoisonError::into_inner);
         let from_address = taken.by_address.get(&address).copied().unwrap_or(0);
         if taken.total >= taken.total_limit
@@ -85,17 +87,18 @@ impl Drop for ConnectionSlot {
     }
 }
 
-/// Accepts until `stopping`, spreading connections evenly over the shards.
+/// Accepts until the broker stops, spreading connections evenly over the shards.
 pub(crate) async fn accept_loop(
-    listener: TcpListener,
+    port: TcpListener,
+    listener: Arc<Listener>,
     slots: ConnectionSlots,
     shards: Vec<mpsc::Sender<Accepted>>,
-    metrics: Arc<Metrics>,
-    mut stopping: watch::Receiver<bool>,
+    broker: Arc<Broker>,
 ) {
+    let (metrics, mut stopping) = (broker.metrics(), broker.stopping());
     for turn in 0usize.. {
         let accepted = tokio::select! {
-            accepted = listener.accept() => accepted,
+            accepted = port.accept() => accepted,
             _ = stopping.wait_for(|stopping| *stopping) => return,
         };
         match accepted {
@@ -108,7 +111,11 @@ pub(crate) async fn accept_loop(
                 };
                 let Ok(socket) = prepare(socket) else { continue };
                 let shard = &shards[turn % shards.len()];
-                if shard.send(Accepted { socket, peer, slot }).await.is_err() {
+                if shard
+                    .send(Accepted { socket, peer, listener: listener.clone(), slot })
+                    .await
+                    .is_err()
+                {
                     return;
                 }
             }

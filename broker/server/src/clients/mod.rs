@@ -1,7 +1,9 @@
 //! Connections of Kafka clients: accepting them, and the request pipeline of each.
 
 mod connection;
+mod error;
 mod listener;
+mod login;
 
 pub(crate) use connection::serve;
 pub(crate) use listener::{Accepted, ConnectionSlots, accept_loop};

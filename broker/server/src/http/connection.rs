@@ -1,12 +1,14 @@
 //! Accepts HTTP connections and bounds what each may cost.
 
+use crate::net::Stream;
+use crate::security::HttpSecurity;
 use axum::Router;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -16,6 +18,9 @@ const CONNECTIONS: usize = 32;
 
 /// How long a request's head may take, the wait for it on an open connection included.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How long the handshake of TLS may take.
+const TLS_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Bytes of a request's head.
 const HEAD_SIZE: usize = 16 << 10;
@@ -36,6 +41,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 pub(super) async fn serve(
     listener: std::net::TcpListener,
     router: Router,
+    security: HttpSecurity,
     mut stopped: watch::Receiver<bool>,
 ) {
     let listener = match TcpListener::from_std(listener) {
@@ -57,8 +63,11 @@ pub(super) async fn serve(
         match accepted {
             Ok((stream, _)) => {
                 let (router, stopped) = (router.clone(), stopped.clone());
+                let stream = timeout(TLS_TIMEOUT, Stream::accept(stream, security.tls()));
                 connections.spawn(async move {
-                    serve_connection(stream, router, stopped).await;
+                    if let Ok(Ok(stream)) = stream.await {
+                        serve_connection(stream, router, stopped).await;
+                    }
                     drop(place);
                 });
             }
@@ -73,7 +82,11 @@ pub(super) async fn serve(
     while connections.join_next().await.is_some() {}
 }
 
-async fn serve_connection(stream: TcpStream, router: Router, mut stopped: watch::Receiver<bool>) {
+async fn serve_connection(
+    Stream(stream): Stream,
+    router: Router,
+    mut stopped: watch::Receiver<bool>,
+) {
     let connection = hyper::server::conn::http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(HEAD_TIMEOUT)
@@ -105,6 +118,7 @@ mod tests {
     use crate::metrics::Metrics;
     use std::net::SocketAddr;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpStream;
 
     /// A server on the test's own runtime, so that its clock can be paused: time then passes in
     /// leaps to the next timer whenever nothing else is left to do.
@@ -113,8 +127,9 @@ mod tests {
         listener.set_nonblocking(true).expect("set");
         let address = listener.local_addr().expect("bound");
         let (stop, stopped) = watch::channel(false);
-        let router = routes::router(Arc::new(Metrics::new()), Health::new());
-        tokio::spawn(serve(listener, router, stopped));
+        let router =
+            routes::router(Arc::new(Metrics::new()), Health::new(), HttpSecurity::default());
+        tokio::spawn(serve(listener, router, HttpSecurity::default(), stopped));
         (address, stop)
     }
 

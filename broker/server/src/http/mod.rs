@@ -10,6 +10,7 @@ mod routes;
 pub use health::{Health, Probe, Readiness};
 
 use crate::metrics::Metrics;
+use crate::security::HttpSecurity;
 use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
@@ -38,16 +39,26 @@ impl HttpServer {
         metrics: Arc<Metrics>,
         health: Health,
     ) -> io::Result<HttpServer> {
+        HttpServer::start_with(address, metrics, health, HttpSecurity::default())
+    }
+
+    /// As [`HttpServer::start`], with TLS and tokens.
+    pub(crate) fn start_with(
+        address: &HostPort,
+        metrics: Arc<Metrics>,
+        health: Health,
+        security: HttpSecurity,
+    ) -> io::Result<HttpServer> {
         let listener = TcpListener::bind((address.host(), address.port()))?;
         listener.set_nonblocking(true)?;
         let local_addr = listener.local_addr()?;
         let (stop, stopped) = watch::channel(false);
-        let router = routes::router(metrics, health);
+        let router = routes::router(metrics, health, security.clone());
         // A runtime must not be dropped here, as it would be with a thread that does not start.
         let (give, given) = std::sync::mpsc::sync_channel::<Runtime>(1);
         let thread = std::thread::Builder::new().name("http".into()).spawn(move || {
             if let Ok(runtime) = given.recv() {
-                runtime.block_on(connection::serve(listener, router, stopped));
+                runtime.block_on(connection::serve(listener, router, security, stopped));
             }
         })?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;

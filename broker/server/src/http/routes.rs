@@ -2,10 +2,12 @@
 
 use super::{Health, Readiness};
 use crate::metrics::Metrics;
+use crate::security::HttpSecurity;
 use axum::Router;
-use axum::extract::State;
+use axum::extract::{Request, State};
 use axum::http::{StatusCode, header};
-use axum::response::{Html, IntoResponse};
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::{Html, IntoResponse, Response};
 use axum::routing::get;
 use std::sync::Arc;
 use synod_log::descriptors;
@@ -17,14 +19,24 @@ struct Broker {
     health: Health,
 }
 
-pub(super) fn router(metrics: Arc<Metrics>, health: Health) -> Router {
+pub(super) fn router(metrics: Arc<Metrics>, health: Health, security: HttpSecurity) -> Router {
     Router::new()
         .route("/", get(index))
         .route("/metrics", get(metrics_text))
-        .route("/healthz", get(healthz))
         .route("/readyz", get(readyz))
         .fallback(async || (StatusCode::NOT_FOUND, "not found; / lists what is here\n"))
+        .layer(from_fn_with_state(security, guard))
+        .route("/healthz", get(healthz))
         .with_state(Broker { metrics, health })
+}
+
+async fn guard(State(security): State<HttpSecurity>, request: Request, next: Next) -> Response {
+    let given = request.headers().get(header::AUTHORIZATION).and_then(|it| it.to_str().ok());
+    if security.admits(given.unwrap_or_default()) {
+        return next.run(request).await;
+    }
+    let text = "send Authorization: Bearer with a token of http.token_file\n";
+    (StatusCode::UNAUTHORIZED, [(header::WWW_AUTHENTICATE, "Bearer")], text).into_response()
 }
 
 async fn index() -> Html<String> {

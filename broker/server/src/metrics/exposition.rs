@@ -23,6 +23,8 @@ impl Metrics {
         out.sample(&label("version", env!("CARGO_PKG_VERSION")), 1);
         self.requests(&mut out);
         self.connections(&mut out);
+        self.security.write(&mut out);
+        self.kv.write(&mut out);
         self.links(&mut out);
         self.write_topics(&mut out);
         self.disk(&mut out);

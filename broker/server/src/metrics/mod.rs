@@ -8,9 +8,11 @@ mod device;
 mod encode;
 mod exposition;
 mod groups;
+pub(crate) mod kv;
 mod names;
 mod peer_links;
 mod process;
+mod security;
 mod source;
 mod values;
 
@@ -38,6 +40,8 @@ pub struct Metrics {
     topics: Arc<TopicsMetrics>,
     source: OnceLock<Arc<dyn Source>>,
     links: Links,
+    pub(crate) security: security::SecurityMetrics,
+    pub(crate) kv: kv::KvMetrics,
     /// Frames of other brokers, or of somebody who wants to look like one, that made no sense.
     pub peer_frames_refused: Counter,
     /// Client connections.
@@ -90,6 +94,8 @@ impl Metrics {
             topics: Arc::default(),
             source: OnceLock::new(),
             links: Links::default(),
+            security: Default::default(),
+            kv: Default::default(),
             peer_frames_refused: Counter::default(),
             connections: ConnectionMetrics::default(),
             syncs: Histogram::default(),

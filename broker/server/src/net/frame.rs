@@ -7,11 +7,10 @@ use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use tokio::io::AsyncReadExt;
-use tokio::net::tcp::OwnedReadHalf;
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 
-use super::Pace;
+use super::{Pace, ReadHalf};
 use crate::budget::{Budget, BudgetShare};
 use crate::limits::{
     FRAME_READ_TIMEOUT, FREE_FRAME_SIZE, STALL_GRACE, STALL_TIMEOUT, TRANSFER_TURN_SIZE,
@@ -51,7 +50,7 @@ pub(crate) enum FrameError {
 /// Takes requests off a socket one by one; [`FrameReader::next`] may be cancelled at any await.
 #[derive(Debug)]
 pub(crate) struct FrameReader {
-    socket: OwnedReadHalf,
+    socket: ReadHalf,
     buffer: BytesMut,
     frame_limit: usize,
     idle_timeout: Duration,
@@ -89,7 +88,7 @@ impl Arrival {
 
 impl FrameReader {
     pub(crate) fn new(
-        socket: OwnedReadHalf,
+        socket: ReadHalf,
         frame_limit: usize,
         idle_timeout: Duration,
         budget: Arc<Budget>,
@@ -105,6 +104,22 @@ impl FrameReader {
             within_frame: false,
             pace: Pace::default(),
         }
+    }
+
+    /// Lets requests be so large from now on.
+    pub(crate) fn set_frame_limit(&mut self, limit: usize) {
+        self.frame_limit = limit;
+    }
+
+    /// Gives the client its whole time anew: a request was taken, or nobody was reading.
+    pub(crate) fn renew_deadline(&mut self) {
+        self.deadline =
+            Instant::now() + if self.within_frame { FRAME_READ_TIMEOUT } else { self.idle_timeout };
+    }
+
+    /// Whether a request has begun to arrive that holds memory of the budget.
+    pub(crate) fn holds_budget(&self) -> bool {
+        self.arrival.is_some()
     }
 
     /// The next request, or `None` where the client closed between two of them.
@@ -163,15 +178,16 @@ impl FrameReader {
             body = Bytes::from_owner(Large(body));
         }
         self.within_frame = !self.buffer.is_empty();
-        self.deadline =
-            Instant::now() + if self.within_frame { FRAME_READ_TIMEOUT } else { self.idle_timeout };
+        self.renew_deadline();
         Ok(InboundFrame { body, share })
     }
 
     /// Reads what the socket has; false at its end.
     async fn fill(&mut self) -> Result<bool, FrameError> {
         let read = async {
-            self.socket.readable().await?;
+            if let ReadHalf::Left(plain) = &self.socket {
+                plain.readable().await?;
+            }
             // Room is made only when bytes wait, so that idle connections hold no buffer.
             if self.buffer.capacity() == self.buffer.len() {
                 self.buffer.reserve(READ_SIZE);
@@ -285,7 +301,10 @@ mod tests {
         budget: &Arc<Budget>,
     ) -> (FrameReader, OwnedWriteHalf) {
         let (read, write) = server.into_split();
-        (FrameReader::new(read, limit, Duration::from_secs(600), budget.clone()), write)
+        (
+            FrameReader::new(ReadHalf::Left(read), limit, Duration::from_secs(600), budget.clone()),
+            write,
+        )
     }
 
     /// A client that sent a request of `size` bytes up to `sent` of them, and the broker's side.

@@ -1,11 +1,15 @@
-//! What all connections need: frames of Kafka's protocol, writing in pieces, taking turns.
+//! What all connections need: TLS, frames of Kafka's protocol, writing in pieces, taking turns.
 
 mod address;
 mod frame;
 mod pace;
 mod segments;
+mod strangers;
+mod stream;
 
 pub(crate) use address::plain;
 pub(crate) use frame::{FrameError, FrameReader, InboundFrame};
 pub(crate) use pace::Pace;
 pub(crate) use segments::Segments;
+pub(crate) use strangers::{Dismissed, Strangers};
+pub(crate) use stream::{Detached, ReadHalf, Stream, WriteHalf};

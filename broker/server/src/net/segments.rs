@@ -35,7 +35,10 @@ impl<'a> Segments<'a> {
         while !self.rest.is_empty() {
             let slices = self.slices();
             let is_empty = slices.iter().all(|slice| slice.is_empty());
-            let write = socket.write_vectored(&slices);
+            let write = async {
+                let written = socket.write_vectored(&slices).await?;
+                socket.flush().await.map(|()| written)
+            };
             let written = match stall {
                 Some(stall) => tokio::time::timeout(stall, write).await??,
                 None => write.await?,

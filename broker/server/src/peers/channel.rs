@@ -15,6 +15,8 @@ pub(crate) enum Channel {
     Shard(u16),
     /// What brokers ask each other on behalf of transactions. Releases before that refuse it.
     Calls,
+    /// Nothing: an empty data directory asks to be admitted, perhaps only in place of another.
+    Join { only_replaces: bool },
 }
 
 impl fmt::Display for Channel {
@@ -22,6 +24,7 @@ impl fmt::Display for Channel {
         match self {
             Channel::Probe => f.write_str("probe"),
             Channel::Control => f.write_str("control"),
+            Channel::Join { .. } => f.write_str("join"),
             Channel::Calls => f.write_str("calls"),
             Channel::Shard(index) => write!(f, "shard {index}"),
         }

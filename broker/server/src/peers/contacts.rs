@@ -1,25 +1,34 @@
 //! When each peer was heard last.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Instant;
 
+use arc_swap::ArcSwap;
 use synod_client::admin::MajorityLost;
 use synod_paxos::NodeId;
 
 use crate::limits::GONE_AFTER;
-use synod_node::metadata::BrokerId;
+use synod_node::metadata::{BrokerId, Roster};
 
 /// When a heartbeat of each peer arrived last, by the monotonic clock. Written where heartbeats
 /// arrive, read by all shards without a lock. Nothing here is needed for safety.
 #[derive(Debug)]
 pub(crate) struct Contacts {
     origin: Instant,
-    peers: Box<[Contact]>,
+    me: BrokerId,
+    peers: ArcSwap<Peers>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
+struct Peers {
+    roster: Arc<Roster>,
+    contacts: BTreeMap<NodeId, Arc<Contact>>,
+}
+
+#[derive(Debug, Default)]
 struct Contact {
-    node: NodeId,
     /// Microseconds after `origin`, plus one; 0 = never.
     heard: AtomicU64,
     /// It was refused since, because its data directory is an older copy.
@@ -27,14 +36,40 @@ struct Contact {
 }
 
 impl Contacts {
-    /// Nobody of `peers` has been heard yet.
-    pub(crate) fn new(peers: impl IntoIterator<Item = NodeId>) -> Contacts {
-        let contact = |node| Contact {
-            node,
-            heard: AtomicU64::new(0),
-            is_older_copy: AtomicBool::new(false),
-        };
-        Contacts { origin: Instant::now(), peers: peers.into_iter().map(contact).collect() }
+    /// Nobody has been heard yet.
+    pub(crate) fn new(me: BrokerId, roster: Arc<Roster>) -> Contacts {
+        let contacts = Contacts { origin: Instant::now(), me, peers: ArcSwap::default() };
+        contacts.set_roster(roster);
+        contacts
+    }
+
+    /// Broker 1 among the founders 1 to `count`.
+    #[cfg(test)]
+    pub(crate) fn among(count: u32) -> Contacts {
+        Contacts::new(
+            BrokerId(1),
+            Arc::new(Roster::of((1..=count).map(|id| (id, String::new(), String::new())))),
+        )
+    }
+
+    /// All are heard, for ever.
+    #[cfg(test)]
+    pub(crate) fn heard(self) -> Contacts {
+        self.peers.load().contacts.values().for_each(|it| it.heard.store(u64::MAX, Relaxed));
+        self
+    }
+
+    pub(super) fn set_roster(&self, roster: Arc<Roster>) {
+        let contacts = roster
+            .ids()
+            .map(|id| (NodeId(id.0), self.of(NodeId(id.0)).unwrap_or_default()))
+            .collect();
+        self.peers.store(Arc::new(Peers { roster, contacts }));
+    }
+
+    /// The newest roster that this broker knows.
+    pub(crate) fn roster(&self) -> Arc<Roster> {
+        self.peers.load().roster.clone()
     }
 
     /// Notes that a heartbeat of `node` arrived now. Strangers are not noted.
@@ -65,13 +100,14 @@ impl Contacts {
     /// The cluster's majority is out of reach, as far as heartbeats tell.
     pub(crate) fn majority_lost(&self) -> Option<MajorityLost> {
         let since = Instant::now().checked_sub(GONE_AFTER)?;
-        let silent = self.peers.iter().filter(|peer| !self.heard_since(peer.node, since));
-        let gone: Vec<i32> = silent.map(|peer| BrokerId(peer.node.0).as_wire()).collect();
-        MajorityLost::of(&gone, self.peers.len() + 1)
+        let voters = &self.roster().voters;
+        let silent =
+            voters.iter().filter(|id| **id != self.me && !self.heard_since(NodeId(id.0), since));
+        MajorityLost::of(&silent.map(|id| id.as_wire()).collect::<Vec<_>>(), voters.len())
     }
 
-    fn of(&self, node: NodeId) -> Option<&Contact> {
-        self.peers.iter().find(|peer| peer.node == node)
+    fn of(&self, node: NodeId) -> Option<Arc<Contact>> {
+        self.peers.load().contacts.get(&node).cloned()
     }
 
     fn stamp(&self, instant: Instant) -> u64 {
@@ -88,7 +124,7 @@ mod tests {
     #[test]
     fn a_peer_is_heard_from_the_note_on() {
         let (a, b, stranger) = (NodeId(2), NodeId(3), NodeId(4));
-        let contacts = Contacts::new([a, b]);
+        let contacts = Contacts::among(3);
         let before = Instant::now();
         assert!(!contacts.heard_since(a, before));
         contacts.note(a);
@@ -102,7 +138,7 @@ mod tests {
 
     #[test]
     fn an_older_copy_is_remembered_until_the_newest_is_heard() {
-        let contacts = Contacts::new([NodeId(2), NodeId(3)]);
+        let contacts = Contacts::among(3);
         contacts.note_older_copy(NodeId(2));
         assert!(contacts.is_older_copy(NodeId(2)) && !contacts.is_older_copy(NodeId(3)));
         contacts.note(NodeId(2));
@@ -111,11 +147,11 @@ mod tests {
 
     #[test]
     fn whoever_is_silent_is_gone() {
-        let contacts = Contacts::new([NodeId(2), NodeId(3)]);
+        let contacts = Contacts::among(3);
         let lost = contacts.majority_lost().expect("nobody has been heard");
         assert_eq!((lost.gone, lost.total), (vec![2, 3], 3));
         contacts.note(NodeId(3));
         assert_eq!(contacts.majority_lost(), None);
-        assert_eq!(Contacts::new([]).majority_lost(), None, "a broker of its own");
+        assert_eq!(Contacts::among(1).majority_lost(), None, "a broker of its own");
     }
 }

@@ -4,7 +4,7 @@ use std::io;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 use tokio_util::codec::Decoder;
 
@@ -14,6 +14,8 @@ use super::hello::{Hello, HelloReply, Introduction, Mismatch, Refusal, Session};
 use super::ping;
 use super::socket;
 use crate::limits::{DIAL_TIMEOUT, HELLO_TIMEOUT};
+use crate::net::Stream;
+use crate::security::PeerSecurity;
 use synod_node::config::HostPort;
 
 /// Why a peer could not be reached.
@@ -53,7 +55,7 @@ fn show_refusal(refusal: &Refusal) -> &'static str {
 /// A connection that the other side took.
 #[derive(Debug)]
 pub(super) struct Dialed {
-    pub(super) socket: TcpStream,
+    pub(super) socket: Stream,
     pub(super) session: Session,
     pub(super) from: Introduction,
 }
@@ -62,8 +64,12 @@ pub(super) struct Dialed {
 ///
 /// # Errors
 /// Nobody is there, or it is the wrong one, or it refuses.
-pub(super) async fn dial(address: &HostPort, hello: &Hello) -> Result<Dialed, DialError> {
-    let (socket, reply) = exchange(address, hello).await?;
+pub(super) async fn dial(
+    address: &HostPort,
+    hello: &Hello,
+    security: &PeerSecurity,
+) -> Result<Dialed, DialError> {
+    let (socket, reply) = exchange(address, hello, security).await?;
     let session = judge(hello, &reply)?;
     Ok(Dialed { socket, session, from: reply.from })
 }
@@ -76,28 +82,46 @@ pub(super) async fn probe(
     address: &HostPort,
     from: Introduction,
     to: u32,
+    security: &PeerSecurity,
 ) -> Result<HelloReply, DialError> {
-    let hello = Hello { from, to, channel: Channel::Probe };
-    Ok(exchange(address, &hello).await?.1)
+    let hello = Hello { from: from.addressed(to), to, channel: Channel::Probe };
+    Ok(exchange(address, &hello, security).await?.1)
 }
 
-async fn exchange(address: &HostPort, hello: &Hello) -> Result<(TcpStream, HelloReply), DialError> {
+async fn exchange(
+    address: &HostPort,
+    hello: &Hello,
+    security: &PeerSecurity,
+) -> Result<(Stream, HelloReply), DialError> {
+    let (socket, frame) = ask(address, hello, security, FrameDecoder::for_hello()).await?;
+    Ok((socket, HelloReply::decode(&frame).map_err(DialError::Frame)?))
+}
+
+/// Connects, says hello, and takes one frame.
+pub(super) async fn ask(
+    address: &HostPort,
+    hello: &Hello,
+    security: &PeerSecurity,
+    decoder: FrameDecoder,
+) -> Result<(Stream, Frame), DialError> {
     let connect = TcpStream::connect((address.host(), address.port()));
     let connected = tokio::time::timeout(DIAL_TIMEOUT, connect).await;
-    let mut socket = connected.map_err(|_| DialError::NoConnection)??;
+    let socket = connected.map_err(|_| DialError::NoConnection)??;
     socket::prepare(&socket)?;
+    let tls = security.dialing(hello.to);
     let hello = hello.encode().map_err(io::Error::other)?;
     let talk = async {
-        socket.write_all(&hello).await?;
-        let (frame, rest) = read_introduction(&mut socket).await.map_err(DialError::Frame)?;
+        let mut socket = Stream::connect(socket, tls).await?;
+        socket.send(&hello).await?;
+        let (frame, rest) =
+            read_introduction(&mut socket, decoder).await.map_err(DialError::Frame)?;
         // Whoever took the connection reads it from then on, and says so.
         if !ping::is_nothing_else(&rest) {
             return Err(DialError::Frame(FrameError::Header("more follows the answer")));
         }
-        HelloReply::decode(&frame).map_err(DialError::Frame)
+        Ok((socket, frame))
     };
-    let reply = within(HELLO_TIMEOUT, talk).await??;
-    Ok((socket, reply))
+    within(HELLO_TIMEOUT, talk).await?
 }
 
 async fn within<T>(time: Duration, work: impl Future<Output = T>) -> Result<T, DialError> {
@@ -121,10 +145,10 @@ fn judge(hello: &Hello, reply: &HelloReply) -> Result<Session, DialError> {
 /// # Errors
 /// The other side closed, or sent something else.
 pub(super) async fn read_introduction(
-    socket: &mut TcpStream,
+    Stream(socket): &mut Stream,
+    mut decoder: FrameDecoder,
 ) -> Result<(Frame, BytesMut), FrameError> {
     let mut buffer = BytesMut::with_capacity(1024);
-    let mut decoder = FrameDecoder::for_hello();
     loop {
         if let Some(frame) = decoder.decode(&mut buffer)? {
             return Ok((frame, buffer));

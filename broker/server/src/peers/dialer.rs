@@ -5,6 +5,7 @@ use tokio_util::codec::Decoder;
 
 use super::frame::FrameDecoder;
 use super::hello::Hello;
+use crate::security::{TLS_HANDSHAKE, dialer_in};
 
 /// What the first bytes of a connection tell about who dialed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -19,10 +20,14 @@ pub enum Dialer {
 
 /// Reads the introduction with which every connection begins.
 pub fn dialer_of(first: &[u8]) -> Dialer {
+    if first.starts_with(&[TLS_HANDSHAKE]) {
+        return dialer_in(first)
+            .map_or(Dialer::NeedMore, |it| it.map_or(Dialer::NotOurs, Dialer::Node));
+    }
     match FrameDecoder::for_hello().decode(&mut BytesMut::from(first)) {
         Ok(None) => Dialer::NeedMore,
         Ok(Some(frame)) => match Hello::decode(&frame) {
-            Ok(hello) => Dialer::Node(hello.from.node),
+            Ok(hello) => Dialer::Node(synod_node::metadata::BrokerId(hello.from.node).number()),
             Err(_) => Dialer::NotOurs,
         },
         Err(_) => Dialer::NotOurs,

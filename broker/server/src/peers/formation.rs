@@ -8,7 +8,7 @@
 //!
 //! A voter that meets a member of a formed cluster takes over that member's list, if the list has
 //! its own directory. One that comes with another directory has lost what it promised, or is not
-//! who it says: it is told so and never becomes a member.
+//! who it says: it becomes a member only by an admission, under another id.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -25,8 +25,13 @@ use synod_node::config::Voter;
 
 /// Why this broker can be part of no cluster as it was started.
 #[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub(crate) struct FormationError(String);
+pub(crate) enum FormationError {
+    #[error("{0}")]
+    Misfit(String),
+    /// The cluster runs without this directory, and may admit it in place of another.
+    #[error("{0}")]
+    Formed(String),
+}
 
 /// One voter's attempt to be part of a cluster.
 #[derive(Debug)]
@@ -69,8 +74,9 @@ impl Formation {
             let own = self.registry.own();
             let registry = self.registry.clone();
             let others = registry.others();
-            let dials =
-                others.iter().map(|voter| probe(&voter.address, own.clone(), voter.node_id));
+            let dials = others
+                .iter()
+                .map(|voter| probe(&voter.address, own.clone(), voter.node_id, &registry.security));
             let replies = join_all(dials).await;
             let nodes = others.iter().map(|voter| voter.node_id).chain([own.node]);
             let mut round = Round::new(nodes);
@@ -101,7 +107,7 @@ impl Formation {
         let reply = match reply {
             Ok(reply) => reply,
             Err(error @ DialError::Frame(FrameError::Version { .. })) => {
-                return Err(FormationError(format!("{place}: {error}")));
+                return Err(FormationError::Misfit(format!("{place}: {error}")));
             }
             Err(error) => {
                 round.missing.push(format!("{}@{} ({error})", voter.node_id, voter.address));
@@ -116,7 +122,14 @@ impl Formation {
             self.registry.mind(mismatch);
         }
         let membership = round.hear(own, (voter.node_id, &place), &reply.from, refusal);
-        let membership = membership.map_err(FormationError)?;
+        let is_ours = reply.from.address().is_some()
+            || own.fits(&reply.from, None) == Err(Mismatch::OwnDirectory);
+        let is_formed = is_ours && reply.from.disowns(own);
+        let membership = membership.map_err(if is_formed {
+            FormationError::Formed
+        } else {
+            FormationError::Misfit
+        })?;
         self.registry.note_found(&reply.from);
         Ok(membership)
     }
@@ -131,7 +144,7 @@ impl Formation {
         if since.elapsed() < FORMATION_PATIENCE {
             return Ok(());
         }
-        Err(FormationError(dispute.clone()))
+        Err(FormationError::Misfit(dispute.clone()))
     }
 
     fn report(&mut self, round: &Round, report: &(dyn Fn(String) + Sync)) {

@@ -21,9 +21,10 @@ use tokio_util::codec::Decoder;
 
 use crate::limits::{HELLO_FRAME_SIZE, PEER_HEADER_SIZE, PEER_PAYLOAD_SIZE};
 
-/// The version of the protocol that this build speaks. Everything after the introduction may change
-/// with it.
-pub(super) const VERSION: u8 = 5;
+/// The versions of the protocol that this build reads: its own and the one before. A frame has the
+/// oldest that knows all that is in it, and nothing new is sent before `synod.version` is raised.
+pub(super) const VERSION: u8 = 6;
+pub(super) const OLDEST_VERSION: u8 = 5;
 
 /// Bytes before the header.
 pub(super) const PREFIX_SIZE: usize = 14;
@@ -46,6 +47,8 @@ pub(super) enum Kind {
     Reply = 2,
     /// Messages, with their payload.
     Messages = 3,
+    /// The answer to one that wants to join.
+    Admission = 4,
 }
 
 /// One frame, as it arrived. The parts are slices of the receive buffer.
@@ -67,7 +70,9 @@ pub(super) enum FrameError {
     Size { size: usize, limit: usize },
     #[error("a frame's checksum does not match")]
     Checksum,
-    #[error("a frame of version {found} of the brokers' protocol; this build speaks {VERSION}")]
+    #[error(
+        "a frame of version {found} of the brokers' protocol; this build speaks {OLDEST_VERSION} and {VERSION}"
+    )]
     Version { found: u8 },
     #[error("a frame of unknown kind {0}")]
     Kind(u8),
@@ -93,6 +98,11 @@ impl FrameDecoder {
     /// For the introduction: tiny frames without payload.
     pub(super) fn for_hello() -> FrameDecoder {
         FrameDecoder { header_limit: HELLO_FRAME_SIZE, payload_limit: 0, is_checked: false }
+    }
+
+    /// For an admission, which has the whole roster.
+    pub(super) fn for_admission() -> FrameDecoder {
+        FrameDecoder { header_limit: PEER_HEADER_SIZE, ..FrameDecoder::for_hello() }
     }
 
     /// For a connection whose two ends know each other.
@@ -124,7 +134,7 @@ impl FrameDecoder {
         if found != checksum(prefix, header) {
             return Err(FrameError::Checksum);
         }
-        if prefix[8] != VERSION {
+        if !(OLDEST_VERSION..=VERSION).contains(&prefix[8]) {
             return Err(FrameError::Version { found: prefix[8] });
         }
         self.is_checked = true;
@@ -159,6 +169,7 @@ impl Decoder for FrameDecoder {
             1 => Kind::Hello,
             2 => Kind::Reply,
             3 => Kind::Messages,
+            4 => Kind::Admission,
             other => return Err(FrameError::Kind(other)),
         };
         let header_size = frame.first_chunk().map_or(0, header_size);
@@ -179,6 +190,7 @@ impl Decoder for FrameDecoder {
 /// The part of a frame before its payload. `header` writes itself behind the prefix.
 pub(super) fn encode_head(
     kind: Kind,
+    is_new: bool,
     payload_size: usize,
     header: impl FnOnce(Vec<u8>) -> Result<Vec<u8>, postcard::Error>,
 ) -> Result<Bytes, EncodeError> {
@@ -191,7 +203,7 @@ pub(super) fn encode_head(
     let mut prefix = &mut head[..PREFIX_SIZE];
     prefix.put_u32(length);
     prefix.put_u32(0);
-    prefix.put_u8(VERSION);
+    prefix.put_u8(if is_new { VERSION } else { OLDEST_VERSION });
     prefix.put_u8(kind as u8);
     prefix.put_u32(header_size as u32);
     let (prefix, header) = head.split_at(PREFIX_SIZE);
@@ -227,7 +239,7 @@ mod tests {
     use super::*;
 
     fn frame(header: &[u8], payload: &[u8]) -> Vec<u8> {
-        let head = encode_head(Kind::Messages, payload.len(), |mut head| {
+        let head = encode_head(Kind::Messages, false, payload.len(), |mut head| {
             head.extend_from_slice(header);
             Ok(head)
         });
@@ -332,8 +344,8 @@ mod tests {
             head.resize(PREFIX_SIZE + PEER_HEADER_SIZE + 1, 0);
             Ok(head)
         };
-        assert_eq!(encode_head(Kind::Messages, 0, oversized), Err(EncodeError::TooLarge));
-        let found = encode_head(Kind::Messages, PEER_PAYLOAD_SIZE + 1, Ok);
+        assert_eq!(encode_head(Kind::Messages, false, 0, oversized), Err(EncodeError::TooLarge));
+        let found = encode_head(Kind::Messages, false, PEER_PAYLOAD_SIZE + 1, Ok);
         assert_eq!(found, Err(EncodeError::TooLarge));
     }
 

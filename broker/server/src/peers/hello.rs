@@ -7,12 +7,17 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use synod_log::identity::{ClusterId, DirectoryId, Lineage, Member, Membership};
+use synod_node::config::HostPort;
+use synod_node::metadata::{AdminError, BrokerId};
 
 use super::channel::Channel;
 use super::frame::{EncodeError, Frame, FrameError, Kind, encode_head};
 use synod_node::messages::Incarnation;
 use synod_node::metadata::lineage_serde;
 use synod_node::planted::{PlantedBug, is_planted};
+
+/// Most other brokers whose starts an introduction passes on.
+const TOLD_OF: usize = 16;
 
 /// What a broker says of itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,7 +35,8 @@ pub(crate) struct Introduction {
     pub(crate) progress: Option<Progress>,
     /// How far the journals of others had come when this broker heard them last.
     pub(crate) heard: Vec<(u32, Incarnation, u64)>,
-    /// Its `cluster` setting in canonical form; empty without one.
+    /// Its `cluster` setting in canonical form; empty without one. Once the cluster has a roster,
+    /// `@` and its own address instead.
     pub(crate) voters: String,
     /// The cluster it belongs to, once that has formed.
     pub(crate) cluster: Option<[u8; 16]>,
@@ -103,6 +109,8 @@ pub(crate) enum Mismatch {
     OtherCopy { start: u64 },
     /// This side's data directory is an older copy.
     OwnCopy { start: u64 },
+    /// The dialer's data directory was removed from the cluster.
+    Released,
 }
 
 impl Mismatch {
@@ -119,7 +127,7 @@ impl Mismatch {
 
     /// Tells the operator of the broker `own` about `other`, and what to do.
     pub(crate) fn describe(self, own: &Introduction, other: &Introduction) -> String {
-        let (me, it) = (own.node, other.node);
+        let (me, it) = (BrokerId(own.node), BrokerId(other.node));
         let list = |voters: &str| match voters {
             "" => "no cluster list".to_owned(),
             voters => format!("the cluster list {voters}"),
@@ -129,6 +137,7 @@ impl Mismatch {
                 "node {it} answers where node {meant} should; correct the cluster list or start \
                  the brokers where it says"
             ),
+            Mismatch::Released => AdminError::released(me).message,
             Mismatch::Oneself => {
                 "the address leads back to this broker; correct the cluster list".to_owned()
             }
@@ -147,17 +156,23 @@ impl Mismatch {
                 show_cluster(other.cluster),
                 show_cluster(own.cluster)
             ),
+            Mismatch::OtherDirectory if own.member(it.0).is_none() => {
+                format!("node {it} has not joined yet")
+            }
+            Mismatch::OwnDirectory if other.member(me.0).is_none() => {
+                format!("this broker has not joined the cluster of node {it} yet")
+            }
             Mismatch::OtherDirectory => format!(
                 "node {it} comes with data directory {} instead of {}: it lost its data or runs \
                  twice. It must not vote; give it back its data directory",
                 DirectoryId(other.directory),
-                show_directory(own.member(it)),
+                show_directory(own.member(it.0)),
             ),
             Mismatch::OwnDirectory => format!(
                 "cluster {} knows node {me} with data directory {}, not {}: the data was lost or \
                  the node id is taken. This broker must not vote; give it back its data directory",
                 show_cluster(other.cluster),
-                show_directory(other.member(me)),
+                show_directory(other.member(me.0)),
                 DirectoryId(own.directory),
             ),
             Mismatch::OtherCopy { start } => format!(
@@ -211,6 +226,27 @@ impl Introduction {
     /// The data directory of a node, as far as this side knows.
     pub(crate) fn member(&self, node: u32) -> Option<[u8; 16]> {
         self.members.iter().find(|(member, _)| *member == node).map(|(_, directory)| *directory)
+    }
+
+    /// Whether this side's cluster has another directory for the other's node, or none. Only an
+    /// admission makes a directory that is no founder call a cluster its own.
+    pub(super) fn disowns(&self, other: &Introduction) -> bool {
+        self.cluster.is_some()
+            && self.member(other.node).map_or(other.cluster.is_none(), |it| it != other.directory)
+    }
+
+    /// Where it says that it can be reached, if it goes by no list.
+    pub(super) fn address(&self) -> Option<HostPort> {
+        self.voters.strip_prefix('@')?.parse().ok()
+    }
+
+    /// As it is sent to a node: of a large cluster only what is known of that node.
+    pub(super) fn addressed(mut self, to: u32) -> Introduction {
+        if self.known.len().max(self.heard.len()) > TOLD_OF {
+            self.known.retain(|it| it.0 == to);
+            self.heard.retain(|it| it.0 == to);
+        }
+        self
     }
 
     /// Tells of another node's start, unless a later one is known.
@@ -293,7 +329,7 @@ impl Introduction {
         if (other.directory, other.incarnation) == (self.directory, self.incarnation) {
             return Err(Mismatch::Oneself);
         }
-        if other.voters != self.voters {
+        if other.voters != self.voters && self.address().or(other.address()).is_none() {
             return Err(Mismatch::Lists);
         }
         if other.node == self.node {
@@ -308,10 +344,10 @@ impl Introduction {
         if is_planted(PlantedBug::UnknownIncarnationVotes) {
             return Ok(());
         }
-        if self.cluster.is_some() && self.member(other.node) != Some(other.directory) {
+        if self.disowns(other) {
             return Err(Mismatch::OtherDirectory);
         }
-        if other.cluster.is_some() && other.member(self.node) != Some(self.directory) {
+        if other.disowns(self) {
             return Err(Mismatch::OwnDirectory);
         }
         // Whoever is an older copy has to know, also where both are.
@@ -327,7 +363,9 @@ impl Introduction {
 
 impl Hello {
     pub(super) fn encode(&self) -> Result<Bytes, EncodeError> {
-        encode_head(Kind::Hello, 0, |head| postcard::to_extend(self, head))
+        encode_head(Kind::Hello, matches!(self.channel, Channel::Join { .. }), 0, |head| {
+            postcard::to_extend(self, head)
+        })
     }
 
     pub(super) fn decode(frame: &Frame) -> Result<Hello, FrameError> {
@@ -337,7 +375,8 @@ impl Hello {
 
 impl HelloReply {
     pub(super) fn encode(&self) -> Result<Bytes, EncodeError> {
-        encode_head(Kind::Reply, 0, |head| postcard::to_extend(self, head))
+        let is_new = self.outcome == Err(Refusal::Mismatch(Mismatch::Released));
+        encode_head(Kind::Reply, is_new, 0, |head| postcard::to_extend(self, head))
     }
 
     pub(super) fn decode(frame: &Frame) -> Result<HelloReply, FrameError> {
@@ -345,7 +384,10 @@ impl HelloReply {
     }
 }
 
-fn decode<'de, T: Deserialize<'de>>(frame: &'de Frame, kind: Kind) -> Result<T, FrameError> {
+pub(super) fn decode<'de, T: Deserialize<'de>>(
+    frame: &'de Frame,
+    kind: Kind,
+) -> Result<T, FrameError> {
     if frame.kind != kind {
         return Err(FrameError::Kind(frame.kind as u8));
     }

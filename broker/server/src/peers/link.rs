@@ -1,13 +1,13 @@
 //! One outgoing connection to a peer, made again whenever it breaks.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use synod_node::metadata::BrokerId;
 use synod_paxos::NodeId;
-use tokio::net::TcpStream;
-use tokio::net::tcp::OwnedWriteHalf;
-use tokio_util::sync::CancellationToken;
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::backoff::Backoff;
 use super::channel::Channel;
@@ -15,18 +15,19 @@ use super::dial::{Dialed, dial};
 use super::hello::Session;
 use super::pack::{Sequence, pack};
 use super::ping;
+use super::presence::Presence;
 use super::queue::Queue;
 use super::registry::PeerRegistry;
 use crate::limits::{DIAL_PAUSE_LIMIT, PEER_PACK_SIZE, PEER_STALL_TIMEOUT};
 use crate::metrics::LinkMetrics;
-use crate::net::Segments;
+use crate::net::{Segments, Stream, WriteHalf};
 use synod_node::config::Voter;
 use synod_node::messages::ControlMessage;
 
 /// The sending end of a link. Its task runs on the runtime that made it.
 #[derive(Debug)]
 pub(super) struct Link {
-    peer: NodeId,
+    _running: DropGuard,
     queue: Arc<Queue>,
     metrics: Arc<LinkMetrics>,
 }
@@ -34,36 +35,33 @@ pub(super) struct Link {
 /// The task behind a link.
 struct Carrier {
     registry: Arc<PeerRegistry>,
-    voter: Voter,
+    peer: u32,
     channel: Channel,
     queue: Arc<Queue>,
     metrics: Arc<LinkMetrics>,
 }
 
 impl Link {
-    /// Starts dialing, until `stop`.
+    /// Starts dialing, until `stop` or until it is dropped.
     pub(super) fn start(
         registry: &Arc<PeerRegistry>,
-        voter: &Voter,
+        peer: u32,
         channel: Channel,
         stop: &CancellationToken,
     ) -> Link {
         let queue = Arc::new(Queue::default());
-        let metrics = registry.metrics.link(voter.node_id, &channel.to_string());
+        let metrics = registry.metrics.link(BrokerId(peer).number(), &channel.to_string());
         let carrier = Carrier {
             registry: registry.clone(),
-            voter: voter.clone(),
+            peer,
             channel,
             queue: queue.clone(),
             metrics: metrics.clone(),
         };
-        let stop = stop.clone();
+        let stop = stop.child_token();
+        let running = stop.clone().drop_guard();
         tokio::spawn(async move { stop.run_until_cancelled(carrier.run()).await });
-        Link { peer: NodeId(voter.node_id), queue, metrics }
-    }
-
-    pub(super) fn peer(&self) -> NodeId {
-        self.peer
+        Link { _running: running, queue, metrics }
     }
 
     /// Queues a message, or drops it.
@@ -78,12 +76,12 @@ impl Link {
 
 impl Carrier {
     async fn run(self) {
-        let seed = u64::from(self.voter.node_id) << 16 ^ u64::from(std::process::id());
+        let seed = u64::from(self.peer) << 16 ^ u64::from(std::process::id());
         let mut backoff = Backoff::new(seed ^ hash_of(self.channel));
         let mut last = None;
-        loop {
-            let hello = self.registry.hello(self.voter.node_id, self.channel);
-            match dial(&self.voter.address, &hello).await {
+        while let Some(address) = self.registry.address_of(self.peer) {
+            let hello = self.registry.hello(self.peer, self.channel);
+            match dial(&address, &hello, &self.registry.security).await {
                 Ok(dialed) => {
                     self.registry.reached(&dialed.from);
                     last = Some(dialed.from.incarnation);
@@ -95,21 +93,29 @@ impl Carrier {
                     }
                 }
                 Err(error) => {
-                    self.registry.failed(&self.voter, &error);
+                    self.registry.failed(&Voter { node_id: self.peer, address }, &error);
                     if self.channel == Channel::Control {
-                        let peer = NodeId(self.voter.node_id);
+                        let peer = NodeId(self.peer);
                         self.registry.presences.missed(peer, last, &error);
                     }
                 }
             }
-            tokio::time::sleep(backoff.next()).await;
+            // A peer that has just started says so by dialing this broker.
+            let mut presences = self.registry.presences.reader();
+            let is_there = |all: &BTreeMap<NodeId, Presence>| {
+                all.get(&NodeId(self.peer)).is_some_and(Presence::has_dialed)
+            };
+            let was_there = is_there(&presences.borrow());
+            let came =
+                async { presences.wait_for(|all| !was_there && is_there(all)).await.is_ok() };
+            let _ = tokio::time::timeout(backoff.next(), came).await;
         }
     }
 
     /// Sends what is queued until the connection breaks; says how long it lasted.
     async fn carry(&self, dialed: Dialed) -> Duration {
         let began = Instant::now();
-        let (peer, channel) = (self.voter.node_id, self.channel);
+        let (peer, channel) = (self.peer, self.channel);
         tracing::debug!(peer, %channel, "connected");
         self.metrics.connections.add(1);
         self.registry.presences.reached(NodeId(peer));
@@ -120,7 +126,7 @@ impl Carrier {
         began.elapsed()
     }
 
-    async fn send_all(&self, socket: TcpStream, session: Session) -> io::Error {
+    async fn send_all(&self, socket: Stream, session: Session) -> io::Error {
         let (read, write) = socket.into_split();
         tokio::select! {
             error = ping::lost(read) => error,
@@ -128,7 +134,7 @@ impl Carrier {
         }
     }
 
-    async fn write_all(&self, mut write: OwnedWriteHalf, Session(session): Session) -> io::Error {
+    async fn write_all(&self, mut write: WriteHalf, Session(session): Session) -> io::Error {
         let mut sequence = Sequence::new(session);
         let (mut messages, mut packed) = (Vec::new(), Vec::new());
         loop {
@@ -170,7 +176,7 @@ impl Drop for Connected<'_> {
 
 fn hash_of(channel: Channel) -> u64 {
     match channel {
-        Channel::Probe => 0,
+        Channel::Probe | Channel::Join { .. } => 0,
         Channel::Control => 1 << 40,
         Channel::Calls => 1 << 39,
         Channel::Shard(index) => (u64::from(index) + 2) << 40,

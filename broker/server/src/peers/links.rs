@@ -1,63 +1,77 @@
-//! The links of one channel to all peers.
+//! The links of one channel to all peers, as many as the roster has at any time.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use synod_paxos::NodeId;
-use tokio_util::sync::DropGuard;
-
-use super::link::Link;
+use arc_swap::ArcSwap;
 use synod_node::messages::{ControlMessage, PartitionMessage};
+use synod_node::metadata::Roster;
+use synod_paxos::NodeId;
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+use super::channel::Channel;
+use super::link::Link;
+use super::registry::PeerRegistry;
 
 /// A shard's links: one to each peer. Clones speak of the same links, which end with the last.
 #[derive(Clone, Debug)]
-pub(crate) struct Links(Arc<Channels>);
+pub(crate) struct Links(pub(super) ControlLinks);
 
 /// The control links: one to each peer. Clones speak of the same links, which end with the last.
 #[derive(Clone, Debug)]
-pub(crate) struct ControlLinks(Arc<Channels>);
-
-#[derive(Debug)]
-struct Channels {
-    links: Vec<Link>,
-    _running: DropGuard,
+pub(crate) struct ControlLinks {
+    links: Arc<ArcSwap<BTreeMap<NodeId, Arc<Link>>>>,
+    _running: Arc<DropGuard>,
 }
 
 impl Links {
-    pub(super) fn new(links: Vec<Link>, running: DropGuard) -> Links {
-        Links(Arc::new(Channels { links, _running: running }))
-    }
-
-    /// Queues messages for a peer, in order. Never waits: what finds no connection or no room is
-    /// dropped, as the network may drop anything.
+    /// Queues messages for a peer, in order, as [`ControlLinks::send`] does.
     pub(crate) fn send(&self, to: NodeId, messages: Vec<PartitionMessage>) {
-        let Some(link) = self.0.link(to) else { return };
-        for message in messages {
-            link.send(ControlMessage::Partition(message));
+        if let Some(link) = self.0.links.load().get(&to) {
+            messages.into_iter().for_each(|message| link.send(ControlMessage::Partition(message)));
         }
     }
 }
 
 impl ControlLinks {
-    pub(super) fn new(links: Vec<Link>, running: DropGuard) -> ControlLinks {
-        ControlLinks(Arc::new(Channels { links, _running: running }))
+    /// Dials on this runtime, until `stop`.
+    pub(super) fn start(
+        registry: Arc<PeerRegistry>,
+        channel: Channel,
+        stop: CancellationToken,
+    ) -> ControlLinks {
+        let all =
+            ControlLinks { links: Arc::default(), _running: Arc::new(stop.clone().drop_guard()) };
+        let (links, mut rosters, ended) =
+            (all.links.clone(), registry.roster.subscribe(), stop.clone());
+        let follow = move |roster: Arc<Roster>| {
+            let start = |peer| Arc::new(Link::start(&registry, peer, channel, &stop));
+            let link =
+                |peer| links.load().get(&NodeId(peer)).cloned().unwrap_or_else(|| start(peer));
+            let peers = roster.ids().filter(|id| id.0 != registry.node());
+            links.store(Arc::new(peers.map(|id| (NodeId(id.0), link(id.0))).collect()));
+        };
+        let first = rosters.borrow_and_update().clone();
+        follow(first);
+        tokio::spawn(ended.run_until_cancelled_owned(async move {
+            while rosters.changed().await.is_ok() {
+                let roster = rosters.borrow_and_update().clone();
+                follow(roster);
+            }
+        }));
+        all
     }
 
     /// Queues a message for a peer; heartbeats pass all else. Never waits: what finds no connection
     /// or no room is dropped, as the network may drop anything.
     pub(crate) fn send(&self, to: NodeId, message: ControlMessage) {
-        if let Some(link) = self.0.link(to) {
+        if let Some(link) = self.links.load().get(&to) {
             link.send(message);
         }
     }
 
     /// Queues a message for every peer, as [`ControlLinks::send`] does for one.
     pub(crate) fn send_all(&self, message: &ControlMessage) {
-        self.0.links.iter().for_each(|link| link.send(message.clone()));
-    }
-}
-
-impl Channels {
-    fn link(&self, to: NodeId) -> Option<&Link> {
-        self.links.iter().find(|link| link.peer() == to)
+        self.links.load().values().for_each(|link| link.send(message.clone()));
     }
 }

@@ -1,29 +1,33 @@
 //! The port for other brokers: who comes in, and where they are led.
 
 use std::collections::BTreeMap;
+use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
+use synod_node::metadata::{AdminError, BrokerId};
 use synod_paxos::NodeId;
-use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
+use super::admission;
 use super::channel::Channel;
 use super::dial::read_introduction;
-use super::frame::FrameError;
+use super::frame::{FrameDecoder, FrameError};
 use super::hello::{Hello, HelloReply, Mismatch, Refusal, Session};
 use super::reader::{Introduced, Receiver};
 use super::registry::PeerRegistry;
 use super::socket;
+use crate::controller_handle::ControllerHandle;
 use crate::limits::{
     CALLS_RECEIVED, CONTROL_RECEIVED, HELLO_TIMEOUT, LAGS_RECEIVED, PEER_STRANGERS,
 };
-use crate::net::plain;
+use crate::net::{Strangers, Stream, plain};
 use crate::random::random_id;
 use crate::room::InboundShare;
+use crate::security::PeerSecurity;
 use synod_node::messages::ControlMessage;
 
 /// Where introduced connections lead, once the broker serves.
@@ -37,6 +41,8 @@ pub(crate) struct Inbound {
     pub(crate) lags: mpsc::Sender<Received>,
     /// Whoever answers [calls](crate::calls).
     pub(crate) calls: mpsc::Sender<Received>,
+    /// Whoever admits brokers.
+    pub(crate) controller: ControllerHandle,
 }
 
 /// A control message, who sent it, and the room that it takes until it is handled.
@@ -65,31 +71,24 @@ pub(super) struct Door {
     pub(super) registry: Arc<PeerRegistry>,
     pub(super) inbound: OnceLock<Inbound>,
     pub(super) stop: CancellationToken,
+    strangers: Strangers,
     /// The connection of each peer and channel that is read.
     open: Mutex<BTreeMap<(NodeId, Channel), CancellationToken>>,
 }
 
 impl Door {
     pub(super) fn new(registry: Arc<PeerRegistry>, stop: CancellationToken) -> Door {
-        Door { registry, inbound: OnceLock::new(), stop, open: Mutex::default() }
+        let strangers = Strangers::new(PEER_STRANGERS, HELLO_TIMEOUT);
+        Door { registry, inbound: OnceLock::new(), stop, strangers, open: Mutex::default() }
     }
 
     /// Accepts until the broker stops.
     pub(super) async fn accept(self: Arc<Self>, listener: TcpListener) {
-        let strangers = Arc::new(Semaphore::new(PEER_STRANGERS));
         while let Some(accepted) = self.stop.run_until_cancelled(listener.accept()).await {
             match accepted {
                 Ok((socket, address)) => {
-                    let address = plain(address);
-                    let Ok(stranger) = strangers.clone().try_acquire_owned() else {
-                        self.complain(address, "too many connections without introduction");
-                        continue;
-                    };
-                    let door = self.clone();
-                    tokio::spawn(async move {
-                        door.clone().stop.run_until_cancelled(door.meet(socket, address)).await;
-                        drop(stranger);
-                    });
+                    let meet = self.clone().meet(socket, plain(address));
+                    tokio::spawn(self.stop.clone().run_until_cancelled_owned(meet));
                 }
                 Err(error) => {
                     tracing::warn!(%error, "cannot accept a peer's connection");
@@ -101,46 +100,67 @@ impl Door {
     }
 
     /// Takes the introduction of whoever has connected, answers, and leads the connection on.
-    async fn meet(self: Arc<Self>, mut socket: TcpStream, address: SocketAddr) {
-        let introduced = tokio::time::timeout(HELLO_TIMEOUT, self.introduce(&mut socket)).await;
-        let (hello, session) = match introduced {
-            Ok(Ok(Some(introduced))) => introduced,
-            Ok(Ok(None) | Err(FrameError::Io(_))) => return,
+    async fn meet(self: Arc<Self>, socket: TcpStream, address: SocketAddr) {
+        match self.strangers.meet(address.ip(), self.take(socket)).await {
+            Ok(Ok(())) => {}
+            Ok(Err(FrameError::Io(error))) if error.kind() != ErrorKind::InvalidData => {}
             Ok(Err(error)) => {
                 self.registry.metrics.peer_frames_refused.add(1);
-                if matches!(error, FrameError::Version { .. }) {
-                    // The other side learns the version of this one from the answer's prefix.
-                    let from = self.registry.own();
-                    let outcome = Err(Refusal::NotServing);
-                    if let Ok(reply) = (HelloReply { from, outcome }).encode() {
-                        let _ = socket.write_all(&reply).await;
-                    }
-                }
-                return self.complain(address, &error.to_string());
+                self.complain(address, &error.to_string());
             }
-            Err(_) => return self.complain(address, "no introduction in time"),
-        };
-        self.lead(socket, hello, session);
+            Err(dismissed) => self.complain(address, &dismissed.to_string()),
+        }
+    }
+
+    async fn take(&self, socket: TcpStream) -> Result<(), FrameError> {
+        socket::prepare(&socket)?;
+        let mut first = [0];
+        if socket.peek(&mut first).await? == 0 {
+            return Ok(());
+        }
+        let tls = self.registry.security.accepting(first[0]).map_err(untrusted)?;
+        let mut socket = Stream::accept(socket, tls).await?;
+        let introduced = self.introduce(&mut socket).await;
+        if matches!(introduced, Err(FrameError::Version { .. })) {
+            // The other side learns the version of this one from the answer's prefix.
+            let _ = self.reply(&mut socket, 0, Err(Refusal::NotServing)).await;
+        }
+        if let Some((hello, session)) = introduced? {
+            self.lead(socket, hello, session);
+        }
+        Ok(())
+    }
+
+    async fn reply(
+        &self,
+        socket: &mut Stream,
+        to: u32,
+        outcome: Result<Session, Refusal>,
+    ) -> io::Result<()> {
+        let reply = HelloReply { from: self.registry.own().addressed(to), outcome };
+        socket.send(&reply.encode().map_err(io::Error::other)?).await
     }
 
     /// The dialer's introduction and the answer to it. `None`: there is nothing to read after it.
-    async fn introduce(
-        &self,
-        socket: &mut TcpStream,
-    ) -> Result<Option<(Hello, Session)>, FrameError> {
-        socket::prepare(socket)?;
-        let (frame, rest) = read_introduction(socket).await?;
+    async fn introduce(&self, socket: &mut Stream) -> Result<Option<(Hello, Session)>, FrameError> {
+        let (frame, rest) = read_introduction(socket, FrameDecoder::for_hello()).await?;
         if !rest.is_empty() {
             return Err(FrameError::Header("more follows before the answer"));
         }
         let hello = Hello::decode(&frame)?;
+        if let Some(certificate) = socket.certificate() {
+            PeerSecurity::check_node(certificate, hello.from.node).map_err(untrusted)?;
+        }
+        if let Channel::Join { .. } = hello.channel {
+            let controller = self.inbound.get().map(|inbound| &inbound.controller);
+            socket.send(&admission::answer(&hello, self.registry.own(), controller).await?).await?;
+            return Ok(None);
+        }
         let outcome = self.judge(&hello).await;
         if let Err(refusal) = &outcome {
             self.note_refusal(&hello, refusal);
         }
-        let reply = HelloReply { from: self.registry.own(), outcome: outcome.clone() };
-        let reply = reply.encode().map_err(std::io::Error::other)?;
-        socket.write_all(&reply).await?;
+        self.reply(socket, hello.from.node, outcome.clone()).await?;
         Ok(match outcome {
             Ok(session) if hello.channel != Channel::Probe => Some((hello, session)),
             _ => None,
@@ -150,6 +170,9 @@ impl Door {
     async fn judge(&self, hello: &Hello) -> Result<Session, Refusal> {
         let own = self.registry.own();
         own.fits(&hello.from, None).map_err(Refusal::Mismatch)?;
+        if self.registry.contacts.roster().released.contains(&BrokerId(hello.from.node)) {
+            return Err(Refusal::Mismatch(Mismatch::Released));
+        }
         if hello.channel == Channel::Control {
             own.follows(&hello.from).map_err(Refusal::Mismatch)?;
         }
@@ -176,9 +199,9 @@ impl Door {
 
     /// Hands an introduced connection to whoever reads it. An older one of the same peer and
     /// channel ends: its other side is gone, whether this side has noticed or not.
-    fn lead(&self, socket: TcpStream, hello: Hello, session: Session) {
+    fn lead(&self, socket: Stream, hello: Hello, session: Session) {
         let Some(inbound) = self.inbound.get() else { return };
-        let Ok(socket) = socket.into_std() else { return };
+        let Ok(socket) = socket.detach() else { return };
         let (from, channel) = (NodeId(hello.from.node), hello.channel);
         let replaced = self.stop.child_token();
         let registry = self.registry.clone();
@@ -190,7 +213,7 @@ impl Door {
         }
         let introduced = Introduced { registry, socket, from, channel, session, replaced };
         match channel {
-            Channel::Probe => {}
+            Channel::Probe | Channel::Join { .. } => {}
             Channel::Control => {
                 let (control, lags) = (inbound.control.clone(), inbound.lags.clone());
                 tokio::spawn(introduced.read(Receiver::Control { control, lags }));
@@ -208,10 +231,19 @@ impl Door {
         }
     }
 
+    /// Ends the connections of released directories. They dial again, and hear why.
+    pub(super) fn turn_out(&self, released: &[BrokerId]) {
+        let open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        open.iter()
+            .filter(|((node, _), _)| released.contains(&BrokerId(node.0)))
+            .for_each(|(_, it)| it.cancel());
+    }
+
     /// Says in this broker's log what is wrong with the other side.
     fn note_refusal(&self, hello: &Hello, refusal: &Refusal) {
         let node = hello.from.node;
         let text = match refusal {
+            Refusal::Mismatch(Mismatch::Released) => AdminError::released(BrokerId(node)).message,
             Refusal::Mismatch(mismatch) => {
                 self.registry.note_copy(node, *mismatch);
                 mismatch.describe(&self.registry.own(), &hello.from)
@@ -237,4 +269,9 @@ impl Door {
             tracing::warn!(%address, "closed a connection to the peer port: {text}");
         }
     }
+}
+
+/// An error of the kind by which TLS refuses the other side.
+fn untrusted(reason: impl Into<String>) -> io::Error {
+    io::Error::new(ErrorKind::InvalidData, reason.into())
 }

@@ -11,9 +11,11 @@
 //! | `hello`, `dial`, `registry` | introductions; making a connection; what is known of whom |
 //! | `queue`, `link`, `links` | what waits; one connection out; those of one channel |
 //! | `contacts`, `presence` | when peers were heard; whose process has ended |
+//! | `formation`, `admission` | founding a cluster; joining one |
 //! | `ping` | signs of life of whoever reads a connection |
 //! | `listener`, `reader` | connections in; what they carry |
 
+mod admission;
 mod backoff;
 mod channel;
 mod contacts;
@@ -33,6 +35,8 @@ mod queue;
 mod reader;
 mod registry;
 mod socket;
+#[cfg(any(test, feature = "simulator"))]
+mod tunnel;
 
 pub(crate) use contacts::Contacts;
 pub use dialer::{Dialer, dialer_of};
@@ -46,24 +50,27 @@ pub(crate) use links::{ControlLinks, Links};
 pub(crate) use listener::{Inbound, Received};
 pub(crate) use presence::{Presence, PresenceReader};
 pub(crate) use reader::Introduced;
+#[cfg(any(test, feature = "simulator"))]
+pub(crate) use tunnel::Tunnel;
 
 use std::sync::Arc;
 
-use synod_log::identity::{DirectoryId, Lineage, Membership};
+use synod_log::identity::{ClusterId, DirectoryId, Lineage, Membership};
 use synod_log::journal::Journal;
 use synod_node::messages::Incarnation;
+use synod_node::metadata::{BrokerId, Roster};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use self::channel::Channel;
 use self::formation::Formation;
-use self::link::Link;
 use self::listener::Door;
 use self::registry::PeerRegistry;
 use crate::image_reader::ImageReader;
 use crate::metrics::Metrics;
-use synod_node::config::Cluster;
+use crate::security::PeerSecurity;
+use synod_node::config::{Cluster, HostPort, Seed};
 
 /// This broker's part in the peers' protocol. Clones speak of the same.
 #[derive(Clone, Debug)]
@@ -80,21 +87,28 @@ pub(crate) struct Own {
     pub(crate) directory: DirectoryId,
     pub(crate) incarnation: Incarnation,
     pub(crate) lineage: Lineage,
-    /// `None`: this broker is its own cluster and has no peers.
+    /// The founders, if there were several and this broker is given their list.
     pub(crate) cluster: Option<Cluster>,
     /// The cluster that it belongs to, if that has formed.
     pub(crate) membership: Option<Membership>,
+    pub(crate) security: PeerSecurity,
+    /// Where others are to reach it.
+    pub(crate) address: HostPort,
 }
 
 impl Peers {
     pub(crate) fn new(own: Own, metrics: Arc<Metrics>) -> Peers {
         let voters = own.cluster.as_ref().map_or(&[][..], Cluster::voters);
-        let others = voters.iter().filter(|voter| voter.node_id != own.node).cloned().collect();
         let list = own.cluster.as_ref().map_or_else(String::new, Cluster::to_string);
         let Own { node, directory, incarnation, lineage, membership, .. } = own;
         let introduction =
             Introduction::new(node, directory, incarnation, lineage, list, membership.as_ref());
-        let registry = Arc::new(PeerRegistry::new(introduction, others, metrics));
+        let registry = Arc::new(PeerRegistry::new(
+            introduction,
+            (voters.to_vec(), own.address),
+            own.security,
+            metrics,
+        ));
         let stop = CancellationToken::new();
         let door = Arc::new(Door::new(registry.clone(), stop.clone()));
         Peers { registry, door, stop }
@@ -156,30 +170,60 @@ impl Peers {
     /// The links of one of this broker's shards, on this runtime.
     pub(crate) fn shard_links(&self, shard: usize) -> Links {
         let channel = Channel::Shard(u16::try_from(shard).unwrap_or(u16::MAX));
-        let (links, stop) = self.links(channel);
-        Links::new(links, stop.drop_guard())
+        Links(self.links(channel))
     }
 
     /// The control links, on this runtime.
     pub(crate) fn control_links(&self) -> ControlLinks {
-        let (links, stop) = self.links(Channel::Control);
-        ControlLinks::new(links, stop.drop_guard())
+        self.links(Channel::Control)
     }
 
-    /// The links for [calls](crate::calls), on this runtime, and what tells that they are broken;
-    /// `None` where there is nobody to call.
-    pub(crate) fn call_links(&self) -> Option<(ControlLinks, PresenceReader)> {
-        if self.registry.others().is_empty() {
-            return None;
-        }
-        let (links, stop) = self.links(Channel::Calls);
-        Some((ControlLinks::new(links, stop.drop_guard()), self.presences()))
+    /// The links for [calls](crate::calls), on this runtime, and what tells that they are broken.
+    pub(crate) fn call_links(&self) -> (ControlLinks, PresenceReader) {
+        (self.links(Channel::Calls), self.presences())
     }
 
-    fn links(&self, channel: Channel) -> (Vec<Link>, CancellationToken) {
-        let stop = self.stop.child_token();
-        let start = |voter| Link::start(&self.registry, voter, channel, &stop);
-        (self.registry.others().iter().map(start).collect(), stop)
+    fn links(&self, channel: Channel) -> ControlLinks {
+        ControlLinks::start(self.registry.clone(), channel, self.stop.child_token())
+    }
+
+    /// Asks a broker of a running cluster to have this one's directory admitted.
+    ///
+    /// # Errors
+    /// Why it is not, for now.
+    pub(crate) async fn apply(
+        &self,
+        seed: &Seed,
+        only_replaces: bool,
+    ) -> Result<(ClusterId, Roster), String> {
+        admission::apply(&self.registry, seed, only_replaces).await
+    }
+
+    /// This broker with its directory.
+    pub(crate) fn id(&self) -> BrokerId {
+        BrokerId(self.registry.node())
+    }
+
+    /// Where others are to reach it.
+    pub(crate) fn address(&self) -> &HostPort {
+        &self.registry.address
+    }
+
+    /// The cluster's brokers.
+    pub(crate) fn roster(&self) -> Arc<Roster> {
+        self.registry.contacts.roster()
+    }
+
+    /// From now on there are links to these brokers.
+    pub(crate) fn set_roster(&self, roster: &Arc<Roster>) {
+        self.registry.set_roster(roster.clone());
+        self.door.turn_out(&roster.released);
+    }
+
+    /// Returns once a peer has said that the cluster has released this broker's directory.
+    pub(crate) async fn released(&self) {
+        // The sender lives as long as `self`.
+        let _ = self.registry.released().wait_for(|released| *released).await;
     }
 
     /// When each peer was heard last.

@@ -6,7 +6,7 @@ use synod_log::key::PartitionKey;
 use synod_paxos::Message;
 
 use super::frame::{EncodeError, Frame, FrameError, Kind, encode_head};
-use synod_node::messages::serde_forms::MessageForm;
+use synod_node::messages::serde_forms::{MessageForm, PrepareForm};
 use synod_node::messages::{
     BrokerHeartbeat, ControlMessage, LagAsked, LagTold, PartitionMessage, Standing,
 };
@@ -56,6 +56,15 @@ enum Form {
     LagQuestion(Vec<LagAsked>),
     LagAnswer(Vec<LagTold>),
     Standing(Standing),
+    Candidacy {
+        roster: u64,
+        #[serde(with = "PrepareForm")]
+        prepare: synod_paxos::Prepare,
+    },
+    Roster {
+        version: u64,
+        body: Bytes,
+    },
 }
 
 /// A frame that is ready to be written.
@@ -76,12 +85,12 @@ pub(super) fn pack(
     if messages.len() > 1 && !fits(size) {
         return pack_halves(sequence, messages, packed);
     }
-    let count = messages.len();
+    let (count, is_new) = (messages.len(), messages.iter().any(ControlMessage::is_of_growth));
     let mut segments = vec![Bytes::new()];
     let messages: Vec<Form> =
         messages.into_iter().map(|message| Form::take(message, &mut segments)).collect();
     let mut header = Header { session: sequence.session, number: sequence.next, messages };
-    let head = encode_head(Kind::Messages, size, |head| postcard::to_extend(&header, head));
+    let head = encode_head(Kind::Messages, is_new, size, |head| postcard::to_extend(&header, head));
     match head {
         Ok(head) => {
             sequence.next += 1;
@@ -173,6 +182,8 @@ impl Form {
             ControlMessage::LagQuestion(asked) => Form::LagQuestion(asked),
             ControlMessage::LagAnswer(told) => Form::LagAnswer(told),
             ControlMessage::Standing(standing) => Form::Standing(standing),
+            ControlMessage::Candidacy { roster, prepare } => Form::Candidacy { roster, prepare },
+            ControlMessage::Roster { version, body } => Form::Roster { version, body },
         }
     }
 
@@ -229,6 +240,8 @@ impl Form {
             Form::LagQuestion(asked) => ControlMessage::LagQuestion(asked),
             Form::LagAnswer(told) => ControlMessage::LagAnswer(told),
             Form::Standing(standing) => ControlMessage::Standing(standing),
+            Form::Candidacy { roster, prepare } => ControlMessage::Candidacy { roster, prepare },
+            Form::Roster { version, body } => ControlMessage::Roster { version, body },
         }
     }
 }

@@ -6,8 +6,7 @@
 
 use std::io::{Error, ErrorKind};
 
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use crate::limits::{PEER_PING_INTERVAL, PEER_PING_TIMEOUT};
@@ -21,19 +20,19 @@ pub(super) fn is_nothing_else(bytes: &[u8]) -> bool {
 }
 
 /// Gives signs of life until the connection breaks.
-pub(super) async fn beat(mut write: OwnedWriteHalf) -> Error {
+pub(super) async fn beat(mut write: impl AsyncWrite + Unpin) -> Error {
     let mut interval = interval(PEER_PING_INTERVAL);
     interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         interval.tick().await;
-        if let Err(error) = write.write_all(&[BEAT]).await {
+        if let Err(error) = write.write_all(&[BEAT]).await.and(write.flush().await) {
             return error;
         }
     }
 }
 
 /// Returns when there have been no signs of life for a while, or something else came.
-pub(super) async fn lost(mut read: OwnedReadHalf) -> Error {
+pub(super) async fn lost(mut read: impl AsyncRead + Unpin) -> Error {
     let mut bytes = [0; 64];
     loop {
         match timeout(PEER_PING_TIMEOUT, read.read(&mut bytes)).await {

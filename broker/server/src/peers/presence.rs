@@ -36,6 +36,10 @@ pub(crate) struct Presence {
 }
 
 impl Presence {
+    pub(super) fn has_dialed(&self) -> bool {
+        self.inbound > 0
+    }
+
     /// The peer's process, if it has ended.
     pub(crate) fn departed(&self) -> Option<Incarnation> {
         self.refused.filter(|_| self.inbound == 0)

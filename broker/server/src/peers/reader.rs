@@ -7,8 +7,6 @@ use bytes::{BufMut, Bytes, BytesMut};
 use synod_log::batch::Batch;
 use synod_paxos::NodeId;
 use tokio::io::AsyncReadExt;
-use tokio::net::TcpStream;
-use tokio::net::tcp::OwnedReadHalf;
 use tokio::sync::mpsc;
 use tokio_util::codec::Decoder;
 use tokio_util::sync::CancellationToken;
@@ -21,7 +19,7 @@ use super::pack::{Sequence, unpack};
 use super::ping;
 use super::registry::PeerRegistry;
 use crate::limits::{BRIEF_CHECK_SIZE, TRANSFER_TURN_SIZE};
-use crate::net::Pace;
+use crate::net::{Detached, Pace, ReadHalf};
 use crate::room::{InboundRoom, InboundShare};
 use crate::shard_handle::ShardHandle;
 use synod_node::messages::{ControlMessage, PartitionMessage};
@@ -34,7 +32,7 @@ const READ_SIZE: usize = 64 << 10;
 #[derive(Debug)]
 pub(crate) struct Introduced {
     pub(super) registry: Arc<PeerRegistry>,
-    pub(super) socket: std::net::TcpStream,
+    pub(super) socket: Detached,
     pub(super) from: NodeId,
     pub(super) channel: Channel,
     pub(super) session: Session,
@@ -80,7 +78,7 @@ impl Introduced {
     }
 
     async fn read_all(self, receiver: Receiver) -> Result<(), FrameError> {
-        let (read, write) = TcpStream::from_std(self.socket)?.into_split();
+        let (read, write) = self.socket.attach()?.into_split();
         let messages = Messages { registry: self.registry, from: self.from, receiver };
         tokio::select! {
             ended = messages.take(read, self.session) => ended,
@@ -107,14 +105,14 @@ impl Drop for Present {
 
 /// The frames that a connection brings.
 struct Frames {
-    socket: OwnedReadHalf,
+    socket: ReadHalf,
     decoder: FrameDecoder,
     buffer: BytesMut,
     pace: Pace,
 }
 
 impl Frames {
-    fn new(socket: OwnedReadHalf) -> Frames {
+    fn new(socket: ReadHalf) -> Frames {
         let (decoder, buffer) = (FrameDecoder::for_messages(), BytesMut::with_capacity(READ_SIZE));
         Frames { socket, decoder, buffer, pace: Pace::default() }
     }
@@ -144,7 +142,7 @@ struct Messages {
 }
 
 impl Messages {
-    async fn take(self, socket: OwnedReadHalf, session: Session) -> Result<(), FrameError> {
+    async fn take(self, socket: ReadHalf, session: Session) -> Result<(), FrameError> {
         let Messages { registry, from, receiver } = self;
         let mut frames = Frames::new(socket);
         let mut sequence = Sequence::new(session.0);

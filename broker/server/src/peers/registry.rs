@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
-use synod_log::identity::Membership;
+use synod_log::identity::{DirectoryId, Membership};
 use synod_log::journal::Journal;
+use synod_node::metadata::{BrokerId, Roster};
 use synod_paxos::NodeId;
 use tokio::sync::watch;
 
@@ -16,7 +17,8 @@ use super::hello::{Hello, Introduction, Mismatch, Progress, Refusal};
 use super::log_limiter::LogLimiter;
 use super::presence::Presences;
 use crate::metrics::Metrics;
-use synod_node::config::Voter;
+use crate::security::PeerSecurity;
+use synod_node::config::{HostPort, Voter};
 use synod_node::messages::{ControlMessage, Incarnation};
 
 /// After a dial that found nobody, the same address is not tried again for this long.
@@ -28,21 +30,32 @@ pub(super) struct PeerRegistry {
     own: Mutex<Introduction>,
     /// This broker's journal, once it is open.
     journal: OnceLock<Journal>,
-    others: Vec<Voter>,
+    /// The cluster list, if there is one.
+    list: Vec<Voter>,
+    /// Where others are to reach this broker.
+    pub(super) address: HostPort,
+    pub(super) roster: watch::Sender<Arc<Roster>>,
+    /// Peers that were found elsewhere than list and roster say.
+    moved: Mutex<BTreeMap<u32, HostPort>>,
     /// Who answered at each peer's address last.
     found: Mutex<BTreeMap<u32, Found>>,
-    /// One dial per peer at a time finds out who is there.
-    verifying: BTreeMap<u32, tokio::sync::Mutex<Option<Instant>>>,
+    /// One dial per peer at a time finds out who is there; and one for all unknown ones.
+    verifying: Mutex<BTreeMap<Option<u32>, Arc<Verifying>>>,
     /// Peers that do not fit together with this broker.
     misfits: Mutex<BTreeMap<u32, String>>,
     trouble: watch::Sender<Option<String>>,
     /// A start of this broker that was made from a newer copy of its data directory.
     newer_copy: watch::Sender<Option<u64>>,
+    released: watch::Sender<bool>,
     pub(super) contacts: Arc<Contacts>,
     pub(super) presences: Presences,
     pub(super) log_limiter: LogLimiter,
+    pub(super) security: PeerSecurity,
     pub(super) metrics: Arc<Metrics>,
 }
+
+/// Held during such a dial. It has when the last one failed.
+type Verifying = tokio::sync::Mutex<Option<Instant>>;
 
 /// Whose process answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,31 +71,75 @@ impl Found {
 }
 
 impl PeerRegistry {
-    /// `others` are the voters of the cluster list without this broker.
     pub(super) fn new(
         own: Introduction,
-        others: Vec<Voter>,
+        (list, address): (Vec<Voter>, HostPort),
+        security: PeerSecurity,
         metrics: Arc<Metrics>,
     ) -> PeerRegistry {
-        let nodes = || others.iter().map(|voter| voter.node_id);
-        PeerRegistry {
+        let registry = PeerRegistry {
+            contacts: Arc::new(Contacts::new(BrokerId(own.node), Arc::default())),
             own: Mutex::new(own),
             journal: OnceLock::new(),
+            roster: watch::Sender::default(),
+            moved: Mutex::default(),
             found: Mutex::default(),
-            verifying: nodes().map(|node| (node, tokio::sync::Mutex::default())).collect(),
+            verifying: Mutex::default(),
             misfits: Mutex::default(),
             trouble: watch::Sender::new(None),
             newer_copy: watch::Sender::new(None),
+            released: watch::Sender::default(),
             presences: Presences::default(),
-            contacts: Arc::new(Contacts::new(nodes().map(NodeId))),
             log_limiter: LogLimiter::default(),
+            security,
             metrics,
-            others,
-        }
+            list,
+            address,
+        };
+        registry.set_roster(registry.founders());
+        registry
     }
 
-    pub(super) fn others(&self) -> &[Voter] {
-        &self.others
+    /// The brokers of the list, or this one alone, with the directories that are known of them.
+    fn founders(&self) -> Arc<Roster> {
+        let own = self.own();
+        let alone = self
+            .list
+            .is_empty()
+            .then(|| Voter { node_id: own.node, address: self.address.clone() });
+        let directory =
+            |node| own.member(node).map(|it| DirectoryId(it).to_string()).unwrap_or_default();
+        Arc::new(Roster::of(
+            self.list
+                .iter()
+                .chain(&alone)
+                .map(|it| (it.node_id, directory(it.node_id), it.address.to_string())),
+        ))
+    }
+
+    /// The cluster has these brokers from now on.
+    pub(super) fn set_roster(&self, roster: Arc<Roster>) {
+        if roster.version > 0 {
+            lock(&self.own).voters = format!("@{}", self.address);
+        }
+        self.contacts.set_roster(roster.clone());
+        let before = self.roster.send_replace(roster.clone());
+        lock(&self.moved)
+            .retain(|node, _| before.member(BrokerId(*node)) == roster.member(BrokerId(*node)));
+    }
+
+    /// The brokers of the cluster list without this one.
+    pub(super) fn others(&self) -> Vec<Voter> {
+        self.list.iter().filter(|it| it.node_id != self.node()).cloned().collect()
+    }
+
+    /// Where a peer is dialed: where it was found last, or as the list says, or as the roster does.
+    pub(super) fn address_of(&self, node: u32) -> Option<HostPort> {
+        let listed = || Some(self.list.iter().find(|it| it.node_id == node)?.address.clone());
+        let moved = lock(&self.moved).get(&node).cloned();
+        moved
+            .or_else(listed)
+            .or_else(|| self.roster.borrow().member(BrokerId(node))?.address.parse().ok())
     }
 
     /// What this broker says of itself now.
@@ -107,6 +164,9 @@ impl PeerRegistry {
     /// From now on this broker introduces itself as a member.
     pub(super) fn join(&self, membership: &Membership) {
         lock(&self.own).join(membership);
+        if self.contacts.roster().version == 0 {
+            self.set_roster(self.founders());
+        }
     }
 
     /// From now on this broker tells whom it found where, itself included.
@@ -117,8 +177,9 @@ impl PeerRegistry {
     /// From now on this broker knows by which starts others asked to be registered.
     pub(super) fn learn(&self, known: impl IntoIterator<Item = (u32, Incarnation)>) {
         let mut own = lock(&self.own);
-        let is_voter = |node| self.others.iter().any(|voter| voter.node_id == node);
-        for (node, start) in known.into_iter().filter(|(node, _)| is_voter(*node)) {
+        let (me, roster) = (own.node, self.contacts.roster());
+        let is_peer = |node| node != me && roster.member(BrokerId(node)).is_some();
+        for (node, start) in known.into_iter().filter(|(node, _)| is_peer(*node)) {
             own.learn(node, start);
         }
     }
@@ -145,7 +206,7 @@ impl PeerRegistry {
     }
 
     pub(super) fn hello(&self, to: u32, channel: Channel) -> Hello {
-        Hello { from: self.own(), to, channel }
+        Hello { from: self.own().addressed(to), to, channel }
     }
 
     /// Notes who answered at a peer's address.
@@ -164,10 +225,9 @@ impl PeerRegistry {
         if is_found() {
             return Ok(());
         }
-        let voter = self.others.iter().find(|voter| voter.node_id == from.node);
-        let (Some(voter), Some(verifying)) = (voter, self.verifying.get(&from.node)) else {
-            return Err(Refusal::Mismatch(Mismatch::Lists));
-        };
+        let known = self.address_of(from.node);
+        let verifying =
+            lock(&self.verifying).entry(known.as_ref().map(|_| from.node)).or_default().clone();
         let mut failed = verifying.lock().await;
         if is_found() {
             return Ok(());
@@ -175,15 +235,25 @@ impl PeerRegistry {
         if failed.is_some_and(|at| at.elapsed() < VERIFY_PAUSE) {
             return Err(Refusal::Unverified);
         }
-        let Ok(reply) = probe(&voter.address, self.own(), from.node).await else {
-            *failed = Some(Instant::now());
-            return Err(Refusal::Unverified);
-        };
-        *failed = None;
-        if reply.from.node == from.node {
-            self.note_found(&reply.from);
+        // Only where nobody answers in its name it may have moved, or joined unnoticed.
+        let told = from.address().filter(|it| Some(it) != known.as_ref());
+        for (address, has_moved) in [(known, false), (told, true)] {
+            let Some(address) = address else { continue };
+            let reply = probe(&address, self.own(), from.node, &self.security).await;
+            let Some(reply) =
+                reply.ok().filter(|it| it.from.node == from.node || from.address().is_none())
+            else {
+                continue;
+            };
+            *failed = None;
+            if reply.from.node == from.node {
+                self.note_found(&reply.from);
+                lock(&self.moved).extend(has_moved.then_some((from.node, address)));
+            }
+            return if is_found() { Ok(()) } else { Err(Refusal::Impostor) };
         }
-        if is_found() { Ok(()) } else { Err(Refusal::Impostor) }
+        *failed = Some(Instant::now());
+        Err(Refusal::Unverified)
     }
 
     /// A connection to a peer was made: whatever was wrong with it is over.
@@ -197,18 +267,26 @@ impl PeerRegistry {
     /// A peer could not be reached, or does not fit: says so, and judges whether this broker can
     /// still take part.
     pub(super) fn failed(&self, voter: &Voter, error: &DialError) {
-        let text = format!("node {} at {}: {error}", voter.node_id, voter.address);
+        let text = format!("node {} at {}: {error}", BrokerId(voter.node_id), voter.address);
         if let DialError::Mismatch { mismatch, .. } = error {
             self.mind(*mismatch);
             self.note_copy(voter.node_id, *mismatch);
         }
         let is_misfit = match error {
-            DialError::Mismatch { mismatch: Mismatch::OwnDirectory, .. }
+            DialError::Mismatch {
+                mismatch: Mismatch::OwnDirectory | Mismatch::Released, ..
+            }
             | DialError::Refused(Refusal::Impostor) => return self.give_up(text),
             DialError::Mismatch {
                 mismatch: Mismatch::OtherDirectory | Mismatch::OtherCopy { .. },
                 ..
             } => false,
+            // It has another directory by now, which the next roster will tell.
+            DialError::Mismatch { mismatch: Mismatch::WrongNode { .. }, .. }
+                if self.contacts.roster().version > 0 =>
+            {
+                false
+            }
             DialError::Mismatch { .. } => true,
             DialError::Frame(super::frame::FrameError::Version { .. }) => true,
             _ => false,
@@ -216,15 +294,19 @@ impl PeerRegistry {
         if self.log_limiter.is_due(&subject(voter.node_id), &text) {
             match error {
                 DialError::Mismatch { .. } | DialError::Frame(_) => tracing::warn!("{text}"),
+                // So TLS tells of a certificate that it refuses.
+                DialError::Io(it) if it.kind() == std::io::ErrorKind::InvalidData => {
+                    tracing::warn!("{text}")
+                }
                 _ => tracing::info!("{text}"),
             }
         }
         if is_misfit {
             let mut misfits = lock(&self.misfits);
             misfits.insert(voter.node_id, text);
-            let voter_count = self.others.len() + 1;
+            let count = self.contacts.roster().members.len();
             // The others may be wrong as well as this broker: it is lost with a majority of them.
-            if voter_count - misfits.len() <= voter_count / 2 {
+            if 2 * misfits.len() >= count {
                 let texts: Vec<&str> = misfits.values().map(String::as_str).collect();
                 let text = texts.join("; ");
                 drop(misfits);
@@ -233,8 +315,16 @@ impl PeerRegistry {
         }
     }
 
+    /// Whether a peer has said that the cluster has released this broker's directory.
+    pub(super) fn released(&self) -> watch::Receiver<bool> {
+        self.released.subscribe()
+    }
+
     /// A broker on an older copy of its data directory has to end, whenever it hears of that.
     pub(super) fn mind(&self, mismatch: Mismatch) {
+        if mismatch == Mismatch::Released {
+            self.released.send_replace(true);
+        }
         if let Mismatch::OwnCopy { start } = mismatch {
             self.newer_copy.send_replace(Some(start));
         }

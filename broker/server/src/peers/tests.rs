@@ -43,6 +43,8 @@ fn own(node: u32, start: u64, addresses: &[SocketAddr]) -> Own {
     let members = nodes().map(|(node_id, _)| Member { node_id, directory: directory(node_id) });
     let cluster_id = ClusterId([7; 16]);
     Own {
+        security: Default::default(),
+        address: synod_node::config::HostPort::loopback(0),
         node,
         directory: directory(node),
         incarnation: Incarnation { start, random: [start as u8; 16] },
@@ -63,6 +65,7 @@ fn side(listener: TcpListener, own: Own) -> Side {
         control: sender,
         lags: Inbound::lags().0,
         calls: Inbound::calls().0,
+        controller: crate::controller_handle::ControllerHandle::new(1).0,
     });
     Side { peers, control, _shards: shards, metrics }
 }

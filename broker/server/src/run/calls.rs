@@ -1,4 +1,4 @@
-//! Answers what other brokers ask on behalf of transactions, and takes their answers.
+//! Answers what other brokers ask on behalf of transactions and keys, and takes their answers.
 
 use std::sync::Arc;
 
@@ -10,13 +10,22 @@ use tokio::sync::mpsc;
 use crate::api::answer_peer;
 use crate::broker::Broker;
 use crate::context::Context;
+use crate::kv_leader::{self, Served};
 use crate::peers::Received;
 
 /// Works until the broker stops.
 pub(super) async fn serve(broker: Arc<Broker>, mut incoming: mpsc::Receiver<Received>) {
+    let served = Served::default();
     while let Some((from, message, share)) = incoming.recv().await {
         match message {
             ControlMessage::Answer { id, body } => broker.calls().handle_answer(from, id, body),
+            ControlMessage::Request { id, body } if kv_leader::is_call(&body) => {
+                let (broker, served) = (broker.clone(), served.clone());
+                tokio::spawn(async move {
+                    broker.calls().answer(from, id, served.answer(&broker, from, id, &body).await);
+                    drop(share);
+                });
+            }
             ControlMessage::Request { id, body } => {
                 let broker = broker.clone();
                 tokio::spawn(async move {
@@ -31,7 +40,7 @@ pub(super) async fn serve(broker: Arc<Broker>, mut incoming: mpsc::Receiver<Rece
 
 async fn answer(broker: &Arc<Broker>, from: NodeId, id: u64, body: Bytes) {
     let address = broker.kafka_address();
-    let context = Context::new(broker.clone(), address, address);
+    let context = Context::new(broker.clone(), None, address, address);
     match answer_peer(&context, body).await {
         Ok(answer) => broker.calls().answer(from, id, answer),
         // It asks again, or finds another way.

@@ -4,19 +4,23 @@
 //! which cluster the directory is.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use synod_log::data_dir::{ClaimedDir, DataDir};
 use synod_log::identity::{DirectoryId, Membership};
 use synod_log::os::OsStorage;
 
 use super::ServeError;
-use super::listeners::Listeners;
+use super::listeners::{Listeners, peer_address};
+use crate::enrolment::{enrol, id_of, roster_of};
 use crate::http::{Health, HttpServer, Readiness};
+use crate::limits::{FORMATION_REPORT, FORMATION_ROUND};
 use crate::metrics::Metrics;
-use crate::peers::{Own, Peers};
+use crate::peers::{FormationError, Own, Peers};
 use crate::random::random_id;
 use crate::random::random_topic_id;
-use synod_node::config::{Cluster, Config};
+use crate::security::Security;
+use synod_node::config::{Cluster, Config, Seed};
 use synod_node::messages::Incarnation;
 
 /// A broker that holds its directory and its sockets, and answers other brokers and supervisors.
@@ -28,7 +32,7 @@ pub(super) struct Entry {
     pub(super) listeners: Listeners,
     pub(super) http: HttpServer,
     pub(super) peers: Peers,
-    pub(super) incarnation: Incarnation,
+    pub(super) own: Own,
     pub(super) claimed: ClaimedDir,
 }
 
@@ -40,80 +44,150 @@ impl Entry {
     /// The directory is not this broker's, or a socket is taken.
     pub(super) fn open(config: Config) -> Result<Entry, ServeError> {
         let config = Arc::new(config);
-        warn_of_pairs(&config);
+        if config.voter_count() == 2 {
+            tracing::warn!(
+                "a cluster of 2 brokers stops while either is away; 3 survive one's loss"
+            );
+        }
         let metrics = Arc::new(Metrics::new());
+        let security = Security::load(&config).map_err(ServeError::Security)?;
+        tokio::spawn(security.watcher.run(metrics.clone()));
         let health = Health::new();
         let directory = DirectoryId(random_id()?);
-        let claim =
-            || DataDir::claim(Arc::new(OsStorage), &config.data_dir, config.node_id, directory);
+        let is_allotted = config.join.is_some() && !config.chosen.contains(&"node_id");
+        let node = if is_allotted { DataDir::UNNUMBERED } else { config.node_id };
+        let claim = || DataDir::claim(Arc::new(OsStorage), &config.data_dir, node, directory);
         let mut entries = std::fs::read_dir(&config.data_dir).into_iter().flatten();
         let used = entries.next().map(|_| claim()).transpose()?;
-        let listeners = Listeners::bind(&config)?;
-        let http = HttpServer::start(&config.http_listen, metrics.clone(), health.clone())
-            .map_err(|source| ServeError::Listen {
-                address: config.http_listen.to_string(),
-                setting: "http_listen",
-                source,
-            })?;
+        let listeners = Listeners::bind(&config, security.listeners, security.kv)?;
+        let http = HttpServer::start_with(
+            &config.http_listen,
+            metrics.clone(),
+            health.clone(),
+            security.http,
+        )
+        .map_err(|source| ServeError::Listen {
+            address: config.http_listen.to_string(),
+            setting: "http_listen",
+            source,
+        })?;
         let claimed = used.map_or_else(claim, Ok)?;
-        let cluster = config.cluster.clone().filter(|cluster| cluster.voters().len() > 1);
-        check_membership(&claimed, cluster.as_ref())?;
-        let random = random_topic_id()?.bytes();
-        let incarnation = Incarnation { start: claimed.start(), random };
+        check_membership(&claimed, &config)?;
+        let incarnation =
+            Incarnation { start: claimed.start(), random: random_topic_id()?.bytes() };
         let own = Own {
-            node: config.node_id,
+            node: claimed.node_id(),
             directory: claimed.directory(),
             incarnation,
             lineage: claimed.starts().lineage(),
-            cluster,
-            membership: claimed.membership().cloned(),
+            cluster: founders(&config).cloned(),
+            membership: None,
+            security: security.peers,
+            address: peer_address(&config, listeners.peer_address),
         };
-        let peers = Peers::new(own, metrics.clone());
-        let socket = listeners.peer.try_clone()?;
-        peers.listen(tokio::net::TcpListener::from_std(socket)?);
-        Ok(Entry { config, metrics, health, listeners, http, peers, incarnation, claimed })
+        let peers = meet_peers(own.clone(), &claimed, &listeners, &metrics)?;
+        Ok(Entry { config, metrics, health, listeners, http, peers, own, claimed })
     }
 
-    /// Makes this broker durably a part of its cluster; waits for all voters if that is still to
-    /// form. May be cancelled.
+    /// Whether this broker needs others to become ready.
+    pub(super) fn waits(&self) -> bool {
+        self.config.join.is_some() || self.peers.roster().members.len() > 1
+    }
+
+    /// Makes this broker durably a part of its cluster: waits for all founders if that is still to
+    /// form, or until it admits this directory. May be cancelled.
     ///
     /// # Errors
     /// The other brokers and this one do not fit together.
     pub(super) async fn join_cluster(&mut self) -> Result<(), ServeError> {
-        if self.config.voter_count() == 1 || self.claimed.membership().is_some() {
-            return Ok(());
+        if self.claimed.membership().is_none() && !self.claimed.is_alone() {
+            match (self.config.join.clone(), founders(&self.config).cloned()) {
+                (Some(seed), _) => self.apply(&[seed], false).await?,
+                (None, Some(list)) => self.form(&list).await?,
+                (None, None) => {}
+            }
         }
+        Arc::make_mut(&mut self.config).node_id = self.claimed.node_id();
+        Ok(())
+    }
+
+    async fn form(&mut self, list: &Cluster) -> Result<(), ServeError> {
         let report = |text| self.health.set(Readiness::Starting(text));
-        let formed = self.peers.form(&report).await;
-        let membership = formed.map_err(|error| ServeError::Cluster(error.to_string()))?;
-        tracing::info!("the cluster is {}", describe(&membership));
-        self.claimed.join(membership.clone())?;
-        self.peers.join(&membership);
+        match self.peers.form(&report).await {
+            Ok(membership) => {
+                tracing::info!("the cluster is {}", describe(&membership));
+                self.claimed.join(membership.clone())?;
+                self.peers.join(&membership);
+                Ok(())
+            }
+            Err(FormationError::Misfit(text)) => Err(ServeError::Cluster(text)),
+            Err(FormationError::Formed(text)) => {
+                tracing::warn!("{text}");
+                let others = list.voters().iter().filter(|it| it.node_id != self.config.node_id);
+                let seeds: Vec<_> = others
+                    .map(|it| Seed { node_id: Some(it.node_id), address: it.address.clone() })
+                    .collect();
+                self.apply(&seeds, true).await
+            }
+        }
+    }
+
+    /// Asks until this directory is admitted: an operator may have to give up another one first.
+    async fn apply(&mut self, seeds: &[Seed], only_replaces: bool) -> Result<(), ServeError> {
+        let (mut turns, mut warn_at) = (seeds.iter().cycle(), Instant::now());
+        let (cluster_id, roster) = loop {
+            let seed = turns.next().expect("there is a seed");
+            let text = match self.peers.apply(seed, only_replaces).await {
+                Ok(admitted) => break admitted,
+                Err(reason) => format!("waiting to join by {seed}: {reason}"),
+            };
+            if Instant::now() >= warn_at {
+                warn_at = Instant::now() + FORMATION_REPORT;
+                tracing::warn!("{text}");
+            }
+            self.health.set(Readiness::Starting(text));
+            tokio::time::sleep(FORMATION_ROUND).await;
+        };
+        enrol(&mut self.claimed, cluster_id, &roster)?;
+        tracing::info!("admitted to cluster {cluster_id} as broker {}", self.claimed.node_id());
+        self.peers.stop();
+        self.peers = meet_peers(self.own.clone(), &self.claimed, &self.listeners, &self.metrics)?;
         Ok(())
     }
 }
 
-/// Two of anything survive no loss: a majority of two is both.
-fn warn_of_pairs(config: &Config) {
-    if config.voter_count() == 2 {
-        tracing::warn!("a cluster of 2 brokers stops while either is away; 3 survive one's loss");
+/// Answers other brokers as whoever the directory is by now.
+fn meet_peers(
+    own: Own,
+    claimed: &ClaimedDir,
+    listeners: &Listeners,
+    metrics: &Arc<Metrics>,
+) -> Result<Peers, ServeError> {
+    let peers = Peers::new(
+        Own { node: id_of(claimed).0, membership: claimed.membership().cloned(), ..own },
+        metrics.clone(),
+    );
+    if let Some(roster) = roster_of(claimed)? {
+        peers.set_roster(&Arc::new(roster));
     }
-    let groups = config.groups.offsets_replication_factor;
-    let transactions = config.transactions.state_replication_factor;
-    for (setting, replicas) in [
-        ("default_replication_factor", config.default_replication_factor),
-        ("groups.offsets_replication_factor", groups),
-        ("transactions.state_replication_factor", transactions),
-    ] {
-        if replicas == 2 {
-            tracing::warn!("{setting} is 2: such topics stop while either replica is away");
-        }
-    }
+    peers.listen(tokio::net::TcpListener::from_std(listeners.peer.try_clone()?)?);
+    Ok(peers)
 }
 
-/// A directory is of one cluster for ever, and a cluster has the voters that formed it.
-fn check_membership(claimed: &ClaimedDir, cluster: Option<&Cluster>) -> Result<(), ServeError> {
-    let reason = match (cluster, claimed.membership()) {
+/// The list of the founders, if there are several.
+fn founders(config: &Config) -> Option<&Cluster> {
+    config.cluster.as_ref().filter(|cluster| cluster.voters().len() > 1)
+}
+
+/// A directory is of one cluster for ever, and until that has a roster it has its founders.
+fn check_membership(claimed: &ClaimedDir, config: &Config) -> Result<(), ServeError> {
+    let reason = match (founders(config), claimed.membership()) {
+        _ if claimed.roster().is_some() => return Ok(()),
+        (None, None) if config.join.is_some() && claimed.is_alone() => {
+            "it holds the data of a broker that is its own cluster; others can join that, but it \
+             can join no other: start it without --join, or with an empty directory"
+                .to_owned()
+        }
         (None, None) => return Ok(()),
         (None, Some(membership)) => format!(
             "it belongs to a cluster of several brokers ({}); start it with its cluster list, or \

@@ -61,6 +61,9 @@ pub enum ServeError {
     /// A default of topic settings in the configuration is not valid.
     #[error("configuration: {0}")]
     TopicDefaults(#[from] AdminError),
+    /// A certificate, a key or the like cannot be used.
+    #[error("{0}")]
+    Security(String),
     /// The other brokers and this one do not fit together.
     #[error("this broker cannot take part in its cluster: {0}")]
     Cluster(String),

@@ -1,25 +1,58 @@
 //! The sockets that a broker listens on, and what others are told of them.
 
-use std::net::{SocketAddr, TcpListener};
+use std::io;
+use std::net::{SocketAddr, TcpListener, UdpSocket};
+use std::sync::Arc;
 
 use super::ServeError;
-use synod_node::config::{Config, HostPort};
+use crate::net::plain;
+use crate::peers::Peers;
+use crate::security;
+use synod_node::config::{Config, HostPort, ListenerConfig};
 use synod_node::metadata::record::{Endpoint, Listener};
 
 /// The sockets for clients and for other brokers.
 #[derive(Debug)]
 pub(super) struct Listeners {
-    pub(super) kafka: TcpListener,
-    pub(super) kafka_address: SocketAddr,
+    /// Never empty.
+    pub(super) kafka: Vec<Bound>,
+    /// For etcd's clients.
+    pub(super) kv: Option<Bound>,
     pub(super) peer: TcpListener,
     pub(super) peer_address: SocketAddr,
 }
 
+/// The socket of one listener for clients.
+#[derive(Clone, Debug)]
+pub(super) struct Bound {
+    pub(super) listener: Arc<security::Listener>,
+    pub(super) address: SocketAddr,
+    socket: Arc<TcpListener>,
+}
+
+impl Bound {
+    /// The socket, for this runtime.
+    pub(super) fn socket(&self) -> io::Result<tokio::net::TcpListener> {
+        tokio::net::TcpListener::from_std(self.socket.try_clone()?)
+    }
+}
+
 impl Listeners {
-    pub(super) fn bind(config: &Config) -> Result<Listeners, ServeError> {
-        let (kafka, kafka_address) = bind(&config.listen, "listen")?;
+    pub(super) fn bind(
+        config: &Config,
+        kafka: Vec<Arc<security::Listener>>,
+        kv: Option<Arc<security::Listener>>,
+    ) -> Result<Listeners, ServeError> {
+        let setting = if config.listeners.is_empty() { "listen" } else { "listeners" };
+        let bound = |listener: Arc<security::Listener>, setting| {
+            let (socket, address) = bind(&listener.config.address, setting)?;
+            Ok(Bound { listener, address, socket: Arc::new(socket) })
+        };
+        let kafka =
+            kafka.into_iter().map(|it| bound(it, setting)).collect::<Result<_, ServeError>>()?;
+        let kv = kv.map(|it| bound(it, "kv_listen")).transpose()?;
         let (peer, peer_address) = bind(&config.peer_listen, "peer_listen")?;
-        Ok(Listeners { kafka, kafka_address, peer, peer_address })
+        Ok(Listeners { kafka, kv, peer, peer_address })
     }
 }
 
@@ -29,37 +62,68 @@ fn bind(
 ) -> Result<(TcpListener, SocketAddr), ServeError> {
     let failed = |source| ServeError::Listen { address: address.to_string(), setting, source };
     let listener = TcpListener::bind((address.host(), address.port())).map_err(failed)?;
+    // All clients of a broker that has died come at once. The system's own limit caps this.
+    rustix::net::listen(&listener, i32::MAX).map_err(|error| failed(error.into()))?;
     listener.set_nonblocking(true).map_err(failed)?;
     let bound = listener.local_addr().map_err(failed)?;
     Ok((listener, bound))
 }
 
 /// Where the broker says that it can be reached.
-pub(super) fn endpoints(config: &Config, listeners: &Listeners, http: SocketAddr) -> Vec<Endpoint> {
-    let kafka = Endpoint {
-        listener: Listener::Kafka,
-        host: kafka_host(config, listeners.kafka_address),
-        port: config.advertise.as_ref().map_or(listeners.kafka_address.port(), HostPort::port),
-    };
+pub(super) fn endpoints(peers: &Peers, listeners: &Listeners, http: SocketAddr) -> Vec<Endpoint> {
+    let kafka = listeners.kafka.iter().map(|bound| {
+        let ListenerConfig { name, advertise, .. } = &bound.listener.config;
+        Endpoint {
+            listener: Listener::Kafka,
+            name: (name != ListenerConfig::PLAINTEXT).then(|| name.clone()),
+            host: kafka_host(peers, advertise.as_ref(), bound.address),
+            port: advertise.as_ref().map_or(bound.address.port(), HostPort::port),
+        }
+    });
     let of = |listener, address: SocketAddr| Endpoint {
         listener,
+        name: None,
         host: Some(address.ip().to_canonical().to_string()),
         port: address.port(),
     };
-    vec![kafka, of(Listener::Peer, listeners.peer_address), of(Listener::Http, http)]
+    let kv = listeners.kv.iter().map(|bound| {
+        let ListenerConfig { advertise, protocol, .. } = &bound.listener.config;
+        let host = kafka_host(peers, advertise.as_ref(), bound.address);
+        let port = advertise.as_ref().map_or(bound.address.port(), HostPort::port);
+        Endpoint::of_kv(protocol.has_tls(), host, port)
+    });
+    kafka
+        .chain([of(Listener::Peer, listeners.peer_address), of(Listener::Http, http)])
+        .chain(kv)
+        .collect()
 }
 
 /// The host that clients are told; `None`: the one that each connected to. In a cluster clients
 /// connect to one broker and are led to others, so there is always one; a broker that listens
 /// everywhere is reached where the other brokers reach it.
-fn kafka_host(config: &Config, bound: SocketAddr) -> Option<String> {
-    if let Some(address) = &config.advertise {
-        return Some(address.host().to_owned());
+fn kafka_host(peers: &Peers, advertise: Option<&HostPort>, bound: SocketAddr) -> Option<String> {
+    match advertise {
+        Some(address) => Some(address.host().to_owned()),
+        None if peers.roster().members.len() == 1 => None,
+        None if bound.ip().is_unspecified() => Some(peers.address().host().to_owned()),
+        None => Some(bound.ip().to_canonical().to_string()),
     }
-    let own = config.own_voter().filter(|_| config.voter_count() > 1)?;
-    Some(if bound.ip().is_unspecified() {
-        own.address.host().to_owned()
-    } else {
-        bound.ip().to_canonical().to_string()
+}
+
+/// Where other brokers are to reach this one. One that listens everywhere and is told nothing takes
+/// the address from which it reaches its seed, or else the host that it gives to clients.
+pub(super) fn peer_address(config: &Config, bound: SocketAddr) -> HostPort {
+    let routed = || {
+        let (seed, socket) =
+            (&config.join.as_ref()?.address, UdpSocket::bind((bound.ip(), 0)).ok()?);
+        // That only asks the routing table.
+        socket.connect((seed.host(), seed.port())).ok()?;
+        Some(HostPort::from(plain(socket.local_addr().ok()?)))
+    };
+    let told = config.peer_advertise.clone().or_else(|| Some(config.own_voter()?.address.clone()));
+    told.unwrap_or_else(|| {
+        let guessed =
+            config.peer_listen.is_unspecified().then(|| routed().or(config.advertise.clone()));
+        guessed.flatten().as_ref().unwrap_or(&config.peer_listen).with_port(bound.port())
     })
 }

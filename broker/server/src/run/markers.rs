@@ -4,14 +4,14 @@
 //! Each broker is sent one request at a time. What has come meanwhile goes with the next one, so
 //! that batches grow with the load.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
 use synod_node::groups::{TopicPartition, partition_of};
-use synod_node::metadata::{BrokerId, MetadataImage};
+use synod_node::metadata::BrokerId;
 use synod_node::shard::ShardRequest;
-use synod_node::transactions::{Ended, Outcome, TRANSACTIONS_TOPIC, TransactionRequest};
+use synod_node::transactions::{Ended, Marking, TRANSACTIONS_TOPIC};
 use synod_paxos::NodeId;
 use synod_wire::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerResult, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
@@ -34,21 +34,14 @@ const PAUSE: Duration = Duration::from_millis(20);
 
 const VERSION: i16 = 1;
 
-/// Partitions of one transaction that lack their marker.
-#[derive(Debug)]
-struct Unmarked {
-    ended: Arc<Ended>,
-    partitions: Vec<TopicPartition>,
-}
-
 /// Sends the markers of this broker's coordinators.
 #[derive(Debug)]
 struct MarkerSender {
     broker: Arc<Broker>,
     /// What is on its way to each broker.
-    queues: HashMap<BrokerId, mpsc::UnboundedSender<Unmarked>>,
+    queues: HashMap<BrokerId, mpsc::UnboundedSender<Marking>>,
     /// Where what has to be tried again comes in.
-    again: mpsc::UnboundedSender<Unmarked>,
+    again: mpsc::UnboundedSender<Marking>,
 }
 
 /// Works until the broker stops.
@@ -56,51 +49,33 @@ pub(super) async fn send(broker: Arc<Broker>, mut ended: mpsc::UnboundedReceiver
     let (again, mut retries) = mpsc::unbounded_channel();
     let mut sender = MarkerSender { broker, queues: HashMap::new(), again };
     loop {
-        let unmarked = tokio::select! {
-            Some(ended) = ended.recv() => {
-                let partitions = ended.partitions.iter().cloned().collect();
-                Unmarked { ended: Arc::new(ended), partitions }
-            }
-            Some(unmarked) = retries.recv() => unmarked,
+        let marking = tokio::select! {
+            Some(ended) = ended.recv() => Marking::new(ended),
+            Some(marking) = retries.recv() => marking,
             else => return,
         };
-        sender.route(unmarked).await;
+        sender.route(marking).await;
     }
 }
 
 impl MarkerSender {
     /// Hands each partition to the queue of the broker that leads it.
-    async fn route(&mut self, unmarked: Unmarked) {
-        let Unmarked { ended, partitions } = unmarked;
-        if !is_coordinated(&self.broker, &ended) {
+    async fn route(&mut self, mut marking: Marking) {
+        let round = coordinator_view(&self.broker, &marking).map(|(_, round)| round);
+        if !marking.is_wanted(round) {
             return;
         }
-        let image = self.broker.image();
-        let mut gone = BTreeSet::new();
-        let mut by_leader: BTreeMap<Option<BrokerId>, Vec<TopicPartition>> = BTreeMap::new();
-        for partition in partitions {
-            match leader(&image, &partition) {
-                Some(leader) => {
-                    let leader = Some(leader).filter(|leader| image.is_live(*leader));
-                    by_leader.entry(leader).or_default().push(partition);
-                }
-                // It was deleted, with all that the transaction wrote to it.
-                None => drop(gone.insert(partition)),
-            }
-        }
-        if !gone.is_empty() || ended.partitions.is_empty() {
-            report(&self.broker, &ended, gone).await;
-        }
-        for (leader, partitions) in by_leader {
-            let unmarked = Unmarked { ended: ended.clone(), partitions };
+        // Deleted partitions never answer.
+        report(&self.broker, &mut marking, &BTreeMap::new()).await;
+        for (leader, marking) in marking.by_leader(&self.broker.image()) {
             match leader {
-                Some(leader) => self.queue(leader, unmarked),
-                None => try_later(self.again.clone(), vec![unmarked]),
+                Some(leader) => self.queue(leader, marking),
+                None => try_later(self.again.clone(), vec![marking]),
             }
         }
     }
 
-    fn queue(&mut self, leader: BrokerId, unmarked: Unmarked) {
+    fn queue(&mut self, leader: BrokerId, marking: Marking) {
         let (broker, again) = (&self.broker, &self.again);
         let queue = self.queues.entry(leader).or_insert_with(|| {
             let (queue, waiting) = mpsc::unbounded_channel();
@@ -108,43 +83,36 @@ impl MarkerSender {
             queue
         });
         // It ends with this broker's runtime alone.
-        let _ = queue.send(unmarked);
+        let _ = queue.send(marking);
     }
 }
 
-/// The leader of a partition, if that exists.
-fn leader(image: &MetadataImage, at: &TopicPartition) -> Option<BrokerId> {
-    let topic = image.topic(&at.topic)?;
-    Some(topic.partition(u32::try_from(at.partition).ok()?)?.leader)
-}
-
-/// Whether this broker still coordinates the transaction; else whoever does has it marked.
-fn is_coordinated(broker: &Broker, ended: &Ended) -> bool {
-    coordinator_view(broker, ended).is_some_and(|(_, round)| round == ended.coordinator_round)
-}
-
-fn coordinator_view(broker: &Broker, ended: &Ended) -> Option<(synod_log::PartitionKey, u32)> {
+fn coordinator_view(broker: &Broker, marking: &Marking) -> Option<(synod_log::PartitionKey, u32)> {
     let image = broker.image();
     let topic = image.topic(TRANSACTIONS_TOPIC)?;
     let count = u32::try_from(topic.partitions.len()).ok()?;
-    let view = broker.directory().partition(topic.id, partition_of(&ended.id, count))?;
+    let view = broker.directory().partition(topic.id, partition_of(marking.id(), count))?;
     Some((view.key(), view.leading_round()?))
 }
 
 /// Tells the coordinator which partitions have their marker.
-async fn report(broker: &Broker, ended: &Ended, marked: BTreeSet<TopicPartition>) {
-    let Some((key, _)) = coordinator_view(broker, ended) else { return };
-    let request = TransactionRequest::Marked(ended.id.clone(), ended.number, marked);
+async fn report(
+    broker: &Broker,
+    marking: &mut Marking,
+    answers: &BTreeMap<TopicPartition, ErrorCode>,
+) {
+    let Some(request) = marking.handle_answers(&broker.image(), answers) else { return };
+    let Some((key, _)) = coordinator_view(broker, marking) else { return };
     let request = ShardRequest::Serve { key, request: Box::new(request) };
     let shard = synod_node::shard::shard_of(key, broker.shard_count());
     broker.shard(shard).send(request).await;
 }
 
-fn try_later(again: mpsc::UnboundedSender<Unmarked>, rest: Vec<Unmarked>) {
+fn try_later(again: mpsc::UnboundedSender<Marking>, rest: Vec<Marking>) {
     tokio::spawn(async move {
         sleep(PAUSE).await;
         // Nobody takes it once the broker stops.
-        rest.into_iter().for_each(|unmarked| drop(again.send(unmarked)));
+        rest.into_iter().for_each(|marking| drop(again.send(marking)));
     });
 }
 
@@ -152,8 +120,8 @@ fn try_later(again: mpsc::UnboundedSender<Unmarked>, rest: Vec<Unmarked>) {
 async fn mark(
     broker: Arc<Broker>,
     leader: BrokerId,
-    mut waiting: mpsc::UnboundedReceiver<Unmarked>,
-    again: mpsc::UnboundedSender<Unmarked>,
+    mut waiting: mpsc::UnboundedReceiver<Marking>,
+    again: mpsc::UnboundedSender<Marking>,
 ) {
     let mut batch = Vec::new();
     while waiting.recv_many(&mut batch, MARKERS_AT_ONCE).await > 0 {
@@ -161,14 +129,11 @@ async fn mark(
         let response = ask(&broker, leader, request).await.unwrap_or_default();
         let mut results = response.markers.iter();
         let mut rest = Vec::new();
-        for Unmarked { ended, mut partitions } in batch.drain(..) {
-            let marked = results.next().map(marked).unwrap_or_default();
-            partitions.retain(|partition| !marked.contains(partition));
-            if !marked.is_empty() {
-                report(&broker, &ended, marked).await;
-            }
-            if !partitions.is_empty() {
-                rest.push(Unmarked { ended, partitions });
+        for mut marking in batch.drain(..) {
+            let answers = results.next().map(answers).unwrap_or_default();
+            report(&broker, &mut marking, &answers).await;
+            if !marking.partitions().is_empty() {
+                rest.push(marking);
             }
         }
         if !rest.is_empty() {
@@ -186,16 +151,16 @@ async fn ask(
         return broker.calls().call(NodeId(leader.0), VERSION, &request).await;
     }
     let address = broker.kafka_address();
-    let context = Context::new(broker.clone(), address, address);
+    let context = Context::new(broker.clone(), None, address, address);
     let api_key = WriteTxnMarkersRequest::KEY.0;
     let header = RequestHeader { api_key, api_version: VERSION, ..Default::default() };
     Some(write_txn_markers::handle(&context, &header, request).await)
 }
 
-fn marker(unmarked: &Unmarked) -> WritableTxnMarker {
-    let Unmarked { ended, partitions } = unmarked;
+fn marker(marking: &Marking) -> WritableTxnMarker {
+    let marker = marking.marker();
     let mut topics: Vec<WritableTxnMarkerTopic> = Vec::new();
-    for TopicPartition { topic, partition } in partitions {
+    for TopicPartition { topic, partition } in marking.partitions() {
         match topics.last_mut() {
             Some(last) if last.name == *topic => last.partition_indexes.push(*partition),
             _ => topics.push(WritableTxnMarkerTopic {
@@ -205,31 +170,21 @@ fn marker(unmarked: &Unmarked) -> WritableTxnMarker {
         }
     }
     WritableTxnMarker {
-        producer_id: ended.producer.id,
-        producer_epoch: ended.producer.epoch,
-        transaction_result: ended.outcome == Outcome::Commit,
+        producer_id: marker.producer_id,
+        producer_epoch: marker.producer_epoch,
+        transaction_result: marker.is_commit,
         topics,
-        coordinator_epoch: i32::try_from(ended.coordinator_round).unwrap_or(i32::MAX),
+        coordinator_epoch: marker.coordinator_epoch,
         // By `synod` partitions tell a late marker whatever the version.
         transaction_version: 0,
-        synod: ended.number.cast_signed(),
+        synod: marker.number.cast_signed(),
     }
 }
 
-/// The partitions that need no marker any more. One that knows a newer epoch of the producer, or a
-/// newer coordinator, had it before.
-fn marked(result: &WritableTxnMarkerResult) -> BTreeSet<TopicPartition> {
+fn answers(result: &WritableTxnMarkerResult) -> BTreeMap<TopicPartition, ErrorCode> {
     let all = result.topics.iter().flat_map(|topic| {
         let partition = |index| TopicPartition { topic: topic.name.detached(), partition: index };
         topic.partitions.iter().map(move |it| (partition(it.partition_index), it.error_code))
     });
-    let is_done = |code: ErrorCode| {
-        [
-            ErrorCode::NONE,
-            ErrorCode::INVALID_PRODUCER_EPOCH,
-            ErrorCode::TRANSACTION_COORDINATOR_FENCED,
-        ]
-        .contains(&code)
-    };
-    all.filter(|(_, code)| is_done(*code)).map(|(partition, _)| partition).collect()
+    all.collect()
 }

@@ -18,7 +18,7 @@ use crate::random::random_id;
 use synod_node::config::Config;
 use synod_node::control::{self, METADATA_KEY, MetadataConfig, OpenedMetadata, known_starts};
 use synod_node::partition::{Copies, Past};
-use synod_node::shard::{CompactionTurn, purge_deleted};
+use synod_node::shard::{CompactionTurn, CopyBudgets, purge_deleted};
 
 /// Opens the directory and everything in it that is not one partition's.
 pub(super) fn open_storage(
@@ -66,6 +66,7 @@ pub(super) fn open_storage(
         carrier_salt: u128::from_be_bytes(random_id()?) as u64,
         carries,
         compaction_turn: CompactionTurn::default(),
+        copy_budgets: CopyBudgets::default(),
     })
 }
 
@@ -97,7 +98,7 @@ pub(super) fn open_metadata(
 ) -> Result<OpenedMetadata, ServeError> {
     let fail = |reason| ServeError::MetadataLog { path: config.data_dir.clone(), reason };
     let journaled = storage.recovered.get(&METADATA_KEY).copied().unwrap_or_default();
-    let is_alone = config.voter_count() == 1;
+    let is_alone = peers.roster().voters == [peers.id()];
     let copies = if is_alone { Copies::One } else { Copies::Several };
     let past = Past { journaled, corrupt: Vec::new(), copies };
     let mut journal = |record| storage.journal.submit_and_wait(vec![record]);

@@ -9,7 +9,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::{MissedTickBehavior, interval};
 
 use crate::broker::Broker;
-use crate::limits::{LAGGING_TOLD, STANDING_INTERVAL};
+use crate::limits::{LAGGING_TOLD, STANDING_INTERVAL, standing_factor};
 use crate::peers::ControlLinks;
 use synod_node::messages::{ControlMessage, LaggingReplica, Standing};
 use synod_node::metadata::BrokerId;
@@ -28,6 +28,7 @@ pub(super) async fn tell(broker: Arc<Broker>, links: ControlLinks) {
             () = &mut stopped => return,
         }
         broker.absences().look(&broker.image(), Instant::now());
+        timer.reset_after(STANDING_INTERVAL * standing_factor(broker.image().brokers().len()));
         let looking = broker.clone();
         // It fails only if it panics, which then has been told.
         let Ok(standing) = spawn_blocking(move || look(&looking)).await else { return };

@@ -10,7 +10,7 @@ use synod_log::key::PartitionKey;
 use synod_log::sync::SyncPool;
 
 use synod_node::config::Config;
-use synod_node::shard::CompactionTurn;
+use synod_node::shard::{CompactionTurn, CopyBudgets};
 
 /// The data directory in use; shared by all shards.
 #[derive(Clone, Debug)]
@@ -25,6 +25,7 @@ pub(super) struct Storage {
     /// The directory knows that there are carriers; without that nothing is carried.
     pub(super) carries: bool,
     pub(super) compaction_turn: CompactionTurn,
+    pub(super) copy_budgets: CopyBudgets,
 }
 
 impl Storage {

@@ -5,18 +5,17 @@ use synod_log::key::PartitionKey;
 
 use super::agenda::{MS, Micros, SECOND};
 use super::clients::key_of;
-use super::compaction::{COMPACTED_ID, COMPACTED_TOPIC, RETENTION, is_compacted};
+use super::compaction::{COMPACTED_ID, COMPACTED_KEY, COMPACTED_TOPIC, RETENTION, is_compacted};
 use super::groups::{OFFSETS_ID, OFFSETS_PARTITIONS, is_of_groups};
+use super::kv::{KV_TOPICS, STORE_KEY};
 use super::process::Input;
-use super::transactions::{self, DATA_ID, DATA_TOPIC, STATE_ID, is_of_transactions, is_transacted};
+use super::transactions::{self, DATA_ID, DATA_TOPIC, STATE_ID, is_transacted};
 use super::world::{Event, World};
 use synod_node::groups::OFFSETS_TOPIC;
-use synod_node::metadata::cordon::DRAINED;
 use synod_node::metadata::request::{
-    AlterConfigs, ChangeReplicas, ConfigChange, ConfigOperation, ConfigResource, CreateTopics,
-    NewReplicas, NewTopic, ResourceChange, TopicRef,
+    ChangeReplicas, CreateTopics, NewReplicas, NewTopic, TopicRef,
 };
-use synod_node::metadata::{Answer, Ask, BrokerId, ControllerRequest, TopicId};
+use synod_node::metadata::{Answer, Ask, ControllerRequest, TopicId};
 use synod_node::state_log::NotDone;
 use synod_node::transactions::TRANSACTIONS_TOPIC;
 
@@ -35,12 +34,17 @@ pub(crate) struct Admin {
     created: u64,
     /// When a partition gets other replicas next.
     move_due: Micros,
+    /// Brokers start with the newer version from now on.
+    pub(crate) is_upgrading: bool,
 }
 
 impl World {
     /// Has the lasting topic created, and others created and deleted.
     pub(crate) fn administer(&mut self) {
         self.agenda.add(self.now + INTERVAL, Event::Administer);
+        if self.options.moves {
+            self.operate();
+        }
         if let Some(answer) = &mut self.admin.under_way {
             if matches!(answer.try_recv(), Err(TryRecvError::Empty)) {
                 return;
@@ -63,6 +67,11 @@ impl World {
                 true => (DATA_ID, DATA_TOPIC, count, replicas),
             };
             return self.ask(create(topic));
+        }
+        let missing =
+            KV_TOPICS.iter().find(|it| self.options.kv && !self.controller.has_topic(it.1));
+        if let Some((key, name)) = missing {
+            return self.ask(create((key.topic, name, 1, self.options.replica_count)));
         }
         if self.options.compacts && !self.controller.has_topic(COMPACTED_TOPIC) {
             let mut ask = create((COMPACTED_ID, COMPACTED_TOPIC, 1, self.options.replica_count));
@@ -97,12 +106,11 @@ impl World {
     /// Gives some partition other replicas, or takes that back.
     fn next_move(&mut self) -> Ask {
         let all: Vec<_> = self.controller.partitions().collect();
-        if self.random.chance(15) {
-            return self.drain_or_not();
-        }
+
         let (topic, partition, count) = all[self.random.index(all.len())].clone();
         let replicas = (!self.random.chance(15)).then(|| {
-            let mut brokers: Vec<i32> = (1..=self.machines.len() as i32).collect();
+            let mut brokers: Vec<i32> =
+                self.controller.image().brokers().map(|it| it.id.as_wire()).collect();
             let any = self.random.range(1, brokers.len() as u64) as usize;
             // What is damaged and not noticed yet must stay a minority.
             let key = self.controller.key_of(&topic, partition as u32);
@@ -119,24 +127,18 @@ impl World {
         Ask::ChangeReplicas(ChangeReplicas { partitions, may_change_count: true })
     }
 
-    /// Has some broker drained, or lets it have replicas again.
-    fn drain_or_not(&mut self) -> Ask {
-        let broker = BrokerId(self.random.range(1, self.machines.len() as u64) as u32);
-        let drained = self.random.chance(50).to_string();
-        let operation = ConfigOperation::Set(drained);
-        let resource = ResourceChange {
-            resource: ConfigResource::Broker(broker),
-            replace: false,
-            changes: vec![ConfigChange { name: DRAINED.into(), operation }],
-        };
-        Ask::AlterConfigs(AlterConfigs { resources: vec![resource], validate_only: false })
+    fn ask(&mut self, ask: Ask) {
+        let (request, answer) = ControllerRequest::new(ask);
+        self.admin.under_way = Some(answer);
+        self.hand_in(request);
     }
 
     /// Asks some broker.
-    fn ask(&mut self, ask: Ask) {
+    pub(crate) fn hand_in(&mut self, request: ControllerRequest) {
         let broker = self.random.index(self.machines.len());
-        let (request, answer) = ControllerRequest::new(ask);
-        self.admin.under_way = Some(answer);
+        let up =
+            (broker..self.machines.len()).chain(0..broker).find(|it| self.machines[*it].is_up());
+        let broker = up.filter(|_| self.options.moves).unwrap_or(broker);
         let at = self.now + self.random.range(100, MS);
         self.agenda.add(at, Event::Input { broker, pid: None, input: Input::Ask(request) });
     }
@@ -155,12 +157,14 @@ impl World {
         if news.created.iter().any(|key| is_transacted(*key)) {
             self.begin_transactions();
         }
-        if news.created.iter().any(|key| is_compacted(*key)) {
+        if news.created.contains(&STORE_KEY) {
+            self.begin_kv();
+        }
+        if news.created.contains(&COMPACTED_KEY) {
             self.begin_compaction();
         }
         let is_passing = |key: &PartitionKey| {
-            let lasts = key.topic == key_of(0).topic || is_transacted(*key) || is_compacted(*key);
-            !lasts && !is_of_groups(*key) && !is_of_transactions(*key)
+            key.topic != key_of(0).topic && !is_transacted(*key) && !is_compacted(*key)
         };
         for key in news.created.into_iter().filter(is_passing) {
             let producer = self.clients.add_passing(key);

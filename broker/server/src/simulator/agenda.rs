@@ -33,6 +33,10 @@ impl<E> Default for Agenda<E> {
 }
 
 impl<E> Agenda<E> {
+    pub(crate) fn len(&self) -> usize {
+        self.heap.len()
+    }
+
     pub(crate) fn add(&mut self, at: Micros, event: E) {
         self.added += 1;
         self.heap.push(Reverse(Entry { at, number: self.added, event }));

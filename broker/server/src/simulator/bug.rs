@@ -18,7 +18,8 @@ impl Bug {
     pub(crate) fn all() -> Vec<Bug> {
         let core = synod_paxos::PlantedBug::ALL.map(Bug::Core);
         let log = synod_log::planted::PlantedBug::ALL.map(Bug::Log);
-        core.into_iter().chain(log).chain(planted::PlantedBug::ALL.map(Bug::Broker)).collect()
+        let broker = planted::PlantedBug::ALL.into_iter().chain(planted::PlantedBug::OF_KV);
+        core.into_iter().chain(log).chain(broker.map(Bug::Broker)).collect()
     }
 
     /// The name for command lines: `ack-before-sync`.
@@ -53,6 +54,11 @@ impl Bug {
     /// Whether it shows only where producers write in transactions.
     pub(crate) fn is_of_transactions(self) -> bool {
         matches!(self, Bug::Broker(bug) if bug.is_of_transactions())
+    }
+
+    /// Whether it shows only where keys are used.
+    pub(crate) fn is_of_kv(self) -> bool {
+        matches!(self, Bug::Broker(bug) if planted::PlantedBug::OF_KV.contains(&bug))
     }
 
     /// Whether it shows only where a topic is compacted.

@@ -8,7 +8,8 @@ use std::time::Instant;
 use clap::Parser;
 
 use super::bug::Bug;
-use super::options::{Options, Scale};
+use super::operator::grow;
+use super::options::Scale;
 use super::run::{Outcome, Run};
 use super::schedule::{Schedule, calm_hour};
 use super::shrink::shrink;
@@ -46,12 +47,18 @@ pub(crate) struct Arguments {
     /// Producers write in transactions, with the real controller.
     #[arg(long)]
     transacts: bool,
+    /// Clients use keys, watches and locks, with the real controller.
+    #[arg(long)]
+    kv: bool,
     /// There is a compacted topic, with the real controller.
     #[arg(long)]
     compacts: bool,
-    /// Partitions get other replicas, with the real controller.
+    /// No broker comes or goes and no replica moves; a script appoints leaders unless told.
     #[arg(long)]
-    moves: bool,
+    still: bool,
+    /// Let a cluster grow to so many brokers, lose some, and heal.
+    #[arg(long, value_name = "BROKERS", value_parser = clap::value_parser!(u16).range(8..))]
+    grow: Option<u16>,
     /// Part the network in every way of the directed schedules, for each seed; and an hour without
     /// any fault.
     #[arg(long)]
@@ -88,6 +95,14 @@ pub fn main() -> ExitCode {
     let arguments = Arguments::parse();
     let scale = if arguments.small { Scale::Small } else { Scale::Large };
     let good = match run_of(&arguments) {
+        _ if arguments.grow.is_some() => {
+            let outcome =
+                grow(arguments.seed.unwrap_or(0), arguments.grow.unwrap_or_default().into());
+            outcome
+                .map(|events| println!("grown and healed in {events} events"))
+                .map_err(|it| println!("FAILED: {it}"))
+                .is_ok()
+        }
         _ if arguments.bugs => prove_all(scale, &arguments),
         _ if arguments.schedules => run_schedules(&arguments),
         Some(run) => run_one(&run),
@@ -111,13 +126,13 @@ pub(crate) fn run_of(arguments: &Arguments) -> Option<Run> {
 
 /// A seed's run with what there is to be in it.
 fn run_as_told(arguments: &Arguments, seed: u64, scale: Scale) -> Run {
-    let Arguments { governed, carries, transacts, compacts, moves, .. } = *arguments;
-    Run { governed, carries, transacts, compacts, moves, ..Run::new(seed, scale) }
+    let Arguments { governed, carries, transacts, kv, compacts, still, .. } = *arguments;
+    Run { governed, carries, transacts, kv, compacts, moves: !still, ..Run::new(seed, scale) }
 }
 
 fn run_one(run: &Run) -> bool {
     let seed = run.seed;
-    println!("{:#?}", Options::draw(seed, run.scale));
+    println!("{:#?}", run.options());
     for (number, planned) in run.faults().iter().enumerate() {
         println!("fault {number} at {} ms: {:?}", planned.at / 1_000, planned.fault);
     }
@@ -180,6 +195,9 @@ fn sweep(scale: Scale, arguments: &Arguments) -> bool {
                     let seed = next.fetch_add(1, Ordering::Relaxed);
                     if seed >= end || failures().len() >= arguments.failures {
                         return;
+                    }
+                    if seed > arguments.start && seed.is_multiple_of(500) {
+                        eprintln!("at seed {seed}");
                     }
                     let run = run_as_told(arguments, seed, scale);
                     let outcome = run.execute();
@@ -252,9 +270,11 @@ fn prove(bug: Bug, scale: Scale, arguments: &Arguments) -> bool {
 pub(crate) fn find(bug: Bug, scale: Scale, seeds: std::ops::Range<u64>) -> Option<(u64, Outcome)> {
     seeds.into_iter().find_map(|seed| {
         let (governed, carries) = (bug.is_of_controller(), bug.is_of_carrier());
+        let kv = bug.is_of_kv();
         let (transacts, compacts) = (bug.is_of_transactions(), bug.is_of_compaction());
         let moves = bug.is_of_replicas();
-        let clean = Run { governed, carries, transacts, compacts, moves, ..Run::new(seed, scale) };
+        let clean =
+            Run { governed, carries, transacts, kv, compacts, moves, ..Run::new(seed, scale) };
         let outcome = Run { bug: Some(bug), ..clean.clone() }.execute();
         let found = outcome.violation.is_some() && clean.execute().violation.is_none();
         found.then_some((seed, outcome))

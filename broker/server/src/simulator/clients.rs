@@ -12,6 +12,7 @@ use super::agenda::{MS, Micros, SECOND};
 use super::history::FIRST_TIMESTAMP;
 use super::invariants::{s05_acked, s10_fetched};
 use super::options::Options;
+use super::process::machine_of;
 use super::process::{Input, node};
 use super::random::Random;
 use super::request::{Answered, Produce, is_definite};
@@ -288,7 +289,7 @@ impl World {
         let informed = !self.random.chance(10);
         let told = if informed { assignment.ballot.node } else { self.random.pick(voters) };
         let producer = &mut self.clients.producers[index];
-        let broker = *producer.leader.get_or_insert(told.0 as usize - 1);
+        let broker = *producer.leader.get_or_insert(machine_of(told.0));
         let Some(open) = producer.open.get_mut(&id) else { return };
         open.attempt += 1;
         open.waits = true;
@@ -406,7 +407,7 @@ impl World {
         let partition = self.clients.consumers[index].partition;
         let key = key_of(partition);
         let Some(assignment) = self.controller.get(key) else { return Ok(()) };
-        let broker = self.random.pick(&assignment.voters).0 as usize - 1;
+        let broker = machine_of(self.random.pick(&assignment.voters).0);
         if self.machines[broker].paused_until > self.now {
             return Ok(());
         }
@@ -452,7 +453,7 @@ impl World {
         if end == 0 {
             return;
         }
-        let broker = assignment.ballot.node.0 as usize - 1;
+        let broker = machine_of(assignment.ballot.node.0);
         let before = self.random.below(end);
         self.invariants.deletion.allow(key, before);
         self.trace.say(

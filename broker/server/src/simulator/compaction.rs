@@ -9,8 +9,11 @@ use synod_log::key::PartitionKey;
 use synod_wire::batch::{BatchBuilder, Compression, NewRecord, ProducerStamp};
 
 use super::agenda::{MS, Micros};
+use super::groups::is_of_groups;
 use super::invariants::s23_compaction::{self, Values};
+use super::kv::{FENCED_KEY, STORE_KEY};
 use super::random::Random;
+use super::transactions::is_of_transactions;
 use super::violation::Checked;
 use super::world::{Event, World};
 use synod_node::partition::{AppendError, AppendItem, AppendOutcome, PartitionView, Verified};
@@ -31,9 +34,11 @@ const KEYS: u64 = 6;
 /// After this time without an answer a writer repeats its batch.
 const PATIENCE: Micros = 300 * MS;
 
-/// Whether a partition is compacted.
+/// Whether a partition is compacted: this one, and those that hold the brokers' own state.
 pub(crate) fn is_compacted(key: PartitionKey) -> bool {
-    key.topic == COMPACTED_ID
+    [COMPACTED_KEY, STORE_KEY, FENCED_KEY].contains(&key)
+        || is_of_groups(key)
+        || is_of_transactions(key)
 }
 
 #[derive(Debug)]
@@ -166,7 +171,7 @@ impl World {
                 let round = view.leading_round()?;
                 Some(Verified { round, end: view.log_end(), has_own_epoch: false })
             });
-            let item = AppendItem { key, batch, log_append_time: false, verified };
+            let item = AppendItem { key, batch, log_append_time: false, verified, claim: None };
             self.append(broker, item, reply);
         }
         self.compaction.writers[index].open = Some((batch, now, answer));
@@ -205,7 +210,8 @@ impl World {
         reader.values.read(from, slice.batches, aborted)?;
         reader.position = slice.next_offset;
         if reader.position == end {
-            let (known, values) = (&self.invariants.compaction, &reader.values);
+            let values = &reader.values;
+            let known = self.invariants.compaction.entry(COMPACTED_KEY).or_default();
             s23_compaction::check(known, format_args!("reader {index}"), end, values)?;
             *reader = Reader { since: self.now, round, ..Reader::default() };
         }

@@ -21,7 +21,7 @@ use synod_node::metadata::{BrokerId, LEVEL, MetadataImage, MetadataRecord, Topic
 const PATIENCE: Micros = 500 * MS;
 
 /// A new appointment is left alone for this long.
-const SETTLING: Micros = 300 * MS;
+const GRACE: Micros = 300 * MS;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Assignment {
@@ -115,7 +115,19 @@ impl Controller {
 
     /// Whether some partition is to have other replicas than it has.
     pub(crate) fn is_moving(&self) -> bool {
-        self.image.topics().flat_map(|topic| &topic.partitions).any(|it| it.change.is_some())
+        let image = &self.image;
+        image.roster().is_some_and(|it| !it.old_voters.is_empty())
+            || image
+                .partitions()
+                .any(|(_, it)| it.change.is_some() || it.hosts().any(|id| image.is_released(id)))
+    }
+
+    pub(crate) fn image(&self) -> &Arc<MetadataImage> {
+        &self.image
+    }
+
+    pub(crate) fn has_brokers(&self) -> bool {
+        self.image.brokers().len() > 0
     }
 
     /// The round in which each partition is led.
@@ -142,7 +154,7 @@ impl Controller {
             let applied = image.apply(image.end(), &record);
             assert_eq!(applied, Ok(()), "what the script says makes sense");
         };
-        apply(MetadataRecord::ClusterFormed { cluster_id: "scripted".into() });
+        apply(MetadataRecord::ClusterFormed { cluster_id: "scripted".into(), version: 0 });
         for broker in (1..=broker_count as u32).map(BrokerId) {
             apply(MetadataRecord::BrokerRegistered {
                 broker,
@@ -195,7 +207,7 @@ impl Controller {
                 .copied()
                 .filter(|node| can_lead(assignment, *node))
                 .collect();
-            if now < since + PATIENCE || now < assignment.appointed_at + SETTLING {
+            if now < since + PATIENCE || now < assignment.appointed_at + GRACE {
                 continue;
             }
             if !able.is_empty() {

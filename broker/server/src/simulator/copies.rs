@@ -45,7 +45,8 @@ impl World {
     pub(crate) fn restore_copy(&mut self, broker: usize) {
         let Some(copy) = self.machines[broker].copy.take() else { return };
         let mut others = (0..self.machines.len()).filter(|other| *other != broker);
-        let is_known = self.machines.len() > 1
+        // A broker that votes alone goes on from any copy.
+        let is_known = self.options.founder_count > 1
             && others.all(|other| self.knows_later_start(other, broker, copy.start));
         if self.healed_at.is_some() || self.machines[broker].put_aside.is_some() || !is_known {
             return;
@@ -67,7 +68,7 @@ impl World {
         };
         process.replica(METADATA_KEY).is_some_and(|replica| {
             let image = process.image();
-            let known = image.broker(BrokerId(node(other).0));
+            let known = image.broker(BrokerId(self.machines[other].id.0));
             known.is_some_and(|known| known.start > start)
                 && replica.log().durable_end() >= image.end()
         })

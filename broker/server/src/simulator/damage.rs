@@ -56,7 +56,7 @@ impl World {
             return self.damage_carrier(broker, damage, place / 4);
         }
         let id = node(broker);
-        let hosted = self.controller.hosted(id);
+        let hosted = self.controller.hosted(machine.id);
         let Some(key) = hosted.get(place as usize % hosted.len().max(1)).copied() else { return };
         if !self.may_damage(broker, key) {
             return;

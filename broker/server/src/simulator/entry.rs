@@ -4,17 +4,22 @@
 //! together, when voters agree on who they are. Only the dials are simulated.
 
 use std::path::Path;
+use std::sync::mpsc::{Receiver, TryRecvError};
 
 use synod_log::data_dir::ClaimedDir;
 use synod_log::identity::Membership;
 use synod_log::key::PartitionKey;
 use synod_log::storage::Storage;
+use synod_node::metadata::request::Admit;
+use synod_node::metadata::{Answer, Ask, ControllerRequest};
+use synod_node::state_log::NotDone;
 
 use super::agenda::{MS, Micros};
 use super::machine::DATA;
 use super::process::node;
 use super::violation::Checked;
 use super::world::{Event, World};
+use crate::enrolment::enrol;
 use crate::peers::{Introduction, Round};
 use synod_node::planted::{PlantedBug, is_planted};
 
@@ -27,6 +32,8 @@ pub(crate) struct Entry {
     pub(crate) pid: u64,
     pub(crate) claimed: ClaimedDir,
     pub(crate) introduction: Introduction,
+    /// The answer to its request for admission.
+    pub(crate) admission: Option<Receiver<Result<Answer, NotDone>>>,
 }
 
 impl World {
@@ -37,6 +44,7 @@ impl World {
         if self.options.passing_topics && self.random.chance(20) && !is_set_back {
             self.leave_orphan(broker);
         }
+        self.machines[broker].level = self.next_level(broker);
         let fresh = [self.random.id(), self.random.id()];
         let machine = &mut self.machines[broker];
         if let Err(error) = machine.claim(pid, fresh) {
@@ -44,7 +52,9 @@ impl World {
             return Ok(());
         }
         let claimed = machine.entry.as_ref().map(|entry| &entry.claimed);
-        if self.setting.broker_count > 1 && claimed.is_some_and(|it| it.membership().is_none()) {
+        let is_sole =
+            self.options.founder_count == 1 && broker == 0 && !self.controller.has_brokers();
+        if !is_sole && claimed.is_some_and(|it| it.membership().is_none() && !it.is_alone()) {
             self.agenda.add(self.now + self.random.below(ROUND), Event::Form { broker, pid });
             return Ok(());
         }
@@ -80,8 +90,19 @@ impl World {
             return Ok(());
         };
         let own = entry.introduction.clone();
-        let mut round = Round::new((0..self.machines.len()).map(|it| node(it).0));
-        for other in (0..self.machines.len()).filter(|other| *other != broker) {
+        let founders = self.options.founder_count;
+        let was_founder =
+            self.invariants.strangers.has_other_directory(node(broker), own.directory);
+        if self.options.moves
+            && (broker >= founders
+                || founders == 1
+                || was_founder
+                || self.controller.image().roster().is_some())
+        {
+            return self.apply(broker, pid);
+        }
+        let mut round = Round::new((0..founders).map(|it| node(it).0));
+        for other in (0..founders).filter(|other| *other != broker) {
             let Some(it) = self.dial(broker, other) else { continue };
             let refusal = it.fits(&own, None).err();
             match round.hear(&own, (node(other).0, "there"), &it, refusal) {
@@ -103,6 +124,43 @@ impl World {
         }
         self.agenda.add(self.now + ROUND, Event::Form { broker, pid });
         Ok(())
+    }
+
+    /// Asks some broker for admission, and looks at the answer.
+    fn apply(&mut self, broker: usize, pid: u64) -> Checked {
+        self.agenda.add(self.now + ROUND, Event::Form { broker, pid });
+        let cluster = self.machines.iter().find_map(|it| it.identity).map(|it| it.cluster_id);
+        let (Some(entry), Some(cluster)) = (&mut self.machines[broker].entry, cluster) else {
+            return Ok(());
+        };
+        match entry.admission.as_ref().map(Receiver::try_recv) {
+            Some(Err(TryRecvError::Empty)) => Ok(()),
+            Some(Ok(Ok(Answer::Admitted(Ok(roster))))) => {
+                let enrolled = enrol(&mut entry.claimed, cluster, &roster);
+                self.trace.say(self.now, format_args!("{} is admitted: {roster:?}", node(broker)));
+                if self.machines[broker].put_aside.is_some() {
+                    self.forget_disk(broker);
+                }
+                match enrolled {
+                    Ok(()) => return self.enter(broker, pid),
+                    Err(error) => self.not_started(broker, &error),
+                }
+                Ok(())
+            }
+            _ => {
+                let (number, directory) = (node(broker).0, entry.claimed.directory().to_string());
+                let admit = Admit {
+                    number: Some(number),
+                    directory,
+                    address: number.to_string(),
+                    only_replaces: false,
+                };
+                let (request, answer) = ControllerRequest::new(Ask::Admit(admit));
+                entry.admission = Some(answer);
+                self.hand_in(request);
+                Ok(())
+            }
+        }
     }
 
     /// What answers at another broker's address.

@@ -16,7 +16,7 @@ pub(crate) enum Event {
     /// A packet reaches a broker once more, if the network is still at fault.
     Replay {
         broker: usize,
-        from: usize,
+        route: super::process::Route,
         packet: Packet,
     },
     /// A broker goes on after a pause or a long turn.
@@ -70,8 +70,10 @@ pub(crate) enum Event {
     SetKeys(usize),
     /// A reader of it does.
     ReadKeys(usize),
+    /// The clients of the store of keys act.
+    UseKv,
     Trim,
     Heal,
     /// Time for a step of the liveness phase.
-    Settle,
+    CheckLiveness,
 }

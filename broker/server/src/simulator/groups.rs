@@ -8,6 +8,7 @@ use synod_wire::Str;
 
 use super::agenda::{MS, Micros, SECOND};
 use super::process::Input;
+use super::process::machine_of;
 use super::violation::{Checked, Violation};
 use super::world::{Event, World};
 use synod_node::groups::request::{
@@ -276,7 +277,7 @@ impl World {
     ) -> Option<mpsc::Receiver<T>> {
         let partition = partition_of(&name(self.groups.members[index].group), OFFSETS_PARTITIONS);
         let key = PartitionKey { topic: OFFSETS_ID, partition };
-        let leader = self.controller.get(key)?.ballot.node.0 as usize - 1;
+        let leader = machine_of(self.controller.get(key)?.ballot.node.0);
         let astray = self.random.chance(20);
         let member = &mut self.groups.members[index];
         let broker = match astray {

@@ -2,12 +2,14 @@
 
 use bytes::Bytes;
 use synod_log::key::PartitionKey;
+use synod_node::metadata::GROWTH_LEVEL;
 use synod_paxos::NodeId;
 
 use super::agenda::{MS, Micros, SECOND};
 use super::clients::key_of;
-use super::compaction::{COMPACTED_KEY, is_compacted};
+use super::compaction::is_compacted;
 use super::invariants::{s05_acked, s06_prefixes, s11_transactions, s16_definite, s23_compaction};
+use super::process::machine_of;
 use super::process::node;
 use super::transactions::is_transacted;
 use super::violation::{Checked, Violation, demand};
@@ -67,27 +69,31 @@ impl World {
             let probe = self.clients.add_probe(key_of(partition));
             self.agenda.add(self.now + 50 * MS, Event::Send(probe));
         }
-        self.agenda.add(self.now + 100 * MS, Event::Settle);
+        self.agenda.add(self.now + 100 * MS, Event::CheckLiveness);
     }
 
     /// Looks whether what has to come after the heal has come.
-    pub(crate) fn settle(&mut self) -> Checked {
+    pub(crate) fn check_liveness(&mut self) -> Checked {
         let since = self.now - self.healed_at.unwrap_or(self.now);
         let acked = self.clients.probes.values().all(Option::is_some);
         if !acked {
             let damaged = self.partition_keys().any(|key| self.is_damaged(key));
-            let majority = self.options.replica_count as u32 / 2 + 1;
-            let awaits_more = self.options.tuning.min_in_sync > majority;
+            let enough = match self.options.replica_count as u32 {
+                // One of two goes on alone; the other may have to be copied anew.
+                2 if self.options.moves => 1,
+                count => count / 2 + 1,
+            };
+            let awaits_more = self.options.tuning.min_in_sync > enough;
             let limit = if damaged || awaits_more { REPAIR_LIMIT } else { PROBE_LIMIT };
             demand(NAME_PROBE, since <= limit, || self.describe())?;
             // Who lags catches up only where the load leaves room, and a majority that keeps up
             // lets it go on.
             self.clients.quiet |= since > PROBE_LIMIT;
-            self.agenda.add(self.now + 100 * MS, Event::Settle);
+            self.agenda.add(self.now + 100 * MS, Event::CheckLiveness);
             return Ok(());
         }
         self.clients.quiet = true;
-        let are_done = self.clients.are_done() && self.transactions.are_done();
+        let are_done = self.clients.are_done() && self.transactions.are_done() && self.kv.is_done();
         if are_done && self.compaction.is_done() && self.are_equal() {
             self.trace.say(self.now, format_args!("all replicas are equal"));
             self.is_over = true;
@@ -95,7 +101,7 @@ impl World {
         }
         let is_late = since > EQUAL_LIMIT && since > EQUAL_LIMIT + self.scrub_time();
         demand(NAME_EQUAL, !is_late, || self.describe())?;
-        self.agenda.add(self.now + 250 * MS, Event::Settle);
+        self.agenda.add(self.now + 250 * MS, Event::CheckLiveness);
         Ok(())
     }
 
@@ -127,7 +133,9 @@ impl World {
         let assignments = self.controller.assignments();
         let mut all: Vec<_> = assignments.map(|(key, a)| (key, a.voters.clone())).collect();
         if !self.options.scripted {
-            all.push((METADATA_KEY, (0..self.machines.len()).map(node).collect()));
+            let may_join = self.controller.image().has_level(GROWTH_LEVEL);
+            let count = if may_join { self.machines.len() } else { self.options.founder_count };
+            all.push((METADATA_KEY, (0..count).map(node).collect()));
         }
         all
     }
@@ -139,7 +147,7 @@ impl World {
                 let decided = self.invariants.decided.end(key);
                 let mut leads = false;
                 let complete = voters.iter().all(|voter| {
-                    let broker = voter.0 as usize - 1;
+                    let broker = machine_of(voter.0);
                     let partition = self.machines[broker].process.as_ref();
                     let Some(partition) = partition.and_then(|p| p.replica(key)) else {
                         return false;
@@ -190,19 +198,19 @@ impl World {
     fn check_end(&self) -> Checked {
         for (key, voters) in self.replicated() {
             if is_compacted(key) {
-                self.check_compaction(&voters)?;
+                self.check_compaction(key, &voters)?;
                 continue;
             }
             let decided = self.invariants.decided.end(key);
             let starts = voters.iter().filter_map(|voter| {
-                let process = self.machines[voter.0 as usize - 1].process.as_ref()?;
+                let process = self.machines[machine_of(voter.0)].process.as_ref()?;
                 Some(process.replica(key)?.log().start())
             });
             // Followers trim by whole batches, and later.
             let start = starts.max().unwrap_or(0);
             let mut first: Option<(NodeId, Bytes)> = None;
             for voter in &voters {
-                let bytes = self.bytes_of(voter.0 as usize - 1, key, start, decided)?;
+                let bytes = self.bytes_of(machine_of(voter.0), key, start, decided)?;
                 s06_prefixes::check_end(&self.invariants.decided, key, voter, &bytes)?;
                 let bases: std::collections::BTreeSet<u64> = s06_prefixes::headers(bytes.clone())?
                     .iter()
@@ -219,6 +227,7 @@ impl World {
             }
         }
         self.check_transactions()?;
+        self.check_kv()?;
         for broker in 0..self.machines.len() {
             let process = self.machines[broker].process.as_ref();
             let found = process.and_then(|process| process.data_dir.partitions().ok());
@@ -228,17 +237,18 @@ impl World {
         s16_definite::check_end(&self.history)
     }
 
-    /// Every replica of the compacted topic comes to the same values.
-    fn check_compaction(&self, voters: &[NodeId]) -> Checked {
-        let end = self.invariants.decided.end(COMPACTED_KEY);
+    /// Every replica of a compacted partition comes to the same values.
+    fn check_compaction(&self, key: PartitionKey, voters: &[NodeId]) -> Checked {
+        let end = self.invariants.decided.end(key);
+        let Some(known) = self.invariants.compaction.get(&key) else { return Ok(()) };
         for voter in voters {
-            let bytes = self.bytes_of(voter.0 as usize - 1, COMPACTED_KEY, 0, end)?;
-            let process = self.machines[voter.0 as usize - 1].process.as_ref();
-            let replica = process.and_then(|process| process.replica(COMPACTED_KEY));
+            let bytes = self.bytes_of(machine_of(voter.0), key, 0, end)?;
+            let process = self.machines[machine_of(voter.0)].process.as_ref();
+            let replica = process.and_then(|process| process.replica(key));
             let aborted = replica.map(|replica| replica.log().view().aborted_transactions(0, end));
             let mut values = s23_compaction::Values::default();
             values.read(0, [bytes], aborted.unwrap_or_default())?;
-            s23_compaction::check(&self.invariants.compaction, voter, end, &values)?;
+            s23_compaction::check(known, voter, end, &values)?;
         }
         Ok(())
     }
@@ -247,7 +257,7 @@ impl World {
         let transacted = self.replicated().into_iter().filter(|(key, _)| is_transacted(*key));
         let read = transacted.map(|(key, voters)| {
             let end = self.invariants.decided.end(key);
-            Ok((key, self.bytes_of(voters[0].0 as usize - 1, key, 0, end)?))
+            Ok((key, self.bytes_of(machine_of(voters[0].0), key, 0, end)?))
         });
         let partitions: Result<Vec<_>, Violation> = read.collect();
         let (told, to_commit) = (&self.transactions.told, &self.transactions.to_commit);
@@ -255,7 +265,7 @@ impl World {
     }
 
     fn check_producers(&self, key: PartitionKey, voter: &NodeId) -> Checked {
-        let process = self.machines[voter.0 as usize - 1].process.as_ref();
+        let process = self.machines[machine_of(voter.0)].process.as_ref();
         let Some(partition) = process.and_then(|process| process.replica(key)) else {
             return Ok(());
         };
@@ -295,13 +305,21 @@ impl World {
     /// One line for each replica, for the report of a failed run.
     pub(crate) fn describe(&self) -> String {
         let mut lines = vec![format!("clients: {}", self.clients.open_batches())];
+        let image = self.controller.image();
+        lines.extend(image.roster().map(|it| it.encode()));
+        lines.extend(
+            image
+                .partitions()
+                .filter(|(_, it)| it.change.is_some())
+                .map(|(key, it)| format!("{key}: {it:?}")),
+        );
         lines.extend(self.transactions.unfinished());
         for (key, voters) in self.replicated() {
             let decided_end = self.invariants.decided.end(key);
             let appointed = self.controller.get(key).map(|assignment| assignment.ballot);
             lines.push(format!("{key}: appointed {appointed:?} decided {decided_end}"));
             for voter in &voters {
-                let machine = &self.machines[voter.0 as usize - 1];
+                let machine = &self.machines[machine_of(voter.0)];
                 let partition = machine.process.as_ref().and_then(|p| p.replica(key));
                 lines.push(match partition {
                     None => format!("  {voter} down"),

@@ -10,7 +10,7 @@ use synod_log::identity::DirectoryId;
 use synod_log::key::PartitionKey;
 use synod_log::memory::Fault;
 use synod_log::{ClusterId, Identity, MemoryStorage, Storage};
-use synod_paxos::{NodeId, ReplicaSet};
+use synod_paxos::NodeId;
 
 use super::agenda::Micros;
 use super::copies::OlderCopy;
@@ -23,14 +23,17 @@ use super::process::{Begun, Input, Process, Source, node};
 use super::random::Random;
 use super::setting::Setting;
 use super::transactions::Outgoing;
+use crate::enrolment::{id_of, roster_of, sole_membership};
 use crate::image_reader::ImagePublisher;
 use crate::peers::Introduction;
 use synod_node::control::{
-    Control, GroupParts, METADATA_KEY, Publish, known_starts, open_metadata,
+    Control, GroupParts, KeepRoster, METADATA_KEY, Publish, known_starts, open_metadata,
 };
 use synod_node::messages::Incarnation;
 use synod_node::metadata::record::{Endpoint, Listener};
-use synod_node::metadata::{BrokerId, IncarnationId, LEVEL, MetadataImage, RegisterBroker};
+use synod_node::metadata::{
+    BrokerId, ControllerContext, IncarnationId, LEVEL, MetadataImage, RegisterBroker, Roster,
+};
 use synod_node::partition::{Copies, EndReason, Partition, Past};
 use synod_node::shard::{CompactionTurn, Place, Shard, ShardParts};
 
@@ -49,6 +52,11 @@ const LAST_OPERATIONS: u64 = 8;
 #[derive(Debug)]
 pub(crate) struct Machine {
     pub(crate) broker: usize,
+    /// Under which id its last process ran, and which version that knew.
+    pub(crate) id: NodeId,
+    pub(crate) level: u16,
+    /// What disks held that the cluster has given up.
+    former: BTreeMap<NodeId, BTreeMap<PartitionKey, Held>>,
     pub(crate) storage: Arc<MemoryStorage>,
     /// The disk with the data, while an empty one is in its place.
     pub(crate) put_aside: Option<Arc<MemoryStorage>>,
@@ -86,6 +94,9 @@ impl Machine {
             broker,
             storage: Arc::new(MemoryStorage::new(seed)),
             put_aside: None,
+            id: node(broker),
+            level: LEVEL,
+            former: BTreeMap::new(),
             copy: None,
             process: None,
             entry: None,
@@ -179,16 +190,17 @@ impl Machine {
     ) -> Shard {
         let mut random = Random::of(self.storage.operation_count(), pid);
         let (device, size) = (data_dir.storage().clone(), MIN_FILE_SIZE << random.below(4));
-        let broker = BrokerId(node(self.broker).0);
+        let broker = BrokerId(self.id.0);
         let mut leftovers = data_dir.partitions().unwrap_or_default();
         leftovers.retain(|key| *key != METADATA_KEY);
         Shard::new(ShardParts {
             place: Place { broker, incarnation, shard: 0, shard_count: 1 },
-            configs: setting.configs(node(self.broker), random.chance(80)),
+            configs: setting.configs(self.id, random.chance(80)),
             data_dir: data_dir.clone(),
             recovered: Arc::new(journal.partitions()),
             carrier: Carrier::new(device, &data_dir.carrier_path(), 0, random.next(), size),
             compaction_turn: CompactionTurn::default(),
+            copy_budgets: Default::default(),
             leftovers,
             kinds: setting.kinds(ended),
             control,
@@ -210,7 +222,7 @@ impl Machine {
         let (directory, membership) = (claimed.directory(), claimed.membership());
         let (lineage, list) = (claimed.starts().lineage(), "all brokers of the run".to_owned());
         let introduction = Introduction::new(id, directory, incarnation, lineage, list, membership);
-        self.entry = Some(Entry { pid, claimed, introduction });
+        self.entry = Some(Entry { pid, claimed, introduction, admission: None });
         Ok(())
     }
 
@@ -219,17 +231,23 @@ impl Machine {
     /// # Errors
     /// The data directory, the journal or the metadata log cannot be used (now).
     pub(crate) fn enter(&mut self, setting: &Setting) -> Result<(), StartError> {
-        let Some(Entry { pid, claimed, mut introduction }) = self.entry.take() else {
+        let Some(Entry { pid, claimed, mut introduction, .. }) = self.entry.take() else {
             return Err("nothing was claimed".into());
         };
-        if let Some(membership) = claimed.membership() {
-            introduction.join(membership);
-        }
+        let me = NodeId(id_of(&claimed).0);
+        let sole = sole_membership(CLUSTER, id_of(&claimed), claimed.directory());
+        let membership = claimed.membership().unwrap_or(&sole);
+        (self.id, introduction.node) = (me, me.0);
+        introduction.join(membership);
+        let founders = membership
+            .members
+            .iter()
+            .map(|it| (it.node_id, it.directory.to_string(), it.node_id.to_string()));
+        let roster = Arc::new(roster_of(&claimed)?.unwrap_or_else(|| Roster::of(founders)));
         let (data_dir, mut journal) =
             self.open(claimed.open(ClusterClaim::AnyOrNew(CLUSTER))?, setting)?;
-        let (me, config) = (node(self.broker), setting.metadata_config(node(self.broker)));
-        let voters: Vec<NodeId> = (0..setting.broker_count).map(node).collect();
-        let copies = if voters.len() == 1 { Copies::One } else { Copies::Several };
+        let (config, kept_in) = (setting.metadata_config(me), data_dir.clone());
+        let copies = if roster.voters == [BrokerId(me.0)] { Copies::One } else { Copies::Several };
         let journaled = journal.partition(METADATA_KEY);
         let past = Past { journaled, corrupt: Vec::new(), copies };
         let write = &mut |record| journal.write_now(record);
@@ -243,17 +261,27 @@ impl Machine {
         let group = GroupParts {
             opened,
             replica: config.replica.clone(),
-            voters: ReplicaSet::new(&voters),
+            keep_roster: KeepRoster(Box::new(move |roster| kept_in.keep_roster(&roster.encode()))),
             publish: Publish(Box::new(move |image| publisher.publish(image))),
-            context: setting.context(BrokerId(me.0)),
+            context: Arc::new(ControllerContext {
+                roster,
+                level: self.level,
+                ..setting.context(BrokerId(me.0))
+            }),
             registration: RegisterBroker {
                 broker: BrokerId(me.0),
                 incarnation,
-                endpoints: vec![Endpoint { listener: Listener::Kafka, host: None, port: 9092 }],
+                endpoints: vec![Endpoint {
+                    listener: Listener::Kafka,
+                    name: None,
+                    host: None,
+                    port: 9092,
+                }],
                 rack: None,
                 start: introduction.incarnation.start,
                 lineage: introduction.lineage.clone(),
-                level: LEVEL,
+                level: self.level,
+                address: None,
             },
             starts: data_dir.starts().clone(),
             new_cluster_id: "simulated".into(),
@@ -272,6 +300,12 @@ impl Machine {
         Ok(())
     }
 
+    /// The disk that it had is gone for ever, and an empty one is in its place.
+    pub(crate) fn give_up_disk(&mut self) {
+        self.former.entry(self.id).or_insert(std::mem::take(&mut self.held));
+        (self.put_aside, self.copy, self.whole_carrier, self.identity) = (None, None, None, None);
+    }
+
     /// What a broker here says of itself.
     pub(crate) fn introduction(&self) -> Option<&Introduction> {
         let running = self.process.as_ref().and_then(Process::introduction);
@@ -287,7 +321,10 @@ impl Machine {
     }
 
     /// What the disk holds of a partition for sure, whether or not the process runs.
-    pub(crate) fn held(&self, key: PartitionKey) -> Held {
+    pub(crate) fn held(&self, id: NodeId, key: PartitionKey) -> Held {
+        if let Some(former) = self.former.get(&id) {
+            return former.get(&key).copied().unwrap_or_default();
+        }
         let process = self.process.as_ref().filter(|_| self.put_aside.is_none());
         let live = process.and_then(|process| held(process, key));
         live.or_else(|| self.held.get(&key).copied()).unwrap_or_default()

@@ -1,7 +1,10 @@
 //! The network between brokers: per directed link delay, loss, repetition, reordering, clogs, cuts.
 
 use super::agenda::Micros;
+use super::process::Packet;
 use super::random::Random;
+use crate::peers::Tunnel;
+use synod_node::messages::ControlMessage;
 
 /// How bad the links are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,8 +33,10 @@ impl Weather {
 /// What a spoiled link loses.
 const SPOILED_LOSS_PERCENT: u64 = 50;
 
-#[derive(Clone, Debug, Default)]
+#[derive(Debug, Default)]
 struct Link {
+    /// Its TLS, if it has been used since it was cut.
+    tunnel: Option<Box<Tunnel>>,
     /// How many faults cut it at the moment.
     cuts: u32,
     /// Nothing arrives before.
@@ -52,7 +57,7 @@ pub(crate) struct Network {
 
 impl Network {
     pub(crate) fn new(count: usize, weather: Weather) -> Network {
-        Network { count, links: vec![Link::default(); count * count], weather }
+        Network { count, links: (0..count * count).map(|_| Link::default()).collect(), weather }
     }
 
     fn link(&mut self, from: usize, to: usize) -> &mut Link {
@@ -84,6 +89,26 @@ impl Network {
         [Some(at), again]
     }
 
+    /// A packet after its way through frames and TLS.
+    pub(crate) fn through_tls(&mut self, from: usize, to: usize, packet: Packet) -> Packet {
+        let dial =
+            || Tunnel::dial(from as u32 + 1, to as u32 + 1).expect("brokers trust each other");
+        let tunnel = self.link(from, to).tunnel.get_or_insert_with(|| Box::new(dial()));
+        let mut send = |messages| tunnel.send(messages).expect("brokers understand each other");
+        match packet {
+            Packet::Heartbeat => packet,
+            Packet::Control(messages) => Packet::Control(send(messages)),
+            Packet::Messages(messages) => {
+                let arrived = send(messages.into_iter().map(ControlMessage::Partition).collect());
+                let arrived = arrived.into_iter().map(|message| match message {
+                    ControlMessage::Partition(message) => message,
+                    other => panic!("{other:?} was not sent"),
+                });
+                Packet::Messages(arrived.collect())
+            }
+        }
+    }
+
     pub(crate) fn is_cut(&self, from: usize, to: usize) -> bool {
         self.links[from * self.count + to].cuts > 0
     }
@@ -95,7 +120,8 @@ impl Network {
 
     pub(crate) fn cut(&mut self, links: &[(usize, usize)]) {
         for (from, to) in links {
-            self.link(*from, *to).cuts += 1;
+            let link = self.link(*from, *to);
+            (link.cuts, link.tunnel) = (link.cuts + 1, None);
         }
     }
 

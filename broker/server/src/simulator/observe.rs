@@ -7,6 +7,7 @@ use synod_paxos::Role;
 use super::compaction::is_compacted;
 use super::groups::is_of_groups;
 use super::invariants::{Invariants, s04_decided_end, s06_prefixes, s21_bounds};
+use super::process::machine_of;
 use super::process::{Begun, node};
 use super::transactions::is_of_transactions;
 use super::violation::{Checked, Violation};
@@ -61,7 +62,8 @@ impl World {
         if !self.machines[broker].storage.is_powered() {
             return Ok(());
         }
-        if durable.log_end == 0 && self.invariants.fold.begins_anew(id, *key) {
+        if durable.log_end == 0 && self.invariants.fold.begins_anew(self.machines[broker].id, *key)
+        {
             // If the broker died before the journal forgot the replica, it takes that for damaged.
             self.invariants.vows.forget(id, *key);
             self.invariants.corruption.forget(id, *key);
@@ -79,6 +81,7 @@ impl World {
 
     /// What a broker made of the metadata log, and which directories that left it, if it is news.
     fn observe_metadata(&mut self, broker: usize) -> Checked {
+        let id = self.machines[broker].id;
         let Some(process) = &mut self.machines[broker].process else { return Ok(()) };
         let image = process.image();
         let seen_end = std::mem::replace(&mut process.observed_end, image.end());
@@ -93,7 +96,7 @@ impl World {
             && let Ok(found) = process.data_dir.partitions()
         {
             let Invariants { deletion, fold, .. } = &mut self.invariants;
-            let is_released = |key| fold.is_released(node(broker), key);
+            let is_released = |key| fold.is_released(id, key);
             deletion.observe_directories(broker, &found, is_released)?;
         }
         self.learn(broker);
@@ -128,7 +131,10 @@ impl World {
         let start = partition.log().start();
         self.trace.note(u64::from(ballot.round) << 32 | decided_end);
         self.invariants.leaders.observe(key, role, ballot)?;
-        if let Some(set) = partition.replica().replica_set().filter(|_| role != Role::Follower) {
+        // Anybody may stand for the metadata group, with whichever voters it knows.
+        let counts =
+            matches!(role, Role::Leader { .. }) || role == Role::Candidate && key != METADATA_KEY;
+        if let Some(set) = partition.replica().replica_set().filter(|_| counts) {
             self.invariants.quorums.observe(key, ballot, set)?;
         }
         if key == METADATA_KEY {
@@ -140,6 +146,8 @@ impl World {
         }
         if let Some(round) = partition.view().leading_round() {
             self.invariants.deleted.check(node(broker), key, round, start)?;
+            let shown = partition.view().last_stable_offset();
+            self.invariants.stable_offset.observe(key, round, shown)?;
         }
         let seen = self.seen.get(&(broker, key)).copied().unwrap_or(0);
         if decided_end <= seen {
@@ -148,7 +156,8 @@ impl World {
         // Before it is ready it may learn of what was decided under earlier ballots.
         let set = partition.replica().replica_set();
         if let (Role::Leader { ready: true, .. }, Some(set)) = (role, set) {
-            let held = |member: synod_paxos::NodeId| self.machines[member.0 as usize - 1].held(key);
+            let held =
+                |member: synod_paxos::NodeId| self.machines[machine_of(member.0)].held(member, key);
             s04_decided_end::check(key, ballot, set, decided_end, held)?;
         }
         self.look_at(broker, key, seen.max(start), decided_end)
@@ -187,7 +196,11 @@ impl World {
                 }
                 if is_compacted(key) {
                     let end = slice.next_offset;
-                    self.invariants.compaction.decided(node(broker), bytes.clone(), end)?;
+                    self.invariants.compaction.entry(key).or_default().decided(
+                        node(broker),
+                        bytes.clone(),
+                        end,
+                    )?;
                 }
                 for header in s06_prefixes::headers(bytes)? {
                     self.invariants.decided(node(broker), key, &header, &mut self.history)?;

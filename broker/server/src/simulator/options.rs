@@ -18,11 +18,17 @@ pub(crate) enum Scale {
 #[derive(Clone, Debug)]
 pub(crate) struct Options {
     pub(crate) broker_count: usize,
+    /// The others join later.
+    pub(crate) founder_count: usize,
+    /// The cluster begins with the version before this one.
+    pub(crate) upgrades: bool,
     pub(crate) partition_count: usize,
     pub(crate) replica_count: usize,
     /// How long faults strike, before everything heals.
     pub(crate) horizon: Micros,
     pub(crate) weather: Weather,
+    /// What brokers send each other becomes frames and passes through TLS.
+    pub(crate) tls: bool,
     pub(crate) load: Load,
     pub(crate) device: Device,
     pub(crate) tuning: Tuning,
@@ -43,6 +49,8 @@ pub(crate) struct Options {
     pub(crate) groups: bool,
     /// Producers write in transactions; with the real controller only.
     pub(crate) transacts: bool,
+    /// Clients use keys, watches and locks, with the real controller.
+    pub(crate) kv: bool,
     /// There is a compacted topic; with the real controller only.
     pub(crate) compacts: bool,
     /// Partitions get other replicas; with the real controller only.
@@ -85,11 +93,14 @@ impl Options {
     pub(crate) fn calm(broker_count: usize, replica_count: usize) -> Options {
         Options {
             broker_count,
+            founder_count: broker_count,
+            upgrades: false,
             // Each broker is to lead something.
             partition_count: 2 * broker_count,
             replica_count,
             horizon: Micros::MAX,
             weather: Weather::FAIR,
+            tls: false,
             load: Load {
                 producer_count: 0,
                 consumer_count: 0,
@@ -112,10 +123,31 @@ impl Options {
             small_log_size: 1 << 20,
             groups: false,
             transacts: false,
+            kv: false,
             compacts: false,
             moves: false,
             passing_topics: false,
             trims: false,
+        }
+    }
+
+    /// The same with brokers that come and go, and the time for that.
+    pub(crate) fn moving(self, seed: u64) -> Options {
+        let mut random = Random::of(seed, 9);
+        let broker_count = self.broker_count + random.pick(&[1, 1, 2, 3]);
+        let replica_count = self.replica_count.min(random.pick(&[2, 3, 3, 7]));
+        let tuning = Tuning {
+            min_in_sync: self.tuning.min_in_sync.min(replica_count as u32),
+            ..self.tuning
+        };
+        Options {
+            broker_count,
+            replica_count,
+            tuning,
+            moves: true,
+            upgrades: random.chance(20),
+            horizon: self.horizon + 2 * SECOND,
+            ..self
         }
     }
 
@@ -136,10 +168,13 @@ impl Options {
         }
         Options {
             broker_count,
+            founder_count: broker_count,
+            upgrades: false,
             partition_count: random.pick(&[1, 1, 2, 3]),
             replica_count,
             horizon,
             weather: weather(&mut random),
+            tls: seed % 17 == 1,
             load: load(&mut random),
             device: device(&mut random),
             tuning: tuning(&mut random, replica_count),
@@ -154,6 +189,7 @@ impl Options {
             small_log_size: random.pick(&[200, 1_000, 5_000, 1 << 20]),
             groups: random.chance(60),
             transacts: false,
+            kv: false,
             compacts: false,
             moves: false,
         }

@@ -33,7 +33,7 @@ use synod_node::transactions::Ended;
 #[derive(Debug)]
 pub(crate) enum Input {
     /// Another broker's packet arrived.
-    Packet(usize, Packet),
+    Packet(Route, Packet),
     Tick,
     /// A job's time is over.
     Job(u64),
@@ -56,6 +56,9 @@ pub(crate) enum Input {
     Departed(NodeId, Incarnation),
 }
 
+/// From which data directory to which.
+pub(crate) type Route = (NodeId, NodeId);
+
 /// What brokers send each other.
 #[derive(Clone, Debug)]
 pub(crate) enum Packet {
@@ -74,8 +77,8 @@ enum Job {
 /// What a turn asks of the world.
 #[derive(Debug, Default)]
 pub(crate) struct Flushed {
-    pub(crate) packets: BTreeMap<usize, Vec<PartitionMessage>>,
-    pub(crate) control: BTreeMap<usize, Vec<ControlMessage>>,
+    pub(crate) packets: BTreeMap<NodeId, Vec<PartitionMessage>>,
+    pub(crate) control: BTreeMap<NodeId, Vec<ControlMessage>>,
     pub(crate) syncs: Vec<u64>,
     pub(crate) background: Vec<u64>,
     pub(crate) journal_began: bool,
@@ -204,7 +207,7 @@ impl Process {
     /// The process has to end.
     pub(crate) fn handle(&mut self, input: Input, now: Now) -> Result<(), PartitionError> {
         match input {
-            Input::Packet(from, packet) => self.handle_packet(node(from), packet, now),
+            Input::Packet((from, _), packet) => self.handle_packet(from, packet, now),
             Input::Tick => {
                 // Far more often than a broker does, so that a run sees what it finds.
                 for _ in 0..=self.shard.replicas().count() / 2 {
@@ -285,6 +288,7 @@ impl Process {
             batch: produce.batch.clone(),
             log_append_time: false,
             verified: None,
+            claim: None,
         };
         let request = AppendRequest {
             items: vec![item],
@@ -393,10 +397,10 @@ impl Process {
             flushed.background.push(self.begin_job(Job::Work(work)));
         }
         for (to, messages) in outputs.messages {
-            flushed.packets.insert(to.0 as usize - 1, messages);
+            flushed.packets.insert(to, messages);
         }
         for (to, message) in outputs.control_messages {
-            flushed.control.entry(to.0 as usize - 1).or_default().push(message);
+            flushed.control.entry(to).or_default().push(message);
         }
         for ControllerRequest { ask, reply } in outputs.requests {
             flushed.requests.push(ask);
@@ -466,4 +470,9 @@ impl Process {
 /// The node of a broker, by its place in the cluster.
 pub(crate) fn node(broker: usize) -> NodeId {
     NodeId(broker as u32 + 1)
+}
+
+/// The place in the cluster of whoever has this id, with whichever disk.
+pub(crate) fn machine_of(id: u32) -> usize {
+    BrokerId(id).number() as usize - 1
 }

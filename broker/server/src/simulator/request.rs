@@ -40,6 +40,7 @@ pub(crate) fn is_definite(error: AppendError) -> bool {
         | AppendError::OutOfOrderSequence
         | AppendError::InvalidProducerEpoch
         | AppendError::NoTransaction
+        | AppendError::Fenced
         | AppendError::Shortage
         | AppendError::Faulty => true,
     }

@@ -32,9 +32,11 @@ pub(crate) struct Run {
     pub(crate) carries: bool,
     /// Producers write in transactions. The real controller appoints leaders then.
     pub(crate) transacts: bool,
+    /// Clients use keys, watches and locks, with the real controller.
+    pub(crate) kv: bool,
     /// There is a compacted topic. The real controller appoints leaders then.
     pub(crate) compacts: bool,
-    /// Replicas move. The real controller appoints leaders then.
+    /// Brokers come and go; replicas and voters move. The real controller appoints leaders then.
     pub(crate) moves: bool,
     pub(crate) printed: bool,
 }
@@ -60,15 +62,31 @@ impl Run {
             governed: false,
             carries: false,
             transacts: false,
+            kv: false,
             compacts: false,
             moves: false,
             printed: false,
         }
     }
 
+    /// What the run is like.
+    pub(crate) fn options(&self) -> Options {
+        let Run { governed, carries, transacts, kv, compacts, moves, .. } = *self;
+        let scripted = ![governed, transacts, kv, compacts, moves].contains(&true);
+        let options = Options {
+            scripted,
+            carries,
+            transacts,
+            kv,
+            compacts,
+            ..Options::draw(self.seed, self.scale)
+        };
+        if moves { options.moving(self.seed) } else { options }
+    }
+
     /// Everything that goes wrong in this run.
     pub(crate) fn faults(&self) -> Vec<Planned> {
-        let all = plan(self.seed, &Options::draw(self.seed, self.scale));
+        let all = plan(self.seed, &self.options());
         match &self.kept {
             None => all,
             Some(kept) => kept.iter().filter_map(|index| all.get(*index).cloned()).collect(),
@@ -130,11 +148,14 @@ impl fmt::Display for Run {
         if self.transacts {
             f.write_str(" --transacts")?;
         }
+        if self.kv {
+            f.write_str(" --kv")?;
+        }
         if self.compacts {
             f.write_str(" --compacts")?;
         }
-        if self.moves {
-            f.write_str(" --moves")?;
+        if !self.moves {
+            f.write_str(" --still")?;
         }
         if let Some(bug) = self.bug {
             write!(f, " --bug {}", bug.name())?;

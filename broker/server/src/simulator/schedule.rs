@@ -10,13 +10,14 @@ use super::agenda::{MS, Micros, SECOND};
 use super::bug::{Bug, Plant};
 use super::controller::Assignment;
 use super::options::Options;
+use super::process::machine_of;
 use super::process::node;
 use super::violation::{Checked, Violation, demand};
 use super::world::{World, is_ready};
 use synod_node::control::METADATA_KEY;
 
 /// Until then the cluster has formed, and everything has come to rest.
-const SETTLED: Micros = 10 * SECOND;
+const AT_REST: Micros = 10 * SECOND;
 
 /// A replica that can lead has to lead after this long.
 const LEADING: Micros = 2 * SECOND;
@@ -134,7 +135,7 @@ impl Schedule {
         let _plant = Plant::new(bug);
         let options = Options::calm(self.broker_count, self.replica_count);
         let mut world = World::of(seed, options, Vec::new(), bug, printed);
-        world.run_until(SETTLED)?;
+        world.run_until(AT_REST)?;
         world.check_leaders()?;
         let before = world.controller.rounds();
         let links = self.links(&world)?;
@@ -143,18 +144,18 @@ impl Schedule {
             world.flap(&links)?;
         } else {
             world.part(&links);
-            world.run_until(SETTLED + LEADING)?;
+            world.run_until(AT_REST + LEADING)?;
             world.check_leaders()?;
-            world.run_until(SETTLED + PARTED / 3 * 2)?;
+            world.run_until(AT_REST + PARTED / 3 * 2)?;
             let quiet = world.controller.rounds();
-            world.run_until(SETTLED + PARTED)?;
+            world.run_until(AT_REST + PARTED)?;
             world.check_leaders()?;
             world.check_quiet(&quiet)?;
             world.network.mend(&links);
         }
         let healed = world.controller.rounds();
         few_rounds(&before, &healed)?;
-        let end = SETTLED + PARTED;
+        let end = AT_REST + PARTED;
         world.trace.say(world.now, format_args!("healed"));
         world.run_until(end + LEADING)?;
         world.check_leaders()?;
@@ -188,10 +189,10 @@ pub(crate) fn calm_hour(seed: u64, broker_count: usize) -> Checked {
     let options = Options::calm(broker_count, broker_count.min(3));
     let mut world = World::of(seed, options, Vec::new(), None, false);
     // As leaders are placed by their number, some may still go to the replicas preferred.
-    world.run_until(SETTLED)?;
+    world.run_until(AT_REST)?;
     world.check_leaders()?;
     let (rounds, controller) = (world.controller.rounds(), world.controller_ballot());
-    world.run_until(SETTLED + 3_600 * SECOND)?;
+    world.run_until(AT_REST + 3_600 * SECOND)?;
     world.check_leaders()?;
     world.check_quiet(&rounds)?;
     demand(NAME_QUIET, world.controller_ballot() == controller, || {
@@ -255,7 +256,7 @@ impl World {
     }
 
     fn controller_broker(&self) -> Option<usize> {
-        self.controller_ballot().map(|ballot| ballot.node.0 as usize - 1)
+        self.controller_ballot().map(|ballot| machine_of(ballot.node.0))
     }
 
     /// Wherever a replica is linked to a majority and to the controller, a replica leads that is
@@ -307,5 +308,5 @@ impl World {
 }
 
 fn voters(assignment: &Assignment) -> impl Iterator<Item = usize> {
-    assignment.voters.iter().map(|voter| voter.0 as usize - 1)
+    assignment.voters.iter().map(|voter| machine_of(voter.0))
 }

@@ -8,13 +8,15 @@ use synod_log::key::PartitionKey;
 use synod_paxos::{NodeId, ReplicaConfig};
 
 use super::bug::Bug;
-use super::compaction::{COMPACTED_TOPIC, is_compacted};
+use super::compaction::{COMPACTED_KEY, COMPACTED_TOPIC, is_compacted};
+use super::kv::{FENCED_TOPIC, LOCK};
 use super::options::Options;
 use super::transactions::Outgoing;
 use synod_node::config::{Config, GroupConfig};
 use synod_node::control::{METADATA_KEY, MetadataConfig};
 use synod_node::groups::{Coordinator, OFFSETS_TOPIC, Shown};
 use synod_node::host::Kind;
+use synod_node::kv::{KV_TOPIC, KvService};
 use synod_node::metadata::{
     BrokerId, ConfigView, ControllerContext, MetadataImage, StaticConfigs, TopicConfig, TopicImage,
 };
@@ -28,8 +30,8 @@ pub(crate) struct Setting {
     pub(crate) config: Arc<Config>,
     topic_config: Arc<TopicConfig>,
     compacted_topic: Arc<TopicConfig>,
+    internal_topic: Arc<TopicConfig>,
     metadata_topic: Arc<TopicConfig>,
-    pub(crate) broker_count: usize,
     tight: bool,
     bug: Option<Bug>,
 }
@@ -43,6 +45,9 @@ impl Setting {
         if options.moves {
             config.broker_replacement_delay = Duration::from_millis(500);
         }
+        config
+            .topic_defaults
+            .insert("min.insync.replicas".into(), options.tuning.min_in_sync.to_string());
         config.storage.carrier_size.0 = u64::from(options.carries);
         let config = Arc::new(config);
         let topic_config = Arc::new(topic_config(&config, options));
@@ -56,8 +61,8 @@ impl Setting {
             metadata_topic: Arc::new(metadata_topic(&config)),
             config,
             topic_config,
+            internal_topic: Arc::new(TopicConfig { is_internal: true, ..compacted_topic.clone() }),
             compacted_topic: Arc::new(compacted_topic),
-            broker_count: options.broker_count,
             tight: options.tuning.tight,
             bug,
         }
@@ -66,7 +71,8 @@ impl Setting {
     pub(crate) fn log_config(&self, key: PartitionKey) -> LogConfig {
         let topic = match key {
             METADATA_KEY => &self.metadata_topic,
-            key if is_compacted(key) => &self.compacted_topic,
+            COMPACTED_KEY => &self.compacted_topic,
+            key if is_compacted(key) => &self.internal_topic,
             _ => &self.topic_config,
         };
         log_config(topic, &self.config)
@@ -87,17 +93,19 @@ impl Setting {
             let outbox = Outbox(Box::new(move |it| ended.push(it)));
             transactions::Coordinator::new(log, Arc::default(), outbox)
         };
+        let serve_keys = |_, log| KvService::new(log, &Default::default(), Arc::default());
         vec![
             Kind::new(OFFSETS_TOPIC, coordinate),
             Kind::new(TRANSACTIONS_TOPIC, coordinate_transactions),
+            Kind::new(KV_TOPIC, serve_keys).with_standbys(),
         ]
     }
 
     /// What the controller on a broker knows besides the metadata.
-    pub(crate) fn context(&self, broker: BrokerId) -> Arc<ControllerContext> {
+    pub(crate) fn context(&self, broker: BrokerId) -> ControllerContext {
         let config = Config { node_id: broker.0, ..Config::clone(&self.config) };
         let context = ControllerContext::new(&config);
-        Arc::new(context.unwrap_or_else(|error| unreachable!("the defaults are valid: {error}")))
+        context.unwrap_or_else(|error| unreachable!("the defaults are valid: {error}"))
     }
 
     /// What the broker itself uses for the metadata group.
@@ -111,9 +119,15 @@ impl Setting {
     /// How partitions behave.
     pub(crate) fn configs(&self, node: NodeId, carries_alone: bool) -> Configs {
         let (others, compacted) = (self.topic_config.clone(), self.compacted_topic.clone());
+        let internal = self.internal_topic.clone();
+        let fenced = Arc::new(TopicConfig { fence_lock: Some(LOCK.into()), ..(*internal).clone() });
         let topic = move |_: &MetadataImage, topic: &TopicImage| {
-            let is_compacted = &*topic.name == COMPACTED_TOPIC;
-            TopicConfig::clone(if is_compacted { &compacted } else { &others })
+            TopicConfig::clone(match &*topic.name {
+                COMPACTED_TOPIC => &compacted,
+                OFFSETS_TOPIC | TRANSACTIONS_TOPIC | KV_TOPIC => &internal,
+                FENCED_TOPIC => &fenced,
+                _ => &others,
+            })
         };
         Configs {
             broker: self.config.clone(),

@@ -9,6 +9,7 @@ use super::agenda::{MS, Micros, SECOND};
 use super::controller::Controller;
 use super::fault::{Fault, StorageFault, around};
 use super::machine::Machine;
+use super::process::machine_of;
 use super::process::{Input, Process, node};
 use super::violation::Checked;
 use super::world::{Event, World};
@@ -117,7 +118,7 @@ impl World {
     fn miss(&mut self, broker: usize, other: usize) {
         let process = self.machines[other].process.as_ref();
         let Some(introduction) = process.and_then(Process::introduction) else { return };
-        let input = Input::Departed(node(other), introduction.incarnation);
+        let input = Input::Departed(self.machines[other].id, introduction.incarnation);
         let at = self.now + self.random.range(MS, 20 * MS);
         self.agenda.add(at, Event::Input { broker, pid: None, input });
     }
@@ -125,7 +126,7 @@ impl World {
     fn cut_leader_off(&mut self, partition: u64, lasts: Micros) {
         let place = partition as usize % self.options.partition_count.max(1);
         let Some((_, assignment)) = self.controller.assignments().nth(place) else { return };
-        let broker = assignment.ballot.node.0 as usize - 1;
+        let broker = machine_of(assignment.ballot.node.0);
         let links = around(self.machines.len(), broker);
         self.network.cut(&links);
         self.network.spoil(&links, self.now + lasts + SECOND);
@@ -148,10 +149,10 @@ impl World {
         };
         let Some(assignment) = self.controller.get(key).cloned() else { return };
         let input = Input::Appoint(key, told.node, told.round);
-        let broker = told.node.0 as usize - 1;
+        let broker = machine_of(told.node.0);
         let at = self.now + self.random.below(10 * MS);
         self.agenda.add(at, Event::Input { broker, pid: None, input });
-        let rival = assignment.ballot.node.0 as usize - 1;
+        let rival = machine_of(assignment.ballot.node.0);
         if rival != broker && told.round == assignment.ballot.round {
             // They do not hear of each other for a while.
             let links = vec![(broker, rival), (rival, broker)];

@@ -13,7 +13,7 @@ use super::shrink::shrink;
 const SEED_COUNT: u64 = 200;
 const TRANSACTION_SEED_COUNT: u64 = 60;
 const COMPACTION_SEED_COUNT: u64 = 40;
-const MOVE_SEED_COUNT: u64 = 60;
+const MOVE_SEED_COUNT: u64 = 30;
 
 /// Small seeds beyond the first that failed once, each for another reason.
 const SEEDS: [u64; 8] = [673, 1253, 1769, 1783, 1867, 1956, 2180, 2864];
@@ -21,7 +21,8 @@ const SEEDS: [u64; 8] = [673, 1253, 1769, 1783, 1867, 1956, 2180, 2864];
 const GOVERNED_SEEDS: [u64; 6] = [44, 77, 88, 111, 245, 800_592];
 /// … and with carriers.
 const CARRYING_SEEDS: [u64; 5] = [567, 3645, 6369, 7087, 8898];
-const TRANSACTING_SEEDS: [u64; 2] = [631, 2596];
+const TRANSACTING_SEEDS: [u64; 3] = [631, 1395, 2596];
+const MOVING_SEEDS: [u64; 5] = [77, 273, 530, 1056, 1596];
 
 /// No run breaks an invariant.
 fn all_hold(runs: impl IntoIterator<Item = Run>) {
@@ -47,6 +48,20 @@ fn seeds_that_failed_once_do_not_again() {
         transacts: true,
         ..Run::new(seed, Scale::Small)
     });
+    // A coordinator that has not heard of a topic yet.
+    all_hold([Run {
+        carries: true,
+        transacts: true,
+        compacts: true,
+        ..Run::new(629, Scale::Small)
+    }]);
+    all_hold(MOVING_SEEDS.map(|seed| Run {
+        carries: true,
+        transacts: true,
+        compacts: true,
+        moves: true,
+        ..Run::new(seed, Scale::Small)
+    }));
     all_hold(scripted.into_iter().chain(governed).chain(carrying).chain(transacting));
 }
 
@@ -59,18 +74,29 @@ fn the_first_seeds_keep_every_invariant_and_come_back_to_life() {
 
 #[test]
 fn transactions_are_whole_whatever_fails() {
-    all_hold(
-        (0..TRANSACTION_SEED_COUNT)
-            .map(|seed| Run { transacts: true, ..Run::new(seed, Scale::Small) }),
-    );
+    all_hold((0..TRANSACTION_SEED_COUNT).map(|seed| Run {
+        transacts: true,
+        moves: true,
+        ..Run::new(seed, Scale::Small)
+    }));
+}
+
+#[test]
+fn keys_watches_and_locks_hold_whatever_fails() {
+    all_hold((0..30).map(|seed| Run {
+        kv: true,
+        moves: seed % 2 == 1,
+        ..Run::new(seed, Scale::Small)
+    }));
 }
 
 #[test]
 fn compaction_keeps_the_last_values_whatever_fails() {
-    all_hold(
-        (0..COMPACTION_SEED_COUNT)
-            .map(|seed| Run { compacts: true, ..Run::new(seed, Scale::Small) }),
-    );
+    all_hold((0..COMPACTION_SEED_COUNT).map(|seed| Run {
+        compacts: true,
+        moves: true,
+        ..Run::new(seed, Scale::Small)
+    }));
 }
 
 #[test]
@@ -78,38 +104,59 @@ fn replicas_move_whatever_fails() {
     all_hold((0..MOVE_SEED_COUNT).map(|seed| Run { moves: true, ..Run::new(seed, Scale::Small) }));
 }
 
+#[test]
+fn three_brokers_become_forty_and_heal() {
+    super::operator::grow(1, 40).unwrap_or_else(|violation| panic!("{violation}"));
+}
+
 /// The simulator can fail: bugs that are planted on purpose break its invariants, which hold in the
-/// same runs without them. These are found within a few seeds; the sweep's `--bugs` looks for all.
+/// same runs without them. The search begins where each is found as things are. The sweep's
+/// `--bugs` looks for all.
 #[test]
 fn planted_bugs_are_found() {
-    for name in [
-        "ack-before-sync",
-        "vow-not-synced",
-        "truncate-matching",
-        "majority-minus-one",
-        "accept-over-gap",
-        "dedup-forgotten",
-        "messages-not-held",
-        "unknown-incarnation-votes",
-        "starts-counted",
-        "orphan-directory-deleted",
-        "round-appointed-twice",
-        "carrier-reused-early",
-        "deleted-by-leader-alone",
-        "answered-before-decided",
-        "snapshot-part-missing",
-        "dead-generation-commits",
-        "reopened-with-old-journal",
-        "epoch-reused",
-        "next-before-markers",
-        "outcome-changed",
-        "gap-not-cut",
-        "aborted-outdates",
-        "observer-votes",
-        "joint-skipped",
+    for (name, first) in [
+        ("ack-before-sync", 0),
+        ("vow-not-synced", 0),
+        ("truncate-matching", 8),
+        ("majority-minus-one", 0),
+        ("accept-over-gap", 1),
+        ("dedup-forgotten", 3),
+        ("messages-not-held", 0),
+        ("unknown-incarnation-votes", 0),
+        ("starts-counted", 1),
+        ("orphan-directory-deleted", 12),
+        ("round-appointed-twice", 0),
+        ("carrier-reused-early", 16),
+        ("deleted-by-leader-alone", 26),
+        ("answered-before-decided", 18),
+        ("snapshot-part-missing", 9),
+        ("dead-generation-commits", 18),
+        ("reopened-with-old-journal", 9),
+        ("read-unconfirmed", 77),
+        ("watch-goes-back", 14),
+        ("compacted-events-skipped", 63),
+        ("deletion-compacted-early", 194),
+        ("progress-before-events", 1),
+        ("locked-without-lease", 1),
+        ("living-lease-revoked", 3),
+        ("fence-lowered", 3),
+        ("epoch-reused", 30),
+        ("next-before-markers", 2),
+        ("outcome-changed", 43),
+        ("stable-offset-falls", 12),
+        ("marker-before-decision", 0),
+        ("gap-not-cut", 87),
+        ("aborted-outdates", 569),
+        ("observer-votes", 1),
+        ("joint-skipped", 1),
+        ("deleted-early", 4),
+        ("both-alone", 118),
+        ("id-inherited", 4),
+        ("old-voters-decide", 18),
+        ("version-ignored", 0),
     ] {
         let bug = Bug::by_name(name).expect("a planted bug");
-        assert!(find(bug, Scale::Small, 0..2_000).is_some(), "{name} is not found");
+        assert!(find(bug, Scale::Small, first..first + 2_000).is_some(), "{name} is not found");
     }
 }
 

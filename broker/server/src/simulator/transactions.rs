@@ -4,18 +4,21 @@
 //!
 //! Requests may take long: then they come in the middle of a later transaction.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::mpsc::{self, TryRecvError};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use synod_log::batch::{Batch, Marker};
+use synod_log::batch::Batch;
 use synod_log::key::PartitionKey;
-use synod_wire::Str;
 use synod_wire::batch::{BatchBuilder, Compression, NewRecord, ProducerStamp};
+use synod_wire::{ErrorCode, Str};
 
 use super::agenda::{MS, Micros, SECOND};
+use super::invariants::s11_transactions;
 use super::process::Input;
+use super::process::machine_of;
 use super::random::Random;
+use super::violation::Checked;
 use super::world::{Event, World, budget_share};
 use synod_node::groups::{TopicPartition, partition_of};
 use synod_node::partition::{
@@ -23,7 +26,8 @@ use synod_node::partition::{
 };
 use synod_node::reply::Reply;
 use synod_node::transactions::{
-    End, Ended, Init, Next, Outcome, Producer, TransactionError, TransactionRequest,
+    End, Ended, Init, Marking, Next, Outcome, Producer, TransactionError, TransactionRequest,
+    check_adding,
 };
 
 /// The topic that has the coordinators' logs.
@@ -102,20 +106,13 @@ struct Forsaken {
     item: AppendItem,
 }
 
-/// A partition of an ended transaction that lacks its marker.
+/// The markers of one transaction on their way.
 #[derive(Debug)]
-struct Unmarked {
-    partition: u32,
-    asked: Option<(Micros, mpsc::Receiver<Vec<AppendOutcome>>)>,
-}
-
-/// What one coordinator has marked.
-#[derive(Debug)]
-pub(crate) struct Marking {
+struct Sending {
     broker: usize,
     pid: u64,
-    ended: Ended,
-    unmarked: Vec<Unmarked>,
+    marking: Marking,
+    asked: BTreeMap<TopicPartition, (Micros, mpsc::Receiver<Vec<AppendOutcome>>)>,
 }
 
 /// How a transaction ended, as its client was told.
@@ -132,7 +129,7 @@ pub(crate) struct Told {
 pub(crate) struct Transactions {
     writers: Vec<Writer>,
     forsaken: Vec<Forsaken>,
-    markings: Vec<Option<Marking>>,
+    markings: Vec<Option<Sending>>,
     pub(crate) told: Vec<Told>,
     /// The batches of each transaction whose client asked for a commit.
     pub(crate) to_commit: BTreeMap<u64, u32>,
@@ -179,7 +176,7 @@ impl Transactions {
     pub(crate) fn unfinished(&self) -> Vec<String> {
         let writers = self.writers.iter().filter(|it| !matches!(it.doing, Doing::Out));
         let writers = writers.map(|it| format!("{}: {:?}", it.id, it.doing));
-        let markings = self.markings.iter().flatten().map(|it| format!("{:?}", it.ended));
+        let markings = self.markings.iter().flatten().map(|it| format!("{:?}", it.marking));
         writers.chain(markings).collect()
     }
 }
@@ -264,6 +261,7 @@ impl World {
                 Ok(Err(error)) if is_final(error) || error == TransactionError::InvalidState => {
                     self.begin_producer(index)
                 }
+                Ok(Err(TransactionError::Concurrent)) => self.end_transaction(index, outcome),
                 _ => {
                     self.transactions.writers[index].connection += 1;
                     // Some clients do not insist.
@@ -345,8 +343,9 @@ impl World {
         let writer = &self.transactions.writers[index];
         let Some(who) = writer.who else { return Doing::Out };
         let partitions = writer.partitions.iter().map(|it| data_partition(*it)).collect();
+        let connection = writer.connection;
         Doing::Adding(self.ask_for_transaction(index, |id, reply| {
-            TransactionRequest::Add(id, who, partitions, reply)
+            TransactionRequest::Add(id, who, partitions, connection, reply)
         }))
     }
 
@@ -375,7 +374,7 @@ impl World {
         let verified = Verified { round, end: view.log_end(), has_own_epoch };
         let partitions = [data_partition(partition)].into();
         let asked = self.ask_for_transaction(index, |id, reply| match has_own_epoch {
-            true => TransactionRequest::Add(id, who, partitions, reply),
+            true => TransactionRequest::Add(id, who, partitions, 0, reply),
             false => TransactionRequest::Verify(id, who, partitions, reply),
         });
         Doing::Verifying(asked, verified)
@@ -390,7 +389,7 @@ impl World {
             base_sequence: writer.sequences[partition as usize],
         };
         let (key, batch) = (data_key(partition), batch(writer.number, stamp));
-        Some(AppendItem { key, batch, log_append_time: false, verified })
+        Some(AppendItem { key, batch, log_append_time: false, verified, claim: None })
     }
 
     fn send_batch(&mut self, index: usize, verified: Option<Verified>) -> Doing {
@@ -453,9 +452,15 @@ impl World {
         let (reply, answer) = Reply::channel();
         self.transactions.writers[index].asked_at = self.now;
         if let Some(broker) = self.leader(key) {
-            let input = Input::Serve(key, Box::new(request(id, reply)));
-            let at = self.now + self.way();
-            let pid = self.pid(broker);
+            let (request, at) = (request(id, reply), self.now + self.way());
+            if let TransactionRequest::Add(_, _, partitions, ..) = &request
+                && let Some(process) = &self.machines[broker].process
+                && let round = process.replica(key).and_then(|it| it.view().leading_round())
+                && check_adding(&process.image(), (key, round), partitions).is_err()
+            {
+                return answer;
+            }
+            let (pid, input) = (self.pid(broker), Input::Serve(key, Box::new(request)));
             self.agenda.add(at, Event::Input { broker, pid, input });
         }
         answer
@@ -469,7 +474,7 @@ impl World {
     }
 
     pub(crate) fn leader(&self, key: PartitionKey) -> Option<usize> {
-        Some(self.controller.get(key)?.ballot.node.0 as usize - 1)
+        Some(machine_of(self.controller.get(key)?.ballot.node.0))
     }
 
     pub(crate) fn append(
@@ -494,67 +499,56 @@ impl World {
     /// A coordinator on a broker has transactions marked.
     pub(crate) fn mark_all(&mut self, broker: usize, pid: u64, all: Vec<Ended>) {
         for ended in all {
-            let partitions = ended.partitions.iter();
-            let unmarked =
-                partitions.map(|it| Unmarked { partition: it.partition as u32, asked: None });
-            let unmarked = unmarked.collect();
+            let (marking, asked) = (Marking::new(ended), BTreeMap::new());
             let number = self.transactions.markings.len();
-            self.transactions.markings.push(Some(Marking { broker, pid, ended, unmarked }));
+            self.transactions.markings.push(Some(Sending { broker, pid, marking, asked }));
             self.agenda.add(self.now, Event::Mark(number));
         }
     }
 
     /// Goes on with the markers of one transaction.
-    pub(crate) fn mark(&mut self, number: usize) {
-        let Some(mut marking) = self.transactions.markings[number].take() else { return };
-        let Marking { broker, pid, ended, unmarked } = &mut marking;
-        let key = PartitionKey { topic: STATE_ID, partition: partition_of(&ended.id, PARTITIONS) };
+    pub(crate) fn mark(&mut self, number: usize) -> Checked {
+        let Some(mut sending) = self.transactions.markings[number].take() else { return Ok(()) };
+        let Sending { broker, pid, marking, asked } = &mut sending;
+        let key =
+            PartitionKey { topic: STATE_ID, partition: partition_of(marking.id(), PARTITIONS) };
         let process = self.machines[*broker].process.as_ref().filter(|it| it.pid == *pid);
-        let view = process.and_then(|process| process.replica(key)).map(|it| it.view().clone());
-        let round = view.and_then(|view| view.leading_round());
-        if round != Some(ended.coordinator_round) {
-            // Whoever coordinates now has it marked.
-            return;
-        }
-        let mut marked = BTreeSet::new();
-        let mut again = Vec::new();
-        unmarked.retain_mut(|it| {
-            let answer = it.asked.as_ref().map(|(at, answer)| (*at, answer.try_recv()));
-            match answer {
-                Some((_, Ok(all))) => match all.first() {
-                    Some(Ok(_) | Err(AppendError::InvalidProducerEpoch)) => {
-                        marked.insert(data_partition(it.partition));
-                        return false;
-                    }
-                    _ => it.asked = None,
-                },
-                Some((at, Err(TryRecvError::Empty))) if self.now < at + PATIENCE => return true,
-                _ => it.asked = None,
+        let Some(process) = process else { return Ok(()) };
+        let coordinator =
+            process.replica(key).filter(|it| marking.is_wanted(it.view().leading_round()));
+        let Some(coordinator) = coordinator else { return Ok(()) };
+        let log = self.invariants.compaction.entry(key).or_default();
+        s11_transactions::check_marking(log, coordinator.decided_end(), marking)?;
+        let mut answers = BTreeMap::new();
+        asked.retain(|partition, (at, answer)| match answer.try_recv() {
+            Ok(all) => {
+                answers.insert(partition.clone(), code_of(all[0]));
+                false
             }
-            again.push(it.partition);
-            true
+            Err(error) => error == TryRecvError::Empty && self.now < *at + PATIENCE,
         });
-        if !marked.is_empty() || ended.partitions.is_empty() {
-            let request = TransactionRequest::Marked(ended.id.clone(), ended.number, marked);
+        if let Some(request) = marking.handle_answers(&process.image(), &answers) {
             let input = Input::Serve(key, Box::new(request));
             let (broker, pid) = (*broker, Some(*pid));
             self.agenda.add(self.now + 100, Event::Input { broker, pid, input });
         }
-        for partition in again {
-            let Some(leader) = self.leader(data_key(partition)) else { continue };
-            let item = marker(&marking.ended, partition);
+        for partition in marking.partitions() {
+            let key = data_key(partition.partition as u32);
+            let leader = self.leader(key).filter(|_| !asked.contains_key(partition));
+            let Some(leader) = leader else { continue };
+            let batch = marking.marker().batch(0);
+            let item =
+                AppendItem { key, batch, log_append_time: false, verified: None, claim: None };
             let (reply, answer) = Reply::channel();
             self.append(leader, item, reply);
-            let unmarked = marking.unmarked.iter_mut().find(|it| it.partition == partition);
-            if let Some(unmarked) = unmarked {
-                unmarked.asked = Some((self.now, answer));
-            }
+            asked.insert(partition.clone(), (self.now, answer));
         }
-        if !marking.unmarked.is_empty() {
-            self.transactions.markings[number] = Some(marking);
+        if !marking.partitions().is_empty() {
+            self.transactions.markings[number] = Some(sending);
             let pause = self.transactions.random.range(MS, 10 * MS);
             self.agenda.add(self.now + pause, Event::Mark(number));
         }
+        Ok(())
     }
 }
 
@@ -573,16 +567,13 @@ fn batch(number: u64, stamp: ProducerStamp) -> Batch {
     Batch::parse(bytes).unwrap_or_else(|error| unreachable!("it was built: {error}")).0
 }
 
-fn marker(ended: &Ended, partition: u32) -> AppendItem {
-    let marker = Marker {
-        producer_id: ended.producer.id,
-        producer_epoch: ended.producer.epoch,
-        is_commit: ended.outcome == Outcome::Commit,
-        coordinator_epoch: ended.coordinator_round as i32,
-        number: ended.number,
-    };
-    let batch = marker.batch(0);
-    AppendItem { key: data_key(partition), batch, log_append_time: false, verified: None }
+/// The answer to a marker as it comes over the wire.
+fn code_of(outcome: AppendOutcome) -> ErrorCode {
+    match outcome {
+        Ok(_) => ErrorCode::NONE,
+        Err(AppendError::InvalidProducerEpoch) => ErrorCode::INVALID_PRODUCER_EPOCH,
+        Err(_) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
+    }
 }
 
 /// Where coordinators on one broker leave what is to be marked.

@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use synod_log::LogError;
 use synod_log::key::PartitionKey;
+use synod_node::control::METADATA_KEY;
+use synod_paxos::NodeId;
 use synod_paxos::{Ballot, Message, Role};
 
 use super::admin::Admin;
@@ -17,9 +19,11 @@ use super::fault::Planned;
 use super::groups::Groups;
 use super::history::History;
 use super::invariants::{Invariants, s15_fold};
+use super::kv::Kv;
 use super::machine::Machine;
 use super::network::Network;
 use super::options::Options;
+use super::process::machine_of;
 use super::process::{Input, Packet, node};
 use super::random::Random;
 use super::request::Answered;
@@ -58,6 +62,7 @@ pub(crate) struct World {
     pub(crate) groups: Groups,
     pub(crate) transactions: Transactions,
     pub(crate) compaction: Compaction,
+    pub(crate) kv: Kv,
     pub(crate) history: History,
     pub(crate) invariants: Invariants,
     pub(crate) faults: Vec<Planned>,
@@ -79,13 +84,7 @@ pub(crate) struct World {
 
 impl World {
     pub(crate) fn new(run: &Run) -> World {
-        let mut options = Options::draw(run.seed, run.scale);
-        options.scripted = ![run.governed, run.transacts, run.compacts, run.moves].contains(&true);
-        options.carries = run.carries;
-        options.transacts = run.transacts;
-        options.compacts = run.compacts;
-        options.moves = run.moves;
-        World::of(run.seed, options, run.faults(), run.bug, run.printed)
+        World::of(run.seed, run.options(), run.faults(), run.bug, run.printed)
     }
 
     /// A run of these options, in which these faults strike.
@@ -110,6 +109,7 @@ impl World {
             groups: Groups::default(),
             transactions: Transactions::new(seed),
             compaction: Compaction::new(seed),
+            kv: Kv::new(seed),
             options,
             setting,
             random,
@@ -144,7 +144,11 @@ impl World {
             self.agenda.add(50 * MS, Event::Administer);
         }
         for broker in 0..count {
-            let at = self.random.below(20 * MS);
+            let at = self.random.below(if broker < self.options.founder_count {
+                20 * MS
+            } else {
+                2 * SECOND
+            });
             self.agenda.add(at, Event::Start { broker });
         }
         for (index, planned) in self.faults.iter().enumerate() {
@@ -181,13 +185,20 @@ impl World {
         let Some((at, event)) = self.agenda.next() else {
             return Err(Violation::new("simulator", "nothing is going to happen"));
         };
+        if self.agenda.len() > 20_000 * self.machines.len() {
+            return Err(Violation::new("liveness", "messages multiply without end"));
+        }
         self.now = at;
         self.event_count += 1;
         self.trace.note(at);
+        self.happen(event)
+    }
+
+    fn happen(&mut self, event: Event) -> Checked {
         match event {
             Event::Input { broker, pid, input } => self.arrive(broker, pid, input),
-            Event::Replay { broker, from, packet } if self.healed_at.is_none() => {
-                self.arrive(broker, None, Input::Packet(from, packet))
+            Event::Replay { broker, route, packet } if self.healed_at.is_none() => {
+                self.arrive(broker, None, Input::Packet(route, packet))
             }
             Event::Replay { .. } => Ok(()),
             Event::Wake { broker } => self.wake(broker),
@@ -237,15 +248,13 @@ impl World {
                 self.transact(writer);
                 Ok(())
             }
-            Event::Mark(number) => {
-                self.mark(number);
-                Ok(())
-            }
+            Event::Mark(number) => self.mark(number),
             Event::SetKeys(writer) => {
                 self.set_keys(writer);
                 Ok(())
             }
             Event::ReadKeys(reader) => self.read_keys(reader),
+            Event::UseKv => self.use_kv(),
             Event::Trim => {
                 self.trim();
                 Ok(())
@@ -254,15 +263,15 @@ impl World {
                 self.heal();
                 Ok(())
             }
-            Event::Settle => self.settle(),
+            Event::CheckLiveness => self.check_liveness(),
         }
     }
 
     // ---- a broker's events -------------------------------------------------------------------
 
     fn arrive(&mut self, broker: usize, pid: Option<u64>, input: Input) -> Checked {
-        if let Input::Packet(from, _) = &input
-            && self.is_refused(*from, broker)
+        if let Input::Packet((from, to), _) = &input
+            && (*to != self.machines[broker].id || self.is_refused(machine_of(from.0), broker))
         {
             return Ok(());
         }
@@ -375,15 +384,23 @@ impl World {
         }
         for (to, messages) in flushed.packets {
             for message in &messages {
-                self.check_sent(broker, to, message.key, &message.message)?;
+                self.check_sent(broker, machine_of(to.0), message.key, &message.message)?;
             }
             self.post(broker, to, Packet::Messages(messages));
         }
         for (to, messages) in flushed.control {
             for message in &messages {
                 if let ControlMessage::Partition(it) = message {
-                    self.check_sent(broker, to, it.key, &it.message)?;
+                    self.check_sent(broker, machine_of(to.0), it.key, &it.message)?;
+                } else if let ControlMessage::Candidacy { prepare, .. } = message {
+                    self.check_sent(
+                        broker,
+                        machine_of(to.0),
+                        METADATA_KEY,
+                        &Message::Prepare(prepare.clone()),
+                    )?;
                 }
+                self.invariants.fold.check_version(message.is_of_growth(), message)?;
             }
             self.post(broker, to, Packet::Control(messages));
         }
@@ -410,6 +427,7 @@ impl World {
         let is_copy = self.machines[broker].put_aside.is_some() && self.are_acquainted(broker, to);
         let Some(process) = &self.machines[broker].process else { return Ok(()) };
         let journaled = process.journal.partition(key);
+        self.invariants.fold.check_version(matches!(message, Message::Learn(_)), message)?;
         let (from, to) = (broker + 1, to + 1);
         self.trace.say(self.now, format_args!("n{from}>n{to} {} {message:?}", named(key)));
         self.trace.note(u64::from(message.ballot().round) << 8 | broker as u64);
@@ -421,16 +439,20 @@ impl World {
     }
 
     /// Gives a packet to the network.
-    pub(crate) fn post(&mut self, from: usize, to: usize, packet: Packet) {
+    pub(crate) fn post(&mut self, from: usize, to: NodeId, mut packet: Packet) {
+        let (route, to) = ((self.machines[from].id, to), machine_of(to.0));
         if !self.are_acquainted(from, to) {
             return;
         }
         let [first, again] = self.network.arrivals(from, to, self.now, &mut self.random);
+        if self.options.tls && first.is_some() {
+            packet = self.network.through_tls(from, to, packet);
+        }
         if let Some(at) = again {
-            self.agenda.add(at, Event::Replay { broker: to, from, packet: packet.clone() });
+            self.agenda.add(at, Event::Replay { broker: to, route, packet: packet.clone() });
         }
         if let Some(at) = first {
-            let input = Input::Packet(from, packet);
+            let input = Input::Packet(route, packet);
             self.agenda.add(at, Event::Input { broker: to, pid: None, input });
         }
     }
@@ -457,7 +479,7 @@ impl World {
             return;
         }
         for to in (0..self.machines.len()).filter(|to| *to != broker) {
-            self.post(broker, to, Packet::Heartbeat);
+            self.post(broker, node(to), Packet::Heartbeat);
         }
     }
 
@@ -489,7 +511,7 @@ impl World {
             let at = self.now + self.random.range(500, 20 * MS);
             let Ballot { round, node } = assignment.ballot;
             let input = Input::Appoint(key, node, round);
-            self.agenda.add(at, Event::Input { broker: voter.0 as usize - 1, pid: None, input });
+            self.agenda.add(at, Event::Input { broker: machine_of(voter.0), pid: None, input });
         }
     }
 
@@ -519,15 +541,15 @@ fn can_lead(
     network: &Network,
     now: Micros,
     assignment: &Assignment,
-    candidate: synod_paxos::NodeId,
+    candidate: NodeId,
 ) -> bool {
     let works = |broker: usize| {
         let machine: &Machine = &machines[broker];
         machine.is_up() && machine.paused_until <= now && machine.put_aside.is_none()
     };
-    let broker = candidate.0 as usize - 1;
-    let reached = |other: synod_paxos::NodeId| {
-        let other = other.0 as usize - 1;
+    let broker = machine_of(candidate.0);
+    let reached = |other: NodeId| {
+        let other = machine_of(other.0);
         works(other) && network.connects(broker, other)
     };
     works(broker) && assignment.set().is_quorum(reached)

@@ -95,11 +95,11 @@ fn commits(run: &mut Run, group: &str, topic: &str) {
 }
 
 fn fetches(run: &mut Run, group: &str, topic: &str) {
-    for version in 1..=8 {
+    for version in 1..=9 {
         let answer = fetch(run, version, group, Some((topic, &[0, 1, 2, 9])));
         run.note(&format!("fetch offsets v{version}"), answer);
     }
-    for version in 2..=8 {
+    for version in 2..=9 {
         run.note(&format!("fetch all offsets v{version}"), fetch(run, version, group, None));
     }
     for (case, group, topic) in [
@@ -107,7 +107,7 @@ fn fetches(run: &mut Run, group: &str, topic: &str) {
         ("unknown topic", group, "zzz"),
         ("no group id", "", topic),
     ] {
-        for version in [1, 7, 8] {
+        for version in [1, 7, 8, 9] {
             let answer = fetch(run, version, group, Some((topic, &[0])));
             run.note(&format!("fetch offsets v{version}, {case}"), answer);
         }
@@ -122,7 +122,7 @@ fn fetches(run: &mut Run, group: &str, topic: &str) {
             .with_topics(Some(vec![topics]))
     });
     let request = OffsetFetchRequest::default().with_groups(groups.into());
-    run.note("fetch offsets of two groups", show_groups(run, &request));
+    run.note("fetch offsets of two groups", show_groups(run, 8, &request));
 }
 
 fn fetch(run: &Run, version: i16, group: &str, of: Option<(&str, &[i32])>) -> Answer<String> {
@@ -136,7 +136,7 @@ fn fetch(run: &Run, version: i16, group: &str, of: Option<(&str, &[i32])>) -> An
         });
         let group = OffsetFetchRequestGroup::default().with_group_id(group_id(group));
         let groups = vec![group.with_topics(topics)];
-        return show_groups(run, &OffsetFetchRequest::default().with_groups(groups));
+        return show_groups(run, version, &OffsetFetchRequest::default().with_groups(groups));
     }
     let topics = of.map(|(topic, partitions)| {
         vec![
@@ -159,8 +159,8 @@ fn fetch(run: &Run, version: i16, group: &str, of: Option<(&str, &[i32])>) -> An
     Ok(format!("{} {topics}", error(answer.error_code)))
 }
 
-pub(super) fn show_groups(run: &Run, request: &OffsetFetchRequest) -> Answer<String> {
-    let answer = run.call(8, request)?;
+pub(super) fn show_groups(run: &Run, version: i16, request: &OffsetFetchRequest) -> Answer<String> {
+    let answer = run.call(version, request)?;
     Ok(list(&answer.groups, |group| {
         let topics = list(&group.topics, |topic| {
             let mut partitions = topic.partitions.clone();

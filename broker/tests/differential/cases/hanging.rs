@@ -7,7 +7,9 @@ use kafka_protocol::messages::write_txn_markers_request::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
 use kafka_protocol::messages::{ProducerId, TopicName};
+use synod_wire::messages::write_txn_markers as own;
 
+use super::topic_ids::{call, code};
 use super::transactions::{self, Who};
 use crate::differential::run::{Run, error, list};
 use crate::support::wire::topic_name;
@@ -31,6 +33,31 @@ pub(crate) fn run(run: &mut Run) {
     }
     transactions::readers(run, &topic, "ended by an administrator");
     describe(run, &topic, who, "that was ended");
+    marks_with_a_version(run);
+}
+
+/// From `transaction.version` 2 on, a marker has a newer epoch than its records.
+fn marks_with_a_version(run: &mut Run) {
+    for (transaction_version, later) in [(0, 0), (1, 0), (2, 1)] {
+        let topic = run.create(&format!("hanging-{transaction_version}"), 1, &[]);
+        let who = transactions::open(run, &topic, &topic);
+        let name = topic.as_str().into();
+        let marker = own::WritableTxnMarker {
+            producer_id: who.0,
+            producer_epoch: who.1 + later,
+            topics: vec![own::WritableTxnMarkerTopic { name, partition_indexes: vec![0] }],
+            transaction_version,
+            ..Default::default()
+        };
+        let request = own::WriteTxnMarkersRequest { markers: vec![marker] };
+        let case = format!("marker v2 of transaction version {transaction_version}");
+        for again in ["", ", again"] {
+            let answer = call(run, 2, &request);
+            let answer = answer.map(|it| code(it.markers[0].topics[0].partitions[0].error_code));
+            run.note(&format!("hanging transaction, {case}{again}"), answer);
+        }
+        describe(run, &topic, who, &format!("with a {case}"));
+    }
 }
 
 fn mark(run: &mut Run, case: &str, who: Who, topic: TopicName, partition: i32) {

@@ -2,6 +2,7 @@
 
 mod alter_configs;
 mod committed;
+mod consoles;
 mod create_topics;
 mod describe;
 mod entrances;
@@ -19,6 +20,7 @@ mod reassign;
 mod stored;
 mod topic_ids;
 mod topics;
+mod transaction_versions;
 mod transactions;
 mod twice;
 
@@ -34,12 +36,14 @@ pub(crate) fn run_all(run: &mut Run) {
     reassign::run(run);
     run_of_leaders(run);
     transactions::run(run);
+    transaction_versions::run(run);
     hanging::run(run);
     groups::run(run);
     committed::run(run);
     topic_ids::run(run);
     twice::run(run);
     entrances::run(run);
+    consoles::run(run);
     frames::run(run);
 }
 

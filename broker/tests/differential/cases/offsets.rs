@@ -10,7 +10,9 @@ use kafka_protocol::messages::list_offsets_request::{
 use kafka_protocol::messages::offset_for_leader_epoch_request::{
     OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
+use synod_wire::messages::list_offsets as own;
 
+use super::topic_ids::{call, code};
 use crate::differential::run::{Answer, Run, error, list};
 use crate::support::batch::{Batch, timestamp};
 use crate::support::wire::{fetch_request, produce_request, topic_name};
@@ -29,6 +31,7 @@ pub(crate) fn run(run: &mut Run) {
         assert_eq!(response.responses[0].partition_responses[0].error_code, 0);
     }
     by_kind(run, &topic);
+    by_tier(run, &topic);
     by_time(run, &topic);
     destinations(run, &topic);
     epochs(run, &topic);
@@ -83,6 +86,23 @@ fn by_kind(run: &mut Run, topic: &str) {
     ] {
         let answer = ask(run, version, topic, at(index, timestamp));
         run.note(&format!("list offsets v{version}, {case}"), answer);
+    }
+}
+
+/// The versions that know of tiered storage, each with all kinds, of a topic that has none.
+fn by_tier(run: &mut Run, topic: &str) {
+    for version in 8..=11 {
+        for timestamp in [LATEST, -4, -5, -6] {
+            let partitions = vec![own::ListOffsetsPartition { timestamp, ..Default::default() }];
+            let topics = vec![own::ListOffsetsTopic { name: topic.into(), partitions }];
+            let request = own::ListOffsetsRequest { replica_id: -1, topics, ..Default::default() };
+            let answer = call(run, version, &request).map(|response| {
+                let it = &response.topics[0].partitions[0];
+                let epoch = if it.leader_epoch >= 0 { " with epoch" } else { "" };
+                format!("{} offset {} time {}{epoch}", code(it.error_code), it.offset, it.timestamp)
+            });
+            run.note(&format!("list offsets v{version}, kind {timestamp}"), answer);
+        }
     }
 }
 

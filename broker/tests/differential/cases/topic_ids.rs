@@ -111,7 +111,7 @@ fn sessions(run: &mut Run, topic: &str, id: Uuid) {
 }
 
 /// Sends a request in a version that only our own messages have.
-fn call<R: Request>(run: &Run, version: i16, request: &R) -> Answer<R::Response> {
+pub(super) fn call<R: Request>(run: &Run, version: i16, request: &R) -> Answer<R::Response> {
     let frame = encode_request(1, None, version, request).expect("an encodable request");
     let mut connection = run.connect();
     connection.send_bytes(&frame.segments().concat()).map_err(Silence::from)?;
@@ -119,7 +119,7 @@ fn call<R: Request>(run: &Run, version: i16, request: &R) -> Answer<R::Response>
     Ok(decode_response::<R>(answer, version).expect("a well-formed response").1)
 }
 
-fn code(code: ErrorCode) -> String {
+pub(super) fn code(code: ErrorCode) -> String {
     error(code.code())
 }
 
@@ -199,6 +199,9 @@ fn committed(run: &Run, group: OffsetFetchRequestGroup, id: Uuid) -> Answer<Stri
 
 /// A topic that is made again is another one.
 fn deleted(run: &mut Run, topic: &str, id: Uuid) {
+    let first = request(&[(id, 0, 0)], LONG_WAIT).with_session_epoch(0);
+    let connection = &mut run.connect();
+    let session = connection.call(BY_ID, &first).session_id;
     let state = DeleteTopicState::default().with_topic_id(id).with_name(None);
     let deletion = DeleteTopicsRequest::default().with_topics(vec![state]).with_timeout_ms(10_000);
     assert_eq!(run.connect().call(6, &deletion).responses[0].error_code, 0, "it is deleted");
@@ -219,6 +222,9 @@ fn deleted(run: &mut Run, topic: &str, id: Uuid) {
     let answer =
         run.call(BY_ID, &request(&[(id, 0, 0)], LONG_WAIT)).map(|response| show(BY_ID, &response));
     run.note("fetch by id, a topic made again", answer);
+    let again = request(&[], LONG_WAIT).with_session_id(session).with_session_epoch(1);
+    let answer = run.ask(connection, BY_ID, &again).map(|response| show(BY_ID, &response));
+    run.note("fetch session by id, a topic made again", answer);
     let mut request = produce_request("", 0, -1, Batch::of(&["a"]).encode());
     request.topic_data[0].topic_id = id;
     let answer = run.call(13, &request).map(|response| produce::show(13, &response));

@@ -64,7 +64,7 @@ pub(super) fn open(run: &Run, id: &str, topic: &str) -> Who {
 }
 
 /// Repeats what clients would repeat, and notes the last answer.
-fn insist(mut ask: impl FnMut() -> Answer<i16>) -> Answer<String> {
+pub(super) fn insist(mut ask: impl FnMut() -> Answer<i16>) -> Answer<String> {
     let deadline = Instant::now() + READ_TIMEOUT;
     loop {
         let code = ask()?;
@@ -83,7 +83,7 @@ fn find(run: &mut Run, id: &str, kind: i8, case: &str) {
     run.note(&format!("transactions, coordinator of {case}"), answer);
 }
 
-fn init(id: &str) -> InitProducerIdRequest {
+pub(super) fn init(id: &str) -> InitProducerIdRequest {
     InitProducerIdRequest::default()
         .with_transactional_id(Some(TransactionalId(text(id))))
         .with_transaction_timeout_ms(60_000)
@@ -91,7 +91,7 @@ fn init(id: &str) -> InitProducerIdRequest {
         .with_producer_epoch(-1)
 }
 
-fn begin(run: &Run, id: &str) -> Who {
+pub(super) fn begin(run: &Run, id: &str) -> Who {
     let mut who = Who(-1, -1);
     let begun = insist(|| {
         run.call(INIT, &init(id)).map(|response| {
@@ -162,7 +162,7 @@ fn add(
     answer.map(|_| shown)
 }
 
-fn end_request(id: &str, Who(producer, epoch): Who, commit: bool) -> EndTxnRequest {
+pub(super) fn end_request(id: &str, Who(producer, epoch): Who, commit: bool) -> EndTxnRequest {
     EndTxnRequest::default()
         .with_transactional_id(TransactionalId(text(id)))
         .with_producer_id(ProducerId(producer))

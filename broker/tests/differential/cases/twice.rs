@@ -224,8 +224,11 @@ fn committed(run: &mut Run, group: &str, topic: &str) {
         ("topic", vec![of(vec![asked(vec![0]), asked(vec![0, 1])])]),
         ("partition", vec![of(vec![asked(vec![0, 0])])]),
     ] {
-        let answer =
-            super::committed::show_groups(run, &OffsetFetchRequest::default().with_groups(groups));
+        let answer = super::committed::show_groups(
+            run,
+            8,
+            &OffsetFetchRequest::default().with_groups(groups),
+        );
         run.note(&format!("twice: fetch offsets v8, the {case}"), answer);
     }
     let partition = OffsetDeleteRequestPartition::default();

@@ -8,12 +8,12 @@ use std::io::{self, Read};
 use serde::Serialize;
 
 use super::ask;
-use super::encoding::text_of_file;
 use super::output::{Failure, all_well, complain, print, warn};
 use super::progress::Progress;
 use super::topic::ApplyArgs;
 use crate::Error;
 use crate::admin::{Admin, ConfigResource};
+use crate::encoding::text_of_file;
 use file::WantedTopic;
 use plan::{Action, Step};
 

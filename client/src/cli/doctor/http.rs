@@ -1,12 +1,14 @@
 //! What a broker says on its HTTP port.
 
+use std::io;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::cli::time;
+use crate::security::{Tls, explain};
 
 /// Most bytes of an answer that are read.
 const MAX_ANSWER_SIZE: u64 = 64 << 10;
@@ -21,28 +23,79 @@ pub(super) struct Page {
     pub(super) skew_ms: Option<(i64, i64)>,
 }
 
-/// Asks for a path, with the connection closed afterwards.
-///
-/// # Errors
-/// Why there is no answer, for people.
-pub(super) async fn get(address: &str, path: &str, within: Duration) -> Result<Page, String> {
-    let asking = async {
-        let mut stream = TcpStream::connect(address).await?;
-        let before = now_ms();
-        let request =
-            format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
-        stream.write_all(request.as_bytes()).await?;
-        let mut answer = Vec::new();
-        stream.take(MAX_ANSWER_SIZE).read_to_end(&mut answer).await?;
-        Ok::<_, std::io::Error>((answer, before, now_ms()))
+/// How the HTTP ports are asked. Nobody tells whether they speak TLS, so both ways are tried.
+pub(super) struct Http {
+    /// Set if TLS is expected.
+    pub(super) tls: Option<Tls>,
+    pub(super) token: Option<String>,
+    pub(super) within: Duration,
+}
+
+impl Http {
+    /// Asks for a path, with the connection closed afterwards.
+    ///
+    /// # Errors
+    /// Why there is no answer, for people.
+    pub(super) async fn get(&self, address: &str, path: &str) -> Result<Page, String> {
+        let late = |_| format!("no answer within {} ms", self.within.as_millis());
+        let asked = timeout(self.within, self.either_way(address, path)).await;
+        let (answer, before) = asked.map_err(late)??;
+        let text = String::from_utf8_lossy(&answer);
+        parse(&text, before, now_ms()).ok_or_else(|| "the answer is not HTTP".into())
+    }
+
+    async fn either_way(&self, address: &str, path: &str) -> Result<(Vec<u8>, i64), String> {
+        let head = format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n");
+        let token = self.token.as_ref().map(|token| format!("Authorization: Bearer {token}\r\n"));
+        let with_token = format!("{head}{}", token.unwrap_or_default());
+        if let Some(tls) = &self.tls {
+            return match fetch(address, Some(tls), &with_token).await {
+                // Where TLS is expected, the token never goes without it.
+                Err(error) => {
+                    let plain = fetch(address, None, &head).await.ok();
+                    plain.filter(|(answer, _)| answer.starts_with(b"HTTP")).ok_or(error)
+                }
+                answer => answer,
+            };
+        }
+        let plain = fetch(address, None, &head).await?;
+        if explain::is_alert(&plain.0) {
+            let tls = Tls::with_system_authorities().map_err(|error| error.to_string())?;
+            fetch(address, Some(&tls), &with_token).await
+        } else if plain.0.starts_with(b"HTTP/1.1 401") {
+            fetch(address, None, &with_token).await
+        } else {
+            Ok(plain)
+        }
+    }
+}
+
+/// The answer to a request with this head, and a time before it was sent.
+async fn fetch(address: &str, tls: Option<&Tls>, head: &str) -> Result<(Vec<u8>, i64), String> {
+    let stream = TcpStream::connect(address).await.map_err(|error| error.to_string())?;
+    let before = now_ms();
+    let answer = match tls {
+        None => exchange(stream, head).await.map_err(|error| error.to_string()),
+        Some(tls) => {
+            let answer = async { exchange(tls.connect(address, stream).await?, head).await };
+            answer.await.map_err(|error| explain::handshake(address, tls, &error).to_string())
+        }
     };
-    let (answer, before, after) = match timeout(within, asking).await {
-        Ok(Ok(answer)) => answer,
-        Ok(Err(error)) => return Err(error.to_string()),
-        Err(_) => return Err(format!("no answer within {} ms", within.as_millis())),
-    };
-    let text = String::from_utf8_lossy(&answer);
-    parse(&text, before, after).ok_or_else(|| "the answer is not HTTP".into())
+    Ok((answer?, before))
+}
+
+async fn exchange(
+    mut stream: impl AsyncRead + AsyncWrite + Unpin,
+    head: &str,
+) -> io::Result<Vec<u8>> {
+    stream.write_all(format!("{head}\r\n").as_bytes()).await?;
+    stream.flush().await?;
+    let mut answer = Vec::new();
+    match stream.take(MAX_ANSWER_SIZE).read_to_end(&mut answer).await {
+        Err(error) if answer.is_empty() => Err(error),
+        // How rudely the connection ends after an answer does not matter.
+        _ => Ok(answer),
+    }
 }
 
 fn parse(text: &str, before: i64, after: i64) -> Option<Page> {

@@ -10,12 +10,14 @@ use clap::Args;
 use futures_util::future::join_all;
 use serde::Serialize;
 
+use super::access::settings::{Source, trusting};
 use super::connect::AdminArgs;
 use super::output::{Failure, print_table};
 use super::survey::{MOST_NAMED, Problem, Survey};
-use crate::Error;
 use crate::admin::{Admin, ClusterDescription, RegisteredBroker};
 use crate::cluster::{Broker, Topic};
+use crate::{ClientConfig, Error};
+use http::Http;
 use probe::{Examined, Reached};
 
 /// Where brokers serve HTTP unless they are told otherwise.
@@ -31,6 +33,12 @@ pub struct DoctorArgs {
     /// that each broker has told the cluster, or 9644
     #[arg(long, value_name = "PORT")]
     pub http_port: Option<u16>,
+    /// The token that the HTTP port wants; with TLS to the brokers it is sent only within TLS
+    #[arg(long, value_name = "FILE", env = "SYNOD_CLIENT_HTTP_TOKEN_FILE", hide_env_values = true)]
+    http_token_file: Option<Source>,
+    /// The authority of the HTTP port's certificate, if --tls-authority does not name it
+    #[arg(long, value_name = "FILE")]
+    http_authority: Option<Source>,
     #[command(flatten)]
     pub(super) admin: AdminArgs,
 }
@@ -63,11 +71,13 @@ struct Diagnosis {
 
 pub(super) async fn run(args: DoctorArgs) -> Result<(), Failure> {
     let mut findings = Vec::new();
-    let reached = dial_given(&args, &mut findings).await?;
+    let config = args.admin.access.client_config(&args.admin.connect)?;
+    let http = http_of(&args, &config).map_err(Failure::Usage)?;
+    let reached = dial_given(&config, &mut findings).await?;
     if let Some(first) = reached.first() {
         let cluster_id = first.cluster_id.as_deref();
         match args.admin.admin().await {
-            Ok(admin) => examine(&args, &admin, cluster_id, &mut findings).await,
+            Ok(admin) => examine(&args, &http, &admin, cluster_id, &mut findings).await,
             Err(Failure::Failed(reason)) => {
                 let subject = "cluster".into();
                 let status = Status::Problem;
@@ -86,14 +96,19 @@ pub(super) async fn run(args: DoctorArgs) -> Result<(), Failure> {
     }
 }
 
+fn http_of(args: &DoctorArgs, config: &ClientConfig) -> Result<Http, String> {
+    let own = args.http_authority.as_ref().map(|it| trusting(Some(it))).transpose()?;
+    let token = args.http_token_file.as_ref().map(Source::secret).transpose()?;
+    Ok(Http { tls: own.or_else(|| config.tls.clone()), token, within: config.connect_timeout })
+}
+
 /// Dials every address that was given. Returns those that answer.
 async fn dial_given(
-    args: &DoctorArgs,
+    config: &ClientConfig,
     findings: &mut Vec<Finding>,
 ) -> Result<Vec<Reached>, Failure> {
-    let config = args.admin.connect.client_config();
     config.validate()?;
-    let dialed = join_all(config.brokers.iter().map(|address| probe::dial(address, &config))).await;
+    let dialed = join_all(config.brokers.iter().map(|address| probe::dial(address, config))).await;
     let mut reached: Vec<Reached> = Vec::new();
     for (address, result) in config.brokers.iter().zip(dialed) {
         let first = reached.first().and_then(|first| first.cluster_id.clone());
@@ -113,6 +128,7 @@ async fn dial_given(
 
 async fn examine(
     args: &DoctorArgs,
+    http: &Http,
     admin: &Admin,
     cluster_id: Option<&str>,
     findings: &mut Vec<Finding>,
@@ -133,7 +149,7 @@ async fn examine(
     let looks = there.iter().map(|broker| {
         let http_port = args.http_port.or_else(|| http_port(&registered, broker.id));
         let http_port = http_port.unwrap_or(USUAL_HTTP_PORT);
-        probe::examine(admin, broker, cluster_id, http_port)
+        probe::examine(admin, broker, cluster_id, http, http_port)
     });
     let mut examined = join_all(looks).await;
     for one in &mut examined {
@@ -220,14 +236,14 @@ fn versions(brokers: &[Broker], examined: &[Examined]) -> Finding {
     cluster_finding("version", status, detail)
 }
 
-/// Topics with two replicas, which are worse off than those with one.
+/// Topics with two replicas, which survive the loss of one but of no second.
 fn pairs(topics: &[Arc<Topic>]) -> Option<Finding> {
     let is_pair = |topic: &&Arc<Topic>| topic.partitions.iter().any(|it| it.replicas.len() == 2);
     let pairs: Vec<&str> = topics.iter().filter(is_pair).map(|topic| &*topic.name).collect();
     let (named, rest) = pairs.split_at(pairs.len().min(MOST_NAMED));
     let more = if rest.is_empty() { String::new() } else { format!(" and {} more", rest.len()) };
     let detail = format!(
-        "with 2 replicas a topic takes no records while either is away: {}{more}",
+        "with 2 replicas records are on one disk only, or refused, while either is away: {}{more}",
         named.join(", ")
     );
     (!pairs.is_empty()).then(|| cluster_finding("pairs", Status::Warning, detail))

@@ -6,9 +6,10 @@ use std::time::Duration;
 use synod_wire::ErrorCode;
 use synod_wire::messages::describe_cluster::DescribeClusterRequest;
 use synod_wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
+use synod_wire::messages::sasl_handshake::SaslHandshakeRequest;
 use tokio::time::Instant;
 
-use super::http;
+use super::http::Http;
 use super::{Finding, Status};
 use crate::admin::{Admin, LogDir};
 use crate::cli::cluster::bytes;
@@ -30,6 +31,8 @@ const FEW_OPEN_FILES: u64 = 16 << 10;
 
 /// DescribeConfigs' number for brokers.
 const BROKER_RESOURCE: i8 = 4;
+
+const NEEDS_TOKEN: &str = "its HTTP port wants a token, or another one (--http-token-file)";
 
 /// What was found about a broker.
 #[derive(Debug, Default)]
@@ -62,9 +65,23 @@ pub(super) async fn dial(address: &str, config: &ClientConfig) -> Result<Reached
     let connection = Connection::open(address, config).await?;
     let took = started.elapsed();
     let described = connection.send(&DescribeClusterRequest::default()).await;
+    if let Err(error @ Error::Disconnected { .. }) = described {
+        return Err(lacking_login(address, config).await.unwrap_or(error));
+    }
     let described = described.ok().filter(|answer| answer.error_code == ErrorCode::NONE);
     let cluster_id = described.map(|answer| answer.cluster_id.to_string());
     Ok(Reached { connection, cluster_id, took })
+}
+
+/// The error, if a port hangs up because it has SASL: asked for no mechanism, it names its own.
+async fn lacking_login(address: &str, config: &ClientConfig) -> Option<Error> {
+    let connection = Connection::open(address, config).await.ok()?;
+    let answer = connection.send(&SaslHandshakeRequest::default()).await.ok()?;
+    let names: Vec<&str> = answer.mechanisms.iter().map(|name| &**name).collect();
+    let reason =
+        format!("this port wants SASL ({}): give --user or --token-file", names.join(", "));
+    (config.sasl.is_none() && answer.error_code == ErrorCode::UNSUPPORTED_SASL_MECHANISM)
+        .then(|| Error::Authentication { address: address.into(), reason: reason.into() })
 }
 
 /// Looks at a broker where the cluster says that it is.
@@ -72,6 +89,7 @@ pub(super) async fn examine(
     admin: &Admin,
     broker: &Broker,
     cluster_id: Option<&str>,
+    http: &Http,
     http_port: u16,
 ) -> Examined {
     let config = admin.cluster().config();
@@ -84,7 +102,7 @@ pub(super) async fn examine(
     let reached = match dial(&address, config).await {
         Ok(reached) => reached,
         Err(error) => {
-            let hint = hint(broker, &config.brokers);
+            let hint = if error.is_distrust() { "" } else { hint(broker, &config.brokers) };
             note("address", Status::Problem, format!("advertises {address}: {error}{hint}"));
             return examined;
         }
@@ -101,21 +119,22 @@ pub(super) async fn examine(
         Err(error) => note("disk", Status::Unknown, error.to_string()),
     }
     let http_address = Broker { port: http_port.into(), ..broker.clone() }.address();
-    match http::get(&http_address, "/readyz", config.connect_timeout).await {
+    match http.get(&http_address, "/readyz").await {
         Ok(page) => {
             match page.status {
                 200 => note("state", Status::Ok, "ready".into()),
+                401 => note("state", Status::Unknown, NEEDS_TOKEN.into()),
                 _ => note("state", Status::Problem, page.body.trim().to_owned()),
             }
             let (status, detail) = clock(page.skew_ms);
             note("clock", status, detail);
         }
         Err(error) => {
-            let detail = format!("nobody at {http_address} (--http-port): {error}");
+            let detail = format!("no answer at {http_address} (--http-port): {error}");
             note("clock", Status::Unknown, detail);
         }
     }
-    if let Ok(page) = http::get(&http_address, "/", config.connect_timeout).await {
+    if let Ok(page) = http.get(&http_address, "/").await {
         if let Some(limit) = open_files(&page.body) {
             let status = if limit < FEW_OPEN_FILES { Status::Warning } else { Status::Ok };
             note("files", status, format!("at most {limit} open, for partitions and connections"));

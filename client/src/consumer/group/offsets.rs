@@ -124,6 +124,15 @@ pub(crate) async fn fetch(
     coordinator: &Coordinator,
     partitions: Option<&[TopicPartition]>,
 ) -> Result<BTreeMap<TopicPartition, CommittedOffset>, Error> {
+    fetch_with(coordinator, partitions, true).await
+}
+
+/// As [`fetch`], which waits for transactions that bring offsets only with `require_stable`.
+pub(crate) async fn fetch_with(
+    coordinator: &Coordinator,
+    partitions: Option<&[TopicPartition]>,
+    require_stable: bool,
+) -> Result<BTreeMap<TopicPartition, CommittedOffset>, Error> {
     let group_id = Str::from(&**coordinator.group());
     let topics = partitions.map(|partitions| by_topic(partitions.iter()));
     let older = topics.as_ref().map(|topics| {
@@ -151,7 +160,7 @@ pub(crate) async fn fetch(
         group_id,
         topics: older,
         groups: vec![group],
-        require_stable: true,
+        require_stable,
         ..OffsetFetchRequest::default()
     };
     let context = format!("group {}", coordinator.group());

@@ -40,7 +40,7 @@ structs! {
         /// What the client may do to the cluster, as bits; `i32::MIN` when not asked for.
         cluster_authorized_operations: i32 => 0.., default i32::MIN;
         /// Synod's own: all brokers that were ever registered, as JSON; only when asked for.
-        synod: Str => 0.., tag 21337;
+        synod: bytes::Bytes => 0.., tag 21337;
     }
 
     /// One broker.

@@ -94,10 +94,10 @@ structs! {
     /// One address.
     struct Listener {
         /// What the address is for.
-        name: Str => 2..;
+        name: Str => 0..;
         /// Name or address to connect to.
-        host: Str => 2..;
+        host: Str => 0..;
         /// Port to connect to.
-        port: u16 => 2..;
+        port: u16 => 0..;
     }
 }

@@ -14,9 +14,12 @@ use crate::{ApiKey, Request};
 
 pub mod add_offsets_to_txn;
 pub mod add_partitions_to_txn;
+pub mod add_raft_voter;
+pub mod alter_client_quotas;
 pub mod alter_configs;
 pub mod alter_partition_reassignments;
 pub mod alter_replica_log_dirs;
+pub mod alter_user_scram_credentials;
 pub mod api_versions;
 pub mod consumer_group_heartbeat;
 pub mod create_acls;
@@ -34,7 +37,9 @@ pub mod describe_groups;
 pub mod describe_log_dirs;
 pub mod describe_producers;
 pub mod describe_quorum;
+pub mod describe_topic_partitions;
 pub mod describe_transactions;
+pub mod describe_user_scram_credentials;
 pub mod elect_leaders;
 pub mod end_txn;
 pub mod fetch;
@@ -54,9 +59,15 @@ pub mod offset_commit;
 pub mod offset_delete;
 pub mod offset_fetch;
 pub mod offset_for_leader_epoch;
+pub mod operate_cluster;
 pub mod produce;
+pub mod remove_raft_voter;
+pub mod sasl_authenticate;
+pub mod sasl_handshake;
 pub mod sync_group;
 pub mod txn_offset_commit;
+pub mod unregister_broker;
+pub mod update_features;
 pub mod write_txn_markers;
 
 /// Calls `$callback! { $($argument)* module::Request, module::Request, … }` with every request
@@ -80,6 +91,7 @@ macro_rules! for_each_request {
             sync_group::SyncGroupRequest,
             describe_groups::DescribeGroupsRequest,
             list_groups::ListGroupsRequest,
+            sasl_handshake::SaslHandshakeRequest,
             api_versions::ApiVersionsRequest,
             create_topics::CreateTopicsRequest,
             delete_topics::DeleteTopicsRequest,
@@ -98,6 +110,7 @@ macro_rules! for_each_request {
             alter_configs::AlterConfigsRequest,
             alter_replica_log_dirs::AlterReplicaLogDirsRequest,
             describe_log_dirs::DescribeLogDirsRequest,
+            sasl_authenticate::SaslAuthenticateRequest,
             create_partitions::CreatePartitionsRequest,
             delete_groups::DeleteGroupsRequest,
             elect_leaders::ElectLeadersRequest,
@@ -106,13 +119,21 @@ macro_rules! for_each_request {
             list_partition_reassignments::ListPartitionReassignmentsRequest,
             offset_delete::OffsetDeleteRequest,
             describe_client_quotas::DescribeClientQuotasRequest,
+            alter_client_quotas::AlterClientQuotasRequest,
+            describe_user_scram_credentials::DescribeUserScramCredentialsRequest,
+            alter_user_scram_credentials::AlterUserScramCredentialsRequest,
             describe_quorum::DescribeQuorumRequest,
+            update_features::UpdateFeaturesRequest,
             describe_cluster::DescribeClusterRequest,
             describe_producers::DescribeProducersRequest,
+            unregister_broker::UnregisterBrokerRequest,
             describe_transactions::DescribeTransactionsRequest,
             list_transactions::ListTransactionsRequest,
             consumer_group_heartbeat::ConsumerGroupHeartbeatRequest,
             list_config_resources::ListConfigResourcesRequest,
+            describe_topic_partitions::DescribeTopicPartitionsRequest,
+            add_raft_voter::AddRaftVoterRequest,
+            remove_raft_voter::RemoveRaftVoterRequest,
         }
     };
 }

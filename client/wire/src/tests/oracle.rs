@@ -39,6 +39,7 @@ fn field_names(text: &str) -> Vec<&str> {
                 | "synod"
                 | "21337"
                 | "is_cordoned"
+                | "ack_when_committed"
                 | "transaction_version"
                 | "enable_2_pc"
                 | "enable_2pc"
@@ -89,7 +90,8 @@ where
 }
 
 /// Versions that theirs lacks. They have the fields of the ones before, or are in `golden`.
-const UNKNOWN_TO_THEIRS: [(ApiKey, i16); 5] = [
+const UNKNOWN_TO_THEIRS: [(ApiKey, i16); 6] = [
+    (ApiKey::ADD_RAFT_VOTER, 1),
     (ApiKey::LIST_OFFSETS, 11),
     (ApiKey::OFFSET_COMMIT, 10),
     (ApiKey::OFFSET_FETCH, 10),
@@ -218,6 +220,7 @@ fn no_api_is_forgotten() {
         (14, 0..=5, Some(4)),
         (15, 0..=6, Some(5)),
         (16, 0..=5, Some(3)),
+        (17, 0..=1, None),
         (18, 0..=4, Some(3)),
         (19, 2..=7, Some(5)),
         (20, 1..=6, Some(4)),
@@ -236,6 +239,7 @@ fn no_api_is_forgotten() {
         (33, 0..=2, Some(2)),
         (34, 1..=2, Some(2)),
         (35, 1..=5, Some(2)),
+        (36, 0..=2, Some(2)),
         (37, 0..=3, Some(2)),
         (42, 0..=2, Some(2)),
         (43, 0..=2, Some(2)),
@@ -244,13 +248,21 @@ fn no_api_is_forgotten() {
         (46, 0..=0, Some(0)),
         (47, 0..=0, None),
         (48, 0..=1, Some(1)),
+        (49, 0..=1, Some(1)),
+        (50, 0..=0, Some(0)),
+        (51, 0..=0, Some(0)),
         (55, 0..=2, Some(0)),
+        (57, 0..=2, Some(0)),
         (60, 0..=2, Some(0)),
         (61, 0..=0, Some(0)),
+        (64, 0..=0, Some(0)),
         (65, 0..=0, Some(0)),
         (66, 0..=2, Some(0)),
         (68, 0..=1, Some(0)),
         (74, 0..=1, Some(0)),
+        (75, 0..=0, Some(0)),
+        (80, 0..=1, Some(0)),
+        (81, 0..=0, Some(0)),
     ];
     let declared: Vec<_> =
         messages::APIS.iter().map(|api| (api.key.0, api.versions.clone(), api.flexible)).collect();
@@ -262,5 +274,9 @@ fn no_api_is_forgotten() {
 fn every_module_is_in_the_table() {
     let source = include_str!("../messages/mod.rs");
     let modules = source.lines().filter(|line| line.starts_with("pub mod ")).count();
-    assert_eq!(modules, messages::APIS.len());
+    assert_eq!(
+        modules,
+        messages::APIS.len() + 1,
+        "all but `operate_cluster`, which is not Kafka's"
+    );
 }

@@ -15,7 +15,7 @@ use crate::jobs::DELETED_EXTENSION;
 use crate::log_error::{Damage, LogError, LogResult};
 use crate::segment::{PREPARE_UNIT, Segment, SegmentExtent};
 use crate::start::StartFile;
-use crate::storage::{File, Storage, find_nonzero, remove_if_there, temporary_path};
+use crate::storage::{File, Storage, find_nonzero, remove_if_there};
 use crate::walk::{Frame, Walker};
 
 /// How far behind a bad frame is wiped.
@@ -45,13 +45,19 @@ pub(super) struct Recovery<'a> {
 impl Recovery<'_> {
     /// Ends what a crash interrupted: segments that are joined in the one before them are removed.
     pub(super) fn drop_joined(&self, found: &mut Found, joined: &Range<u64>) -> LogResult<()> {
-        let first = self.dir.join(file_name(joined.start, LOG_SUFFIX));
-        let unfinished = temporary_path(&first).map_err(LogError::io(&first))?;
-        let is_unfinished = found.leftovers.iter().any(|name| unfinished.ends_with(name));
-        if is_unfinished {
-            return Ok(());
-        }
         let is_inside = |base: u64| joined.start < base && base < joined.end;
+        let first = found.segments.iter().find(|(base, _)| *base == joined.start);
+        let are_left = found.segments.iter().any(|(base, _)| is_inside(*base));
+        let Some(&(base, size)) = first.filter(|_| are_left) else { return Ok(()) };
+        // Only its batches tell whether the new file has taken its place.
+        let segment = Segment::at(self.storage, self.dir, base, self.interval);
+        let file = segment.file().map_err(LogError::io(segment.path()))?;
+        let mut walker = Walker::new(&*file, 0, base, size);
+        while walker.offset() < joined.end {
+            let frame = walker.peek().map_err(LogError::io(segment.path()))?;
+            let Frame::Batch(header) = frame else { return Ok(()) };
+            walker.advance(&header);
+        }
         for (base, _) in found.segments.extract_if(.., |(base, _)| is_inside(*base)) {
             self.remove_segment(base)?;
         }
@@ -151,7 +157,7 @@ impl Recovery<'_> {
             self.segments.push(segment);
         }
         if let Some(last) = self.segments.last() {
-            // An end before the start is left for `settle_start`.
+            // An end before the start is left for `recover_start`.
             if last.end() < self.mark && last.end() >= start {
                 let seen_end =
                     last_sound_end(last, self.mark).map_err(LogError::io(last.path()))?;
@@ -345,8 +351,8 @@ impl Recovery<'_> {
         Ok(())
     }
 
-    /// Settles where the log starts, and that it has a segment to append to.
-    pub(super) fn settle_start(&mut self, start: u64) -> LogResult<u64> {
+    /// Finds where the log starts, and sees that it has a segment to append to.
+    pub(super) fn recover_start(&mut self, start: u64) -> LogResult<u64> {
         let end = self.segments.last().map_or(0, |s| s.end());
         let first = self.segments.first().map_or(start, |s| s.base());
         if first > start {
@@ -390,7 +396,7 @@ impl Recovery<'_> {
     }
 
     /// Makes the history and its file agree with the batches.
-    pub(super) fn settle_epochs(&mut self, start: u64, file: &EpochsFile) -> LogResult<()> {
+    pub(super) fn recover_epochs(&mut self, start: u64, file: &EpochsFile) -> LogResult<()> {
         let end = self.segments.last().map_or(0, |s| s.end());
         let mut changed = self.epochs.truncate(end);
         if !self.epochs_sound {

@@ -35,7 +35,7 @@ fn any_broker_answers_and_its_own_image_shows_it() {
         let ask = world.new_topic(&name, 1, 3);
         let answer = world.ask(asked, ask.clone());
         for _ in 0..3 {
-            world.settle();
+            world.quiesce();
             if let Ok(outcome) = answer.try_recv() {
                 let created = matches!(outcome, Ok(Answer::TopicsCreated(it)) if it[0].is_ok());
                 assert!(created && world.image(asked).topic(&name).is_some());
@@ -106,7 +106,7 @@ fn what_a_dying_controller_may_have_done_is_unknown() {
     let ask = world.new_topic("t", 1, 3);
     world.cut.insert((controller, asked));
     let mut answer = world.ask(asked, ask);
-    world.settle();
+    world.quiesce();
     world.kill(controller);
     world.heal();
     world.pass(100);
@@ -276,11 +276,15 @@ fn a_broker_that_stops_hands_over_first_and_is_not_taken_back() {
 
 #[test]
 fn a_broker_tells_anew_what_it_understands() {
-    let mut world = World::running(3);
+    let mut world = World::of(3);
+    world.level = 0;
+    (1..=3).for_each(|node| world.start(node));
+    world.pass(80);
     let node = others(&world)[0];
     let known = world.image(1).broker(BrokerId(node)).unwrap().clone();
     // As an older controller would have registered it.
     let older = crate::metadata::RegisterBroker {
+        address: None,
         broker: known.id,
         incarnation: known.incarnation,
         endpoints: known.endpoints.to_vec(),
@@ -304,6 +308,7 @@ fn a_copy_of_an_older_start_is_refused_for_good() {
     let victim = others(&world)[0];
     let known = world.image(1).broker(BrokerId(victim)).unwrap().clone();
     let newer = crate::metadata::RegisterBroker {
+        address: None,
         broker: BrokerId(victim),
         incarnation: IncarnationId([0xee; 16]),
         endpoints: Vec::new(),
@@ -334,7 +339,7 @@ fn a_large_request_is_passed_on_and_one_beyond_the_limit_is_refused_for_good() {
     let create = |topics| Ask::CreateTopics(CreateTopics { topics, validate_only: false });
     let topics: Vec<NewTopic> = (0..5000).map(|index| topic(index, Vec::new())).collect();
     let answer = world.ask(other, create(topics));
-    world.settle();
+    world.quiesce();
     match answer.try_recv().unwrap().unwrap() {
         Answer::TopicsCreated(outcomes) => assert!(outcomes.iter().all(Result::is_ok)),
         answer => panic!("{answer:?}"),
@@ -343,4 +348,19 @@ fn a_large_request_is_passed_on_and_one_beyond_the_limit_is_refused_for_good() {
     let huge = vec![("retention.ms".to_owned(), Some("1".repeat(CONTROL_BODY_SIZE)))];
     let answer = world.ask(other, create(vec![topic(5000, huge)]));
     assert_eq!(answer.try_recv().unwrap(), Err(NotDone::TooLarge), "told at once");
+}
+
+#[test]
+fn a_candidate_with_another_roster_gets_no_promise() {
+    use synod_paxos::{Ballot, NodeId, Prepare};
+    let mut world = World::running(3);
+    let ballot = Ballot::new(50, NodeId(2));
+    for (roster, is_promised) in [(1, false), (0, true)] {
+        let accepted_ballot = Ballot::new(0, NodeId(0));
+        let prepare = Prepare { ballot, accepted_ballot, accepted_end: 0, decided_end: 0 };
+        let candidacy = crate::messages::ControlMessage::Candidacy { roster, prepare };
+        world.in_flight.push_back((2, 1, candidacy));
+        world.quiesce();
+        assert_eq!(world.nodes[&1].group.replica().replica().promised() >= ballot, is_promised);
+    }
 }

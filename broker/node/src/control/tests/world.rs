@@ -10,7 +10,7 @@ use synod_log::data_dir::DataDir;
 use synod_log::identity::DirectoryId;
 use synod_log::journal::{JournalRecord, Vow};
 use synod_log::{Log, LogConfig, MemoryStorage, Storage};
-use synod_paxos::{Ballot, Durable, NodeId, ReplicaConfig, ReplicaSet, RoundStart};
+use synod_paxos::{Ballot, Durable, NodeId, ReplicaConfig, RoundStart};
 
 use super::super::{Group, GroupParts, METADATA_KEY, OpenedMetadata, Publish};
 use crate::config::Config;
@@ -18,7 +18,8 @@ use crate::limits::{HEARTBEAT_TICKS, METADATA_CHECK_QUORUM_TICKS, REPLICA_TICK};
 use crate::messages::ControlMessage;
 use crate::metadata::{
     Answer, Ask, BrokerId, ConfigView, ControllerContext, ControllerRequest, IncarnationId, LEVEL,
-    MetadataImage, PartitionImage, RegisterBroker, StaticConfigs, TopicConfig, TopicId, TopicImage,
+    MetadataImage, PartitionImage, RegisterBroker, Roster, StaticConfigs, TopicConfig, TopicId,
+    TopicImage,
     record::{Endpoint, Listener},
     request::{CreateTopics, NewTopic},
 };
@@ -27,6 +28,7 @@ use crate::state_log::NotDone;
 
 /// What a broker's disk holds.
 struct Disk {
+    roster: Arc<Mutex<Option<Arc<Roster>>>>,
     storage: Arc<MemoryStorage>,
     journal: Vec<JournalRecord>,
     starts: u64,
@@ -42,12 +44,14 @@ pub(super) struct Node {
 pub(super) type Answered = mpsc::Receiver<Result<Answer, NotDone>>;
 
 pub(super) struct World {
+    /// The version that controllers know.
+    pub(super) level: u16,
     size: u32,
     disks: BTreeMap<u32, Disk>,
     pub(super) nodes: BTreeMap<u32, Node>,
     /// Directed: nothing of the first reaches the second.
     pub(super) cut: BTreeSet<(u32, u32)>,
-    in_flight: VecDeque<(u32, u32, ControlMessage)>,
+    pub(super) in_flight: VecDeque<(u32, u32, ControlMessage)>,
     /// About half of all requests and answers are lost.
     pub(super) lossy: bool,
     /// This broker's heartbeats are lost, and nothing else.
@@ -70,7 +74,7 @@ impl Disk {
         let storage = Arc::new(MemoryStorage::new(node.into()));
         storage.create_dir(Path::new("/metadata")).unwrap();
         storage.sync_dir(Path::new("/")).unwrap();
-        Disk { storage, journal: Vec::new(), starts: 0 }
+        Disk { storage, journal: Vec::new(), starts: 0, roster: Arc::default() }
     }
 
     /// Opens the log, of which these offsets were found unreadable before.
@@ -121,6 +125,7 @@ impl World {
     /// Brokers 1, 2, … that have not been started.
     pub(super) fn of(size: u32) -> World {
         World {
+            level: crate::metadata::LEVEL,
             size,
             disks: (1..=size).map(|node| (node, Disk::new(node))).collect(),
             nodes: BTreeMap::new(),
@@ -163,23 +168,39 @@ impl World {
             broker_replacement_delay: REPLICA_TICK * self.replacement_ticks,
             ..Config::default()
         };
-        let voters: Vec<NodeId> = (1..=self.size).map(NodeId).collect();
+        let founders =
+            || Arc::new(Roster::of((1..=self.size).map(|id| (id, String::new(), String::new()))));
+        let kept = self.disks[&node].roster.clone();
+        let roster = kept.lock().unwrap().clone().unwrap_or_else(founders);
         let mut incarnation = [0; 16];
         incarnation[..2].copy_from_slice(&[node as u8, start as u8]);
         let group = Group::new(GroupParts {
             opened,
             replica,
-            voters: ReplicaSet::new(&voters),
+            keep_roster: crate::control::KeepRoster(Box::new(move |roster| {
+                *kept.lock().unwrap() = Some(roster.clone());
+                Ok(())
+            })),
             publish: Publish(Box::new(move |image| *published.lock().unwrap() = image)),
-            context: Arc::new(ControllerContext::new(&config).unwrap()),
+            context: Arc::new(ControllerContext {
+                roster,
+                level: self.level,
+                ..ControllerContext::new(&config).unwrap()
+            }),
             registration: RegisterBroker {
                 broker: BrokerId(node),
                 incarnation: IncarnationId(incarnation),
-                endpoints: vec![Endpoint { listener: Listener::Kafka, host: None, port: 9092 }],
+                endpoints: vec![Endpoint {
+                    listener: Listener::Kafka,
+                    name: None,
+                    host: None,
+                    port: 9092,
+                }],
                 rack: None,
                 start,
                 lineage: starts.lineage(),
                 level: LEVEL,
+                address: None,
             },
             starts,
             new_cluster_id: "a cluster".into(),
@@ -232,12 +253,12 @@ impl World {
                 it.group.handle_tick(&mut it.effects).unwrap();
                 self.turn(node);
             }
-            self.settle();
+            self.quiesce();
         }
     }
 
     /// Delivers everything in flight, and what that sets off.
-    pub(super) fn settle(&mut self) {
+    pub(super) fn quiesce(&mut self) {
         let mut steps = 0;
         while let Some((from, to, message)) = self.in_flight.pop_front() {
             steps += 1;
@@ -324,7 +345,7 @@ impl World {
         let node = self.controller().unwrap();
         let ask = self.new_topic(name, partitions, replicas);
         let answer = self.ask(node, ask);
-        self.settle();
+        self.quiesce();
         match answer.try_recv().unwrap().unwrap() {
             Answer::TopicsCreated(outcomes) => assert!(outcomes[0].is_ok(), "{outcomes:?}"),
             other => panic!("{other:?}"),

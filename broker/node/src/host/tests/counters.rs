@@ -8,8 +8,8 @@ use bytes::Bytes;
 
 use crate::host::Kind;
 use crate::state_log::{
-    EncodedRecord, NotDone, Now, Parts, Request, Service, StateError, StateLog, StateMachine,
-    TopicService, Unserved,
+    EncodedRecord, NotDone, Now, Parts, Request, Restate, Service, StateError, StateLog,
+    StateMachine, TopicService, Unserved,
 };
 
 /// The counters, by name; a record says what one has come to.
@@ -18,7 +18,6 @@ pub(super) struct Counters(pub(super) BTreeMap<String, u64>);
 
 impl StateMachine for Counters {
     type Record = (String, u64);
-    type Part = String;
 
     fn apply(&mut self, _: u64, (name, count): &Self::Record) -> Result<(), StateError> {
         self.0.insert(name.clone(), *count);
@@ -37,12 +36,10 @@ impl StateMachine for Counters {
         Ok((text(&record.key)?, text(&record.value)?.parse()?))
     }
 
-    fn parts(&self) -> Parts<String> {
-        Box::new(self.0.clone().into_keys())
-    }
-
-    fn restate(&self, name: &String) -> Vec<Self::Record> {
-        self.0.get(name).map(|count| (name.clone(), *count)).into_iter().collect()
+    fn parts(&self) -> Option<Parts<Self>> {
+        Some(Box::new(self.0.clone().into_keys().map(|name| -> Restate<Self> {
+            Box::new(move |now| now.0.get(&name).map(|count| (name, *count)).into_iter().collect())
+        })))
     }
 }
 

@@ -139,6 +139,9 @@ fn replication_factor(
 ) -> Result<usize, AdminError> {
     let refused = |message: String| AdminError::new(Kind::InvalidReplicationFactor, message);
     let factor = match topic.replication_factor {
+        None if broker_count >= 3 => {
+            context.replication_factor.max(context.grown_replication_factor).into()
+        }
         None => usize::from(context.replication_factor),
         Some(factor) => {
             usize::try_from(factor).ok().filter(|factor| *factor > 0).ok_or_else(|| {
@@ -268,7 +271,7 @@ pub(super) fn check_replica_set(
     }
     let mut set = Vec::new();
     for id in brokers {
-        let known = BrokerId::from_wire(*id).filter(|id| image.broker(*id).is_some());
+        let known = image.numbered(*id);
         let broker = known.ok_or_else(|| {
             refused(format!(
                 "The manual partition assignment includes broker {id}, but no such broker is \

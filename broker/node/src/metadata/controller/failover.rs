@@ -36,8 +36,7 @@ pub fn failover(
     pacing: &Pacing,
     resignations: &Resignations,
 ) -> Vec<MetadataRecord> {
-    let brokers: Vec<BrokerId> = image.brokers().map(|broker| broker.id).collect();
-    if !connectivity.is_informed(&brokers) {
+    if !connectivity.is_informed(&image.voters()) {
         // It is this controller that is lost, or was a moment ago. What it sees of the others is
         // too little to judge.
         return Vec::new();
@@ -48,7 +47,10 @@ pub fn failover(
         let applied = ahead.apply(ahead.end(), record);
         assert!(applied.is_ok(), "brokers come and go as the image says: {applied:?}");
     }
-    let suspects = suspects(&ahead, connectivity);
+    let mut suspects = suspects(&ahead, connectivity);
+    // The released stay so for ever, and lead nothing as a rule.
+    let looks_at_all = connectivity.tick().is_multiple_of(PATIENCE_TICKS);
+    suspects.retain(|broker, _| looks_at_all || !ahead.is_released(*broker));
     if suspects.is_empty() && resignations.is_empty() {
         return records;
     }
@@ -142,14 +144,18 @@ pub(super) fn suspects(
     };
     let there: BTreeSet<BrokerId> =
         image.brokers().filter(is_there).map(|broker| broker.id).collect();
-    let mut suspects = BTreeMap::new();
+    let hubs: BTreeSet<BrokerId> =
+        there.iter().copied().filter(|it| connectivity.is_hub(*it)).collect();
+    let released = image.roster().into_iter().flat_map(|roster| &roster.released);
+    let mut suspects: BTreeMap<_, _> = released.map(|id| (*id, Suspect::Lost)).collect();
     for broker in image.brokers() {
         let linked = |other: &BrokerId| connectivity.is_linked(broker.id, *other);
+        let there = if hubs.contains(&broker.id) { &there } else { &hubs };
         if broker.lost {
             suspects.insert(broker.id, Suspect::Lost);
         } else if let Some(end) = connectivity.detached_end(broker) {
             suspects.insert(broker.id, Suspect::Detached { end });
-        } else if connectivity.is_settled(broker.id) && !there.iter().all(linked) {
+        } else if connectivity.is_reliable(broker.id) && !there.iter().all(linked) {
             suspects.insert(broker.id, Suspect::Unlinked);
         }
     }

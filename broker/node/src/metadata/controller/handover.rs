@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::leadership::Leadership;
+use crate::metadata::BrokerId;
 use crate::metadata::{
     MetadataImage, MetadataRecord,
     connectivity::Connectivity,
@@ -27,6 +28,7 @@ pub fn return_leadership(
         if known.leader == request.broker
             && known.round == *round
             && preferred != known.leader
+            && !image.is_in_maintenance(preferred)
             && connectivity.is_calm(preferred, &known.replicas)
             && leadership.can_lead(preferred, &known.replicas)
         {
@@ -49,27 +51,28 @@ pub fn shut_down(
             format!("this incarnation of broker {broker} is not the one that is registered");
         return (Vec::new(), Err(AdminError::new(Kind::StaleIncarnation, message)));
     };
-    let mut leadership = Leadership::new(image, connectivity);
-    leadership.exclude(broker);
-    let mut records = Vec::new();
-    for topic in image.topics() {
-        for (index, partition) in (0u32..).zip(&topic.partitions) {
-            if partition.leader == broker
-                && let Some(successor) = leadership.choose(&partition.replicas, Some(broker))
-            {
-                records.extend(leadership.appoint(
-                    topic.id.partition(index),
-                    partition,
-                    successor,
-                    0,
-                ));
-            }
-        }
-    }
+    let mut records = relieve(image, broker, connectivity);
     if !known.lost {
         records.push(MetadataRecord::BrokerLost { broker, incarnation });
     }
     (records, Ok(()))
+}
+
+/// Appoints others wherever a broker leads and another can.
+pub fn relieve(
+    image: &MetadataImage,
+    broker: BrokerId,
+    connectivity: &Connectivity,
+) -> Vec<MetadataRecord> {
+    let mut leadership = Leadership::new(image, connectivity);
+    let is_resting = |other| image.is_in_maintenance(other) && image.is_in_maintenance(broker);
+    let led = image.partitions().filter(|(_, partition)| partition.leader == broker);
+    led.filter_map(|(key, partition)| {
+        let successor =
+            leadership.choose_among(&partition.replicas, |it| it != broker && !is_resting(it))?;
+        leadership.appoint(key, partition, successor, 0)
+    })
+    .collect()
 }
 
 /// Moves leaders on an operator's request: to the preferred replicas, or, where the leader cannot

@@ -13,6 +13,7 @@ use crate::planted::{PlantedBug, is_planted};
 /// Chooses leaders, one partition after the other, counting what it has chosen.
 #[derive(Debug)]
 pub(super) struct Leadership<'a> {
+    image: &'a MetadataImage,
     connectivity: &'a Connectivity,
     /// Brokers that are registered, heard and neither lost nor leaving.
     able: BTreeSet<BrokerId>,
@@ -28,12 +29,7 @@ impl<'a> Leadership<'a> {
         for partition in image.topics().flat_map(|topic| &topic.partitions) {
             *counts.entry(partition.leader).or_default() += 1;
         }
-        Self { connectivity, able, counts }
-    }
-
-    /// Rules a broker out.
-    pub(super) fn exclude(&mut self, broker: BrokerId) {
-        self.able.remove(&broker);
+        Self { image, connectivity, able, counts }
     }
 
     /// Whether `broker` could lead these replicas: it is there and linked to a majority of them.
@@ -68,7 +64,11 @@ impl<'a> Leadership<'a> {
         // Of several minima `min_by_key` takes the first: the replicas' order decides.
         let load = |broker: BrokerId| self.counts.get(&broker).copied().unwrap_or_default();
         let is_new = |broker| self.connectivity.steady_ticks(broker) < CALM_TICKS;
-        replicas.iter().filter(fit).min_by_key(|it| (is_new(**it), load(**it))).copied()
+        replicas
+            .iter()
+            .filter(fit)
+            .min_by_key(|it| (self.image.is_in_maintenance(**it), is_new(**it), load(**it)))
+            .copied()
     }
 
     /// The record that appoints `leader`, in a round above the last one and above `promised`. Once

@@ -1,5 +1,8 @@
 //! The beginnings of things: clusters, controllers, brokers, blocks of producer ids.
 
+use super::ControllerContext;
+use crate::metadata::GROWTH_LEVEL;
+use crate::metadata::roster::Member;
 use crate::metadata::{
     BrokerId, MetadataImage, MetadataRecord,
     error::{AdminError, AdminErrorKind as Kind},
@@ -8,20 +11,40 @@ use crate::metadata::{
 };
 use crate::planted::{PlantedBug, is_planted};
 
+/// Far more producer ids than the lost end of a metadata log has handed out.
+const SKIPPED_PRODUCER_IDS: u32 = 1 << 30;
+
 type Answer<T> = (Vec<MetadataRecord>, Result<T, AdminError>);
 
 /// The first record of a controller's round, after the cluster's very first one if need be.
-pub fn begin_control(image: &MetadataImage, request: &BeginControl) -> Answer<()> {
+pub fn begin_control(
+    image: &MetadataImage,
+    request: &BeginControl,
+    context: &ControllerContext,
+) -> Answer<()> {
     if image.controller_round().is_some_and(|round| round >= request.round) {
         let message = "the metadata group is in this round or a newer one already";
         return (Vec::new(), Err(AdminError::new(Kind::NotController, message)));
     }
     let mut records = Vec::new();
     if image.cluster_id().is_none() {
-        records.push(MetadataRecord::ClusterFormed { cluster_id: request.new_cluster_id.clone() });
+        let version = if context.level >= GROWTH_LEVEL { context.level } else { 0 };
+        records.push(MetadataRecord::ClusterFormed {
+            cluster_id: request.new_cluster_id.clone(),
+            version,
+        });
     }
     let (broker, round) = (request.broker, request.round);
     records.push(MetadataRecord::ControllerElected { broker, round });
+    let (roster, logged) = (&context.roster, image.roster().map(|it| it.version));
+    // Only an operator makes a roster that the log does not have: the log's end may be lost.
+    let is_recovered = roster.version > logged.unwrap_or(0);
+    if is_recovered || logged.is_none() && !roster.is_small() {
+        records.push(MetadataRecord::RosterChanged { roster: roster.clone() });
+    }
+    if is_recovered {
+        records.extend(allocate_producer_ids(image, broker, SKIPPED_PRODUCER_IDS).0);
+    }
     (records, Ok(()))
 }
 
@@ -36,6 +59,17 @@ pub fn register_broker(image: &MetadataImage, request: &RegisterBroker) -> Answe
         return (Vec::new(), Err(AdminError::new(Kind::InvalidRequest, message)));
     }
     let broker = request.broker;
+    if image.is_released(broker) {
+        return (Vec::new(), Err(AdminError::released(broker)));
+    }
+    if request.level < image.least_level() {
+        let message = format!(
+            "the cluster has version {}, this broker knows {}: upgrade it",
+            image.version(),
+            request.level
+        );
+        return (Vec::new(), Err(AdminError::new(Kind::StaleIncarnation, message)));
+    }
     let is_of_copy = |known: &BrokerImage| {
         let counted = is_planted(PlantedBug::StartsCounted) && known.start < request.start;
         known.incarnation != request.incarnation
@@ -63,6 +97,13 @@ pub fn register_broker(image: &MetadataImage, request: &RegisterBroker) -> Answe
         && image.topics().flat_map(|topic| &topic.partitions).any(|p| p.leader == broker)
     {
         records.push(MetadataRecord::LeadershipRenewed { broker });
+    }
+    if let (Some(roster), Some(address)) = (image.roster(), request.address.clone())
+        && let Some(member) = roster.member(broker).filter(|it| it.address != address)
+    {
+        let mut roster = roster.next();
+        roster.put(Member { address, ..member.clone() });
+        records.push(roster.into());
     }
     (records, Ok(()))
 }

@@ -1,10 +1,13 @@
 //! Changing which brokers have a partition's replicas.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use synod_log::key::PartitionKey;
 use synod_paxos::MAX_VOTERS;
 
+use super::APPOINTMENTS_PER_BATCH;
 use super::leadership::{Leadership, next_round};
+use crate::metadata::plan::{Move, hindrance};
 use crate::metadata::{
     BrokerId, MetadataImage, MetadataRecord, PartitionImage, ReplicaChange, TopicId,
     connectivity::Connectivity,
@@ -13,6 +16,9 @@ use crate::metadata::{
     replica_change::without,
     request::{AdvanceReplicas, ChangeReplicas, LedPartition, NewReplicas, Outcomes},
 };
+
+/// Partitions that the controller has one broker take at a time. It copies a few of them at once.
+const MOVES_PER_BROKER: usize = 64;
 
 /// Begins changes of replicas, gives them another aim, or takes them back.
 pub fn change_replicas(
@@ -48,18 +54,14 @@ fn change(
         let message = "Replicas can move when all registered brokers run a version that knows how.";
         return Err(AdminError::new(Kind::InvalidRequest, message));
     }
-    // Before the last step the replicas of before may do without the new ones at any time.
-    let present = match known.change.as_deref() {
-        Some(ReplicaChange::Joint(before)) => before,
-        _ => &*known.replicas,
-    };
+    let present = known.origin();
     let target = match &item.replicas {
         Some(target) => checked(image, target)?,
-        None if known.adding().is_empty() && known.removing().is_empty() => {
+        None if known.reassignment().is_none() => {
             let message = "No partition reassignment is in progress.";
             return Err(AdminError::new(Kind::NoReassignment, message));
         }
-        None => present.to_vec(),
+        None => present.clone(),
     };
     if target == known.target() {
         return Ok(None);
@@ -72,15 +74,61 @@ fn change(
         );
         return Err(AdminError::new(Kind::InvalidReplicationFactor, message));
     }
+    aim(leadership, topic.id.partition(index), known, target).map(Some).ok_or_else(|| {
+        AdminError::new(Kind::EligibleLeadersNotAvailable, "No replica can lead at present.")
+    })
+}
+
+/// The first step towards other replicas. Before the last step of a change, the replicas of before
+/// may do without the new ones at any time.
+pub(super) fn aim(
+    leadership: &Leadership<'_>,
+    key: PartitionKey,
+    known: &PartitionImage,
+    target: Vec<BrokerId>,
+) -> Option<MetadataRecord> {
+    let present = known.established();
     let is_same_set = target.len() == present.len() && without(&target, present).is_empty();
     let (replicas, change) = match is_same_set {
         // Only their order is new, or nothing. Whoever was to come has no vote any more.
         true => (target, ReplicaChange::Leaving(known.adding())),
         false => (present.to_vec(), ReplicaChange::Copying(target)),
     };
-    step(leadership, topic.id, index, known, replicas, change).map(Some).ok_or_else(|| {
-        AdminError::new(Kind::EligibleLeadersNotAvailable, "No replica can lead at present.")
-    })
+    step(leadership, key, known, replicas, change)
+}
+
+/// Begins planned moves as far as their brokers have room, and takes them out of the plan together
+/// with those that are outdated.
+pub fn begin_moves(
+    image: &MetadataImage,
+    connectivity: &Connectivity,
+    plan: &mut Vec<Move>,
+) -> Vec<MetadataRecord> {
+    let leadership = Leadership::new(image, connectivity);
+    let mut busy = BTreeMap::<BrokerId, usize>::new();
+    let running = image
+        .partitions()
+        .filter(|(_, it)| it.change.is_some() && hindrance(image, it, it.target()).is_none());
+    running
+        .flat_map(|(_, it)| it.adding())
+        .for_each(|broker| *busy.entry(broker).or_default() += 1);
+    let mut records = Vec::new();
+    plan.retain(|Move { key, from, to, stuck }| {
+        let Some(known) = image.partition(TopicId::of(*key), key.partition) else { return false };
+        let is_ending = !matches!(known.change.as_deref(), None | Some(ReplicaChange::Copying(_)));
+        if stuck.is_some() || known.target() != from || is_ending {
+            return false;
+        }
+        let taker = *to.iter().find(|it| !from.contains(it)).unwrap_or(&to[0]);
+        let count = busy.entry(taker).or_default();
+        *count += 1;
+        let waits = *count > MOVES_PER_BROKER || records.len() >= APPOINTMENTS_PER_BATCH;
+        if !waits {
+            records.extend(aim(&leadership, *key, known, to.clone()));
+        }
+        waits
+    });
+    records
 }
 
 /// A replica set that somebody wants.
@@ -88,8 +136,7 @@ fn checked(image: &MetadataImage, target: &[i32]) -> Result<Vec<BrokerId>, Admin
     let refused = |message: String| Err(AdminError::new(Kind::InvalidReplicaAssignment, message));
     let mut checked = Vec::with_capacity(target.len().min(MAX_VOTERS));
     for id in target {
-        let broker = BrokerId::from_wire(*id).filter(|broker| image.broker(*broker).is_some());
-        let Some(broker) = broker else {
+        let Some(broker) = image.numbered(*id) else {
             return refused(format!("Broker {id} is not registered."));
         };
         if checked.contains(&broker) {
@@ -122,6 +169,8 @@ pub fn advance_replicas(
         }
         let next = match known.change.as_deref() {
             None => continue,
+            // The leader spoke before they were lost, or given up.
+            Some(_) if !image.has_live_majority(known.target()) => continue,
             Some(ReplicaChange::Copying(target)) => {
                 Some((target.clone(), ReplicaChange::Joint(known.replicas.to_vec())))
             }
@@ -134,7 +183,7 @@ pub fn advance_replicas(
         let (topic, partition) = (*topic, *partition);
         records.extend(match next {
             Some((replicas, change)) => {
-                step(&leadership, topic, partition, known, replicas, change)
+                step(&leadership, topic.partition(partition), known, replicas, change)
             }
             None => Some(MetadataRecord::ReplicasSettled { topic, partition }),
         });
@@ -145,8 +194,7 @@ pub fn advance_replicas(
 /// The record of a step, with a leader among those that vote from then on. `None`: none can lead.
 pub(super) fn step(
     leadership: &Leadership<'_>,
-    topic: TopicId,
-    partition: u32,
+    key: PartitionKey,
     known: &PartitionImage,
     replicas: Vec<BrokerId>,
     change: ReplicaChange,
@@ -154,5 +202,15 @@ pub(super) fn step(
     let stays = Some(known.leader).filter(|leader| replicas.contains(leader));
     let leader = stays.or_else(|| leadership.choose(&replicas, None))?;
     let round = next_round(known, 0)?;
-    Some(MetadataRecord::ReplicasChanged { topic, partition, leader, round, replicas, change })
+    let absent = known.absent.filter(|_| !matches!(change, ReplicaChange::Leaving(_)));
+    let (topic, partition) = (TopicId::of(key), key.partition);
+    Some(MetadataRecord::ReplicasChanged {
+        topic,
+        partition,
+        leader,
+        round,
+        replicas,
+        change,
+        absent,
+    })
 }

@@ -30,11 +30,12 @@ pub(super) struct Cluster {
 impl Cluster {
     /// A formed cluster of brokers 1, 2, ….
     pub(super) fn of(brokers: u32) -> Self {
-        let context = ControllerContext::new(&Config::default()).unwrap();
+        let config = Config { chosen: vec!["default_replication_factor"], ..Config::default() };
+        let context = ControllerContext::new(&config).unwrap();
         let records = Vec::new();
         let mut cluster = Self { image: MetadataImage::default(), context, records, next_id: 0 };
         cluster.take(vec![
-            MetadataRecord::ClusterFormed { cluster_id: "test".into() },
+            MetadataRecord::ClusterFormed { cluster_id: "test".into(), version: 0 },
             MetadataRecord::ControllerElected { broker: BrokerId(1), round: 1 },
         ]);
         for broker in 1..=brokers {
@@ -83,11 +84,12 @@ pub(super) fn registration(broker: u32, incarnation: u8) -> RegisterBroker {
     RegisterBroker {
         broker: BrokerId(broker),
         incarnation: IncarnationId([incarnation; 16]),
-        endpoints: vec![Endpoint { listener: Listener::Kafka, host: None, port: 9092 }],
+        endpoints: vec![Endpoint { listener: Listener::Kafka, name: None, host: None, port: 9092 }],
         rack: None,
         start: 0,
         lineage: Lineage::NEW,
         level: LEVEL,
+        address: None,
     }
 }
 

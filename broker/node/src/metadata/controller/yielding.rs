@@ -10,11 +10,14 @@ use crate::metadata::{BrokerId, MetadataImage, connectivity::Connectivity, image
 /// The controller then lets others stand for election. Whoever wins sees for itself.
 #[must_use]
 pub fn should_yield(image: &MetadataImage, connectivity: &Connectivity) -> bool {
-    let brokers: Vec<BrokerId> = image.brokers().map(|broker| broker.id).collect();
+    let brokers = image.voters();
     let is_better = |other: BrokerId, replica: BrokerId| {
         connectivity.is_linked(other, replica) && connectivity.reaches_majority(other, &brokers)
     };
-    let up = image.brokers().filter(|it| connectivity.is_up(it)).map(|it| it.id);
+    let up = image
+        .brokers()
+        .filter(|it| connectivity.is_up(it) && brokers.contains(&it.id))
+        .map(|it| it.id);
     let up: Vec<BrokerId> = up.collect();
     let detached = image.brokers().filter(|it| connectivity.detached_end(it).is_some());
     let detached: Vec<BrokerId> = detached.map(|broker| broker.id).collect();

@@ -1,6 +1,7 @@
 //! What the fold refuses, and that a refusal changes nothing.
 
 use super::*;
+use crate::metadata::IncarnationId;
 
 const T: TopicId = TopicId::from_bytes([1; 16]);
 const ABSENT: TopicId = TopicId::from_bytes([2; 16]);
@@ -19,7 +20,7 @@ fn appointed(partition: u32, round: u32, replicas: &[u32]) -> MetadataRecord {
 }
 
 fn formed() -> MetadataRecord {
-    MetadataRecord::ClusterFormed { cluster_id: "c".into() }
+    MetadataRecord::ClusterFormed { cluster_id: "c".into(), version: 0 }
 }
 
 fn created(topic: TopicId, name: &str) -> MetadataRecord {
@@ -164,4 +165,47 @@ fn removing_the_last_setting_leaves_no_trace() {
     assert_eq!(image.configs(resource).len(), 1);
     image.apply(5, &MetadataRecord::ConfigRemoved { resource, name }).unwrap();
     assert_eq!(image.broker_configs(ONE).cloned(), before);
+}
+
+/// A snapshot is written bit by bit, and must not undo what is decided meanwhile.
+#[test]
+fn a_snapshot_that_is_out_of_date_is_refused() {
+    let snapshot = |image: &MetadataImage| {
+        let topic = Box::new(TopicImage::clone(image.topic_by_id(T).unwrap()));
+        MetadataRecord::TopicSnapshot { topic }
+    };
+    let before = image();
+    let mut now = before.clone();
+    now.apply(now.end(), &appointed(0, 2, &[1])).unwrap();
+    let known = now.clone();
+    now.apply(now.end(), &snapshot(&before)).unwrap_err();
+    assert_eq!(now, known);
+    now.apply(now.end(), &snapshot(&known)).unwrap();
+}
+
+#[test]
+fn a_snapshot_keeps_quotas_and_brings_none_back_that_changed_meanwhile() {
+    use crate::security::{Change, Entity, Quota, QuotaKey};
+    let set = |key, value| {
+        MetadataRecord::from(Change::QuotaSet {
+            entity: Entity::default(),
+            key,
+            quota: Quota::new(value),
+        })
+    };
+    let [kept, changed, removed, ..] = QuotaKey::ALL;
+    let (mut live, mut restored) = (image(), MetadataImage::default());
+    for key in [kept, changed, removed] {
+        live.apply(live.end(), &set(key, 0.1 + 0.2)).unwrap();
+    }
+    let mut meanwhile = vec![set(changed, 2.0), set(removed, 0.0)];
+    for restate in live.parts().unwrap() {
+        for record in restate(&live).into_iter().chain(meanwhile.drain(..)) {
+            restored.apply(live.end(), &MetadataRecord::decode(&record.encode()).unwrap()).unwrap();
+            live.apply(live.end(), &record).unwrap();
+        }
+    }
+    assert_eq!(restored, live);
+    let left: Vec<MetadataRecord> = live.security().changes().into_iter().map(Into::into).collect();
+    assert_eq!(left, [set(kept, 0.1 + 0.2), set(changed, 2.0)]);
 }

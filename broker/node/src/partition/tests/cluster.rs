@@ -155,7 +155,8 @@ impl Node {
             let (reply, answer) = Reply::channel();
             let reply = AppendReply::Outcomes(reply);
             let slot = PendingAppend::slots(1, reply, Arc::new(share)).next().expect("one");
-            let item = AppendItem { key: KEY, batch, log_append_time: false, verified: None };
+            let item =
+                AppendItem { key: KEY, batch, log_append_time: false, verified: None, claim: None };
             (Produced { item, acks, slot }, answer)
         };
         let (run, answers): (Vec<_>, _) = batches.into_iter().map(&mut produce).unzip();
@@ -202,7 +203,7 @@ impl Cluster {
     pub(crate) fn led() -> Cluster {
         let mut cluster = Cluster::new();
         cluster.appoint(1);
-        cluster.settle();
+        cluster.quiesce();
         assert!(cluster.node(1).partition.as_ref().expect("up").is_ready());
         cluster
     }
@@ -269,7 +270,7 @@ impl Cluster {
     }
 
     /// Runs everything that is due until nothing is left but time.
-    pub(crate) fn settle(&mut self) {
+    pub(crate) fn quiesce(&mut self) {
         for _ in 0..1000 {
             self.deliver_all();
             let idle = |node: &Node| {
@@ -293,7 +294,7 @@ impl Cluster {
     pub(crate) fn run(&mut self, ticks: u32) {
         for _ in 0..ticks {
             self.tick();
-            self.settle();
+            self.quiesce();
             self.nodes.iter_mut().filter(|node| node.is_up()).for_each(Node::reopen);
         }
     }

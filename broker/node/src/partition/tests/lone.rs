@@ -14,7 +14,7 @@ fn nothing_is_answered_or_shown_before_sync_and_mark_are_durable() {
     harness.sync();
     assert_eq!((base_of(&mut first), base_of(&mut second)), (None, None), "no mark yet");
     assert_eq!(harness.partition.view().high_watermark(), 0);
-    harness.settle();
+    harness.quiesce();
     assert_eq!((base_of(&mut first), base_of(&mut second)), (Some(0), Some(2)));
     assert_eq!(harness.partition.view().high_watermark(), 3);
     let mark = JournalRecord::Mark { key: KEY, durable_end: 3 };
@@ -26,7 +26,7 @@ fn what_is_carried_is_answered_without_a_mark_and_marked_once_it_is_settled() {
     let mut harness = Harness::ready();
     // The first sync also makes names durable.
     let mut first = harness.append(plain(&["a"]), Acks::All);
-    harness.settle();
+    harness.quiesce();
     assert_eq!(base_of(&mut first), Some(0));
     let mut carrier = Carrier::new(harness.storage.clone(), Path::new("/carrier"), 0, 1, 1 << 20);
     let mut second = harness.append(plain(&["b", "c"]), Acks::All);
@@ -63,10 +63,10 @@ fn a_replica_whose_vow_is_not_durable_takes_nothing() {
     assert!(!harness.partition.is_ready());
     let early = harness.append(plain(&["a"]), Acks::All);
     assert_eq!(early.try_recv().expect("refused"), [Err(AppendError::NotLeader)]);
-    harness.settle();
+    harness.quiesce();
     assert!(matches!(harness.journaled[0], JournalRecord::Vow { .. }));
     let mut late = harness.append(plain(&["a"]), Acks::All);
-    harness.settle();
+    harness.quiesce();
     assert_eq!(base_of(&mut late), Some(0));
 }
 
@@ -76,14 +76,14 @@ fn a_repeated_batch_is_answered_with_its_first_offset_once_that_is_decided() {
     let mut first = harness.append(sequenced(0, &["a", "b"]), Acks::All);
     let mut repeat = harness.append(sequenced(0, &["a", "b"]), Acks::All);
     assert!(repeat.try_recv().is_err(), "the original is not decided");
-    harness.settle();
+    harness.quiesce();
     assert_eq!((base_of(&mut first), base_of(&mut repeat)), (Some(0), Some(0)));
     let mut late = harness.append(sequenced(0, &["a", "b"]), Acks::All);
     assert_eq!(base_of(&mut late), Some(0), "decided long ago");
     let gap = harness.append(sequenced(5, &["x"]), Acks::All);
     assert_eq!(gap.try_recv().expect("refused"), [Err(AppendError::OutOfOrderSequence)]);
     let mut next = harness.append(sequenced(2, &["c"]), Acks::All);
-    harness.settle();
+    harness.quiesce();
     assert_eq!(base_of(&mut next), Some(2));
     assert_eq!(harness.partition.view().high_watermark(), 3);
 }
@@ -97,7 +97,7 @@ fn a_full_disk_refuses_and_passes() {
     assert_eq!(refused.try_recv().expect("refused"), [Err(AppendError::Shortage)]);
     harness.storage.set_capacity(None);
     let mut taken = harness.append(plain(&[&large]), Acks::All);
-    harness.settle();
+    harness.quiesce();
     assert_eq!(base_of(&mut taken), Some(0));
 }
 
@@ -105,7 +105,7 @@ fn a_full_disk_refuses_and_passes() {
 fn a_restart_goes_on_in_a_new_round_and_refuses_the_old_one() {
     let mut harness = Harness::ready();
     let mut answer = harness.append(plain(&["a", "b"]), Acks::All);
-    harness.settle();
+    harness.quiesce();
     assert_eq!(base_of(&mut answer), Some(0));
     drop(harness.partition.close());
     harness.storage.crash();
@@ -122,14 +122,14 @@ fn a_restart_goes_on_in_a_new_round_and_refuses_the_old_one() {
         ..Durable::default()
     };
     let mut again = Harness::with_log(harness.storage, log, durable, 2);
-    again.settle();
+    again.quiesce();
     assert_eq!(again.partition.view().leading_round(), Some(2));
     assert_eq!(again.partition.view().high_watermark(), 2);
     again.partition.appoint(ballot, ReplicaSet::new(&[NODE]), &mut again.effects).expect("log");
     let reason = ResignReason::Stale { promised_round: 2 };
     assert_eq!(again.effects.resignations, [Resignation { key: KEY, round: 1, reason }]);
     let mut next = again.append(plain(&["c"]), Acks::All);
-    again.settle();
+    again.quiesce();
     assert_eq!(base_of(&mut next), Some(2));
 }
 
@@ -139,12 +139,12 @@ fn trimming_moves_the_start_up_to_the_high_watermark_and_no_further() {
     let mut answer = harness.append(plain(&["a", "b", "c"]), Acks::All);
     let trim = |harness: &mut Harness, before| {
         let deleted = delete(&mut harness.partition, before, &mut harness.effects);
-        harness.settle();
+        harness.quiesce();
         deleted.try_recv().expect("answered")
     };
     let early = delete(&mut harness.partition, Some(1), &mut harness.effects);
     assert_eq!(early.try_recv(), Ok(Err(DeletionError::OutOfRange)), "nothing is decided");
-    harness.settle();
+    harness.quiesce();
     assert_eq!(base_of(&mut answer), Some(0));
     assert_eq!(trim(&mut harness, Some(2)), Ok(2));
     assert_eq!(first_batch_base(&harness.partition.log).ok(), Some(0), "a batch stays whole");
@@ -167,7 +167,7 @@ fn closing_tells_the_waiting_that_the_outcome_is_unknown() {
 fn a_clock_that_jumps_by_years_makes_nobody_forget_a_producer() {
     let mut harness = Harness::ready();
     let mut first = harness.append(sequenced(0, &["a"]), Acks::All);
-    harness.settle();
+    harness.quiesce();
     assert_eq!(base_of(&mut first), Some(0));
     for now_ms in [i64::MAX, 0, i64::MIN, 1 << 60] {
         harness.partition.tick(&|_| true, &mut harness.effects).expect("log");

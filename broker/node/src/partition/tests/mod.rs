@@ -1,6 +1,7 @@
 //! Partitions over the storage twin: syncs, journal and network do what the test says.
 
 pub(crate) mod cluster;
+mod compaction;
 pub(crate) mod lone;
 mod replication;
 pub(crate) mod schedules;

@@ -29,7 +29,7 @@ fn a_batch_is_answered_once_a_majority_has_synced_it_and_reaches_all() {
     cluster.node(2).sync();
     cluster.deliver_all();
     assert_eq!(ok(&mut answer), 0);
-    cluster.settle();
+    cluster.quiesce();
     cluster.run(3);
     assert!((1..=3).all(|id| cluster.partition(id).decided_end() == 2));
     assert_eq!(cluster.node(1).bytes(2), cluster.node(3).bytes(2));
@@ -51,7 +51,7 @@ fn what_arrives_in_one_turn_is_told_in_one_message_and_written_as_it_is() {
     let accepts =
         cluster.in_flight.iter().filter(|(_, it)| it.message.message.batches().len() == 3);
     assert_eq!((accepts.count(), cluster.in_flight.len()), (2, 2), "one to each follower");
-    cluster.settle();
+    cluster.quiesce();
     cluster.run(3);
     let outcomes: Vec<_> =
         answers.iter_mut().map(|it| outcome(it).map(|it| it.base_offset)).collect();
@@ -70,7 +70,7 @@ fn a_run_that_does_not_fit_one_message_takes_several() {
     cluster.collect();
     let sizes = cluster.in_flight.iter().map(|(_, it)| it.message.payload_size());
     assert!(sizes.clone().count() > 4 && sizes.max() < Some(6 << 20));
-    cluster.settle();
+    cluster.quiesce();
     cluster.run(3);
     assert!(answers.iter_mut().map(ok).eq(0..10));
     cluster.assert_equal();
@@ -82,7 +82,7 @@ fn an_overruled_tail_is_cut_after_its_mark_whatever_moment_the_power_fails() {
         let mut cluster = Cluster::led();
         let mut producer = Producer::default();
         producer.send(cluster.node(1), "kept".into());
-        cluster.settle();
+        cluster.quiesce();
         cluster.run(2);
         cluster.cut = vec![NodeId(1)];
         let _lost = cluster.node(1).append(sequenced(0, &["lost"]), Acks::All);
@@ -145,7 +145,7 @@ fn whoever_waits_when_leadership_is_lost_hears_that_the_outcome_is_unknown() {
 fn a_slow_journal_holds_the_log_back_and_nothing_is_promised_early() {
     let mut cluster = Cluster::led();
     let mut before = cluster.node(1).append(plain(&["a"]), Acks::All);
-    cluster.settle();
+    cluster.quiesce();
     assert_eq!(ok(&mut before), 0);
     cluster.appoint(2);
     // Broker 3's journal does not answer: its vow for round 2 stays out.
@@ -177,7 +177,7 @@ fn a_slow_journal_holds_the_log_back_and_nothing_is_promised_early() {
 fn a_repeat_is_known_to_the_next_leader() {
     let mut cluster = Cluster::led();
     let mut first = cluster.node(1).append(sequenced(0, &["a", "b"]), Acks::All);
-    cluster.settle();
+    cluster.quiesce();
     assert_eq!(ok(&mut first), 0);
     cluster.node(1).crash();
     cluster.appoint(2);
@@ -241,7 +241,7 @@ fn a_payload_that_is_not_what_the_message_says_is_dropped() {
         outgoing.message.payload.clear();
         cluster.deliver(from, outgoing);
     }
-    cluster.settle();
+    cluster.quiesce();
     assert!(answer.try_recv().is_err());
     assert_eq!(cluster.partition(2).view().log_end(), 0);
     cluster.run(5);
@@ -258,7 +258,7 @@ fn a_peer_that_claims_to_hold_half_a_batch_ends_no_broker() {
     cluster.cut = vec![NodeId(1), NodeId(3)];
     cluster.round += 1;
     cluster.appoint(2);
-    cluster.settle();
+    cluster.quiesce();
     let ballot = cluster.partition(2).ballot();
     let promise = Promise {
         ballot,
@@ -276,7 +276,7 @@ fn a_peer_that_claims_to_hold_half_a_batch_ends_no_broker() {
     cluster.node(2).with(|partition, effects| {
         partition.handle_message(NodeId(3), message, effects).expect("a peer's mistake");
     });
-    cluster.settle();
+    cluster.quiesce();
     assert!(cluster.partition(2).has_ended(), "it cannot follow that");
     cluster.cut.clear();
     cluster.run(1);
@@ -380,7 +380,7 @@ fn producers_before_a_trim_are_told_to_whoever_begins_behind_it() {
         if asks {
             cluster.in_flight.clear();
             cluster.appoint(3);
-            cluster.settle();
+            cluster.quiesce();
         } else {
             cluster.run(PROBE_TICKS + 5);
             assert_eq!(cluster.partition(3).log().start(), 3);
@@ -410,7 +410,7 @@ fn deleted_records_stay_deleted_whoever_leads_next() {
         cluster.cut = vec![NodeId(other)];
         let deleted = cluster.delete(1, Some(3));
         assert!(deleted.try_recv().is_err(), "nobody else knows");
-        cluster.settle();
+        cluster.quiesce();
         assert_eq!(deleted.try_recv(), Ok(Ok(3)), "a majority does");
         cluster.node(1).crash();
         cluster.cut.clear();

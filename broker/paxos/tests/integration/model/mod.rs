@@ -19,6 +19,7 @@
 //! optimised. The larger bounds take from minutes to hours each, and gigabytes of memory:
 //! `cargo test --release -p synod-paxos --test integration -- --ignored --nocapture`.
 
+mod changes;
 mod shared;
 
 use std::collections::BTreeSet;

@@ -26,6 +26,7 @@ fn role(role: &Role) -> &'static str {
 
 pub(crate) fn describe_message(message: &Message) -> String {
     match message {
+        Message::Learn(_) | Message::Learned(_) => format!("{message:?}"),
         Message::Prepare(m) => format!(
             "Prepare({}) accepted {} end {} decided {}",
             m.ballot, m.accepted_ballot, m.accepted_end, m.decided_end

@@ -14,8 +14,8 @@ use synod_wire::messages::list_transactions::ListTransactionsRequest;
 
 use super::*;
 use crate::api::{
-    acls, consumer_group_heartbeat, describe_client_quotas, describe_quorum, list_config_resources,
-    list_transactions,
+    acls, consumer_group_heartbeat, describe_quorum, list_config_resources, list_transactions,
+    quotas,
 };
 
 #[tokio::test(flavor = "current_thread")]
@@ -50,7 +50,7 @@ async fn access_rules_are_switched_off_and_the_newer_group_protocol_is_refused()
 #[tokio::test(flavor = "current_thread")]
 async fn what_there_is_none_of_is_an_empty_list() {
     with_broker(Config::default(), async |context| {
-        let handler = async |c, h, r| describe_client_quotas::handle(c, &h, r).await;
+        let handler = async |c, h, r| quotas::describe(c, &h, r).await;
         let quotas = call(context, handler, 1, DescribeClientQuotasRequest::default()).await;
         assert_eq!((quotas.error_code, quotas.entries), (ErrorCode::NONE, Some(Vec::new())));
         let state_filters = vec![text("Ongoing"), text("Sleeping")];

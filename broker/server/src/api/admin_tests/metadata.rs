@@ -1,5 +1,7 @@
 //! Metadata, DescribeCluster and the small ones.
 
+use synod_node::metadata::TRANSACTION_LEVEL;
+use synod_wire::messages::api_versions::ApiVersionsRequest;
 use synod_wire::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use synod_wire::messages::describe_log_dirs::{
     DescribableLogDirTopic, DescribeLogDirsRequest, DescribeLogDirsResponse,
@@ -30,7 +32,7 @@ fn named(names: &[&str]) -> MetadataRequest {
 async fn clients_that_come_by_ipv4_are_told_an_ipv4_address() {
     with_broker(quiet(), async |context| {
         let mapped = |port| ([0, 0, 0, 0, 0, 0xffff, 0x0a00, 0x0001], port).into();
-        let context = Context::new(context.broker().clone(), mapped(9092), mapped(50_000));
+        let context = Context::new(context.broker().clone(), None, mapped(9092), mapped(50_000));
         let response = metadata(&context, 9, named(&[])).await;
         assert_eq!((&*response.brokers[0].host, response.brokers[0].port), ("10.0.0.1", 9092));
         assert_eq!(context.peer().to_string(), "10.0.0.1:50000");
@@ -184,7 +186,7 @@ async fn what_a_client_may_do_is_told_when_asked() {
         let response = metadata(context, 8, request).await;
         assert_eq!(response.cluster_authorized_operations, 8096);
         let told: Vec<_> = response.topics.iter().map(|t| t.topic_authorized_operations).collect();
-        assert_eq!(told, [3576, i32::MIN]);
+        assert_eq!(told, [3576, 3576], "of an absent topic too, as Kafka does");
         let response = metadata(context, 8, named(&["t"])).await;
         assert_eq!(response.cluster_authorized_operations, i32::MIN);
         assert_eq!(response.topics[0].topic_authorized_operations, i32::MIN);
@@ -283,6 +285,40 @@ async fn log_dirs_tell_the_room_there_is() {
             if version >= 4 {
                 assert!(0 < result.usable_bytes && result.usable_bytes <= result.total_bytes);
             }
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn newer_transactions_stay_hidden_while_a_broker_is_older() {
+    with_broker(Config::default(), async |context| {
+        let mut last_epoch = -1;
+        for (level, shown) in [(TRANSACTION_LEVEL - 1, None), (TRANSACTION_LEVEL, Some(2))] {
+            let start = RegisterBroker {
+                address: None,
+                broker: BrokerId(2),
+                incarnation: IncarnationId([level as u8; 16]),
+                endpoints: Vec::new(),
+                rack: None,
+                start: 0,
+                lineage: Lineage::NEW,
+                level,
+            };
+            context.controller().register_broker(start).await.unwrap();
+            let request = ApiVersionsRequest {
+                client_software_name: text("test"),
+                client_software_version: text("1"),
+            };
+            let handler = |context, header: RequestHeader, request| async move {
+                crate::api::api_versions::handle(context, &header, request).await
+            };
+            let response = call(context, handler, 4, request).await;
+            let feature =
+                response.finalized_features.iter().find(|it| &*it.name == "transaction.version");
+            assert_eq!(feature.map(|it| it.max_version_level), shown);
+            assert!(response.finalized_features_epoch > last_epoch, "clients believe the highest");
+            last_epoch = response.finalized_features_epoch;
         }
     })
     .await;

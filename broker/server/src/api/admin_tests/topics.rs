@@ -249,7 +249,7 @@ async fn whoever_creates_a_topic_with_two_replicas_is_warned() {
             let created = &response.topics[0];
             assert_eq!(created.error_code, ErrorCode::NONE);
             let warning = created.error_message.as_deref();
-            assert_eq!(warning.is_some_and(|it| it.contains("survives the loss")), is_warned);
+            assert_eq!(warning.is_some_and(|it| it.contains("on one disk only")), is_warned);
         }
     })
     .await;

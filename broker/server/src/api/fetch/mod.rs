@@ -2,6 +2,7 @@
 
 mod followers;
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -10,10 +11,12 @@ use synod_wire::messages::fetch::{
     AbortedTransaction, EpochEndOffset, FetchRequest, FetchResponse, FetchableTopicResponse,
     NodeEndpoint, PartitionData,
 };
+use synod_wire::security::ResourceType::Topic;
 use synod_wire::{ErrorCode, Records, RequestHeader, Str, Uuid};
 
 use super::current_leaders::CurrentLeaders;
 use super::error_codes::{of_log_error, of_session_error};
+use super::internal_topics::check_open;
 use super::lookup::Lookup;
 use super::once::each_once;
 use super::produce::wire_offset;
@@ -22,6 +25,7 @@ use crate::limits::COLD_READ_AHEAD;
 use crate::news::News;
 use synod_node::metadata::named;
 use synod_node::partition::{PartitionView, Registration};
+use synod_node::security::QuotaKey;
 
 use crate::fetch_sessions::{Claim, SessionError, Told, TopicKey, Turn, Wanted};
 
@@ -74,7 +78,10 @@ pub(crate) async fn handle(
             return FetchResponse { error_code: of_session_error(error), ..Default::default() };
         }
     };
-    let limits = Limits::new(context, &request, header.api_version);
+    let limits = Limits {
+        denied: denied(context, &request, &turn),
+        ..Limits::new(context, &request, header.api_version)
+    };
     let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0)).min(MAX_WAIT);
     let deadline = tokio::time::Instant::now() + wait;
     let min_size = usize::try_from(request.min_bytes).unwrap_or(0).min(limits.response_size);
@@ -87,7 +94,25 @@ pub(crate) async fn handle(
     if header.api_version >= LEADERS_FROM {
         name_leaders(context, &turn, &mut look);
     }
+    context.charge(QuotaKey::ConsumerByteRate, look.size);
     respond(turn, look)
+}
+
+/// The topics of a session that this client may not read now. An id that names none stays unknown
+/// while the request waits: its topic might come, and has not been judged.
+fn denied(context: &Context, request: &FetchRequest, turn: &Turn) -> HashMap<TopicKey, ErrorCode> {
+    let lookup = Lookup::new(context);
+    let topics = turn.wanted.chunk_by(|a, b| a.topic == b.topic).map(|same| &same[0].topic);
+    // Who calls itself a replica is served as a consumer, but needs a broker's right as well.
+    let is_replica = request.replica_id.max(request.replica_state.replica_id) >= 0;
+    let allowed = if is_replica { context.check_cluster() } else { Ok(()) };
+    let allowed = allowed.or(Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED));
+    let check = |topic| match allowed.and(lookup.name(topic)) {
+        Ok(name) => context.check(Topic, name).and(check_open(name)),
+        Err(code) if context.is_checked() => Err(code),
+        Err(_) => Ok(()),
+    };
+    topics.filter_map(|topic| check(topic).err().map(|code| (topic.clone(), code))).collect()
 }
 
 fn begin(context: &Context, version: i16, request: &FetchRequest) -> Result<Turn, SessionError> {
@@ -130,8 +155,10 @@ pub(super) fn is_isolated(isolation_level: i8) -> Result<bool, ErrorCode> {
 }
 
 /// What bounds a response.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 struct Limits<'a> {
+    denied: HashMap<TopicKey, ErrorCode>,
+    is_over_quota: bool,
     response_size: usize,
     isolated: Result<bool, ErrorCode>,
     version: i16,
@@ -149,8 +176,11 @@ struct Room {
 
 impl Limits<'_> {
     fn new<'a>(context: &Context, request: &'a FetchRequest, version: i16) -> Limits<'a> {
-        let limit = context.config().limits.fetch_size.bytes();
+        let allowance = context.allowance(QuotaKey::ConsumerByteRate);
+        let limit = context.config().limits.fetch_size.bytes().min(allowance);
         Limits {
+            denied: HashMap::new(),
+            is_over_quota: allowance == 0,
             response_size: usize::try_from(request.max_bytes).unwrap_or(0).min(limit),
             isolated: is_isolated(request.isolation_level),
             version,
@@ -210,7 +240,7 @@ async fn look(context: &Context, turn: &Turn, limits: &Limits<'_>) -> Look {
         Look { partitions, size: 0, urgent: false, unknown_count: 0, leaders: Vec::new() };
     for wanted in &turn.wanted {
         let size = limits.response_size.saturating_sub(found.size);
-        let room = Room { size, first: found.size == 0 };
+        let room = Room { size, first: found.size == 0 && !limits.is_over_quota };
         let answer = answer(context, &lookup, wanted, limits, room).await;
         let mut answer = answer.unwrap_or_else(|code| refused(wanted.partition, limits.code(code)));
         match answer.error_code {
@@ -242,6 +272,9 @@ async fn answer(
     limits: &Limits<'_>,
     room: Room,
 ) -> Result<PartitionData, ErrorCode> {
+    if let Some(code) = limits.denied.get(&wanted.topic) {
+        return Err(*code);
+    }
     let topic = lookup.name(&wanted.topic)?;
     let (index, epoch) = (wanted.partition, wanted.current_leader_epoch);
     if limits.rack.is_some()
@@ -438,7 +471,14 @@ mod tests {
                 .into_iter()
                 .chain((6..=18).map(|version| (version, BAD_DISK)))
         {
-            let limits = Limits { response_size: 0, isolated: Ok(false), version, rack: None };
+            let limits = Limits {
+                denied: HashMap::new(),
+                is_over_quota: false,
+                response_size: 0,
+                isolated: Ok(false),
+                version,
+                rack: None,
+            };
             assert_eq!(limits.code(BAD_DISK), told, "version {version}");
             assert_eq!(limits.code(ErrorCode::CORRUPT_MESSAGE), ErrorCode::CORRUPT_MESSAGE);
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
 use synod_log::batch::BatchHeader;
-use synod_wire::messages::produce::ProduceResponse;
+use synod_wire::messages::produce::{ProduceRequest, ProduceResponse};
 use synod_wire::{ErrorCode, Str};
 
 use super::{Dispatch, Place, refused};
@@ -13,6 +13,13 @@ use crate::api::transactions::verified;
 use synod_node::groups::TopicPartition;
 use synod_node::metadata::TopicId;
 use synod_node::partition::{AppendItem, Verified};
+
+/// Whether it is certain that no batch belongs to a transaction, whatever id the request names.
+pub(super) fn is_plain(request: &ProduceRequest) -> bool {
+    let partitions = request.topic_data.iter().flat_map(|topic| &topic.partition_data);
+    let mut batches = partitions.filter_map(|partition| partition.records.as_deref());
+    batches.all(|batch| BatchHeader::parse(batch).is_ok_and(|it| !it.is_transactional()))
+}
 
 /// Has the coordinator verify each batch that may begin a transaction in its partition, and refuses
 /// those that are part of none.

@@ -3,7 +3,7 @@
 
 use std::future::pending;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 use synod_log::journal::JournalRecord;
@@ -29,6 +29,9 @@ use synod_node::control::Control;
 use synod_node::partition::{PartitionError, replica_config};
 use synod_node::shard::{Configs, Done, Place, Shard, ShardParts, Work};
 use synod_node::state_log::Now;
+
+/// From when monotonic time counts. Shards share budgets, so they share the clock.
+static STARTED: LazyLock<Instant> = LazyLock::new(Instant::now);
 
 /// What an event loop is made of.
 #[derive(Debug)]
@@ -96,6 +99,7 @@ impl EventLoop {
             recovered: storage.recovered.clone(),
             carrier: storage.new_carrier(index, broker.config()),
             compaction_turn: storage.compaction_turn.clone(),
+            copy_budgets: storage.copy_budgets.clone(),
             leftovers: parts.leftovers,
             kinds: kinds(&broker),
             control,
@@ -115,7 +119,7 @@ impl EventLoop {
             control: queues,
             events: Arc::default(),
             syncs: Syncs::default(),
-            started: Instant::now(),
+            started: *STARTED,
         }
     }
 

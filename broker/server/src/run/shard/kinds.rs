@@ -7,6 +7,7 @@ use synod_log::key::PartitionKey;
 use crate::broker::Broker;
 use synod_node::groups::{Coordinator, OFFSETS_TOPIC};
 use synod_node::host::Kind;
+use synod_node::kv::{KV_TOPIC, KvService};
 use synod_node::transactions::{self, Outbox, TRANSACTIONS_TOPIC};
 
 /// Every kind of state that has a topic for its logs.
@@ -24,8 +25,11 @@ pub(super) fn kinds(broker: &Broker) -> Vec<Kind> {
         let outbox = Outbox(Box::new(move |it| drop(ended.send(it))));
         transactions::Coordinator::new(log, config.clone(), outbox)
     };
+    let (config, usage) = (broker.config().kv.clone(), broker.metrics().kv.usage.clone());
+    let serve_keys = move |_: PartitionKey, log| KvService::new(log, &config, usage.clone());
     vec![
         Kind::new(OFFSETS_TOPIC, coordinate),
         Kind::new(TRANSACTIONS_TOPIC, coordinate_transactions),
+        Kind::new(KV_TOPIC, serve_keys).with_standbys(),
     ]
 }

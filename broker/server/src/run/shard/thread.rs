@@ -24,6 +24,9 @@ use synod_node::partition::PartitionError;
 /// Sockets on their way to one shard.
 const ACCEPTED_QUEUE: usize = 128;
 
+/// Connections that are taken in one turn. A flood waits in the kernel, where it costs least.
+const ACCEPTED_TURN: usize = 16;
+
 /// Other brokers' connections on their way to one shard.
 const INTRODUCED_QUEUE: usize = 128;
 
@@ -104,8 +107,13 @@ async fn serve_connections(
     broker: Arc<Broker>,
     tracker: TaskTracker,
 ) {
-    while let Some(accepted) = accepted.recv().await {
-        tracker.spawn_local(timed(broker.clone(), clients::serve(accepted, broker.clone())));
+    let mut arrived = Vec::new();
+    while accepted.recv_many(&mut arrived, ACCEPTED_TURN).await > 0 {
+        for accepted in arrived.drain(..) {
+            let serve = Box::pin(clients::serve(accepted, broker.clone()));
+            tracker.spawn_local(timed(broker.clone(), serve));
+        }
+        tokio::task::yield_now().await;
     }
 }
 

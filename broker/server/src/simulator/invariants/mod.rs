@@ -10,7 +10,8 @@
 //! | S6 equal prefixes | at the end, every byte |
 //! | S7 order of a producer, S8 no duplicate | whenever something is decided |
 //! | S9 high watermark, S10 fetched is decided | for each fetch |
-//! | S11 transactions are whole | at the end, over all that was written in them |
+//! | S9 last stable offset | after each turn of a leader |
+//! | S11 transactions are whole | for each marker, and at the end over all that was written |
 //! | S12 committed offsets | for each answer to a member of a group |
 //! | S15 state is the fold of its log | the metadata image after each turn, producers at the end |
 //! | S16 definite errors | at the end |
@@ -21,6 +22,7 @@
 //! | S21 bounded queues | after each turn |
 //! | S22 deleted stays deleted | after each turn of a leader |
 //! | S23 compaction keeps the last values | for each reader that comes to the end, and at the end |
+//! | S24 keys, watches, leases and locks | at the end, each answer against the log |
 //!
 //! S14 (a superseded leader acks nothing) is S5 at the time of the ack: what it acks would not be
 //! decided.
@@ -34,6 +36,7 @@ pub(super) mod s06_prefixes;
 pub(super) mod s07_order;
 pub(super) mod s08_no_duplicate;
 pub(super) mod s09_high_watermark;
+pub(super) mod s09_stable_offset;
 pub(super) mod s10_fetched;
 pub(super) mod s11_transactions;
 pub(super) mod s12_offsets;
@@ -47,6 +50,9 @@ pub(super) mod s20_strangers;
 pub(super) mod s21_bounds;
 pub(super) mod s22_deleted;
 pub(super) mod s23_compaction;
+pub(super) mod s24_keys;
+
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use synod_log::batch::BatchHeader;
@@ -57,6 +63,7 @@ use self::s02_one_leader::OneLeader;
 use self::s03_vows::Vows;
 use self::s07_order::Order;
 use self::s09_high_watermark::HighWatermark;
+use self::s09_stable_offset::StableOffset;
 use self::s12_offsets::Offsets;
 use self::s15_fold::Fold;
 use self::s15_producers::Producers;
@@ -67,9 +74,8 @@ use self::s20_strangers::Strangers;
 use self::s22_deleted::Deleted;
 use self::s23_compaction::Compacted;
 use super::compaction::is_compacted;
-use super::groups::is_of_groups;
 use super::history::{FIRST_TIMESTAMP, History};
-use super::transactions::{is_of_transactions, is_transacted};
+use super::transactions::is_transacted;
 use super::violation::Checked;
 use synod_node::control::METADATA_KEY;
 
@@ -81,6 +87,7 @@ pub(crate) struct Invariants {
     pub(crate) vows: Vows,
     pub(crate) order: Order,
     pub(crate) watermark: HighWatermark,
+    pub(crate) stable_offset: StableOffset,
     pub(crate) corruption: Corruption,
     pub(crate) deletion: Deletion,
     pub(crate) offsets: Offsets,
@@ -89,7 +96,7 @@ pub(crate) struct Invariants {
     pub(crate) quorums: Quorums,
     pub(crate) strangers: Strangers,
     pub(crate) deleted: Deleted,
-    pub(crate) compaction: Compacted,
+    pub(crate) compaction: BTreeMap<PartitionKey, Compacted>,
 }
 
 impl Invariants {
@@ -127,7 +134,7 @@ impl Invariants {
             Order::check(key, header, expected)?;
             s08_no_duplicate::check(key, header, expected)?;
         }
-        if key == METADATA_KEY || is_of_groups(key) || is_of_transactions(key) {
+        if key == METADATA_KEY {
             // Not a client's.
             return Ok(());
         }

@@ -79,6 +79,12 @@ impl Vows {
         }
     }
 
+    /// A broker has another disk, under another id.
+    pub(crate) fn forget_all(&mut self, node: NodeId) {
+        self.said.retain(|it, _| it.0 != node);
+        self.promised_before.retain(|it, _| it.0 != node);
+    }
+
     /// A replica comes back with what it found on its disk.
     pub(crate) fn recovered(
         &self,

@@ -6,9 +6,10 @@ use bytes::Bytes;
 use synod_log::batch::{Batch, Marker};
 use synod_log::key::PartitionKey;
 
+use super::s23_compaction::Compacted;
 use crate::simulator::transactions::Told;
 use crate::simulator::violation::{Checked, Violation, demand};
-use synod_node::transactions::Outcome;
+use synod_node::transactions::{Marking, Outcome, Phase, TransactionRecord};
 
 const NAME: &str = "S11 transactions are whole";
 
@@ -18,6 +19,22 @@ struct Seen {
     /// Whether it counts, by partition.
     outcomes: BTreeMap<u32, bool>,
     batch_count: u32,
+}
+
+/// A coordinator whose log is decided up to `end` sends markers: the last thing decided of their
+/// transactional id is their outcome.
+pub(crate) fn check_marking(log: &Compacted, end: u64, marking: &Marking) -> Checked {
+    let Some(mut records) = log.records_before(end) else { return Ok(()) };
+    let phase = records.find_map(|record| match TransactionRecord::decode(&record) {
+        Ok(TransactionRecord::Known { id, transaction }) if id == *marking.id() => {
+            Some(transaction.phase)
+        }
+        _ => None,
+    });
+    let outcome = if marking.marker().is_commit { Outcome::Commit } else { Outcome::Abort };
+    demand(NAME, phase == Some(Phase::Prepared(outcome)), || {
+        format!("decided is {phase:?}, and markers are sent: {marking:?}")
+    })
 }
 
 /// At the end, over all partitions that are written in transactions, each from its first batch on.

@@ -12,7 +12,7 @@ use synod_wire::batch::Batches;
 
 use crate::simulator::violation::{Checked, Violation, demand};
 use synod_node::control::decode;
-use synod_node::metadata::{BrokerId, MetadataImage, MetadataRecord, TopicId};
+use synod_node::metadata::{BrokerId, LEVEL, MetadataImage, MetadataRecord, TopicId};
 use synod_node::state_log::{StateError, StateMachine};
 
 pub(crate) const NAME: &str = "S15 state is the fold of its log";
@@ -54,6 +54,14 @@ impl Fold {
             }
             for (offset, record) in (base..).zip(&records) {
                 let record = MetadataImage::decode(record).map_err(failed)?;
+                self.check_version(
+                    matches!(
+                        record,
+                        MetadataRecord::RosterChanged { .. }
+                            | MetadataRecord::ReplicasChanged { absent: Some(_), .. }
+                    ),
+                    &record,
+                )?;
                 let before = self.hosts_of(&record);
                 StateMachine::apply(&mut self.newest, offset, &record).map_err(failed)?;
                 let after = self.hosts_of(&record);
@@ -120,6 +128,13 @@ impl Fold {
     /// The topics that were deleted since anybody asked.
     pub(crate) fn take_deleted(&mut self) -> BTreeSet<[u8; 16]> {
         std::mem::take(&mut self.deleted)
+    }
+
+    /// Something is written or sent that the version before may not know.
+    pub(crate) fn check_version(&self, is_new: bool, what: &impl std::fmt::Debug) -> Checked {
+        demand("nothing new before its version", !is_new || self.newest.version() >= LEVEL, || {
+            format!("{what:?}")
+        })
     }
 
     /// A broker's log begins here.

@@ -54,6 +54,11 @@ impl Corruption {
         self.unfinished.remove(&(node, key));
     }
 
+    /// A broker has another disk, under another id.
+    pub(crate) fn forget_all(&mut self, node: NodeId) {
+        self.damaged.retain(|it, _| it.0 != node);
+    }
+
     pub(crate) fn is_damaged(&self, node: NodeId, key: PartitionKey) -> bool {
         self.damaged.contains_key(&(node, key))
     }

@@ -47,7 +47,8 @@ fn intersect(one: &ReplicaSet, other: &ReplicaSet) -> bool {
     if one == other {
         return true;
     }
-    let mut members: Vec<NodeId> = one.members().chain(other.members()).collect();
+    let mut members: Vec<NodeId> =
+        [one.voters(), one.old_voters(), other.voters(), other.old_voters()].concat();
     members.sort_unstable();
     members.dedup();
     (0u32..1 << members.len()).all(|chosen| {

@@ -49,6 +49,11 @@ impl Deletion {
         self.owned.entry(broker).or_default().insert(key);
     }
 
+    /// A broker has another disk, under another id.
+    pub(crate) fn forget_all(&mut self, broker: usize) {
+        self.owned.remove(&broker);
+    }
+
     /// A broker has these directories.
     /// Those of which `is_released` holds may have gone to other brokers.
     pub(crate) fn observe_directories(

@@ -10,6 +10,7 @@ use synod_log::transactions::AbortedTransaction;
 use synod_wire::batch::Batches;
 
 use crate::simulator::violation::{Checked, Violation, demand};
+use synod_node::state_log::EncodedRecord;
 
 pub(crate) const NAME: &str = "S23 compaction keeps the last values";
 
@@ -107,6 +108,14 @@ impl Values {
 }
 
 impl Compacted {
+    /// Key and value of each record that was ever decided, unless some were missed.
+    pub(crate) fn all_values(&self) -> Option<impl Iterator<Item = (&Bytes, &Bytes)>> {
+        (!self.has_missed).then_some(self.entries.values().filter_map(|entry| match entry {
+            Entry::Record(_, key, value) => Some((key, value.as_ref()?)),
+            Entry::Marker(..) => None,
+        }))
+    }
+
     /// A replica reports batches up to `end` as decided.
     pub(crate) fn decided(
         &mut self,
@@ -131,6 +140,17 @@ impl Compacted {
         self.has_missed |= next < end;
         self.end = end.max(known_end);
         Ok(())
+    }
+
+    /// The records before `end`, the newest first; `None` if not all of them were seen.
+    pub(crate) fn records_before(&self, end: u64) -> Option<impl Iterator<Item = EncodedRecord>> {
+        let records = self.entries.range(..end).rev().filter_map(|(_, entry)| match entry {
+            Entry::Record(_, key, value) => {
+                Some(EncodedRecord { key: Some(key.clone()), value: value.clone() })
+            }
+            Entry::Marker(..) => None,
+        });
+        (!self.has_missed && end <= self.end).then_some(records)
     }
 
     /// What all that was committed before `end` comes to. No transaction is open there.

@@ -43,12 +43,14 @@ type job struct {
 	Records    []record `json:"records"`
 	Group      string   `json:"group"`
 	Commit     int      `json:"commit"`
+	Committed  bool     `json:"committed"`
 	Want       int      `json:"want"`
 	ID         string   `json:"id"`
 	Count      int      `json:"count"`
 	PaceMs     int      `json:"pace_ms"`
 	Ready      string   `json:"ready"`
 	Running    string   `json:"running"`
+	security
 }
 
 func (h *header) UnmarshalJSON(data []byte) error {
@@ -79,6 +81,8 @@ func main() {
 			results = append(results, transact(ctx, request.Bootstrap, job))
 		case "watch":
 			results = append(results, watch(request.Bootstrap, job))
+		case "secured":
+			results = append(results, secured(ctx, job))
 		case "admin":
 			results = append(results, admin(ctx, request.Bootstrap, job.Topic))
 		default:
@@ -158,7 +162,11 @@ func consume(ctx context.Context, bootstrap string, job job) any {
 			assigned[topic][partition] = kgo.NewOffset().AtStart()
 		}
 	}
-	client := connect(bootstrap, kgo.ConsumePartitions(assigned))
+	level := kgo.ReadUncommitted()
+	if job.Committed {
+		level = kgo.ReadCommitted()
+	}
+	client := connect(bootstrap, kgo.ConsumePartitions(assigned), kgo.FetchIsolationLevel(level))
 	defer client.Close()
 	ends, err := kadm.NewClient(client).ListEndOffsets(ctx, job.Topics...)
 	check(err)
@@ -175,7 +183,7 @@ func consume(ctx context.Context, bootstrap string, job job) any {
 		last[end.Topic][end.Partition] = end.Offset - 1
 	})
 	records := []record{}
-	for left > 0 {
+	for len(records) < job.Want || job.Want == 0 && left > 0 {
 		fetches := client.PollFetches(ctx)
 		fetches.EachError(func(topic string, partition int32, err error) {
 			log.Fatalf("fetching %s %d: %v", topic, partition, err)

@@ -45,6 +45,8 @@ import org.apache.kafka.common.errors.TopicExistsException;
 import org.apache.kafka.common.header.Header;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
+import org.apache.kafka.common.serialization.StringDeserializer;
+import org.apache.kafka.common.serialization.StringSerializer;
 import org.apache.kafka.common.utils.Exit;
 
 /** Driver of Apache Kafka's Java client, and of its command-line classes within one virtual machine. */
@@ -59,6 +61,8 @@ public final class Driver {
 
     public static void main(String[] args) throws Exception {
         PrintStream stdout = System.out;
+        // The client logs a failed login there.
+        System.setOut(System.err);
         JsonNode request = JSON.readTree(System.in);
         Driver driver = new Driver(request.get("bootstrap").asText());
         ArrayNode results = JSON.createArrayNode();
@@ -72,6 +76,7 @@ public final class Driver {
                 case "transact" -> results.add(driver.transact(job));
                 case "watch" -> results.add(driver.watch(job));
                 case "admin" -> results.add(driver.admin(job.get("topic").asText()));
+                case "secured" -> results.add(secured(job));
                 case "tool" -> results.add(driver.tool(job));
                 default -> throw new IllegalArgumentException("unknown job " + job.get("do"));
             }
@@ -92,6 +97,59 @@ public final class Driver {
 
     private static <T> T get(Future<T> future) throws Exception {
         return future.get(WAIT.toSeconds(), TimeUnit.SECONDS);
+    }
+
+    private static Map<String, Object> security(JsonNode job) {
+        Map<String, Object> config = new HashMap<>();
+        config.put("bootstrap.servers", job.get("address").asText());
+        config.put("client.id", job.get("value").asText());
+        config.put("security.protocol", job.get("protocol").asText());
+        config.put("ssl.truststore.type", "PEM");
+        config.put("ssl.truststore.location", job.get("authority").asText());
+        if (job.has("identity")) {
+            config.put("ssl.keystore.type", "PEM");
+            config.put("ssl.keystore.location", job.get("identity").asText());
+        }
+        if (!job.has("mechanism")) {
+            return config;
+        }
+        String mechanism = job.get("mechanism").asText();
+        String modules = "org.apache.kafka.common.security.";
+        config.put("sasl.mechanism", mechanism);
+        if (job.has("token")) {
+            String url = "file:" + job.get("token").asText();
+            System.setProperty("org.apache.kafka.sasl.oauthbearer.allowed.urls", url);
+            config.put("sasl.oauthbearer.token.endpoint.url", url);
+            config.put("sasl.login.callback.handler.class", modules + "oauthbearer.OAuthBearerLoginCallbackHandler");
+            config.put("sasl.jaas.config", modules + "oauthbearer.OAuthBearerLoginModule required;");
+        } else {
+            String module = mechanism.equals("PLAIN") ? "plain.PlainLoginModule" : "scram.ScramLoginModule";
+            config.put("sasl.jaas.config",
+                modules + module + " required username=" + job.get("user") + " password=" + job.get("password") + ";");
+        }
+        return config;
+    }
+
+    private static ObjectNode secured(JsonNode job) throws Exception {
+        var partition = new TopicPartition(job.get("topic").asText(), 0);
+        var record = new ProducerRecord<String, String>(partition.topic(), job.get("value").asText());
+        long offset;
+        try (var producer = new KafkaProducer<>(security(job), new StringSerializer(), new StringSerializer())) {
+            offset = get(producer.send(record)).offset();
+            while (job.has("until") && !new File(job.get("until").asText()).exists()) {
+                Thread.sleep(100);
+                offset = get(producer.send(record)).offset();
+            }
+        } catch (ExecutionException | KafkaException error) {
+            return JSON.createObjectNode().put("error", error + ": " + error.getCause());
+        }
+        Map<String, Object> config = security(job);
+        config.put("fetch.max.wait.ms", 10);
+        try (var consumer = new KafkaConsumer<>(config, new StringDeserializer(), new StringDeserializer())) {
+            consumer.assign(List.of(partition));
+            consumer.seek(partition, offset);
+            return JSON.createObjectNode().put("read", consumer.poll(WAIT).iterator().next().value());
+        }
     }
 
     private ArrayNode produce(JsonNode job) throws Exception {
@@ -137,7 +195,8 @@ public final class Driver {
             consumer.assign(partitions);
             consumer.seekToBeginning(partitions);
             Map<TopicPartition, Long> ends = consumer.endOffsets(partitions, WAIT);
-            while (partitions.stream().anyMatch(at -> consumer.position(at, WAIT) < ends.get(at))) {
+            while (records.size() < job.path("want").asInt()
+                || partitions.stream().anyMatch(at -> consumer.position(at, WAIT) < ends.get(at))) {
                 var batch = consumer.poll(WAIT);
                 // A transaction's marker moves the position alone.
                 if (batch.isEmpty() && !job.has("committed")) {
@@ -214,7 +273,7 @@ public final class Driver {
     /** Writes numbers and reads them at the same time, whatever happens to brokers meanwhile. */
     private ArrayNode endure(JsonNode job) throws Exception {
         String topic = job.get("topic").asText();
-        int count = job.get("count").asInt();
+        var count = new java.util.concurrent.atomic.AtomicInteger(job.get("count").asInt());
         ArrayNode seen = JSON.createArrayNode();
         Thread reader = new Thread(() -> {
             Map<String, Object> config = Map.of("bootstrap.servers", bootstrap, "enable.auto.commit", false,
@@ -225,9 +284,11 @@ public final class Driver {
                 consumer.assign(List.of(partition));
                 consumer.seek(partition, 0);
                 long deadline = System.nanoTime() + WAIT.toNanos();
-                while (seen.size() < count && System.nanoTime() < deadline) {
-                    consumer.poll(Duration.ofSeconds(1)).forEach(record ->
-                        seen.add(JSON.createArrayNode().add(record.offset()).add(new String(record.value()))));
+                while (seen.size() < count.get() && System.nanoTime() < deadline) {
+                    for (var record : consumer.poll(Duration.ofSeconds(1))) {
+                        seen.add(JSON.createArrayNode().add(record.offset()).add(new String(record.value())));
+                        deadline = System.nanoTime() + WAIT.toNanos();
+                    }
                 }
             }
         });
@@ -236,7 +297,10 @@ public final class Driver {
         ByteArraySerializer serializer = new ByteArraySerializer();
         try (var producer = new KafkaProducer<>(config, serializer, serializer)) {
             List<Future<RecordMetadata>> sent = new ArrayList<>();
-            for (int number = 0; number < count; number++) {
+            for (int number = 0; number < count.get(); number++) {
+                if (job.has("running") && !new java.io.File(job.get("running").asText()).exists()) {
+                    count.set(number + 1);
+                }
                 byte[] value = Integer.toString(number).getBytes();
                 sent.add(producer.send(new ProducerRecord<byte[], byte[]>(topic, 0, null, value)));
                 Thread.sleep(job.get("pace_ms").asInt());
@@ -246,10 +310,12 @@ public final class Driver {
             }
         }
         reader.join();
+        if (seen.size() != count.get()) {
+            throw new IllegalStateException(seen.size() + " of " + count + " were read");
+        }
         return seen;
     }
 
-    /** Writes, reads and commits while the file "running" is there, with the defaults; tells when. */
     /** Writes each number to all partitions in one transaction, and aborts every fifth. */
     private ArrayNode transact(JsonNode job) throws Exception {
         Map<String, Object> config =

@@ -138,6 +138,51 @@ async function watch(kafka, job) {
   return { written, committed }
 }
 
+async function secured(_, job) {
+  const read = (file) => file && fs.readFileSync(file, 'utf8')
+  const identity = read(job.identity)
+  const kafka = new Kafka({
+    clientId: job.value,
+    brokers: [job.address],
+    logLevel: logLevel.NOTHING,
+    connectionTimeout: 60000,
+    // By default it logs in again 10 s before the end, so before every request of a short session.
+    reauthenticationThreshold: 1500,
+    ssl: job.protocol.endsWith('SSL') && { ca: read(job.authority), cert: identity, key: identity },
+    sasl: job.mechanism && {
+      mechanism: job.mechanism,
+      username: job.user,
+      password: job.password,
+      oauthBearerProvider: async () => ({ value: read(job.token) }),
+    },
+  })
+  const producer = kafka.producer({ retry: { retries: 0 } })
+  const write = () => producer.send({ topic: job.topic, messages: [{ value: job.value }] })
+  let places
+  try {
+    await producer.connect()
+    places = await write()
+    while (job.until && !fs.existsSync(job.until)) {
+      await new Promise((resolve) => setTimeout(resolve, 100))
+      places = await write()
+    }
+  } catch (error) {
+    return { error: String(error) }
+  } finally {
+    await producer.disconnect()
+  }
+  const consumer = kafka.consumer({ groupId: job.topic, maxWaitTimeInMs: 10 })
+  await consumer.connect()
+  await consumer.subscribe({ topics: [job.topic], fromBeginning: true })
+  const value = await new Promise((resolve) => consumer.run({
+    eachMessage: async ({ message }) => {
+      if (message.offset === places[0].baseOffset) resolve(message.value)
+    },
+  }))
+  await consumer.disconnect()
+  return { read: String(value) }
+}
+
 async function main() {
   const chunks = []
   for await (const chunk of process.stdin) chunks.push(chunk)
@@ -148,7 +193,8 @@ async function main() {
     logLevel: logLevel.NOTHING,
   })
   const results = []
-  for (const job of request.jobs) results.push(await { produce, admin, group, watch }[job.do](kafka, job))
+  const handlers = { produce, admin, group, watch, secured }
+  for (const job of request.jobs) results.push(await handlers[job.do](kafka, job))
   process.stdout.write(JSON.stringify(results), () => process.exit())
 }
 

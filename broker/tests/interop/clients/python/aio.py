@@ -4,9 +4,10 @@ import asyncio
 import time
 
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, TopicPartition
+from aiokafka.abc import AbstractTokenProvider
 from aiokafka.admin import AIOKafkaAdminClient, NewPartitions, NewTopic
 from aiokafka.admin.config_resource import ConfigResource, ConfigResourceType
-from aiokafka.errors import TopicAlreadyExistsError
+from aiokafka.errors import KafkaError, TopicAlreadyExistsError
 
 import driver
 
@@ -140,11 +141,31 @@ async def admin(bootstrap, job):
     return seen
 
 
+async def secured(_: str, job: dict[str, str]) -> dict[str, str]:
+    class Tokens(AbstractTokenProvider):
+        async def token(self) -> str:
+            return driver.token(job)
+
+    settings = driver.security(job, Tokens())
+    producer = AIOKafkaProducer(**settings)
+    try:
+        await producer.start()
+        place = await producer.send_and_wait(job["topic"], job["value"].encode())
+    except KafkaError as error:
+        return {"error": repr(error)}
+    finally:
+        await producer.stop()
+    async with AIOKafkaConsumer(fetch_max_wait_ms=10, **settings) as consumer:
+        consumer.assign([place.topic_partition])
+        consumer.seek(place.topic_partition, place.offset)
+        return {"read": (await consumer.getone()).value.decode()}
+
+
 def blocking(handler):
     return lambda bootstrap, job: asyncio.run(handler(bootstrap, job))
 
 
 driver.run({
     "produce": blocking(produce), "consume": blocking(consume), "admin": blocking(admin),
-    "group": blocking(group),
+    "group": blocking(group), "secured": blocking(secured),
 })

@@ -69,7 +69,7 @@ def consume(bootstrap, job):
     places = [(topic, index) for topic in job["topics"] for index in range(job["partitions"])]
     consumer.assign([TopicPartition(topic, index, 0) for topic, index in places])
     records, open_partitions = [], set(places)
-    while open_partitions:
+    while open_partitions or len(records) < job.get("want", 0):
         message = consumer.poll(WAIT_S)
         assert message is not None, f"nothing more from partitions {open_partitions}"
         if message.error() is not None:
@@ -148,6 +148,7 @@ def endure(bootstrap, job):
             message = consumer.poll(1)
             if message is not None and message.error() is None:
                 seen.append([message.offset(), message.value().decode()])
+                deadline = time.monotonic() + WAIT_S
         consumer.close()
 
     reader = threading.Thread(target=read)
@@ -161,9 +162,13 @@ def endure(bootstrap, job):
             on_delivery=lambda error, _: error is None or failures.append(str(error)),
         )
         producer.poll(job["pace_ms"] / 1000)
+        if "running" in job and not os.path.exists(job["running"]):
+            count = number + 1
+            break
     left = producer.flush(WAIT_S)
     assert left == 0 and not failures, f"{left} not delivered, {failures}"
     reader.join()
+    assert len(seen) == count, f"{len(seen)} of {count} were read"
     return seen
 
 
@@ -293,6 +298,38 @@ def admin(bootstrap, job):
     return seen
 
 
+def secured(_: str, job: dict[str, str]) -> dict[str, str]:
+    names = {
+        "bootstrap.servers": "address",
+        "client.id": "value",
+        "security.protocol": "protocol",
+        "ssl.ca.location": "authority",
+        "ssl.certificate.location": "identity",
+        "ssl.key.location": "identity",
+        "sasl.mechanism": "mechanism",
+        "sasl.username": "user",
+        "sasl.password": "password",
+    }
+    settings = {name: job[field] for name, field in names.items() if field in job}
+    if "token" in job:
+        settings["oauth_cb"] = lambda _: (driver.token(job), time.time() + 3600)
+    # A failed login is told beside the records, which go on waiting.
+    events = []
+    producer = Producer({**settings, "error_cb": lambda error: events.append((error, None))})
+    for _round in driver.rounds(job):
+        producer.produce(job["topic"], job["value"], on_delivery=lambda *it: events.append(it))
+        while not events:
+            producer.poll(0.01)
+        error, message = events.pop(0)
+        if error is not None:
+            return {"error": str(error)}
+    consumer = Consumer({**settings, "group.id": job["topic"], "enable.auto.commit": False})
+    consumer.assign([TopicPartition(job["topic"], 0, message.offset())])
+    value = consumer.poll(WAIT_S).value()
+    consumer.close()
+    return {"read": value.decode()}
+
+
 driver.run({
     "produce": produce,
     "consume": consume,
@@ -302,4 +339,5 @@ driver.run({
     "group": group,
     "watch": watch,
     "admin": admin,
+    "secured": secured,
 })

@@ -2,8 +2,11 @@
 
 import base64
 import json
+import os
+import ssl
 import sys
 import time
+from collections.abc import Iterator
 
 
 def unpack(data):
@@ -69,6 +72,36 @@ class Reader:
 
     def result(self):
         return [list(place) for place in self.places]
+
+
+def rounds(job: dict[str, str]) -> Iterator[None]:
+    """Once, and then at a slow pace until the file "until" is there, if the job names one."""
+    yield
+    while "until" in job and not os.path.exists(job["until"]):
+        time.sleep(0.1)
+        yield
+
+
+def token(job: dict[str, str]) -> str:
+    with open(job["token"]) as file:
+        return file.read()
+
+
+def security(job: dict[str, str], tokens: object) -> dict[str, object]:
+    """The settings of a job "secured", as kafka-python and aiokafka both call them."""
+    context = ssl.create_default_context(cafile=job["authority"])
+    if "identity" in job:
+        context.load_cert_chain(job["identity"])
+    return {
+        "bootstrap_servers": job["address"],
+        "client_id": job["value"],
+        "security_protocol": job["protocol"],
+        "ssl_context": context if job["protocol"].endswith("SSL") else None,
+        "sasl_mechanism": job.get("mechanism"),
+        "sasl_plain_username": job.get("user"),
+        "sasl_plain_password": job.get("password"),
+        "sasl_oauth_token_provider": tokens,
+    }
 
 
 def run(handlers):

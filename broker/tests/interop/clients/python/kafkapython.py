@@ -1,5 +1,6 @@
 """Driver of kafka-python, for its releases 2.0 and 3."""
 
+import contextlib
 import sys
 import threading
 import time
@@ -15,7 +16,7 @@ if sys.version_info >= (3, 12):
 from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, TopicPartition, __version__
 from kafka.admin import ConfigResource, ConfigResourceType, NewPartitions, NewTopic
 from kafka.structs import OffsetAndMetadata
-from kafka.errors import TopicAlreadyExistsError
+from kafka.errors import KafkaError, TopicAlreadyExistsError
 
 import driver
 
@@ -185,7 +186,33 @@ def configs(answer, topic):
     return {entry[0]: entry[1] for entry in entries}
 
 
+def secured(_: str, job: dict[str, str]) -> dict[str, str]:
+    if RELEASE >= 3:
+        from kafka.net.sasl.oauth import AbstractTokenProvider
+    else:
+        from kafka.oauth import AbstractTokenProvider
+
+    class Tokens(AbstractTokenProvider):
+        def token(self) -> str:
+            return driver.token(job)
+
+    settings = driver.security(job, Tokens())
+    # It tries a refused login again until this time is over.
+    patience = "bootstrap_timeout_ms" if RELEASE >= 3 else "api_version_auto_timeout_ms"
+    settings[patience] = 500 if "doomed" in job else WAIT_S * 1000
+    try:
+        with contextlib.closing(KafkaProducer(**settings)) as producer:
+            for _round in driver.rounds(job):
+                place = producer.send(job["topic"], job["value"].encode()).get(WAIT_S)
+    except KafkaError as error:
+        return {"error": repr(error)}
+    with contextlib.closing(KafkaConsumer(fetch_max_wait_ms=10, **settings)) as consumer:
+        consumer.assign([place.topic_partition])
+        consumer.seek(place.topic_partition, place.offset)
+        return {"read": next(consumer).value.decode()}
+
+
 driver.run({
     "produce": produce, "consume": consume, "quickstart": quickstart, "admin": admin,
-    "group": group, "endure": endure,
+    "group": group, "endure": endure, "secured": secured,
 })

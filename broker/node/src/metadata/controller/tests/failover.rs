@@ -303,7 +303,7 @@ fn one_way_cuts_count_as_cuts() {
 }
 
 #[test]
-fn chain_star_and_bridge_settle_after_one_round_each() {
+fn chain_star_and_bridge_come_to_rest_after_one_round_each() {
     // (broken links of five brokers, replicas, whether the leader has to go)
     let chain = vec![(1, 3), (1, 4), (1, 5), (2, 4), (2, 5), (3, 5)];
     let star = vec![(1, 2), (1, 4), (1, 5), (2, 4), (2, 5), (4, 5)];

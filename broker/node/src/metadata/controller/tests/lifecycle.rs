@@ -16,7 +16,7 @@ fn begin(round: u32) -> BeginControl {
 fn the_first_controller_forms_the_cluster_and_later_ones_keep_it() {
     let mut image = MetadataImage::default();
     for (round, record_count) in [(1, 2), (2, 1), (7, 1)] {
-        let (records, outcome) = begin_control(&image, &begin(round));
+        let (records, outcome) = begin_control(&image, &begin(round), &Cluster::of(0).context);
         outcome.unwrap();
         assert_eq!(records.len(), record_count);
         for record in records {
@@ -29,7 +29,7 @@ fn the_first_controller_forms_the_cluster_and_later_ones_keep_it() {
         );
     }
     for stale in [7, 6] {
-        let (records, outcome) = begin_control(&image, &begin(stale));
+        let (records, outcome) = begin_control(&image, &begin(stale), &Cluster::of(0).context);
         assert_eq!((records, outcome.unwrap_err().kind), (vec![], Kind::NotController));
     }
 }

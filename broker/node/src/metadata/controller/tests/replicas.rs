@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use synod_wire::messages::operate_cluster::{ClusterOperation as Operation, Outlook};
+
 use super::{failover::Net, *};
 use crate::metadata::{
-    AdminErrorKind as Kind, PartitionImage, ReplicaChange,
-    controller::{advance_replicas, change_replicas, drain},
-    cordon::DRAINED,
-    record::ConfigScope,
-    request::{AdvanceReplicas, ChangeReplicas, LedPartition, NewReplicas},
+    AdminErrorKind as Kind, PartitionImage, ReplicaChange, Roster,
+    controller::{admit, advance_replicas, begin_moves, change_replicas, operate, unblock},
+    plan::{Survey, plan},
+    request::{Admit, AdvanceReplicas, ChangeReplicas, LedPartition, NewReplicas, Operate},
 };
 
 fn ids(brokers: &[u32]) -> Vec<BrokerId> {
@@ -79,33 +80,121 @@ fn a_change_can_be_taken_back_until_the_new_replicas_decide_alone() {
     }
 }
 
+fn ask(net: &mut Net, operation: Operation) -> Result<Outlook, Kind> {
+    let request = Operate { operation, dry_run: false, survey: Default::default() };
+    let (records, outcome) = operate(&net.cluster.image, &request, &net.cluster.context);
+    net.cluster.take(records);
+    outcome.map_err(|it| it.kind)
+}
+
+/// Founders whose version is raised.
+fn founders(count: u32) -> Net {
+    let mut net = Net::of(count);
+    net.cluster.context.roster =
+        Roster::of((1..=count).map(|id| (id, format!("d{id}"), format!("a:{id}")))).into();
+    assert_eq!(ask(&mut net, Operation::Rebalance), Err(Kind::InvalidRequest));
+    assert_eq!(ask(&mut net, Operation::Upgrade(Some(LEVEL + 1))), Err(Kind::InvalidVersion));
+    assert_eq!(ask(&mut net, Operation::Upgrade(None)).unwrap().version, LEVEL);
+    assert_eq!(ask(&mut net, Operation::Upgrade(Some(LEVEL - 1))), Err(Kind::InvalidVersion));
+    net
+}
+
+/// A broker is lost, or is back; then the controller looks at what that blocks.
+fn toggle(net: &mut Net, id: u32) {
+    let known = net.cluster.image.broker(BrokerId(id)).unwrap();
+    let (broker, incarnation) = (known.id, known.incarnation);
+    net.cluster.take(vec![match known.lost {
+        true => MetadataRecord::BrokerReturned { broker, incarnation },
+        false => MetadataRecord::BrokerLost { broker, incarnation },
+    }]);
+    look(net);
+}
+
+fn look(net: &mut Net) {
+    net.cluster.take(unblock(
+        &net.cluster.image,
+        &net.connectivity,
+        &net.cluster.context,
+        &Survey::default(),
+    ));
+}
+
 #[test]
 fn drained_brokers_lose_what_others_can_take() {
-    let mut net = Net::of(4).with_topic(20, 3);
-    let drained = |broker| MetadataRecord::ConfigSet {
-        resource: ConfigScope::Broker(BrokerId(broker)),
-        name: DRAINED.into(),
-        value: "true".into(),
-    };
-    net.cluster.take(vec![drained(2)]);
-    let records = drain(&net.cluster.image, &net.connectivity, &BTreeSet::new());
-    assert!((1..20).contains(&records.len()), "a few at a time");
-    for record in &records {
-        let MetadataRecord::ReplicasChanged { change: ReplicaChange::Copying(target), .. } = record
-        else {
-            panic!("{record:?}")
-        };
-        assert!(target.len() == 3 && !target.contains(&BrokerId(2)), "{target:?}");
-    }
+    let mut net = founders(4).with_topic(400, 3);
+    let count = ask(&mut net, Operation::Drain(2)).unwrap().move_count;
+    let mut moves = plan(&net.cluster.image, &Survey::default());
+    assert!(moves.iter().all(|it| it.to.len() == 3 && !it.to.contains(&BrokerId(2))));
+    let records = begin_moves(&net.cluster.image, &net.connectivity, &mut moves);
+    assert!(!moves.is_empty() && records.len() + moves.len() == count, "some at a time");
     net.cluster.take(records);
-    assert!(
-        drain(&net.cluster.image, &net.connectivity, &BTreeSet::new()).is_empty(),
+    assert_eq!(
+        begin_moves(&net.cluster.image, &net.connectivity, &mut moves),
+        [],
         "the rest waits"
     );
-    let mut small = Net::of(3).with_topic(2, 3);
-    small.cluster.take(vec![drained(2)]);
-    assert!(
-        drain(&small.cluster.image, &small.connectivity, &BTreeSet::new()).is_empty(),
-        "there is nobody else"
-    );
+    assert_eq!(ask(&mut net, Operation::Remove(2)), Err(Kind::InvalidRequest));
+    assert_eq!(ask(&mut founders(3).with_topic(2, 3), Operation::Drain(2)).unwrap().stuck_count, 2);
+}
+
+#[test]
+fn one_of_two_goes_on_alone_and_the_other_not_before_it_has_caught_up() {
+    let mut net = founders(3).with_partition(&[2, 3]);
+    toggle(&mut net, 2);
+    assert_eq!((&*partition(&net).replicas, partition(&net).reassignment()), (&*ids(&[3]), None));
+    assert_eq!(change(&mut net, None), Some(Kind::NoReassignment));
+    toggle(&mut net, 2);
+    for _ in 0..2 {
+        toggle(&mut net, 3);
+        assert_eq!(partition(&net).established(), ids(&[3]));
+        assert_eq!(ask(&mut net, Operation::Replace(3)), Err(Kind::InvalidRequest));
+        toggle(&mut net, 3);
+        advance(&mut net);
+    }
+    toggle(&mut net, 3);
+    assert_eq!(*partition(&net).replicas, *ids(&[2]));
+}
+
+#[test]
+fn a_lost_majority_is_given_up_only_by_unsafe_recovery() {
+    let mut net = founders(5).with_partition(&[3, 4, 5]);
+    assert_eq!(ask(&mut net, Operation::Replace(3)), Err(Kind::InvalidRequest), "it runs");
+    toggle(&mut net, 3);
+    ask(&mut net, Operation::Replace(3)).unwrap();
+    toggle(&mut net, 4);
+    assert_eq!(ask(&mut net, Operation::Replace(4)), Err(Kind::InvalidRequest));
+    assert_eq!(partition(&net).replicas.len(), 3);
+    assert_eq!(ask(&mut net, Operation::UnsafeRecover(vec![4])).unwrap().losses[0].survivors, [5]);
+    look(&mut net);
+    assert_eq!(*partition(&net).replicas, *ids(&[5]));
+}
+
+#[test]
+fn no_directory_gets_an_id_that_another_has_had() {
+    let mut net = founders(3);
+    let join = |net: &mut Net, number, directory: &str| {
+        let request = Admit {
+            number,
+            directory: directory.into(),
+            address: format!("{directory}:1"),
+            only_replaces: false,
+        };
+        let (records, outcome) = admit(&net.cluster.image, &request, &net.cluster.context);
+        net.cluster.take(records);
+        outcome.ok()?.members.iter().find(|it| it.address == request.address).map(|it| it.id)
+    };
+    assert_eq!([join(&mut net, None, "x"), join(&mut net, None, "x")], [Some(BrokerId(4)); 2]);
+    assert_eq!(join(&mut net, Some(3), "y"), None, "the number is taken");
+    assert_eq!(join(&mut net, Some(3), "d3"), None, "a copy from before its first start");
+    let mut seen = BTreeSet::from([BrokerId(4)]);
+    for (operation, directory) in
+        [(Operation::Replace(4), "p"), (Operation::Remove(4), "q"), (Operation::Replace(4), "r")]
+    {
+        ask(&mut net, operation).unwrap();
+        let id = join(&mut net, Some(4), directory).unwrap();
+        assert!(id.number() == 4 && seen.insert(id), "{id:?}");
+    }
+    assert!(register_broker(&net.cluster.image, &registration(4, 1)).1.is_err());
+    let older = RegisterBroker { level: LEVEL - 1, ..registration(3, 1) };
+    assert!(register_broker(&net.cluster.image, &older).1.is_err());
 }

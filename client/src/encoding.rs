@@ -4,14 +4,14 @@ use std::io;
 
 /// How text is encoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Encoding {
+pub(crate) enum Encoding {
     Utf8,
     Utf16Le,
     Utf16Be,
 }
 
 /// Byte-order marks, and what they tell.
-pub(super) const MARKS: [(&[u8], Encoding); 3] = [
+pub(crate) const MARKS: [(&[u8], Encoding); 3] = [
     (b"\xef\xbb\xbf", Encoding::Utf8),
     (b"\xff\xfe", Encoding::Utf16Le),
     (b"\xfe\xff", Encoding::Utf16Be),
@@ -21,6 +21,7 @@ pub(super) const MARKS: [(&[u8], Encoding); 3] = [
 ///
 /// # Errors
 /// It is not text in the encoding that it is marked with, which is UTF-8 without a mark.
+#[cfg_attr(not(feature = "cli"), allow(unreachable_pub))]
 pub fn text_of_file(bytes: &[u8]) -> io::Result<String> {
     let marked =
         MARKS.iter().find_map(|(mark, encoding)| Some((bytes.strip_prefix(*mark)?, *encoding)));
@@ -34,7 +35,7 @@ pub fn text_of_file(bytes: &[u8]) -> io::Result<String> {
     }
 }
 
-pub(super) fn utf8_of_utf16(bytes: &[u8], encoding: Encoding) -> io::Result<String> {
+pub(crate) fn utf8_of_utf16(bytes: &[u8], encoding: Encoding) -> io::Result<String> {
     let unit = match encoding {
         Encoding::Utf16Be => u16::from_be_bytes,
         _ => u16::from_le_bytes,
