@@ -7,7 +7,7 @@
 // `produce` writes as fast as it can and tells of the records acknowledged after the warm-up, over
 // which time, and how many records the partitions hold in the end, which may not be fewer than were
 // acknowledged. `consume` reads that many records, which are all there are, from the beginning; the
-// clock starts with the first one.
+// clock starts with the first one. With LOAD_AUTHORITY, a PEM file, in the environment it speaks TLS.
 
 #include <inttypes.h>
 #include <librdkafka/rdkafka.h>
@@ -59,6 +59,11 @@ static void set(rd_kafka_conf_t *conf, const char *key, const char *value) {
 static rd_kafka_t *client(rd_kafka_type_t type, rd_kafka_conf_t *conf, const char *brokers) {
     char error[256];
     set(conf, "bootstrap.servers", brokers);
+    const char *authority = getenv("LOAD_AUTHORITY");
+    if (authority) {
+        set(conf, "security.protocol", "SSL");
+        set(conf, "ssl.ca.location", authority);
+    }
     rd_kafka_t *rk = rd_kafka_new(type, conf, error, sizeof error);
     if (!rk)
         die("rd_kafka_new", error);

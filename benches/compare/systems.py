@@ -20,6 +20,12 @@ KAFKA_JVM = (
     "-XX:MaxInlineLevel=15 -Djava.awt.headless=true"
 ).split()
 
+# Topics have rules. The cluster has none and stays open, to Kafka's controller and to rules.py.
+AUTHORIZER = (
+    "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "allow.everyone.if.no.acl.found=true",
+)
+
 
 def free_ports(count):
     sockets = [socket.socket() for _ in range(count)]
@@ -40,6 +46,22 @@ class System:
         self.directory.mkdir(parents=True)
         self.processes = []
         self.bootstrap = ""
+        # What clients need beside the address: options of commands, and the environment of load.c.
+        self.options = []
+        self.environment = dict(os.environ)
+
+    def certify(self, synod: pathlib.Path) -> pathlib.Path:
+        """Makes an authority that the clients trust. Returns a file with a broker's key and
+        certificate."""
+        folder = self.directory / "tls"
+        subprocess.run([synod, "cert", folder], check=True, stdout=subprocess.DEVNULL)
+        identity, properties = folder / "identity.pem", folder / "client.properties"
+        identity.write_text("".join((folder / f"node-1.{it}").read_text() for it in ("key", "pem")))
+        trust = f"ssl.truststore.type=PEM\nssl.truststore.location={folder}/ca.pem\n"
+        properties.write_text(f"security.protocol=SSL\n{trust}")
+        self.options = ["--command-config", properties]
+        self.environment["LOAD_AUTHORITY"] = str(folder / "ca.pem")
+        return identity
 
     def spawn(self, name, command, **more):
         log = open(self.directory / f"{name}.log", "wb")
@@ -100,8 +122,8 @@ class System:
 
 
 class Synod(System):
-    def __init__(self, directory, binary, brokers):
-        super().__init__(f"synod-{brokers}", directory)
+    def __init__(self, directory, binary, brokers, variant=""):
+        super().__init__(f"synod-{brokers}-{variant}".rstrip("-"), directory)
         self.brokers = brokers
         ports = free_ports(2 * brokers)
         kafka, peer = ports[:brokers], ports[brokers:]
@@ -109,7 +131,14 @@ class Synod(System):
         environment = {k: v for k, v in os.environ.items() if not k.startswith("SYNOD_")}
         for n in range(brokers):
             command = [binary, "serve", "--data-dir", self.directory / f"data-{n + 1}"]
-            command += ["--listen", f"127.0.0.1:{kafka[n]}", "--http-listen", "127.0.0.1:0"]
+            command += ["--http-listen", "127.0.0.1:0"]
+            if variant == "tls":
+                command += ["--set", f"listeners=SSL://127.0.0.1:{kafka[n]}"]
+                command += ["--set", f"tls.certificate={self.certify(binary)}"]
+            else:
+                command += ["--listen", f"127.0.0.1:{kafka[n]}"]
+            if variant == "rules":
+                command += [f"--set={setting}" for setting in AUTHORIZER]
             if brokers > 1:
                 command += ["--node-id", str(n + 1), "--cluster", cluster]
             else:
@@ -138,8 +167,8 @@ class Sink(System):
 
 
 class Kafka(System):
-    def __init__(self, directory, jars, brokers, synced):
-        super().__init__(f"kafka-{brokers}" + ("-synced" if synced else ""), directory)
+    def __init__(self, directory, jars, brokers, variant, synod):
+        super().__init__(f"kafka-{brokers}-{variant}".rstrip("-"), directory)
         self.brokers = brokers
         self.jars = jars
         ports = free_ports(2 * brokers)
@@ -150,11 +179,12 @@ class Kafka(System):
             properties = f"""\
 process.roles=broker,controller
 node.id={n + 1}
-listeners=PLAINTEXT://127.0.0.1:{client[n]},CONTROLLER://127.0.0.1:{controller[n]}
-advertised.listeners=PLAINTEXT://127.0.0.1:{client[n]}
+listeners=CLIENTS://127.0.0.1:{client[n]},CONTROLLER://127.0.0.1:{controller[n]}
+inter.broker.listener.name=CLIENTS
+advertised.listeners=CLIENTS://127.0.0.1:{client[n]}
 controller.listener.names=CONTROLLER
 controller.quorum.voters={voters}
-listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT
+listener.security.protocol.map=CLIENTS:PLAINTEXT,CONTROLLER:PLAINTEXT
 log.dirs={self.directory}/data-{n + 1}
 log.segment.delete.delay.ms=1000
 default.replication.factor={factor}
@@ -163,7 +193,17 @@ offsets.topic.replication.factor={factor}
 transaction.state.log.replication.factor={factor}
 transaction.state.log.min.isr={least}
 """
-            if synced:
+            if variant == "tls":
+                properties += f"""\
+listener.security.protocol.map=CLIENTS:SSL,CONTROLLER:PLAINTEXT
+ssl.keystore.type=PEM
+ssl.keystore.location={self.certify(synod)}
+ssl.truststore.type=PEM
+ssl.truststore.location={self.directory}/tls/ca.pem
+"""
+            if variant == "rules":
+                properties += "".join(f"{setting}\n" for setting in AUTHORIZER)
+            if variant == "synced":
                 properties += "log.flush.interval.messages=1\n"
             path = self.directory / f"server-{n + 1}.properties"
             path.write_text(properties)

@@ -1,0 +1,181 @@
+#!/usr/bin/env python3
+"""What it costs to replace a disk, to restart brokers in turn, and to drain 10,000 partitions."""
+
+import argparse
+import json
+import os
+import shutil
+import socket
+import subprocess
+import tempfile
+import time
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
+from typing import Any
+
+
+class Cluster:
+    """Brokers on loopback. All end when `stack` does."""
+
+    def __init__(self, stack: ExitStack, synod: str, directory: Path, count: int) -> None:
+        self.stack, self.synod, self.directory = stack, synod, directory
+        self.kafka = {node: self.reserve() for node in range(1, count + 1)}
+        self.founders = ",".join(f"{node}@{self.reserve()}" for node in self.kafka)
+        self.running: dict[int, subprocess.Popen[bytes]] = {}
+        for node in self.kafka:
+            self.start(node)
+        for node in self.kafka:
+            self.wait_ready(node)
+
+    def reserve(self) -> str:
+        held = self.stack.enter_context(socket.socket())
+        held.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        held.bind(("127.0.0.1", 0))
+        return f"127.0.0.1:{held.getsockname()[1]}"
+
+    def spawn(self, line: str, log: str = "clients") -> subprocess.Popen[bytes]:
+        with (self.directory / f"{log}.log").open("a") as errors:
+            command = [self.synod, *line.split()]
+            child = subprocess.Popen(
+                command, cwd=self.directory, stdout=subprocess.PIPE, stderr=errors
+            )
+        self.stack.enter_context(child)
+        self.stack.callback(child.kill)
+        return child
+
+    def start(self, node: int) -> None:
+        line = f"serve --node-id {node} --data-dir {node} --cluster {self.founders} --shards 1"
+        addresses = f"--listen {self.kafka[node]} --http-listen 127.0.0.1:0"
+        self.running[node] = self.spawn(f"{line} {addresses}", str(node))
+
+    def wait_ready(self, node: int) -> None:
+        output = self.running[node].stdout
+        if not output or not output.readline():
+            raise SystemExit((self.directory / f"{node}.log").read_text())
+
+    def begin(self, line: str) -> Callable[[], Any]:
+        """Starts a command. What is returned waits for its JSON."""
+        child = self.spawn(f"{line} --json -b {','.join(self.kafka.values())}")
+
+        def result() -> Any:
+            output = child.communicate()[0]
+            if child.returncode:
+                raise SystemExit(f"{line}: {(self.directory / 'clients.log').read_text()}")
+            return json.loads(output)
+
+        return result
+
+    def run(self, line: str) -> Any:
+        return self.begin(line)()
+
+    def logs(self, node: int) -> list[Path]:
+        """The directories of a broker's partitions, that of the metadata first."""
+        found = (self.directory / f"{node}/partitions").glob("*")
+        return sorted(found, key=lambda path: not path.name.startswith(("0" * 20, "A" * 20)))
+
+
+def has_batch(logs: list[Path]) -> bool:
+    for segment in (segment for log in logs for segment in log.glob("*.log")):
+        with suppress(FileNotFoundError), segment.open("rb") as file:
+            if any(file.read(64)):
+                return True
+    return False
+
+
+def shown(report: Any) -> str:
+    latency = report["latency_us"]
+    return (
+        f"{report['megabytes_per_second']:.1f} MB/s, p99 {latency['p99'] / 1000:.1f} ms, "
+        f"longest {latency['max'] / 1000:.0f} ms, {report['failed']} failed"
+    )
+
+
+def disk_rate(directory: Path, size: int) -> float:
+    """MB/s of plain writes into a new file, synced every 16 MiB."""
+    block, began = os.urandom(16 << 20), time.monotonic()
+    with tempfile.TemporaryFile(dir=directory, buffering=0) as file:
+        while file.tell() < size:
+            file.write(block)
+            os.fdatasync(file)
+        return file.tell() / (time.monotonic() - began) / 1e6
+
+
+def replace(cluster: Cluster) -> None:
+    cluster.run("topic create bulk -p 8")
+    size = cluster.run("bench produce --topic bulk -n 1500000")["bytes"]
+    for load in ["", "bench latency --rate 10000", "bench produce"]:
+        cluster.run("topic create live -p 3")
+        line = f"{load} --topic live --seconds 5"
+        if load:
+            print(f"{load}, before: {shown(cluster.run(line))}")
+        cluster.running[3].kill()
+        cluster.running[3].wait()
+        shutil.rmtree(cluster.directory / "3")
+        if not load:
+            print(f"the disk alone: {disk_rate(cluster.directory, size):.0f} MB/s")
+        cluster.start(3)
+        time.sleep(2)
+        began = time.monotonic()
+        done = cluster.begin("cluster replace 3 --wait=600")
+        while not has_batch(cluster.logs(3)[1:]) and time.monotonic() < began + 60:
+            time.sleep(0.01)
+        copying = time.monotonic()
+        print(f"copying starts after {copying - began:.2f} s")
+        if load:
+            print(f"{load}, meanwhile: {shown(cluster.run(line))}")
+        else:
+            while cluster.run("cluster info")["brokers"][2]["size"] < size:
+                time.sleep(0.1)
+            print(f"the copy alone: {size / (time.monotonic() - copying) / 1e6:.0f} MB/s")
+        done()
+        cluster.run("topic delete live --yes")
+
+
+def roll(cluster: Cluster) -> None:
+    cluster.run("topic create live -p 12")
+    load = cluster.begin("bench latency --rate 2000 --topic live --seconds 25")
+    time.sleep(3)
+    began = time.monotonic()
+    for node, broker in list(cluster.running.items()):
+        broker.terminate()
+        broker.wait()
+        cluster.start(node)
+        cluster.wait_ready(node)
+        cluster.run("cluster health --wait")
+    print(f"three restarts took {time.monotonic() - began:.1f} s: {shown(load())}")
+
+
+def drain(cluster: Cluster) -> None:
+    for topic in range(10):
+        cluster.run(f"topic create many-{topic} -p 1000")
+    cluster.run("cluster health --wait")
+    began = time.monotonic()
+    count = cluster.run("cluster drain 6 --dry-run")["move_count"]
+    print(f"{count} moves planned and shown in {time.monotonic() - began:.2f} s")
+    left = cluster.run("cluster drain 6 --wait=900")["replicas"]
+    size = sum(len(path.read_bytes().rstrip(b"\0")) for path in cluster.logs(1)[0].glob("*.log"))
+    print(f"{left} replicas left after {time.monotonic() - began:.0f} s")
+    print(f"the metadata log has {size / 2**20:.1f} MiB")
+
+
+@contextmanager
+def cluster_of(count: int, synod: Path, parent: Path) -> Iterator[Cluster]:
+    with tempfile.TemporaryDirectory(dir=parent) as directory, ExitStack() as stack:
+        yield Cluster(stack, str(synod.resolve()), Path(directory).resolve(), count)
+
+
+def main() -> None:
+    parts = {"replace": (3, replace), "roll": (3, roll), "drain": (6, drain)}
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("parts", nargs="+", choices=parts)
+    parser.add_argument("--synod", type=Path, default="target/release/synod")
+    parser.add_argument("--dir", type=Path, default="target", help="where the data goes")
+    arguments = parser.parse_args()
+    for count, measure in (parts[name] for name in arguments.parts):
+        with cluster_of(count, arguments.synod, arguments.dir) as cluster:
+            measure(cluster)
+
+
+if __name__ == "__main__":
+    main()
