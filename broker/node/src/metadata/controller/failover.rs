@@ -71,8 +71,8 @@ pub fn failover(
                 |broker: BrokerId| broker != partition.leader && !pacing.is_unfit(key, broker);
             let steady = |broker| may(broker) && leadership.is_steady(broker, &partition.replicas);
             let fit = leadership.choose_among(&partition.replicas, steady);
-            let alone_ticks = connectivity.alone_ticks(partition.leader, &partition.replicas);
-            if fit.is_none() && resigned.is_none() && (1..PATIENCE_TICKS).contains(&alone_ticks) {
+            let is_brief = || suspect.is_some_and(|why| why.is_brief(connectivity, partition));
+            if fit.is_none() && resigned.is_none() && is_brief() {
                 continue;
             }
             let fit = fit.or_else(|| leadership.choose_among(&partition.replicas, may));
@@ -126,6 +126,16 @@ impl Suspect {
             Self::Lost => true,
             Self::Unlinked => alone(),
             Self::Detached { end } => partition.since >= end || alone(),
+        }
+    }
+
+    /// Whether the leader has lost its majority so lately that it may be back in a moment.
+    fn is_brief(self, connectivity: &Connectivity, partition: &PartitionImage) -> bool {
+        let PartitionImage { leader, replicas, .. } = partition;
+        match connectivity.alone_ticks(*leader, replicas) {
+            // In this very tick, when the successors' word of their own links is older.
+            0 => self != Self::Lost && !connectivity.reaches_majority(*leader, replicas),
+            ticks => ticks < PATIENCE_TICKS,
         }
     }
 }
