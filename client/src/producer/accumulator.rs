@@ -37,6 +37,12 @@ pub(super) struct Accumulator {
 }
 
 impl Accumulator {
+    /// A part of a transaction is lost. Nothing that follows is written: it could only be aborted.
+    pub(super) fn fail(&mut self, error: &Error) {
+        self.failure.get_or_insert_with(|| error.clone());
+        self.is_closed = true;
+    }
+
     pub(super) fn new(batch_size: usize, is_transactional: bool, backoff: Backoff) -> Self {
         Self {
             batch_size,

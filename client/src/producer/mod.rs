@@ -186,9 +186,7 @@ impl Shared {
         outcome: Result<Written, Error>,
     ) {
         if let (Some(_), Err(error)) = (&self.enrolment, &outcome) {
-            // Nothing that follows may be written: it could only be aborted.
-            accumulator.failure.get_or_insert_with(|| error.clone());
-            accumulator.is_closed = true;
+            accumulator.fail(error);
         }
         if batch.resolve(outcome) {
             accumulator.settled(batch.completion());

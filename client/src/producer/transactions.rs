@@ -242,9 +242,15 @@ impl Transaction<'_> {
     /// fail, so nobody has to wait for it.
     ///
     /// # Errors
-    /// As [`Producer::send`]; then the transaction is best aborted.
+    /// As [`Producer::send`]; then the transaction can only be aborted.
     pub async fn send(&self, record: ProducerRecord) -> Result<(), Error> {
-        self.0.producer.send(record).await.map(drop)
+        self.0.producer.send(record).await.map(drop).inspect_err(|error| self.fail(error))
+    }
+
+    fn fail(&self, error: &Error) {
+        let shared = &self.0.producer.handle.shared;
+        shared.accumulator().fail(error);
+        shared.wake.notify_one();
     }
 
     /// Waits until all that was handed over is written, or known to be lost.
@@ -275,8 +281,12 @@ impl Transaction<'_> {
     ///
     /// # Errors
     /// [`Error::Config`] for a consumer without a group; [`Error::Broker`] when the group has
-    /// changed: then abort, and read on from what is committed.
+    /// changed. Then the transaction can only be aborted: read on from what is committed.
     pub async fn send_offsets(&self, consumer: &Consumer) -> Result<(), Error> {
+        self.try_send_offsets(consumer).await.inspect_err(|error| self.fail(error))
+    }
+
+    async fn try_send_offsets(&self, consumer: &Consumer) -> Result<(), Error> {
         let offsets = consumer.uncommitted(None);
         if offsets.is_empty() {
             return Ok(());
