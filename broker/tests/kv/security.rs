@@ -1,5 +1,8 @@
 //! The port of a closed cluster, and the store's log as Kafka's clients meet it.
 
+use std::io::Read;
+use std::net::TcpStream;
+
 use kafka_protocol::messages::WriteTxnMarkersRequest;
 use kafka_protocol::messages::write_txn_markers_request::{
     WritableTxnMarker, WritableTxnMarkerTopic,
@@ -7,7 +10,7 @@ use kafka_protocol::messages::write_txn_markers_request::{
 
 use super::gateway::Gateway;
 use super::{shell, start, transcript, until};
-use crate::security::site::{PASSWORD, Site};
+use crate::security::site::{PASSWORD, Site, raise_file_limit};
 use crate::support::batch::Batch;
 use crate::support::broker::Broker;
 use crate::support::cli::refused;
@@ -97,6 +100,23 @@ fn each_method_needs_its_right_and_a_token_ends_with_its_password() {
     );
     eve.call("kv/put", "{key:'a'}");
     assert_eq!(watch.next()["error"]["message"], invalid);
+}
+
+#[test]
+fn a_stranger_has_little_room_and_gives_way_to_others() {
+    let site = Site::new();
+    let settings = "kv.protocol=SASL_PLAINTEXT limits.authentication_timeout=1h";
+    let broker = site.start(&format!("kv_listen=127.0.0.1:0 {settings}"));
+    shell(&site, &broker, "synod user create bob --new-password-file password");
+    let (stranger, large) = (Gateway::ready(broker.kv()), "x".repeat(1 << 20));
+    let refusal = stranger.refusal("auth/authenticate", &format!("{{name:\"{large}\"}}"));
+    assert_eq!(refusal, "etcdserver: too many requests");
+
+    raise_file_limit();
+    let connect = |_| TcpStream::connect(broker.kv()).expect("a connection");
+    let silent: Vec<TcpStream> = (0..1025).map(connect).collect();
+    (&silent[0]).read_to_end(&mut Vec::new()).expect("the oldest has made room");
+    log_in(&stranger, "bob").call("kv/put", &format!("{{key:'a',value:'{large}'}}"));
 }
 
 #[test]

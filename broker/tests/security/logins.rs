@@ -7,10 +7,9 @@ use std::time::{Duration, Instant};
 use kafka_protocol::messages::{
     MetadataRequest, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest,
 };
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::{Value, json};
 
-use super::site::{PASSWORD, Site, connect, metric, says, until};
+use super::site::{PASSWORD, Site, connect, metric, raise_file_limit, says, until};
 use crate::support::broker::Broker;
 use crate::support::cli;
 use crate::support::wire::{Connection, new_topic_request, text};
@@ -41,8 +40,7 @@ fn as_admin(site: &Site, broker: &Broker, command: &str) -> String {
 
 #[tokio::test]
 async fn ten_thousand_half_open_handshakes_take_little_memory_and_keep_nobody_out() {
-    let maximum = getrlimit(Resource::Nofile).maximum;
-    setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).unwrap();
+    raise_file_limit();
     let site = Site::new();
     let broker = start(&site, "limits.authentication_timeout=1h");
     let address = broker.listener("SASL_SSL");

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use synod_client::security::{Sasl, ScramMechanism, Tls, pem, provider};
 use synod_client::wire::messages::metadata::MetadataRequest;
 use synod_client::{ClientConfig, Connection, Error};
@@ -134,4 +135,10 @@ pub(super) async fn until(what: &str, mut is_so: impl AsyncFnMut() -> bool) {
 
 pub(super) async fn says(broker: &Broker, words: &str) {
     until(words, async || broker.stderr().contains(words)).await;
+}
+
+/// For tests with thousands of connections.
+pub(crate) fn raise_file_limit() {
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).expect("the hard limit");
 }

@@ -2,7 +2,6 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 
 use hyper::HeaderMap;
 use hyper::header::AUTHORIZATION;
@@ -43,7 +42,7 @@ impl Caller {
 
     /// Goes by the users and rules of now.
     pub(super) fn check(&self, rights: Rights) -> Result<(), Error> {
-        let Client { port, local, peer, user, admitted, .. } = &*self.client;
+        let Client { port, local, peer, user, .. } = &*self.client;
         let user = match user {
             Some(user) => user,
             None => {
@@ -52,7 +51,7 @@ impl Caller {
                     .ok_or(Error::INVALID_TOKEN)?
             }
         };
-        admitted.fetch_add(1, Relaxed);
+        self.client.admit();
         if !port.broker.config().acl.enabled {
             return Ok(());
         }
@@ -67,6 +66,7 @@ pub(super) async fn authenticate(
     AuthenticateRequest { name, password }: AuthenticateRequest,
 ) -> Result<AuthenticateResponse, Error> {
     let Client { port, peer, user: None, .. } = client else { return Err(Error::NO_LOGINS) };
+    let _turn = client.login.lock().await;
     let (image, arrived) = (port.broker.image(), Instant::now());
     let user =
         note_login(port, *peer, "PLAIN", check_password(image.security(), &name, &password).await);
@@ -78,7 +78,7 @@ pub(super) async fn authenticate(
         sleep_until(arrived + LOGIN_FAILURE_DELAY).await;
         return Err(Error::LOGIN_FAILED);
     };
-    client.admitted.fetch_add(1, Relaxed);
+    client.admit();
     Ok(AuthenticateResponse { token: token.into(), ..AuthenticateResponse::default() })
 }
 

@@ -13,6 +13,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{Mutex, Notify};
 use tokio::time::{sleep, timeout};
 use tokio_util::task::TaskTracker;
 
@@ -49,7 +50,21 @@ pub(super) struct Client {
     pub(super) user: Option<String>,
     pub(super) memory: Memory,
     /// How many of its requests were let in.
-    pub(super) admitted: AtomicU64,
+    admitted: AtomicU64,
+    /// The first one was.
+    introduced: Notify,
+    /// Held while its password is checked: many logins take no more turns than one.
+    pub(super) login: Mutex<()>,
+}
+
+impl Client {
+    /// One more request has shown who sends it.
+    pub(super) fn admit(&self) {
+        if self.admitted.fetch_add(1, Relaxed) == 0 {
+            self.memory.note_known();
+            self.introduced.notify_one();
+        }
+    }
 }
 
 pub(super) async fn accept(port: Arc<Port>, socket: TcpListener, slots: ConnectionSlots) {
@@ -97,7 +112,8 @@ async fn greet(port: Arc<Port>, socket: TcpStream, peer: SocketAddr) -> Option<(
         user => Some(user.ok()?),
     };
     let memory = port.memory.of_new_connection();
-    Some((stream, Client { port, local, peer, user, memory, admitted: AtomicU64::new(0) }))
+    let (admitted, introduced, login) = Default::default();
+    Some((stream, Client { port, local, peer, user, memory, admitted, introduced, login }))
 }
 
 async fn serve(Stream(stream): Stream, client: Arc<Client>) {
@@ -127,11 +143,14 @@ async fn serve(Stream(stream): Stream, client: Arc<Client>) {
     let _ = timeout(END_TIMEOUT, connection).await;
 }
 
-/// Waits until a client has had its time to log in, or has asked nothing for too long.
+/// Waits until a client that has not logged in is sent away, or one has asked nothing for too long.
 async fn idle(client: &Arc<Client>) {
-    let limits = &client.port.broker.config().limits;
-    let is_known = client.user.is_some();
-    sleep(if is_known { limits.idle_timeout } else { limits.authentication_timeout }).await;
+    let (broker, login) = (&client.port.broker, client.introduced.notified());
+    if client.user.is_none() && broker.strangers().meet(client.peer.ip(), login).await.is_err() {
+        return;
+    }
+    let limits = &broker.config().limits;
+    sleep(limits.idle_timeout).await;
     let mut seen = 0;
     // Each open request and stream holds the client.
     while client.admitted.load(Relaxed) > seen || (seen > 0 && Arc::strong_count(client) > 1) {

@@ -209,8 +209,11 @@ impl Requests {
     /// Reads what is left of a refused request, for a while: a client that is still writing would
     /// see a broken connection in place of the reason.
     pub(super) fn discard(self) {
-        let mut body = self.body;
-        let read = async move { while let Some(Ok(_)) = body.frame().await {} };
+        let (mut body, Some(held)) = (self.body, self.memory.hold_waiting()) else { return };
+        let read = async move {
+            while let Some(Ok(_)) = body.frame().await {}
+            drop(held);
+        };
         tokio::spawn(timeout(STALL_TIMEOUT, read));
     }
 

@@ -1,9 +1,14 @@
 //! Bounds what unfinished requests and unread answers take, for each connection and for all.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 
 use bytes::Bytes;
+
+use crate::limits::LOGIN_FRAME_SIZE;
+
+/// What a request counts for that waits although nobody has let it in.
+const WAITING_SIZE: usize = 4 << 10;
 
 /// A connection may always hold so much, whatever the others do.
 const OWN_SIZE: usize = 256 << 10;
@@ -17,8 +22,15 @@ const PORT_SIZE: usize = 512 << 20;
 /// Bytes that one connection holds, and all.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Memory {
-    own: Arc<AtomicUsize>,
+    own: Arc<Own>,
     all: Arc<AtomicUsize>,
+}
+
+#[derive(Debug, Default)]
+struct Own {
+    size: AtomicUsize,
+    /// Until it is known who the client is, it gets what a login takes.
+    is_known: AtomicBool,
 }
 
 /// Counts until it is dropped.
@@ -35,10 +47,23 @@ impl Memory {
         Memory { own: Arc::default(), all: self.all.clone() }
     }
 
+    pub(super) fn note_known(&self) {
+        self.own.is_known.store(true, Relaxed);
+    }
+
     pub(super) fn hold(&self, size: usize) -> Option<Held> {
-        let (own, all) = (self.own.fetch_add(size, Relaxed), self.all.fetch_add(size, Relaxed));
-        let fits = own + size <= OWN_SIZE || (own < CONNECTION_SIZE && all < PORT_SIZE);
+        let (own, all) =
+            (self.own.size.fetch_add(size, Relaxed), self.all.fetch_add(size, Relaxed));
+        let fits = match self.own.is_known.load(Relaxed) {
+            true => own + size <= OWN_SIZE || (own < CONNECTION_SIZE && all < PORT_SIZE),
+            false => own + size <= LOGIN_FRAME_SIZE,
+        };
         Some(Held(self.clone(), size)).filter(|_| fits)
+    }
+
+    /// Counts a request that anybody may make.
+    pub(super) fn hold_waiting(&self) -> Option<Held> {
+        self.hold(WAITING_SIZE)
     }
 
     /// Counts the bytes until they are sent.
@@ -49,7 +74,7 @@ impl Memory {
 
 impl Drop for Held {
     fn drop(&mut self) {
-        self.0.own.fetch_sub(self.1, Relaxed);
+        self.0.own.size.fetch_sub(self.1, Relaxed);
         self.0.all.fetch_sub(self.1, Relaxed);
     }
 }
@@ -67,14 +92,23 @@ mod tests {
     #[test]
     fn greedy_connections_leave_others_their_own_share() {
         let port = Memory::default();
-        let greedy: Vec<_> =
-            (0..PORT_SIZE / CONNECTION_SIZE).map(|_| port.of_new_connection()).collect();
+        let known = || Some(port.of_new_connection()).inspect(Memory::note_known).unwrap();
+        let greedy: Vec<_> = (0..PORT_SIZE / CONNECTION_SIZE).map(|_| known()).collect();
         let hoard =
             |it: &Memory| it.hold(CONNECTION_SIZE).filter(|_| it.hold(1).is_none()).unwrap();
         let held: Vec<_> = greedy.iter().map(hoard).collect();
-        let modest = port.of_new_connection();
+        let modest = known();
         assert!(modest.hold(OWN_SIZE).is_some() && modest.hold(OWN_SIZE + 1).is_none());
         drop(held);
         assert!(modest.hold(OWN_SIZE + 1).is_some() && greedy[0].hold(1).is_some());
+    }
+
+    #[test]
+    fn a_stranger_holds_no_more_than_a_login_takes() {
+        let stranger = Memory::default().of_new_connection();
+        let waiting: Vec<Held> = (0..1000).filter_map(|_| stranger.hold_waiting()).collect();
+        assert!(waiting.len() == 16 && stranger.hold(1).is_none());
+        stranger.note_known();
+        assert!(stranger.hold(OWN_SIZE).is_some());
     }
 }

@@ -123,6 +123,7 @@ async fn call_here(
         Method::MemberList => exchange.answer(members::list(client, requests.one().await?)),
         Method::Status => exchange.answer(members::status(port, requests.one().await?).await?),
         Method::Authenticate => {
+            let _held = client.memory.hold_waiting().ok_or(Error::TOO_MANY_REQUESTS)?;
             exchange.answer(access::authenticate(client, requests.one().await?).await?)
         }
         // There is never an alarm, and nothing to defragment. Tools that look after etcd ask.
@@ -142,7 +143,10 @@ async fn other_page(exchange: &Exchange, path: &str, needs_post: bool) -> HttpRe
     match path {
         _ if exchange.encoding == Encoding::Grpc => exchange.refuse(&Error::UNKNOWN_METHOD),
         "/version" => members::version(),
-        "/health" => members::health(exchange.port()).await,
+        "/health" => match exchange.caller.client.memory.hold_waiting() {
+            Some(_held) => members::health(exchange.port()).await,
+            None => exchange.refuse(&Error::TOO_MANY_REQUESTS),
+        },
         _ if needs_post => {
             json(405, json_error(&Error::new(Code::Unimplemented, "synod: use POST")))
         }
