@@ -1,6 +1,6 @@
 //! Accepts HTTP connections and bounds what each may cost.
 
-use crate::net::Stream;
+use crate::net::{Strangers, Stream, plain};
 use crate::security::HttpSecurity;
 use axum::Router;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -9,11 +9,12 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-/// Connections at once, because each may hold the text of a scrape; more wait in the listen queue.
+/// Connections at once, because each may hold the text of a scrape. One more takes the place of an
+/// older one: silent ones would otherwise keep out a supervisor's probes.
 const CONNECTIONS: usize = 32;
 
 /// How long a request's head may take, the wait for it on an open connection included.
@@ -51,25 +52,26 @@ pub(super) async fn serve(
             return;
         }
     };
-    let places = Arc::new(Semaphore::new(CONNECTIONS));
+    let places = Arc::new(Strangers::new(CONNECTIONS, 2 * CONNECTION_AGE));
     let mut connections = JoinSet::new();
     loop {
-        let Ok(place) = places.clone().acquire_owned().await else { break };
         let accepted = tokio::select! {
             accepted = listener.accept() => accepted,
             _ = stopped.wait_for(|stopped| *stopped) => break,
         };
         while connections.try_join_next().is_some() {}
         match accepted {
-            Ok((stream, _)) => {
-                let (router, stopped) = (router.clone(), stopped.clone());
+            Ok((stream, peer)) => {
+                let (router, stopped, places) = (router.clone(), stopped.clone(), places.clone());
                 let stream = timeout(TLS_TIMEOUT, Stream::accept(stream, security.tls()));
-                connections.spawn(async move {
+                let served = async move {
                     if let Ok(Ok(stream)) = stream.await {
                         serve_connection(stream, router, stopped).await;
                     }
-                    drop(place);
-                });
+                };
+                connections.spawn(async move { places.meet(plain(peer).ip(), served).await });
+                // It takes its place before the next one takes a descriptor.
+                tokio::task::yield_now().await;
             }
             Err(error) => {
                 tracing::warn!(%error, "cannot accept an HTTP connection");
@@ -146,19 +148,21 @@ mod tests {
         assert!(answer.is_empty() || answer.starts_with("HTTP/1.1 408"), "{answer}");
     }
 
-    #[tokio::test(start_paused = true)]
-    async fn connections_beyond_the_bound_wait_for_a_place() {
+    #[tokio::test]
+    async fn silent_connections_make_room_for_a_probe() {
         let (address, _stop) = start();
         let mut silent = Vec::new();
         for _ in 0..CONNECTIONS {
             silent.push(TcpStream::connect(address).await.expect("connect"));
         }
-        // Answered only because the silent ones lose their places when their time is up.
-        let mut late = TcpStream::connect(address).await.expect("queued");
+        let mut late = TcpStream::connect(address).await.expect("connect");
         let request = b"GET /healthz HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
         late.write_all(request).await.expect("send");
         let mut answer = String::new();
         late.read_to_string(&mut answer).await.expect("answered");
         assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+        assert_eq!(silent[0].read(&mut [0]).await.expect("closed in order"), 0);
+        silent[1].write_all(request).await.expect("send");
+        assert_eq!(silent[1].read_u8().await.expect("the others are still served"), b'H');
     }
 }
