@@ -8,6 +8,7 @@ use synod_client::security::{pem, provider};
 use super::site::{PASSWORD, Site};
 use crate::support::broker::Broker;
 use crate::support::cli::json;
+use crate::support::issuer::Issuer;
 
 /// A broker with rules, whose super user is the profile in use.
 fn closed(settings: &str) -> (Site, Broker) {
@@ -75,6 +76,23 @@ fn every_way_to_say_who_one_is_gets_in() {
     assert!(!site.run(&format!("export {variables}; {shown}")).contains(PASSWORD));
     fails(&site, "synod topic list --profile admin --user bob", 2, "bob needs --password-file");
     fails(&site, "synod profile delete admin; synod doctor --profile admin", 2, "no profile admin");
+}
+
+#[test]
+fn a_token_gets_in_and_what_has_no_rule_is_open_if_that_is_asked_for() {
+    let (issuer, keys) = (Issuer::new(), tempfile::tempdir().expect("a directory"));
+    let (site, _broker) = closed(&format!(
+        "sasl.mechanisms=SCRAM-SHA-512,OAUTHBEARER allow.everyone.if.no.acl.found=true {}",
+        issuer.publish(keys.path()).join(" ")
+    ));
+    site.write("token", &format!("{}\r\n", issuer.token("carol")));
+    site.write("forged", &Issuer::new().token("carol"));
+    site.run("echo hi | synod produce open --token-file token");
+    fails(&site, "echo hi | synod produce open --token-file forged", 1, "cannot log in");
+    site.run("synod acl allow bob --producer -t open");
+    let produce = "echo hi | synod produce open --token-file token";
+    fails(&site, produce, 1, "TOPIC_AUTHORIZATION_FAILED");
+    site.run(&format!("synod acl allow carol --producer -t open; {produce}"));
 }
 
 #[test]

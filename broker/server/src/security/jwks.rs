@@ -33,7 +33,7 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(4);
 #[derive(Debug)]
 pub(super) enum Jwks {
     File(Watched<Keys>),
-    Url(Box<Remote>),
+    Url(Arc<Remote>),
 }
 
 #[derive(Debug)]
@@ -43,7 +43,7 @@ pub(super) struct Remote {
     /// The keys, and when they were fetched.
     known: ArcSwap<(Arc<Keys>, Instant)>,
     /// Held by whoever fetches.
-    next_fetch: Mutex<Instant>,
+    next_fetch: Arc<Mutex<Instant>>,
 }
 
 impl Jwks {
@@ -69,7 +69,8 @@ impl Jwks {
         };
         let url = place.parse().map_err(|error| format!("oauth.jwks is no URL: {error}"))?;
         let known = ArcSwap::from_pointee((Arc::default(), Instant::now()));
-        Ok(Jwks::Url(Box::new(Remote { url, tls, known, next_fetch: Mutex::new(Instant::now()) })))
+        let next_fetch = Arc::new(Mutex::new(Instant::now()));
+        Ok(Jwks::Url(Arc::new(Remote { url, tls, known, next_fetch })))
     }
 
     /// The keys, with the one of this id if it can be had.
@@ -79,7 +80,7 @@ impl Jwks {
             Jwks::Url(remote) => {
                 let (keys, fetched) = &*remote.known.load_full();
                 if keys.named(id).next().is_none() || fetched.elapsed() >= MAX_AGE {
-                    remote.refresh().await;
+                    remote.clone().refresh().await;
                 }
                 remote.known.load().0.clone()
             }
@@ -88,18 +89,24 @@ impl Jwks {
 }
 
 impl Remote {
-    async fn refresh(&self) {
-        let mut next_fetch = self.next_fetch.lock().await;
+    async fn refresh(self: Arc<Self>) {
+        let mut next_fetch = self.next_fetch.clone().lock_owned().await;
         if Instant::now() < *next_fetch {
             return;
         }
         *next_fetch = Instant::now() + FETCH_PAUSE;
-        match timeout(FETCH_TIMEOUT, self.fetch()).await.unwrap_or_else(|late| Err(late.into())) {
-            Ok(keys) => self.known.store(Arc::new((keys.into(), Instant::now()))),
-            Err(error) => {
-                tracing::error!(%error, "cannot fetch oauth.jwks; known keys stay in force")
+        // A task: the login that has used up the turn may be given up meanwhile.
+        let fetch = tokio::spawn(async move {
+            let fetched = timeout(FETCH_TIMEOUT, self.fetch()).await;
+            match fetched.unwrap_or_else(|late| Err(late.into())) {
+                Ok(keys) => self.known.store(Arc::new((keys.into(), Instant::now()))),
+                Err(error) => {
+                    tracing::error!(%error, "cannot fetch oauth.jwks; known keys stay in force")
+                }
             }
-        }
+            drop(next_fetch);
+        });
+        let _ = fetch.await;
     }
 
     async fn fetch(&self) -> Result<Keys, Box<dyn Error>> {
@@ -127,6 +134,7 @@ impl Remote {
 
 #[cfg(test)]
 mod tests {
+    use futures_util::FutureExt;
     use rustls::ServerConfig;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;
@@ -173,6 +181,7 @@ mod tests {
             tokio::time::resume();
             jwks.keys(Some(id)).await.named(Some(id)).count() == 1
         };
+        assert!(jwks.keys(Some("1")).now_or_never().is_none(), "the first login is given up");
         assert!(has_after(Duration::ZERO, "1").await);
         assert!(!has_after(Duration::ZERO, "2").await, "not so soon");
         assert!(has_after(FETCH_PAUSE, "1").await && has_after(Duration::ZERO, "2").await);
