@@ -41,8 +41,10 @@ impl TransactionRecord {
         let key = |id: &Str| TransactionKey { transactional_id: id.clone() }.encode().map(Some);
         match self {
             Self::Known { id, transaction } => {
-                let Transaction { previous_id, next_id, is_renewed, .. } = **transaction;
-                let needs_tags = is_renewed || previous_id.or(next_id).is_some();
+                let Transaction { previous_id, next_id, is_renewed, client_version, .. } =
+                    **transaction;
+                let needs_tags =
+                    is_renewed || client_version != 0 || previous_id.or(next_id).is_some();
                 let version =
                     if needs_tags { RENEWED_VALUE_VERSION } else { TRANSACTION_VALUE_VERSION };
                 let value = value(transaction).encode(version)?;
@@ -91,7 +93,7 @@ fn value(transaction: &Transaction) -> TransactionValue {
         transaction_partitions: (transaction.phase != Phase::Empty).then(|| topics.collect()),
         transaction_last_update_timestamp_ms: transaction.changed_ms,
         transaction_start_timestamp_ms: transaction.started_ms.unwrap_or(-1),
-        client_transaction_version: 0,
+        client_transaction_version: transaction.client_version,
         synod_renewed: transaction.is_renewed,
     }
 }
@@ -110,6 +112,7 @@ fn transaction(value: &TransactionValue) -> Result<Transaction, StateError> {
         previous_id: Some(value.previous_producer_id).filter(|id| *id >= 0),
         next_id: Some(value.next_producer_id).filter(|id| *id >= 0),
         is_renewed: value.synod_renewed,
+        client_version: value.client_transaction_version,
         timeout_ms: value.transaction_timeout_ms,
         phase: phase(value.transaction_status)?,
         partitions,

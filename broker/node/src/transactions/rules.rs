@@ -25,6 +25,7 @@ pub(super) fn init(known: Option<&Transaction>, init: &Init, now_ms: i64) -> Ste
         previous_id,
         next_id: None,
         is_renewed: init.was.is_some(),
+        client_version: 0,
         timeout_ms: init.timeout_ms,
         phase: Phase::Empty,
         partitions: BTreeSet::new(),
@@ -158,7 +159,14 @@ pub(super) fn end(known: Option<&Transaction>, end: &End, now_ms: i64) -> Step<P
     };
     let prepared = || {
         let phase = Phase::Prepared(outcome);
-        Transaction { phase, changed_ms: now_ms, is_renewed: false, ..known.clone() }
+        let client_version = if end.next == Next::SameEpoch { 0 } else { 2 };
+        Transaction {
+            phase,
+            changed_ms: now_ms,
+            is_renewed: false,
+            client_version,
+            ..known.clone()
+        }
     };
     match (known.phase, end.next) {
         (Phase::Prepared(_), _) if is_planted(PlantedBug::OutcomeChanged) => {

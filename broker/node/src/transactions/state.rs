@@ -66,6 +66,8 @@ pub struct Transaction {
     pub next_id: Option<i64>,
     /// Nobody took over since the epoch before this one: whoever had that goes on with this.
     pub is_renewed: bool,
+    /// The level of `transaction.version` by which its producer ended the last one.
+    pub client_version: i16,
     /// How long it may stay open.
     pub timeout_ms: i32,
     /// Where it stands.

@@ -367,6 +367,9 @@ fn a_newer_epoch_follows_each_transaction_of_a_newer_client() {
     let answer = lab.end_anew("a", first, Outcome::Abort);
     assert_eq!(lab.now(answer), Err(TransactionError::InvalidState));
 
+    let versions = lab.history()["a"].iter().map(|it| it.client_version).collect::<Vec<_>>();
+    assert_eq!(versions, [0, 0, 2, 2], "as Kafka notes it");
+
     let second = next(first);
     let answer = lab.end_anew("a", second, Outcome::Commit);
     assert_eq!(lab.now(answer), Err(TransactionError::InvalidState), "nothing is open");
