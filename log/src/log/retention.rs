@@ -76,6 +76,8 @@ impl Log {
         }
         self.unstage();
         self.begin_segment(segment);
+        // No sync is owed, and none may come for long.
+        self.rolled.drain(..).for_each(|segment| self.upkeep.queue_seal(&segment));
         Ok(())
     }
 }

@@ -88,6 +88,30 @@ fn a_cut_makes_a_compaction_void_wherever_both_are() {
 }
 
 #[test]
+fn a_segment_that_was_just_rolled_gets_its_footer_before_it_is_compacted() {
+    for is_idle in [true, false] {
+        let (storage, config, mut log, compaction) = begun();
+        drop(compaction);
+        log.end_compaction();
+        if !is_idle {
+            append(&mut log, 5);
+            let first_of_the_next = BatchSpec::new(40, 1).leader_epoch(9).body(vec![7; BODY_SIZE]);
+            log.append(&[first_of_the_next.batch()]).expect("appended");
+        }
+        let end = if is_idle { 35 } else { 40 };
+        assert!(log.compact(end, end, 0).expect("sound").is_none(), "idle: {is_idle}");
+        if !is_idle {
+            sync(&mut log);
+        }
+        run_background(&mut log);
+        let mut compaction = log.compact(end, end, 0).expect("sound").expect("ready");
+        assert_eq!(compaction.step(usize::MAX, keep_last(5)).expect("written"), Step::Done);
+        append(&mut log, 1);
+        finish(&storage, &config, log, compaction);
+    }
+}
+
+#[test]
 fn a_cut_lasts_though_the_log_has_yet_to_hear_of_a_compaction() {
     for (of, end) in [(10, 0), (10, 9), (10, 20), (10, 33), (30, 0), (30, 29), (30, 30)] {
         let (storage, config, mut log, mut compaction) = begun();
