@@ -55,6 +55,9 @@ pub struct MoveArgs {
 /// Arguments of `cluster moves`.
 #[derive(Debug, Args)]
 pub struct MovesArgs {
+    /// Do not wait. This command changes nothing in any case
+    #[arg(long)]
+    pub dry_run: bool,
     /// Show progress until nothing moves, for so many seconds at most (a day if none are given)
     #[arg(long, value_name = "SECONDS", num_args = 0..=1, require_equals = true)]
     #[arg(default_missing_value = "86400", value_parser = parse_timeout)]
@@ -123,8 +126,8 @@ struct Move {
 
 pub(super) async fn list(args: MovesArgs) -> Result<(), Failure> {
     let admin = args.admin.admin().await?;
-    let mut moves: Vec<Move> = match (admin.operate(&ClusterOperation::Look, true).await, args.wait)
-    {
+    let wait = args.wait.filter(|_| !args.dry_run);
+    let mut moves: Vec<Move> = match (admin.operate(&ClusterOperation::Look, true).await, wait) {
         (Err(crate::Error::Unsupported { .. }), None) => {
             admin.reassignments().await?.into_iter().map(Move::from).collect()
         }

@@ -103,21 +103,18 @@ pub(super) async fn run(
         Operation::Remove(id) => (&Operation::Drain(id), args.wait.or(Some(DAY))),
         _ => (&operation, args.wait),
     };
-    if let Operation::Replace(id) = operation {
-        check_copies(&admin, id).await?;
+    match operation {
+        Operation::Replace(id) => check_copies(&admin, id).await?,
+        // Nothing is drained for a removal that would be refused.
+        Operation::Remove(_) => drop(admin.operate(&operation, true).await?),
+        _ => {}
     }
     let mut outlook = admin.operate(first, dry_run).await?;
-    let stranded = |it: &Outlook| {
-        it.moves
-            .iter()
-            .filter(|it| it.from == it.to && it.adding.is_empty() && it.stuck.is_some())
-            .count()
-    };
     let is_done = |it: &Outlook| match operation {
         Operation::BeginMaintenance(_) => it.leaderships == 0,
         Operation::Vote(id, votes) => it.voters.contains(&id) == votes,
         Operation::EndMaintenance(_) | Operation::Upgrade(_) => true,
-        _ => it.move_count == stranded(it),
+        _ => it.move_count == it.stranded_count,
     };
     if let Some(limit) = wait.filter(|_| !dry_run) {
         outlook = copying::follow(&admin, outlook, limit, !args.admin.json, is_done).await?;
@@ -130,12 +127,14 @@ pub(super) async fn run(
     } else {
         0
     };
-    if let (Operation::Remove(id), 0, false) = (&operation, stuck, dry_run) {
+    if let (Operation::Remove(_), 0, false) = (&operation, stuck, dry_run) {
         let patience = Patience::new(HAND_OVER);
-        while admin.operate(&operation, true).await.is_err() && !patience.is_over() {
-            patience.pause().await;
-        }
-        outlook = admin.operate(&Operation::Remove(*id), false).await?;
+        outlook = loop {
+            match admin.operate(&operation, false).await {
+                Err(error) if is_refusal(&error) && !patience.is_over() => patience.pause().await,
+                removed => break removed?,
+            }
+        };
     }
     let topics = admin.topics().await?;
     let count = |id| {
@@ -148,6 +147,10 @@ pub(super) async fn run(
         0 => Ok(()),
         _ => Err(Failure::failed("the cluster needs another broker, or topics fewer replicas")),
     }
+}
+
+fn is_refusal(error: &crate::Error) -> bool {
+    error.code() == Some(synod_wire::ErrorCode::INVALID_REQUEST)
 }
 
 /// The controller knows which other copies are there. Only their brokers know if they are damaged.

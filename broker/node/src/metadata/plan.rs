@@ -55,7 +55,9 @@ pub fn plan(image: &MetadataImage, survey: &Survey) -> Vec<Move> {
     let takers: BTreeSet<BrokerId> = ids().filter(takes).collect();
     let released = image.roster().into_iter().flat_map(|it| &it.released);
     let mut leavers: BTreeSet<BrokerId> = released.chain(&survey.abandoned).copied().collect();
-    leavers.extend(ids().filter(|id| image.is_drained(*id)));
+    // One whose new disk is awaited is not registered.
+    let members = image.roster().into_iter().flat_map(|it| it.ids());
+    leavers.extend(ids().chain(members).filter(|id| image.is_drained(*id)));
     let hosts_any =
         || image.partitions().any(|(_, it)| it.target().iter().any(|id| leavers.contains(id)));
     if takers.is_empty() && (leavers.is_empty() || !hosts_any()) {
@@ -124,6 +126,8 @@ pub fn outlook(image: &MetadataImage, survey: &Survey) -> Outlook {
     let mut moves: Vec<PlannedMove> = moves.collect();
     moves.sort_by_key(|it| (!it.running, it.stuck.is_none()));
     let is_owed = |it: &PartitionImage| image.is_in_maintenance(it.leader) && it.replicas.len() > 1;
+    let is_stranded =
+        |it: &&PlannedMove| it.from == it.to && it.adding.is_empty() && it.stuck.is_some();
     let mut voters = image.voters();
     voters.extend(image.roster().map(|it| without(&it.old_voters, &it.voters)).unwrap_or_default());
     Outlook {
@@ -132,6 +136,7 @@ pub fn outlook(image: &MetadataImage, survey: &Survey) -> Outlook {
         leaderships: image.partitions().filter(|(_, it)| is_owed(it)).count(),
         move_count: moves.len(),
         stuck_count: moves.iter().filter(|it| it.stuck.is_some()).count(),
+        stranded_count: moves.iter().filter(is_stranded).count(),
         bytes: moves.iter().map(|it| it.bytes).sum(),
         moves: moves.into_iter().take(LISTED_MOVES).collect(),
         losses: Vec::new(),

@@ -142,6 +142,11 @@ async fn vote(
             Some(format!("The cluster has no broker {number} with directory {directory}.").into()),
         ));
     };
+    // Kafka's request is about the present, while the controller would note a wish.
+    if !votes && !roster.is_voter(member.id) {
+        let message = format!("Broker {number} does not vote.");
+        return Err((ErrorCode::VOTER_NOT_FOUND, Some(message.into())));
+    }
     operate(context, ClusterOperation::Vote(number, votes), false).await?;
     let is_done = |image: &MetadataImage| {
         image.roster().is_some_and(|it| it.old_voters.is_empty() && it.is_voter(member.id) == votes)

@@ -81,6 +81,8 @@ pub struct Outlook {
     pub move_count: usize,
     /// Those of them that cannot go on.
     pub stuck_count: usize,
+    /// Those of them for which no other broker is there, so that waiting does not help.
+    pub stranded_count: usize,
     /// About how many bytes they copy in all.
     pub bytes: u64,
     /// The first of them: those under way, then those that are stuck.

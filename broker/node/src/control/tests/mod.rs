@@ -4,4 +4,5 @@ mod elections;
 mod large;
 mod reopening;
 mod requests;
+mod steward;
 mod world;

@@ -60,6 +60,8 @@ pub(super) struct World {
     next_topic: u8,
     /// Ticks after which a lost broker is replaced.
     pub(super) replacement_ticks: u32,
+    /// Ticks after which the version is raised; 0: never.
+    pub(super) upgrade_ticks: u32,
 }
 
 fn topic_config() -> TopicConfig {
@@ -136,6 +138,7 @@ impl World {
             random: 1,
             next_topic: 0,
             replacement_ticks: 12_000,
+            upgrade_ticks: 0,
         }
     }
 
@@ -166,6 +169,7 @@ impl World {
         let config = Config {
             node_id: node,
             broker_replacement_delay: REPLICA_TICK * self.replacement_ticks,
+            upgrade_delay: REPLICA_TICK * self.upgrade_ticks,
             ..Config::default()
         };
         let founders =

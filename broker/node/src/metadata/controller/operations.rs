@@ -29,7 +29,7 @@ pub fn operate(
     context: &ControllerContext,
 ) -> (Vec<MetadataRecord>, Result<Outlook, AdminError>) {
     let mut draft = Draft::new(image);
-    let done = records(image, &request.operation, context).and_then(|records| draft.add(records));
+    let done = records(image, request, context).and_then(|records| draft.add(records));
     let outlook = done.map(|()| Outlook {
         losses: losses(draft.image()).into_iter().map(|(_, loss)| loss).collect(),
         ..outlook(draft.image(), &request.survey)
@@ -37,7 +37,8 @@ pub fn operate(
     (draft.finish(request.dry_run), outlook)
 }
 
-fn records(image: &MetadataImage, operation: &Operation, context: &ControllerContext) -> Records {
+fn records(image: &MetadataImage, request: &Operate, context: &ControllerContext) -> Records {
+    let operation = &request.operation;
     if !matches!(
         operation,
         Operation::Look | Operation::Drain(_) | Operation::Undrain(_) | Operation::Upgrade(_)
@@ -70,7 +71,7 @@ fn records(image: &MetadataImage, operation: &Operation, context: &ControllerCon
             vec![set(id, MAINTENANCE, true)?]
         }
         Operation::Replace(id) => replace(image, roster, member(id)?)?,
-        Operation::Remove(id) => remove(image, roster, member(id)?.id)?,
+        Operation::Remove(id) => remove(image, roster, member(id)?.id, request.dry_run)?,
         Operation::Vote(id, votes) => vote(image, roster, member(id)?, votes)?,
         Operation::Upgrade(version) => upgrade(image, roster, version.unwrap_or(context.level))?,
         Operation::UnsafeRecover(ref numbers) => {
@@ -109,19 +110,31 @@ fn replace(image: &MetadataImage, roster: &Roster, member: &Member) -> Records {
     Ok(vec![next.into()])
 }
 
-fn remove(image: &MetadataImage, roster: &Roster, id: BrokerId) -> Records {
+/// A dry run tells of the drain that comes first, and of what no drain would change.
+fn remove(image: &MetadataImage, roster: &Roster, id: BrokerId, dry_run: bool) -> Records {
+    check_majority(image, roster)?;
     let count = image.partitions().filter(|(_, it)| it.is_hosted_by(id)).count();
+    let votes = roster.is_voter(id) && image.is_live(id);
+    let may_vote =
+        |it: &&Member| it.id != id && it.votes != Some(false) && !image.is_drained(it.id);
+    if votes && roster.members.iter().filter(may_vote).count() < LEAST_VOTERS {
+        return Err(refused(format!(
+            "Broker {id} votes on the metadata, which takes three. Add a broker, or stop this one."
+        )));
+    }
+    if dry_run && (count > 0 || votes) {
+        return Ok(vec![flag(ConfigScope::Broker(id), DRAINED, true)]);
+    }
     if count > 0 {
         return Err(refused(format!(
             "Broker {id} has {count} replicas; synod cluster remove {id} moves them first."
         )));
     }
-    if roster.is_voter(id) && image.is_live(id) {
+    if votes {
         return Err(refused(format!(
             "Broker {id} votes on the metadata. Stop it, or drain it so that another takes its vote."
         )));
     }
-    check_majority(image, roster)?;
     let mut next = roster.next();
     next.release(id);
     Ok(vec![next.into()])
@@ -136,7 +149,7 @@ fn vote(image: &MetadataImage, roster: &Roster, member: &Member, votes: bool) ->
                 format!("Broker {id} votes already."),
             ));
         }
-        (false, false) => {
+        (false, false) if member.votes == Some(false) => {
             return Err(AdminError::new(Kind::NoVoter, format!("Broker {id} does not vote.")));
         }
         _ => {}

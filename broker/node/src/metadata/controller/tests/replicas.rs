@@ -134,7 +134,38 @@ fn drained_brokers_lose_what_others_can_take() {
         "the rest waits"
     );
     assert_eq!(ask(&mut net, Operation::Remove(2)), Err(Kind::InvalidRequest));
-    assert_eq!(ask(&mut founders(3).with_topic(2, 3), Operation::Drain(2)).unwrap().stuck_count, 2);
+    let outlook = ask(&mut founders(3).with_topic(2, 3), Operation::Drain(2)).unwrap();
+    assert_eq!((outlook.stuck_count, outlook.stranded_count), (2, 2));
+}
+
+#[test]
+fn a_broker_whose_new_disk_never_comes_can_be_drained() {
+    let mut net = founders(4).with_partition(&[1, 2, 3]);
+    toggle(&mut net, 2);
+    let outlook = ask(&mut net, Operation::Replace(2)).unwrap();
+    assert_eq!((outlook.stuck_count, outlook.stranded_count), (1, 0), "it waits for the disk");
+    let outlook = ask(&mut net, Operation::Drain(2)).unwrap();
+    assert_eq!((outlook.stuck_count, &*outlook.moves[0].to), (0, &[1, 4, 3][..]));
+}
+
+#[test]
+fn a_dry_run_of_a_removal_tells_of_the_drain_and_of_a_vote_that_nobody_can_take() {
+    let rehearse = |net: Net| {
+        let operation = Operation::Remove(2);
+        let request = Operate { operation, dry_run: true, survey: Default::default() };
+        let (records, outlook) = operate(&net.cluster.image, &request, &net.cluster.context);
+        assert_eq!(records, []);
+        outlook.map(|it| it.move_count).map_err(|it| it.kind)
+    };
+    assert_eq!(rehearse(founders(4).with_partition(&[1, 2])), Ok(1));
+    assert_eq!(rehearse(founders(3).with_partition(&[1, 2])), Err(Kind::InvalidRequest));
+}
+
+#[test]
+fn an_observer_can_be_kept_from_ever_voting() {
+    let mut net = founders(8);
+    assert_eq!(ask(&mut net, Operation::Vote(8, false)).unwrap().voters, [1, 2, 3, 4, 5]);
+    assert_eq!(net.cluster.image.roster().unwrap().numbered(8).unwrap().votes, Some(false));
 }
 
 #[test]
