@@ -131,6 +131,7 @@ impl World {
         let start = partition.log().start();
         self.trace.note(u64::from(ballot.round) << 32 | decided_end);
         self.invariants.leaders.observe(key, role, ballot)?;
+        self.invariants.vows.promises(node(broker), key, partition.replica().promised())?;
         // Anybody may stand for the metadata group, with whichever voters it knows.
         let counts =
             matches!(role, Role::Leader { .. }) || role == Role::Candidate && key != METADATA_KEY;

@@ -62,13 +62,17 @@ impl Vows {
         demand(NAME, holds, || {
             format!("{node} says {message:?} of {key}, its journal holds {vow:?}")
         })?;
+        said.promised = said.promised.max(promised);
+        said.accepted = said.accepted.max(accepted);
+        self.promises(node, key, promised)
+    }
+
+    /// A replica would vote in this ballot, whether or not an old leader comes to ask.
+    pub(crate) fn promises(&self, node: NodeId, key: PartitionKey, promised: Ballot) -> Checked {
         let before = self.promised_before.get(&(node, key)).copied().unwrap_or_default();
         demand(NAME, promised >= before, || {
             format!("{node} promised {before} of {key}, left, came back and promises {promised}")
-        })?;
-        said.promised = said.promised.max(promised);
-        said.accepted = said.accepted.max(accepted);
-        Ok(())
+        })
     }
 
     /// A replica's data was removed by decision: it begins anew. Its promises hold all the same.
