@@ -28,6 +28,24 @@ fn a_frame_that_drips_byte_by_byte_is_answered() {
 }
 
 #[test]
+fn the_log_names_api_and_client_of_a_version_that_is_refused() {
+    let watched = Watched::start();
+    let mut connection = watched.connect();
+    // Metadata 99, correlation id 1, client id, no tags.
+    let request = [&[0, 3, 0, 99, 0, 0, 0, 1, 0, 7][..], b"billing", &[0]].concat();
+    connection.send_bytes(&framed(&request)).expect("bytes can be sent");
+    assert!(connection.is_closed_silently());
+    let is_told = |line: &str| {
+        line.contains("version 99") && line.contains("Metadata") && line.contains("billing")
+    };
+    let deadline = Instant::now() + READ_TIMEOUT;
+    while !watched.broker.stderr().lines().any(is_told) {
+        assert!(Instant::now() < deadline, "{}", watched.broker.stderr());
+        thread::yield_now();
+    }
+}
+
+#[test]
 fn frames_cut_at_any_byte_leave_no_trace() {
     let mut watched = Watched::start();
     let metadata = frame(1, 9, &MetadataRequest::default().with_topics(None));

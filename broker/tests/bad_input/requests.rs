@@ -1,5 +1,6 @@
 //! One valid, harmless request of each kind.
 
+use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
 use kafka_protocol::messages::alter_configs_request::{self, AlterConfigsRequest};
 use kafka_protocol::messages::api_versions_request::ApiVersionsRequest;
 use kafka_protocol::messages::create_partitions_request::{
@@ -28,7 +29,17 @@ use kafka_protocol::messages::metadata_request::{MetadataRequest, MetadataReques
 use kafka_protocol::messages::offset_for_leader_epoch_request::{
     OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
-use kafka_protocol::messages::{BrokerId, DescribeClusterRequest, ProducerId};
+use kafka_protocol::messages::txn_offset_commit_request::{
+    TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
+};
+use kafka_protocol::messages::write_txn_markers_request::{
+    WritableTxnMarker, WritableTxnMarkerTopic,
+};
+use kafka_protocol::messages::{
+    AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, BrokerId, DescribeClusterRequest,
+    EndTxnRequest, GroupId, ProducerId, TransactionalId, TxnOffsetCommitRequest,
+    WriteTxnMarkersRequest,
+};
 
 use crate::bad_input::mutations::named;
 use crate::support::wire::{fetch_request, new_topic, text, topic_name};
@@ -41,6 +52,7 @@ pub(crate) fn one_of_each(topic: &str) -> Vec<(&'static str, Vec<u8>)> {
     let mut frames = reads(topic);
     frames.extend(descriptions(topic));
     frames.extend(changes(topic));
+    frames.extend(transactions());
     frames
 }
 
@@ -148,5 +160,34 @@ fn changes(topic: &str) -> Vec<(&'static str, Vec<u8>)> {
         named("AlterConfigs v2", 2, &replace),
         named("InitProducerId v0", 0, &producer),
         named("InitProducerId v4", 4, &producer),
+    ]
+}
+
+fn transactions() -> Vec<(&'static str, Vec<u8>)> {
+    let (id, group, topic) = (TransactionalId(text("tx")), GroupId(text("g")), topic_name("other"));
+    let added =
+        AddPartitionsToTxnTopic::default().with_name(topic.clone()).with_partitions(vec![0]);
+    let partitions = AddPartitionsToTxnRequest::default()
+        .with_v3_and_below_transactional_id(id.clone())
+        .with_v3_and_below_topics(vec![added]);
+    let offsets = AddOffsetsToTxnRequest::default()
+        .with_transactional_id(id.clone())
+        .with_group_id(group.clone());
+    let committed = TxnOffsetCommitRequestTopic::default()
+        .with_name(topic.clone())
+        .with_partitions(vec![TxnOffsetCommitRequestPartition::default()]);
+    let commit = TxnOffsetCommitRequest::default()
+        .with_transactional_id(id.clone())
+        .with_group_id(group)
+        .with_topics(vec![committed]);
+    let marked = WritableTxnMarkerTopic::default().with_name(topic).with_partition_indexes(vec![0]);
+    let markers = WriteTxnMarkersRequest::default()
+        .with_markers(vec![WritableTxnMarker::default().with_topics(vec![marked])]);
+    vec![
+        named("AddPartitionsToTxn v3", 3, &partitions),
+        named("AddOffsetsToTxn v0", 0, &offsets),
+        named("TxnOffsetCommit v3", 3, &commit),
+        named("EndTxn v5", 5, &EndTxnRequest::default().with_transactional_id(id)),
+        named("WriteTxnMarkers v1", 1, &markers),
     ]
 }

@@ -52,6 +52,40 @@ async fn replicas_move_while_sources_and_newcomers_die() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn another_replica_feeds_a_newcomer_whose_source_stays_dead() {
+    let mut cluster = TestCluster::start(4).await;
+    let workload = cluster.load(&cluster.create_on("moves", &[1, 2, 3]).await).await;
+    cluster.until("there is something to copy", |_| workload.counters().written() > 500);
+    cluster.run("topic alter moves --set leader.replication.throttled.replicas=*");
+    let (admin, rate) = (cluster.admin().await, "leader.replication.throttled.rate");
+    let change = async |id, change| {
+        admin.alter_config(&ConfigResource::Broker(id), &[change], false).await.expect("taken")
+    };
+    for id in 1..=3 {
+        change(id, ConfigChange::Set(rate.into(), "10000".into())).await;
+    }
+    cluster.run("topic move moves --to 4,2,3");
+    cluster.goes_on(&workload);
+    assert!(
+        cluster.run("cluster moves --dry-run").contains("moves-0"),
+        "the senders' budgets hold"
+    );
+    cluster.kill(1);
+    change(2, ConfigChange::Unset(rate.into())).await;
+    change(3, ConfigChange::Unset(rate.into())).await;
+    cluster.run("cluster moves --wait=60");
+    cluster
+        .wait_for(admin.cluster(), "moves", "its new replicas", |topic: &Topic| {
+            topic.partitions[0].replicas == [4, 2, 3]
+        })
+        .await;
+    cluster.run("cluster voter 1 --never --wait=60");
+    assert_eq!(cluster.voters(), [2, 3, 4]);
+    cluster.goes_on(&workload);
+    cluster.judge(workload).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_drained_broker_gives_everything_away_and_gets_nothing_new() {
     let cluster = TestCluster::start(4).await;
     cluster.create(&[("before", 12)], 3).await;
@@ -67,6 +101,9 @@ async fn a_drained_broker_gives_everything_away_and_gets_nothing_new() {
     cluster.create(&[("after", 4)], 3).await;
     assert!(is_empty(&admin.topic("after").await.expect("the topic")));
     cluster.wait_whole(admin.cluster(), "before").await;
+    cluster.run("cluster undrain 2 --wait=60");
+    let has_share = |topic: &Topic| !is_empty(topic);
+    cluster.wait_for(admin.cluster(), "before", "replicas that came back", has_share).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -551,3 +551,27 @@ fn replicas_are_moved_by_command() {
         assert!(error.contains(named), "{error}");
     }
 }
+
+#[test]
+fn a_broker_may_have_id_zero_and_tells_its_directory_as_a_list() {
+    use kafka_protocol::messages::describe_configs_request::{
+        DescribeConfigsRequest, DescribeConfigsResource,
+    };
+
+    use crate::support::wire::{Connection, text};
+
+    const BROKER: i8 = 4;
+    const LIST: i8 = 7;
+    let broker = Broker::start_with(&["--node-id", "0"]);
+    feed(&broker, &["produce", "zero"], b"one\n");
+    assert_eq!(printed(&broker, &["consume", "zero", "-e"]), "one\n");
+    let resource = DescribeConfigsResource::default()
+        .with_resource_type(BROKER)
+        .with_resource_name(text("0"))
+        .with_configuration_keys(Some(vec![text("log.dir")]));
+    let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
+    assert_eq!(
+        Connection::open(broker.kafka()).call(4, &request).results[0].configs[0].config_type,
+        LIST
+    );
+}

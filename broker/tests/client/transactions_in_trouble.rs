@@ -41,19 +41,20 @@ fn a_topic_deleted_in_the_middle_takes_its_own_records_only() {
 #[test]
 fn a_part_that_is_refused_at_once_keeps_the_rest_from_being_committed() {
     let broker = Broker::external_or_start();
-    let topic = topic(&broker, "halves", "1");
+    let (input, topic) = (topic(&broker, "input", "1"), topic(&broker, "halves", "1"));
+    feed(&broker, &["produce", &input], b"read\n");
     block_on(async {
         let mut producer = producer(&broker, &unique("tx")).await;
         let config = ConsumerConfig::default();
         let mut groupless = Consumer::new(cluster(&broker).await, config).expect("a consumer");
-        let start = (TopicPartition::new(&*topic, 0), Start::Beginning);
+        let start = (TopicPartition::new(&*input, 0), Start::Beginning);
         groupless.assign([start]).await.expect("assigned");
+        groupless.next().await.expect("a record");
         let large = record(&topic, 0, &"x".repeat(2 << 20));
         for part in [Some(large), Some(record(&topic, 7, "nowhere")), None] {
             let transaction = producer.begin().await.expect("begun");
             transaction.send(record(&topic, 0, "half")).await.expect("taken");
             transaction.flush().await;
-            groupless.next().await.expect("a record");
             match part {
                 Some(record) => transaction.send(record).await.expect_err("refused"),
                 None => transaction.send_offsets(&groupless).await.expect_err("refused"),

@@ -11,6 +11,7 @@ use synod_client::producer::{Producer, ProducerConfig, ProducerRecord};
 use crate::interop::client::Client;
 use crate::interop::corpus::base64;
 use crate::interop::world::{PATIENCE, World};
+use crate::support::cli::command_at;
 
 const TOPIC: &str = "settings";
 
@@ -34,8 +35,9 @@ fn write(world: &World, generation: usize, values: &mut Values) {
             for key in 0..KEYS {
                 let value = format!("{generation} {round} {}", "x".repeat(300));
                 let mut record = ProducerRecord::new(TOPIC).partition(0).key(format!("{key}"));
+                let is_deleted = round == ROUNDS && key % 5 == generation;
                 let key = base64(format!("{key}").as_bytes());
-                if round == ROUNDS && key.len() % 5 == generation % 5 {
+                if is_deleted {
                     values.remove(&key);
                 } else {
                     values.insert(key, base64(value.as_bytes()));
@@ -48,6 +50,7 @@ fn write(world: &World, generation: usize, values: &mut Values) {
             delivery.await.expect("written");
         }
     });
+    assert_eq!(values.len(), KEYS / 5 * 4);
 }
 
 /// All come to these values. Returns the most records that one of them saw: some read while the
@@ -111,6 +114,10 @@ fn every_client_comes_to_the_same_values() {
     read_until_compacted(&world, first_end, &values);
     let count = read(&world, &READERS, &values);
     assert!(count < ROUNDS * KEYS * 3 / 2, "{count} records are left");
+    let described = command_at(&world.bootstrap(), &["topic", "describe", TOPIC]).output();
+    let described = String::from_utf8(described.expect("it runs").stdout).expect("text");
+    let row = described.lines().skip_while(|it| !it.ends_with("DIRTY  LAST-RUN")).nth(1);
+    assert!(row.is_some_and(|it| it.contains(" %") && it.ends_with(" s ago")), "{described}");
     let topic = world.runtime.block_on(world.admin.cluster().refresh_topic(TOPIC)).expect("there");
     let leader = topic.partitions[0].leader.expect("it is led");
     world.kill(leader);

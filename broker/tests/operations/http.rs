@@ -331,6 +331,8 @@ fn a_broker_whose_replicas_are_behind_is_alive_and_not_ready() {
     let (brokers, _directory) = start_three(&[], PATIENCE);
     let cluster = Dying { brokers, _directory };
     assert_eq!(cluster.run(&["topic", "create", "orders", "-p", "6"]).0, Some(0));
+    // Until then the first may not lead its share, or the third not know of it.
+    assert_eq!(cluster.run(&["cluster", "health", "--wait=60"]).0, Some(0));
     let address = cluster.brokers.http(3).expect("it is ready");
     until_ready(address, &|status, _| status == 200);
     // Each still hears the second one, so nobody is gone.

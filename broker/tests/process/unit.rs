@@ -53,6 +53,12 @@ fn filter() -> BpfProgram {
 }
 
 #[test]
+fn systemd_never_gives_up_starting_the_broker() {
+    let (unit_section, _) = UNIT.split_once("[Service]").expect("a service");
+    assert!(unit_section.lines().any(|line| line == "StartLimitIntervalSec=0"));
+}
+
+#[test]
 fn a_broker_lives_under_the_units_system_calls() {
     let filter = filter();
     // Whatever a thread starts has its filter.

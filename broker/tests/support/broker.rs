@@ -295,7 +295,9 @@ impl Process {
         let binary = env!("CARGO_BIN_EXE_synod");
         let mut command = Command::new(if open_files.is_some() { "sh" } else { binary });
         if let Some(count) = open_files {
-            command.args(["-c", &format!("ulimit -n {count} && exec \"$0\" \"$@\""), binary]);
+            // The soft limit is far too small: the broker has to raise it.
+            let script = format!("ulimit -n {count} && ulimit -Sn 32 && exec \"$0\" \"$@\"");
+            command.args(["-c", &script, binary]);
         }
         command.arg("serve").arg("--data-dir").arg(data_dir).args(args);
         for listener in ["--listen", "--peer-listen", "--http-listen"] {
