@@ -10,6 +10,7 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Any
@@ -124,11 +125,15 @@ def replace(cluster: Cluster) -> None:
         print(f"copying starts after {copying - began:.2f} s")
         if load:
             print(f"{load}, meanwhile: {shown(cluster.run(line))}")
+            if not cluster.run("cluster moves"):
+                raise SystemExit("the copy ended before the load did")
         else:
             while cluster.run("cluster info")["brokers"][2]["size"] < size:
                 time.sleep(0.1)
             print(f"the copy alone: {size / (time.monotonic() - copying) / 1e6:.0f} MB/s")
         done()
+        if load:
+            print(f"{load}, after: {shown(cluster.run(line))}")
         cluster.run("topic delete live --yes")
 
 
@@ -143,7 +148,10 @@ def roll(cluster: Cluster) -> None:
         cluster.start(node)
         cluster.wait_ready(node)
         cluster.run("cluster health --wait")
-    print(f"three restarts took {time.monotonic() - began:.1f} s: {shown(load())}")
+    took = time.monotonic() - began
+    if took > 22:
+        raise SystemExit(f"three restarts took {took:.1f} s, and the load ended before")
+    print(f"three restarts took {took:.1f} s: {shown(load())}")
 
 
 def drain(cluster: Cluster) -> None:
@@ -153,10 +161,15 @@ def drain(cluster: Cluster) -> None:
     began = time.monotonic()
     count = cluster.run("cluster drain 6 --dry-run")["move_count"]
     print(f"{count} moves planned and shown in {time.monotonic() - began:.2f} s")
-    left = cluster.run("cluster drain 6 --wait=900")["replicas"]
-    size = sum(len(path.read_bytes().rstrip(b"\0")) for path in cluster.logs(1)[0].glob("*.log"))
-    print(f"{left} replicas left after {time.monotonic() - began:.0f} s")
-    print(f"the metadata log has {size / 2**20:.1f} MiB")
+    metadata, sizes = cluster.logs(1)[0], []
+    with ThreadPoolExecutor() as pool:
+        drained = pool.submit(cluster.run, "cluster drain 6 --wait=900")
+        while not drained.done():
+            with suppress(FileNotFoundError):
+                sizes.append(sum(path.stat().st_blocks * 512 for path in metadata.iterdir()))
+            time.sleep(0.2)
+    print(f"{drained.result()['replicas']} replicas left after {time.monotonic() - began:.0f} s")
+    print(f"the metadata log had {sizes[0] / 2**20:.1f} MiB, and {max(sizes) / 2**20:.1f} at most")
 
 
 @contextmanager

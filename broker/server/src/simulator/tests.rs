@@ -149,7 +149,7 @@ fn planted_bugs_are_found() {
         ("aborted-outdates", 569),
         ("late-end-obeyed", 19),
         ("tombstones-dropped-at-once", 1),
-        ("released-votes", 0),
+        ("released-votes", 2),
         ("observer-votes", 1),
         ("joint-skipped", 1),
         ("deleted-early", 4),
