@@ -164,6 +164,9 @@ impl Group {
                 ..
             }) => self.handle_candidacy(from, 0, prepare, effects)?,
             ControlMessage::Partition(it) if it.key == METADATA_KEY => {
+                if let Message::Nack(nack) = &it.message {
+                    self.election.handle_refused(nack.promised);
+                }
                 self.partition.handle_message(from, it, effects)?;
             }
             ControlMessage::Partition(it) => {

@@ -351,3 +351,17 @@ fn heartbeats_of_strangers_do_not_count() {
     election.handle_heartbeat(NodeId(2), beat);
     assert!(election.hears_majority());
 }
+
+#[test]
+fn a_leader_leaves_a_round_that_a_member_has_promised_to_another() {
+    let (me, set) = (NodeId(2), ReplicaSet::new(&[NodeId(1), NodeId(2), NodeId(3)]));
+    let mut election = Election::new(ElectionConfig::new(me, set, 0), Ballot::ZERO);
+    election.handle_role(Role::Leader { ready: true, quorum: true }, Ballot::new(7, me));
+    let mut after_refusal = |round| {
+        election.handle_refused(Ballot::new(round, NodeId(1)));
+        election.poll_output()
+    };
+    assert_eq!(after_refusal(6), None, "that one will promise");
+    assert_eq!(after_refusal(7), Some(ElectionOutput::Campaign { ballot: Ballot::new(10, me) }));
+    assert_eq!(after_refusal(7), None, "once is enough");
+}
