@@ -189,7 +189,11 @@ impl Shard {
             let is_hosted = hosts(partition, self.place.broker);
             if let Some(open) = self.partitions.get_mut(&key) {
                 if !is_hosted {
-                    open.leave();
+                    // A promise of a later round shows that it has been given back since, and may
+                    // have voted.
+                    if open.replica().promised().round <= partition.round {
+                        open.leave();
+                    }
                     continue;
                 }
                 open.configure(&config, &self.configs.broker);
