@@ -51,7 +51,8 @@ enum Doing {
     /// It is to join, perhaps again.
     Out,
     Joining(mpsc::Receiver<JoinAnswer>),
-    Syncing(Answer<Synced>),
+    /// With how often the group had begun anew.
+    Syncing(Answer<Synced>, u32),
     /// It is a member, and the one that consumes or not.
     Idle {
         consumes: bool,
@@ -139,13 +140,13 @@ impl World {
                 Err(TryRecvError::Disconnected) => Doing::Out,
                 Ok(answer) => self.hear_join(index, answer),
             },
-            Doing::Syncing(answer) => match answer.try_recv() {
-                Err(TryRecvError::Empty) => Doing::Syncing(answer),
+            Doing::Syncing(answer, beginnings) => match answer.try_recv() {
+                Err(TryRecvError::Empty) => Doing::Syncing(answer, beginnings),
                 Ok(Ok(synced)) => {
                     // A generation counts once it is decided. One that was only told of may come
                     // again after a failover.
                     tell(&synced);
-                    offsets.generation_told(member.group, member.generation);
+                    offsets.generation_told(member.group, member.generation, beginnings);
                     member.is_answered = true;
                     Doing::Idle { consumes: !synced.assignment.is_empty() }
                 }
@@ -234,8 +235,13 @@ impl World {
 
     fn sync(&mut self, index: usize, assignments: Vec<(Str, Bytes)>) -> Doing {
         let sync = Sync { claim: self.member_claim(index), assignments, ..Sync::default() };
-        self.ask_coordinator(index, |reply| GroupRequest::Sync(Box::new(sync), reply))
-            .map_or(Doing::Out, Doing::Syncing)
+        self.ask_coordinator(index, |reply| GroupRequest::Sync(Box::new(sync), reply)).map_or(
+            Doing::Out,
+            |answer| {
+                let group = self.groups.members[index].group;
+                Doing::Syncing(answer, self.invariants.offsets.beginnings(group))
+            },
+        )
     }
 
     /// Heartbeats, and looks up what is committed; the one that consumes also commits.

@@ -62,8 +62,8 @@ impl World {
         if !self.machines[broker].storage.is_powered() {
             return Ok(());
         }
-        if durable.log_end == 0 && self.invariants.fold.begins_anew(self.machines[broker].id, *key)
-        {
+        let (own_id, is_faulty) = (self.machines[broker].id, durable.faulty_end.is_some());
+        if durable.log_end == 0 && self.invariants.fold.begins_anew(own_id, *key, is_faulty) {
             // If the broker died before the journal forgot the replica, it takes that for damaged.
             self.invariants.vows.forget(id, *key);
             self.invariants.corruption.forget(id, *key);

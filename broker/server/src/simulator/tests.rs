@@ -22,7 +22,7 @@ const GOVERNED_SEEDS: [u64; 6] = [44, 77, 88, 111, 245, 800_592];
 /// … and with carriers.
 const CARRYING_SEEDS: [u64; 5] = [567, 3645, 6369, 7087, 8898];
 const TRANSACTING_SEEDS: [u64; 3] = [631, 1395, 2596];
-const MOVING_SEEDS: [u64; 5] = [77, 273, 530, 1056, 1596];
+const MOVING_SEEDS: [u64; 10] = [77, 273, 530, 1056, 1596, 2075, 6068, 6843, 7013, 9083];
 
 /// No run breaks an invariant.
 fn all_hold(runs: impl IntoIterator<Item = Run>) {

@@ -12,6 +12,8 @@ pub(crate) const NAME: &str = "S12 committed offsets";
 struct Known {
     /// The newest generation that any member was told of.
     generation: i32,
+    /// How often the group has begun anew.
+    beginnings: u32,
     /// The greatest offset that is committed for sure.
     floor: i64,
     /// The greatest that anybody asked to commit.
@@ -24,16 +26,25 @@ pub(crate) struct Offsets(BTreeMap<usize, Known>);
 
 impl Offsets {
     fn known(&mut self, group: usize) -> &mut Known {
-        self.0.entry(group).or_insert(Known { generation: -1, floor: -1, sent: -1 })
+        self.0.entry(group).or_insert(Known { generation: -1, beginnings: 0, floor: -1, sent: -1 })
     }
 
     /// A member hears that it is part of a generation. A group that is left and has committed
-    /// nothing is forgotten, and begins with the first generation again.
-    pub(crate) fn generation_told(&mut self, group: usize, generation: i32) {
+    /// nothing is forgotten, and begins with the first generation again: what a member asked for
+    /// before that, after so many `beginnings`, may be about the group before.
+    pub(crate) fn generation_told(&mut self, group: usize, generation: i32, beginnings: u32) {
         let known = self.known(group);
+        if beginnings != known.beginnings {
+            return;
+        }
         let is_begun_anew = known.floor < 0 && generation < known.generation;
+        known.beginnings += u32::from(is_begun_anew);
         known.generation =
             if is_begun_anew { generation } else { known.generation.max(generation) };
+    }
+
+    pub(crate) fn beginnings(&mut self, group: usize) -> u32 {
+        self.known(group).beginnings
     }
 
     /// The next offset to commit, and the newest generation there is.

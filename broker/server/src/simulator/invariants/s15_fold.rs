@@ -95,11 +95,12 @@ impl Fold {
         hosts.map(|host| (NodeId(host.0), topic.partition(*partition))).collect()
     }
 
-    /// A replica begins with nothing. Returns whether its data may be gone by decision.
-    pub(crate) fn begins_anew(&mut self, node: NodeId, key: PartitionKey) -> bool {
+    /// A replica begins with nothing. Returns whether its data may be gone by decision. One that
+    /// takes itself for faulty begins so at each start until it is repaired.
+    pub(crate) fn begins_anew(&mut self, node: NodeId, key: PartitionKey, is_faulty: bool) -> bool {
         let is_released = self.is_released(node, key);
         let known = self.newest.partition(TopicId::of(key), key.partition);
-        if known.is_some_and(|known| known.is_hosted_by(BrokerId(node.0))) {
+        if !is_faulty && known.is_some_and(|known| known.is_hosted_by(BrokerId(node.0))) {
             self.released.remove(&(node, key));
         }
         is_released
