@@ -106,6 +106,7 @@ fn a_segment_that_was_just_rolled_gets_its_footer_before_it_is_compacted() {
         run_background(&mut log);
         let mut compaction = log.compact(end, end, 0).expect("sound").expect("ready");
         assert_eq!(compaction.step(usize::MAX, keep_last(5)).expect("written"), Step::Done);
+        log.handle_compacted(&mut compaction);
         append(&mut log, 1);
         finish(&storage, &config, log, compaction);
     }
