@@ -146,10 +146,17 @@ impl World {
     fn compact(&mut self, removed_end: u64) -> Result<(), LogError> {
         let end = self.log().end();
         let goal = Goal { end, removed_end };
+        let mut try_count = 0;
         while self.log().compacted_end() < end {
+            try_count += 1;
+            assert!(try_count < 1_000, "the log is never ready to be compacted");
             // Seals the last segment, too. Work that a full disk has stopped goes on with a tick.
             self.log().tick(0);
             self.quiesce()?;
+            if let Some(unreadable) = self.log().corrupt().first().cloned() {
+                assert!(!self.disk.is_powered(), "{unreadable:?} cannot be read");
+                return Err(LogError::Faulty(unreadable));
+            }
             let Some(mut pass) = Pass::begin(self.log(), end, goal, &CONFIG, 1)? else { continue };
             let mut step = Ok(PassStep::More);
             while matches!(step, Ok(PassStep::More)) {
