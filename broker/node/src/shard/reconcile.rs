@@ -131,6 +131,13 @@ impl Reconciler {
         past.map(|past| past.journaled.mark)
     }
 
+    /// Whether a replica that is closed belongs here. A promise of a later round than the metadata
+    /// knows shows that it has been given back since, and may have voted.
+    fn keeps(&self, key: PartitionKey, entry: &PartitionImage, broker: BrokerId) -> bool {
+        let vow = self.pasts.get(&key).and_then(|past| past.journaled.vow);
+        hosts(entry, broker) || vow.is_some_and(|vow| vow.promised.round > entry.round)
+    }
+
     /// Whether an attempt to open the partition makes sense now.
     fn may_open(&self, key: PartitionKey) -> bool {
         !self.refused.contains(&key) && !self.waiting.contains(&key)
@@ -189,8 +196,7 @@ impl Shard {
             let is_hosted = hosts(partition, self.place.broker);
             if let Some(open) = self.partitions.get_mut(&key) {
                 if !is_hosted {
-                    // A promise of a later round shows that it has been given back since, and may
-                    // have voted.
+                    // As for one that is closed: see `Reconciler::keeps`.
                     if open.replica().promised().round <= partition.round {
                         open.leave();
                     }
@@ -203,7 +209,9 @@ impl Shard {
             } else if is_hosted && self.reconciler.may_open(key) {
                 let config = log_config(&config, &self.configs.broker);
                 self.reconciler.open(key, config, copies(partition));
-            } else if !is_hosted && !self.reconciler.may_open(key) {
+            } else if !self.reconciler.may_open(key)
+                && !self.reconciler.keeps(key, partition, self.place.broker)
+            {
                 self.release(key);
             }
         }
@@ -211,10 +219,10 @@ impl Shard {
         Ok(())
     }
 
-    /// Whether a partition is to be held here.
-    pub(super) fn is_hosted(&self, key: PartitionKey) -> bool {
+    /// Whether a partition that is closed is to be held here.
+    pub(super) fn is_kept(&self, key: PartitionKey) -> bool {
         let entry = self.reconciler.image.partition(TopicId::of(key), key.partition);
-        entry.is_some_and(|entry| hosts(entry, self.place.broker))
+        entry.is_some_and(|entry| self.reconciler.keeps(key, entry, self.place.broker))
     }
 
     /// Opens a partition, perhaps anew, if it is still this broker's.
@@ -222,9 +230,7 @@ impl Shard {
         let image = self.reconciler.image.clone();
         let Some(topic) = image.topic_by_id(TopicId::of(key)) else { return };
         let entry = topic.partition(key.partition);
-        let Some(entry) = entry.filter(|entry| hosts(entry, self.place.broker)) else {
-            return;
-        };
+        let Some(entry) = entry.filter(|_| self.is_kept(key)) else { return };
         let config = log_config(&(self.configs.topic)(&image, topic), &self.configs.broker);
         self.reconciler.open(key, config, copies(entry));
     }
@@ -240,7 +246,8 @@ impl Shard {
         let image = self.reconciler.image.clone();
         for key in keys {
             let topic = image.topic_by_id(TopicId::of(key));
-            if let Some(partition) = topic.and_then(|topic| topic.partition(key.partition)) {
+            let partition = topic.and_then(|topic| topic.partition(key.partition));
+            if let Some(partition) = partition.filter(|it| hosts(it, self.place.broker)) {
                 self.appoint(key, partition)?;
                 self.follow_copying(key, &image, partition);
             }
@@ -253,7 +260,7 @@ impl Shard {
         let Opened { key, result } = opened;
         self.reconciler.opening.remove(&key);
         let image = self.reconciler.image.clone();
-        let topic = image.topic_by_id(TopicId::of(key)).filter(|_| self.is_hosted(key));
+        let topic = image.topic_by_id(TopicId::of(key)).filter(|_| self.is_kept(key));
         let Some(topic) = topic else {
             // Deleted, or given to others, while it was being opened, whatever came of that.
             if let Err(error) = result

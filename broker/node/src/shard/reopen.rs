@@ -27,12 +27,11 @@ impl Shard {
             let past = Past { journaled, corrupt, copies: Copies::Several };
             self.reconciler.pasts.insert(key, past);
             match reason {
+                _ if !self.is_kept(key) => self.release(key),
                 EndReason::Shortage => {
                     self.reconciler.waiting.insert(key);
                 }
-                EndReason::Corrupt | EndReason::Misled => self.reopen(key),
-                EndReason::Left if self.is_hosted(key) => self.reopen(key),
-                EndReason::Left => self.release(key),
+                EndReason::Corrupt | EndReason::Misled | EndReason::Left => self.reopen(key),
             }
         }
         if let Some(control) = &mut self.control {

@@ -2,6 +2,7 @@ use std::io;
 use std::path::Path;
 
 use synod_log::identity::ClusterId;
+use synod_log::journal::{Ballot, Vow};
 use synod_log::{LogConfig, MemoryStorage, data_dir::ClusterClaim, storage::Storage};
 use synod_paxos::NodeId;
 
@@ -10,7 +11,8 @@ use crate::config::GroupConfig;
 use crate::groups::request::{Join, Protocol};
 use crate::groups::{Coordinator, GroupRequest, OFFSETS_TOPIC, Shown};
 use crate::host::tests::image;
-use crate::partition::open::{Copies, OpenError, Opened};
+use crate::metadata::{ConfigView, MetadataRecord, StaticConfigs, TopicId};
+use crate::partition::open::{Copies, OpenError, Opened, Past};
 use crate::partition::replica_config;
 use crate::partition::tests::KEY;
 use crate::partition::tests::cluster::Cluster;
@@ -70,7 +72,13 @@ fn shard() -> Shard {
         },
         configs: Configs {
             broker: Arc::default(),
-            topic: Box::new(|_, _| unreachable!("no topic is known")),
+            topic: Box::new(|image, topic| {
+                let statics = StaticConfigs::new(&Config::default()).expect("defaults");
+                TopicConfig::new(
+                    topic,
+                    &ConfigView { image, statics: &statics, broker: BrokerId(1) },
+                )
+            }),
             replica: replica_config(NodeId(1)),
             carries_alone: false,
         },
@@ -114,4 +122,69 @@ fn what_could_not_be_removed_is_in_the_way_until_it_is_gone() {
     shard.handle_done(Done::Deleted(KEY, Ok(()))).expect("removed");
     shard.reconciler.open(KEY, LogConfig::default(), Copies::Several);
     assert_eq!(shard.reconciler.take_opening().count(), 1);
+}
+
+/// Metadata in which the shard's broker is registered, and this one alone has [`KEY`].
+fn held_by(broker: u32, round: u32) -> Arc<MetadataImage> {
+    let registered = MetadataRecord::BrokerRegistered {
+        broker: BrokerId(1),
+        incarnation: IncarnationId([1; 16]),
+        endpoints: Vec::new(),
+        rack: None,
+        start: 0,
+        level: 0,
+    };
+    let (topic, leader) = (TopicId::of(KEY), BrokerId(broker));
+    let partitions = (0..=KEY.partition).map(|partition| {
+        let leader = if partition == KEY.partition { leader } else { BrokerId(2) };
+        MetadataRecord::PartitionCreated { topic, partition, replicas: vec![leader], leader, round }
+    });
+    let formed = MetadataRecord::ClusterFormed { cluster_id: "c".into(), version: 0 };
+    let created = MetadataRecord::TopicCreated { topic, name: "t".into() };
+    let mut image = MetadataImage::default();
+    for record in [formed, registered, created].into_iter().chain(partitions) {
+        image.apply(image.end(), &record).expect("it follows");
+    }
+    Arc::new(image)
+}
+
+/// A shard whose replica of [`KEY`] promised round 7 and stopped, while the metadata is at round 3.
+fn stopped_after_a_promise() -> Shard {
+    let mut shard = shard();
+    let vow = Vow { promised: Ballot { round: 7, node: 2 }, ..Vow::default() };
+    let journaled = PartitionDurable { vow: Some(vow), ..PartitionDurable::default() };
+    let past = Past { journaled, corrupt: Vec::new(), copies: Copies::Several };
+    shard.reconciler.pasts.insert(KEY, past);
+    shard.handle_image(&held_by(1, 3)).expect("followed");
+    shard
+}
+
+fn is_removed(shard: &mut Shard) -> bool {
+    shard.reopen_ended();
+    shard.outputs().work.iter().any(|work| matches!(work, Work::Delete(KEY)))
+}
+
+#[test]
+fn a_replica_that_waits_for_space_outlasts_metadata_older_than_its_promise() {
+    let mut shard = stopped_after_a_promise();
+    assert_eq!(shard.reconciler.take_opening().count(), 1);
+    let result = Err(OpenError::Io(io::ErrorKind::StorageFull.into()));
+    shard.handle_done(Done::Opened(vec![Opened { key: KEY, result }])).expect("it waits");
+    shard.handle_image(&held_by(2, 6)).expect("followed");
+    assert!(!is_removed(&mut shard), "it was given back after round 6");
+    shard.handle_image(&held_by(2, 7)).expect("followed");
+    assert!(is_removed(&mut shard), "it left after its promise");
+}
+
+#[test]
+fn a_replica_that_is_opened_anew_outlasts_metadata_older_than_its_promise() {
+    let mut shard = stopped_after_a_promise();
+    let opening = shard.reconciler.take_opening().next().expect("it is opened");
+    shard.handle_image(&held_by(2, 6)).expect("followed");
+    let opened = Work::Open(opening).run(&shard.data_dir, &mut |_| Ok(()));
+    shard.handle_done(opened).expect("opened");
+    assert!(!is_removed(&mut shard), "it was given back after round 6");
+    assert_eq!(shard.partitions[&KEY].replica().promised().round, 7);
+    shard.handle_image(&held_by(2, 7)).expect("followed");
+    assert!(is_removed(&mut shard), "it left after its promise");
 }
