@@ -60,7 +60,7 @@ fn libraries_go_on_through_a_leaders_death() {
         kill_leader(&mut world, topic);
         let result = running.join().expect("the client ends well");
         let pair = |pair: &Value| (pair[0].as_i64().unwrap_or(-1), text(&pair[1]));
-        let seen: Vec<_> = result.as_array().expect("a list").iter().map(pair).collect();
+        let seen: Vec<_> = result["seen"].as_array().expect("a list").iter().map(pair).collect();
         assert_whole(topic, &seen);
     }
 }

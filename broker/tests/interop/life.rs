@@ -4,9 +4,10 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use synod_broker::demo::workload::Workload;
 use synod_client::admin::{ConfigChange, ConfigResource};
+use synod_client::history::{Guarantee, History, Outcome};
 use synod_wire::ErrorCode;
 use synod_wire::messages::add_raft_voter::AddRaftVoterRequest;
 
@@ -60,7 +61,7 @@ async fn live(previous: Option<PathBuf>) {
         cluster.until("it writes", |it| {
             it.attempt(&format!("consume {topic} -o beginning -e -c 1")).1 == "0\n"
         });
-        begun
+        (topic, begun)
     });
     let workload = cluster.load(&cluster.create(&[("orders", 3)], 3).await).await;
     if let Some(previous) = &previous {
@@ -69,13 +70,45 @@ async fn live(previous: Option<PathBuf>) {
     grow_and_heal(&mut cluster, &workload).await;
     cluster.goes_on(&workload);
     drop(running);
-    for other in others {
-        let seen = other.join().expect("the client has read all that it wrote");
-        for (offset, pair) in seen.as_array().expect("a list").iter().enumerate() {
+    for (topic, other) in others {
+        let told = other.join().expect("the client has read all that it wrote");
+        judge(&cluster, topic, &told);
+        for (offset, pair) in told["seen"].as_array().expect("a list").iter().enumerate() {
             assert_eq!(*pair, json!([offset, offset.to_string()]));
         }
     }
     cluster.judge(workload).await;
+}
+
+/// Has the checker judge what another library was told and has read, and what is there in the end.
+fn judge(cluster: &TestCluster, topic: &str, told: &Value) {
+    let mut history = History::new([format!("{topic}-0")]);
+    let mut sender = history.sender(Guarantee::Exact);
+    let mut values = Vec::new();
+    for offset in told["acked"].as_array().expect("a list") {
+        let (value, offset) = (sender.invoke(0), offset.as_i64().filter(|it| *it >= 0));
+        sender.settle(value, Outcome::Written { offset });
+        values.push(value);
+    }
+    history.add_sender(sender);
+    let (is_read, lines, error) =
+        cluster.attempt(&format!("consume {topic} -o beginning -e --json"));
+    assert!(is_read, "{error}");
+    let records = lines.lines().map(crate::support::cli::json);
+    let at_last: Value = records.map(|it| json!([it["offset"], it["value"]])).collect();
+    for seen in [&told["seen"], &at_last] {
+        let mut reader = history.reader();
+        reader.starts_at(0, 0);
+        for pair in seen.as_array().expect("a list") {
+            let number = pair[1].as_str().and_then(|it| it.parse::<usize>().ok());
+            let value = number.and_then(|number| values.get(number).copied());
+            reader.read(0, pair[0].as_i64().expect("an offset"), value);
+        }
+        history.add_reader(reader);
+    }
+    let report = history.check();
+    println!("{topic}: {report}");
+    assert!(report.is_clean() && report.written > 0, "{topic}: {report}");
 }
 
 fn upgrade(cluster: &mut TestCluster, previous: &Path) {

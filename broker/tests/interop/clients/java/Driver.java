@@ -271,9 +271,10 @@ public final class Driver {
     }
 
     /** Writes numbers and reads them at the same time, whatever happens to brokers meanwhile. */
-    private ArrayNode endure(JsonNode job) throws Exception {
+    private JsonNode endure(JsonNode job) throws Exception {
         String topic = job.get("topic").asText();
         var count = new java.util.concurrent.atomic.AtomicInteger(job.get("count").asInt());
+        ArrayNode acked = JSON.createArrayNode();
         ArrayNode seen = JSON.createArrayNode();
         Thread reader = new Thread(() -> {
             Map<String, Object> config = Map.of("bootstrap.servers", bootstrap, "enable.auto.commit", false,
@@ -306,14 +307,14 @@ public final class Driver {
                 Thread.sleep(job.get("pace_ms").asInt());
             }
             for (Future<RecordMetadata> future : sent) {
-                get(future);
+                acked.add(get(future).offset());
             }
         }
         reader.join();
         if (seen.size() != count.get()) {
             throw new IllegalStateException(seen.size() + " of " + count + " were read");
         }
-        return seen;
+        return JSON.valueToTree(Map.of("acked", acked, "seen", seen));
     }
 
     /** Writes each number to all partitions in one transaction, and aborts every fifth. */

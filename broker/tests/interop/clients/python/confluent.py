@@ -154,13 +154,16 @@ def endure(bootstrap, job):
     reader = threading.Thread(target=read)
     reader.start()
     producer, failures = Producer({"bootstrap.servers": bootstrap, "enable.idempotence": True}), []
+    acked = {}
+
+    def delivered(error, message):
+        if error is None:
+            acked[int(message.value())] = message.offset()
+        else:
+            failures.append(str(error))
+
     for number in range(count):
-        producer.produce(
-            job["topic"],
-            value=b"%d" % number,
-            partition=0,
-            on_delivery=lambda error, _: error is None or failures.append(str(error)),
-        )
+        producer.produce(job["topic"], value=b"%d" % number, partition=0, on_delivery=delivered)
         producer.poll(job["pace_ms"] / 1000)
         if "running" in job and not os.path.exists(job["running"]):
             count = number + 1
@@ -169,7 +172,7 @@ def endure(bootstrap, job):
     assert left == 0 and not failures, f"{left} not delivered, {failures}"
     reader.join()
     assert len(seen) == count, f"{len(seen)} of {count} were read"
-    return seen
+    return {"acked": [acked[number] for number in range(count)], "seen": seen}
 
 
 def watch(bootstrap, job):

@@ -125,11 +125,10 @@ def endure(bootstrap, job):
         futures.append(producer.send(job["topic"], b"%d" % number, partition=0))
         time.sleep(job["pace_ms"] / 1000)
     producer.flush(WAIT_S)
-    for future in futures:
-        future.get(WAIT_S)
+    acked = [future.get(WAIT_S).offset for future in futures]
     producer.close()
     reader.join()
-    return seen
+    return {"acked": acked, "seen": seen}
 
 
 def quickstart(bootstrap, job):
