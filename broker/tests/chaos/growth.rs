@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use synod_broker::demo::clients::{Load, Partitions};
 use synod_broker::demo::workload::Workload;
-use synod_client::admin::{ConfigChange, ConfigResource};
+use synod_client::admin::{ConfigChange, ConfigResource, ReplicaTrouble};
 use synod_client::history::Guarantee;
 use synod_client::producer::ProducerConfig;
 
 use super::cluster::{PATIENCE, TestCluster};
+use super::scrape::metric;
 use crate::support::broker::Broker;
 use crate::support::cli;
 
@@ -124,6 +125,40 @@ async fn a_lost_majority_is_written_off_only_when_the_operator_agrees() {
     cluster.run("cluster health --wait=60");
     assert!(cluster.write("kept", "c\n"));
     assert_eq!(cluster.read("kept"), "a\nb\nc\n");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_broker_is_not_replaced_while_the_other_copies_are_damaged() {
+    let mut cluster = TestCluster::start(3).await;
+    cluster.create_on("kept", &[3, 1, 2]).await;
+    assert!(cluster.write("kept", "a\nb\n"));
+    for node in [1, 2] {
+        let end = |it: &TestCluster| metric(it, node, "synod_partition_log_end_offset", "kept");
+        cluster.until("it has the records", |it| end(it) == 2);
+    }
+    cluster.kill(3);
+    for node in [1, 2] {
+        assert!(cluster.stop(node, PATIENCE).is_some_and(|status| status.success()));
+        let all = cluster.ask(&format!("log list {}", cluster.data_dir(node).display()));
+        let kept = all.as_array().into_iter().flatten().find(|it| it["partition"] == "kept-0");
+        let directory = kept.and_then(|it| it["directory"].as_str()).expect("a directory");
+        fs::remove_dir_all(directory).expect("removed");
+    }
+    [1, 2].into_iter().for_each(|node| cluster.start(node).expect("it starts"));
+    cluster.wait_lost("3");
+    let admin = cluster.admin().await;
+    let is_damaged = async |node| {
+        let replicas = admin.replicas(node).await.unwrap_or_default();
+        replicas.iter().any(|(_, it)| it.trouble == Some(ReplicaTrouble::Damaged))
+    };
+    let noticed = async { while !(is_damaged(1).await && is_damaged(2).await) {} };
+    tokio::time::timeout(PATIENCE, noticed).await.expect("both know of their damage");
+    for line in ["cluster replace 3 --dry-run", "cluster replace 3"] {
+        cluster.refused(line, "so broker 3 may have its last good copy");
+    }
+    cluster.restart(3);
+    cluster.run("cluster health --wait=60");
+    assert_eq!(cluster.read("kept"), "a\nb\n");
 }
 
 /// Three directories that the first release wrote: the first stopped in order, the others were
