@@ -6,6 +6,7 @@ use std::net::TcpStream;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+use kafka_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
 use synod_broker::demo::brokers::Brokers;
 use synod_broker::demo::proxy::Link;
 use synod_client::admin::{Admin, NewTopic};
@@ -18,7 +19,7 @@ use crate::support::batch::Batch;
 use crate::support::broker::Broker;
 use crate::support::cluster::start_three;
 use crate::support::wire::{
-    Connection, READ_TIMEOUT, create_topic, produce_request, read_partition,
+    Connection, READ_TIMEOUT, create_topic, produce_request, read_partition, topic_name,
 };
 
 /// Status and body of a GET.
@@ -102,6 +103,31 @@ fn metrics_follow_what_clients_do() {
     }
     assert_eq!(value("kafka_topic_partitions{topic=\"orders\"}"), 2.0);
     assert_eq!(value("kafka_brokers"), 1.0);
+}
+
+#[test]
+fn turns_of_a_millisecond_and_more_are_counted_and_no_others() {
+    let broker = Broker::start();
+    let turns = || {
+        let series = scrape(broker.http());
+        ["count", "sum", "bucket{le=\"0.0005\"}"]
+            .map(|part| series[&format!("synod_long_turn_duration_seconds_{part}")])
+    };
+    let [count, sum, _] = turns();
+    // No processor reads and answers so many names in a millisecond.
+    let named = |number| Some(topic_name(&format!("unknown-{number}")));
+    let topics = (0..50_000).map(|it| MetadataRequestTopic::default().with_name(named(it)));
+    let request = MetadataRequest::default()
+        .with_topics(Some(topics.collect()))
+        .with_allow_auto_topic_creation(false);
+    let mut connection = Connection::open(broker.kafka());
+    connection.call(9, &request);
+    // A turn is noted after its answer is sent.
+    let deadline = Instant::now() + READ_TIMEOUT;
+    while !matches!(turns(), [more, longer, _] if more > count && longer >= sum + 0.001) {
+        assert!(Instant::now() < deadline, "no long turn is counted");
+    }
+    assert_eq!(turns()[2], 0.0, "short turns are not counted");
 }
 
 #[test]
