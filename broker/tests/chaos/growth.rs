@@ -136,7 +136,7 @@ async fn a_broker_is_not_replaced_while_the_other_copies_are_damaged() {
         let end = |it: &TestCluster| metric(it, node, "synod_partition_log_end_offset", "kept");
         cluster.until("it has the records", |it| end(it) == 2);
     }
-    cluster.kill(3);
+    // The leader goes last: nobody could tell what these two had accepted from a later one.
     for node in [1, 2] {
         assert!(cluster.stop(node, PATIENCE).is_some_and(|status| status.success()));
         let all = cluster.ask(&format!("log list {}", cluster.data_dir(node).display()));
@@ -144,6 +144,7 @@ async fn a_broker_is_not_replaced_while_the_other_copies_are_damaged() {
         let directory = kept.and_then(|it| it["directory"].as_str()).expect("a directory");
         fs::remove_dir_all(directory).expect("removed");
     }
+    cluster.kill(3);
     [1, 2].into_iter().for_each(|node| cluster.start(node).expect("it starts"));
     cluster.wait_lost("3");
     let admin = cluster.admin().await;
