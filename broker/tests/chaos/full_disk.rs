@@ -25,6 +25,7 @@ use tokio::time::{Instant, sleep};
 use crate::chaos::cluster::{PATIENCE, TestCluster};
 use crate::chaos::scrape::{has_said, says, until};
 use crate::support::broker::Broker;
+use crate::support::wire::{self, new_topic_request};
 
 /// Size of the file system in bytes: enough for a broker that holds no records.
 const SIZE: usize = 64 << 20;
@@ -173,6 +174,29 @@ async fn a_follower_without_space_follows_again_when_there_is_some() {
 #[ignore = "needs root, to mount small file systems"]
 async fn a_controller_without_space_is_replaced() {
     endure(true).await;
+}
+
+#[test]
+#[ignore = "needs root, to mount small file systems"]
+fn a_topic_for_which_there_is_no_space_is_refused_as_a_storage_error() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let disk = SmallDisk::mount(directory.path().join("disk"));
+    let broker = Broker::start_in(&disk.0.join("data"));
+    let mut connection = wire::Connection::open(broker.kafka());
+    let mut create = |name: &str, partitions| {
+        let mut answer = connection.call(7, &new_topic_request(name, partitions, &[]));
+        answer.topics.remove(0).error_code
+    };
+    disk.fill();
+    // The first ones fit into what is prepared of the metadata log.
+    let mut codes = (0..TOPIC_LIMIT).map(|count| create(&format!("topic-{count}"), PARTITIONS));
+    assert_eq!(codes.find(|code| *code != 0), Some(ErrorCode::KAFKA_STORAGE_ERROR.code()));
+    disk.empty();
+    let deadline = Instant::now() + PATIENCE;
+    while create("with-space", 1) != 0 {
+        assert!(Instant::now() < deadline, "{}", broker.stderr());
+    }
+    drop(broker);
 }
 
 /// Commits one transaction after the other, the last one after it is told to end. Returns what was

@@ -143,6 +143,12 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_controller_without_space_does_not_ask_for_patience() {
+        let error = AdminError::new(AdminErrorKind::DiskFull, "no space");
+        assert_eq!(of_admin_error(&error), ErrorCode::KAFKA_STORAGE_ERROR);
+    }
+
+    #[test]
     fn old_producers_are_told_of_a_bad_disk_in_words_that_they_know() {
         for error in [AppendError::Shortage, AppendError::Faulty] {
             assert_eq!(of_append_error(error, 3), ErrorCode::NOT_LEADER_OR_FOLLOWER);
