@@ -10,24 +10,17 @@ mod cases;
 mod recorded;
 mod run;
 mod secured;
+mod three;
 
 use std::env;
-use std::time::{Duration, Instant};
-
-use kafka_protocol::messages::{DescribeClusterRequest, MetadataRequest};
 
 use self::recorded::Recorded;
 use self::run::Run;
 use crate::support::broker::Broker;
-use crate::support::cluster::start_three;
-use crate::support::wire::Connection;
 
 /// Bound on the broker's resident memory through all cases, in bytes. The cases move a few
 /// MiB; a count or size taken from the wire on trust would show as far more.
 const RESIDENT_SIZE_MAX: u64 = 256 << 20;
-
-/// How long three brokers may take until they serve.
-const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]
 fn answers_are_the_oracles() {
@@ -52,39 +45,4 @@ fn check_synod() {
     let resident = broker.peak_resident_size();
     assert!(resident < RESIDENT_SIZE_MAX, "{resident} bytes resident at the peak");
     Recorded::of("differential").check_all(run.answers());
-}
-
-/// Waits until no broker counts as lost: one that does leads nothing new.
-fn wait_all_there(address: &str) {
-    let request =
-        DescribeClusterRequest::default().with_endpoint_type(1).with_include_fenced_brokers(true);
-    let deadline = Instant::now() + START_TIMEOUT;
-    while Connection::open(address).call(2, &request).brokers.iter().any(|it| it.is_fenced) {
-        assert!(Instant::now() < deadline, "a broker stays lost");
-    }
-}
-
-/// What a partition's leader answers is the same where it has followers, and waits for no more than
-/// a majority: each of three brokers is asked while a follower of its partitions stands still.
-#[test]
-fn three_brokers_answer_as_one() {
-    let (mut brokers, _directory) = start_three(&[], START_TIMEOUT);
-    let mut recorded = Recorded::of("differential");
-    for asked in 1..=3 {
-        let address = brokers.kafka(asked).to_string();
-        wait_all_there(&address);
-        let metadata = Connection::open(&address).call(9, &MetadataRequest::default());
-        let mut ids = [asked, asked % 3 + 1, (asked + 1) % 3 + 1];
-        // The last one stands still; without the controller, the others would first elect another.
-        if i32::try_from(ids[2]) == Ok(metadata.controller_id.0) {
-            ids.swap(1, 2);
-        }
-        let still = ids[2];
-        brokers.pause(still);
-        let mut run = Run::among(&address, ids.map(u32::cast_signed).into());
-        cases::run_of_leaders(&mut run);
-        recorded.check(run.answers());
-        brokers.resume(still);
-        assert!(brokers.is_running(asked), "broker {asked} ended:\n{}", brokers.log_tail(asked));
-    }
 }

@@ -54,6 +54,20 @@ impl Run {
         Run { brokers, ..Run::against(address) }
     }
 
+    /// The id of the broker that is asked. The oracle's is 1.
+    pub(crate) fn broker(&self) -> i32 {
+        self.brokers.first().copied().unwrap_or(1)
+    }
+
+    /// A broker's id as answers show it: the one that is asked changes places with 1.
+    pub(crate) fn shown(&self, id: i32) -> i32 {
+        match id {
+            _ if id == self.broker() => 1,
+            1 => self.broker(),
+            _ => id,
+        }
+    }
+
     pub(crate) fn connect(&self) -> Connection {
         Connection::open(&self.address)
     }
@@ -71,6 +85,13 @@ impl Run {
             [] => wire::create_topic(connection, &name, partitions, configs),
             on => wire::create_topic_on(connection, &name, partitions, configs, on),
         }
+        name
+    }
+
+    /// As [`Run::create`], for cases that count replicas: the asked broker has the only one.
+    pub(crate) fn create_alone(&self, name: &str, partitions: i32) -> String {
+        let name = self.topic(name);
+        wire::create_topic_on(&mut self.connect(), &name, partitions, &[], &[self.broker()]);
         name
     }
 

@@ -31,12 +31,13 @@ pub(crate) fn run(run: &mut Run) {
 
 /// Which settings a running broker lets change, and whether it takes what each of them is.
 fn running_broker(run: &mut Run) {
-    let (_, mut configs) = configs(run, 4, BROKER, "1", None).expect("an answer");
+    let broker = &run.broker().to_string();
+    let (_, mut configs) = configs(run, 4, BROKER, broker, None).expect("an answer");
     configs.retain(|config| !config.read_only);
     run.note("broker configs that can change", Ok(list(&configs, |it| it.name.to_string())));
     let refusals = configs.iter().filter_map(|config| {
         let (name, value) = (config.name.as_str(), config.value.as_deref()?);
-        let answer = alter(run, BROKER, "1", &[(name, SET, Some(value))], true).ok()?;
+        let answer = alter(run, BROKER, broker, &[(name, SET, Some(value))], true).ok()?;
         (answer != "[ok]").then(|| format!("{name} {answer}"))
     });
     let refusals: Vec<String> = refusals.collect();
@@ -109,7 +110,8 @@ fn resources(run: &mut Run, topic: &str) {
         run.note(&format!("alter config, {case}"), alter(run, kind, name, &set, false));
     }
     let read_only = [("log.dirs", SET, Some("/x"))];
-    run.note("alter broker config, read-only", alter(run, BROKER, "1", &read_only, true));
+    let broker = &run.broker().to_string();
+    run.note("alter broker config, read-only", alter(run, BROKER, broker, &read_only, true));
     let resource = || resource(TOPIC, topic, &set);
     let request =
         IncrementalAlterConfigsRequest::default().with_resources(vec![resource(), resource()]);

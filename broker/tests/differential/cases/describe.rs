@@ -118,17 +118,18 @@ fn broker_configs(run: &mut Run) {
         "replica.selector.class",
         "security.inter.broker.protocol",
     ] {
-        let answer = describe(run, 4, BROKER, "1", Some(&[key]), show_whole);
+        let answer = describe(run, 4, BROKER, &run.broker().to_string(), Some(&[key]), show_whole);
         run.note(&format!("describe broker config {key}"), answer);
     }
 }
 
 fn resources(run: &mut Run) {
+    let broker = &run.broker().to_string();
     for (case, kind, name) in [
         ("unknown topic", TOPIC, "zzz"),
         ("bad topic name", TOPIC, "../x"),
         ("empty topic name", TOPIC, ""),
-        ("broker 1", BROKER, "1"),
+        ("broker 1", BROKER, broker),
         ("broker 9", BROKER, "9"),
         ("broker x", BROKER, "x"),
         ("kind 0", 0, "a"),

@@ -58,7 +58,13 @@ fn limits(run: &mut Run) {
                 replace(run, TOPIC, topic, &[(limit, Some(value))], true)
             }),
             ("alter a broker", &|run, value| {
-                alter(run, BROKER, "1", &[(of_broker, SET, Some(value))], true)
+                alter(
+                    run,
+                    BROKER,
+                    &run.broker().to_string(),
+                    &[(of_broker, SET, Some(value))],
+                    true,
+                )
             }),
             ("alter all brokers", &|run, value| {
                 alter(run, BROKER, "", &[(of_broker, SET, Some(value))], true)

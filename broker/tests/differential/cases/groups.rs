@@ -44,25 +44,26 @@ fn coordinators(run: &mut Run) {
         } else {
             request.key = StrBytes::from_static_str("g");
         }
-        let answer = run.call(version, &request).map(|answer| show(version, &answer));
+        let answer = run.call(version, &request).map(|answer| show(run, version, &answer));
         run.note(&format!("find coordinator v{version}"), answer);
     }
     for kind in [3, -1] {
         let request = FindCoordinatorRequest::default().with_key(text("g")).with_key_type(kind);
-        let answer = run.call(3, &request).map(|answer| show(3, &answer));
+        let answer = run.call(3, &request).map(|answer| show(run, 3, &answer));
         run.note(&format!("find coordinator of type {kind}"), answer);
     }
     let share = FindCoordinatorRequest::default().with_key_type(2);
     let share = share.with_coordinator_keys(vec![text("g")]);
-    let answer = run.call(6, &share).map(|answer| show(6, &answer));
+    let answer = run.call(6, &share).map(|answer| show(run, 6, &answer));
     run.note("find coordinator v6, of a share group without a partition", answer);
     let request = FindCoordinatorRequest::default();
-    let answer = run.call(4, &request).map(|answer| show(4, &answer));
+    let answer = run.call(4, &request).map(|answer| show(run, 4, &answer));
     run.note("find coordinator of nothing", answer);
 }
 
-fn show(version: i16, answer: &FindCoordinatorResponse) -> String {
+fn show(run: &Run, version: i16, answer: &FindCoordinatorResponse) -> String {
     let one = |code, node: i32, port| {
+        let node = run.shown(node);
         format!("{} node {node} {}", error(code), if port > 0 { "port" } else { "no port" })
     };
     if version < 4 {

@@ -24,7 +24,7 @@ fn ask(run: &Run, version: i16, topics: Vec<MetadataRequestTopic>, create: bool)
     let request = MetadataRequest::default()
         .with_topics(Some(topics))
         .with_allow_auto_topic_creation(create || version < CHOICE_VERSION);
-    run.call(version, &request).map(|response| show(version, response))
+    run.call(version, &request).map(|response| show(run, version, response))
 }
 
 fn named(name: &str) -> MetadataRequestTopic {
@@ -35,13 +35,13 @@ fn identified(id: Uuid) -> MetadataRequestTopic {
     MetadataRequestTopic::default().with_topic_id(id).with_name(None)
 }
 
-fn show(version: i16, mut response: MetadataResponse) -> String {
+fn show(run: &Run, version: i16, mut response: MetadataResponse) -> String {
     response.topics.sort_by(|a, b| a.name.cmp(&b.name));
     list(&response.topics, |topic| {
         let mut partitions = topic.partitions.clone();
         partitions.sort_by_key(|partition| partition.partition_index);
         let partitions = list(&partitions, |partition| {
-            let leader = if partition.leader_id.0 == 1 { " led" } else { " not led" };
+            let leader = if partition.leader_id.0 == run.broker() { " led" } else { " not led" };
             let epoch = version < 7 || partition.leader_epoch >= 0;
             format!(
                 "{} {}{leader}{} replicas {} in sync {}",
@@ -61,7 +61,7 @@ fn show(version: i16, mut response: MetadataResponse) -> String {
 }
 
 fn known(run: &mut Run) {
-    let name = run.create("known", 2, &[]);
+    let name = run.create_alone("known", 2);
     for version in 0..=13 {
         let answer = ask(run, version, vec![named(&name)], false);
         run.note(&format!("metadata v{version}, one topic"), answer);
@@ -74,7 +74,7 @@ fn known(run: &mut Run) {
         .with_include_topic_authorized_operations(true);
     let answer = run.call(8, &request).map(|response| {
         let cluster = response.cluster_authorized_operations;
-        format!("cluster {cluster} {}", show(8, response))
+        format!("cluster {cluster} {}", show(run, 8, response))
     });
     run.note("metadata v8, authorized operations", answer);
 }
@@ -91,7 +91,7 @@ fn unknown(run: &mut Run) {
 }
 
 fn by_id(run: &mut Run) {
-    let name = run.create("identified", 1, &[]);
+    let name = run.create_alone("identified", 1);
     let request = MetadataRequest::default().with_topics(Some(vec![named(&name)]));
     let id = run.connect().call(12, &request).topics[0].topic_id;
     run.note("metadata v12, by id", ask(run, 12, vec![identified(id)], false));

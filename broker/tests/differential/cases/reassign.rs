@@ -1,4 +1,4 @@
-//! Giving partitions other replicas: what is refused, where there is one broker.
+//! Giving partitions other replicas: what is refused, where each has one.
 
 use kafka_protocol::messages::BrokerId;
 use kafka_protocol::messages::alter_partition_reassignments_request::{
@@ -12,9 +12,8 @@ use crate::differential::run::{Run, error, list};
 use crate::support::wire::topic_name;
 
 pub(crate) fn run(run: &mut Run) {
-    let topic = run.create("reassigned", 2, &[]);
-    // The oracle is node 1, and so is ours.
-    let me = 1;
+    let topic = run.create_alone("reassigned", 2);
+    let me = run.broker();
     for (case, name, partition, replicas) in [
         ("to where it is", &*topic, 0, Some(vec![me])),
         ("to an unknown broker", &topic, 0, Some(vec![me + 40])),

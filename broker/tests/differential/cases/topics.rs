@@ -79,7 +79,7 @@ fn topic_id(run: &Run, name: &str) -> Uuid {
 }
 
 fn add_partitions(run: &mut Run) {
-    let name = run.create("grows", 2, &[]);
+    let name = run.create_alone("grows", 2);
     for count in [2, 1, 0, -1, i32::MAX] {
         let answer = grow(run, 3, &[(&name, count)], None, true);
         run.note(&format!("create partitions, 2 to {count}"), answer);
