@@ -96,7 +96,12 @@ impl World {
             };
             return self.ask(ask);
         }
-        if self.options.moves && self.healed_at.is_none() && self.now >= self.admin.move_due {
+        // Beyond the horizon the heal waits for the first one.
+        let is_due = match self.now > self.options.horizon {
+            true => !self.controller.has_moved_replicas() && !self.controller.is_moving(),
+            false => self.now >= self.admin.move_due,
+        };
+        if self.options.moves && self.healed_at.is_none() && is_due {
             self.admin.move_due = self.now + self.random.range(50 * MS, SECOND);
             let ask = self.next_move();
             self.ask(ask);

@@ -185,7 +185,7 @@ fn sweep(scale: Scale, arguments: &Arguments) -> bool {
     let next = AtomicU64::new(arguments.start);
     let end = arguments.start + arguments.seeds;
     let events = AtomicU64::new(0);
-    let acked = AtomicU64::new(0);
+    let (acked, moved) = (AtomicU64::new(0), AtomicU64::new(0));
     let failed: Mutex<Vec<(Run, Outcome)>> = Mutex::default();
     let failures = || failed.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
     std::thread::scope(|scope| {
@@ -203,6 +203,7 @@ fn sweep(scale: Scale, arguments: &Arguments) -> bool {
                     let outcome = run.execute();
                     events.fetch_add(outcome.event_count, Ordering::Relaxed);
                     acked.fetch_add(outcome.acked_count as u64, Ordering::Relaxed);
+                    moved.fetch_add(outcome.has_moved.into(), Ordering::Relaxed);
                     if let Some(violation) = &outcome.violation {
                         println!("seed {seed} FAILED: {violation}\n  again: {run}");
                         failures().push((run, outcome));
@@ -218,6 +219,7 @@ fn sweep(scale: Scale, arguments: &Arguments) -> bool {
         next.into_inner().min(end) - arguments.start,
         events as f64 / took / arguments.jobs.max(1) as f64
     );
+    println!("{} seeds moved replicas, and voters where they can", moved.into_inner());
     let failed = failed.into_inner().unwrap_or_else(std::sync::PoisonError::into_inner);
     if !arguments.no_shrink {
         for (run, outcome) in &failed {

@@ -15,6 +15,7 @@ use super::agenda::{MS, Micros};
 use super::fault::Repeat;
 use super::machine::SCRIPTED;
 use super::random::Random;
+use synod_node::metadata::roster::MOST_VOTERS;
 use synod_node::metadata::{BrokerId, LEVEL, MetadataImage, MetadataRecord, TopicId};
 
 /// A leader that cannot lead for this long is replaced.
@@ -44,12 +45,22 @@ impl Assignment {
     }
 }
 
+/// What has come to other brokers in a run.
+#[derive(Clone, Copy, Debug, Default)]
+struct Moved {
+    /// Some partition's replicas.
+    replicas: bool,
+    /// A vote on the metadata.
+    voters: bool,
+}
+
 /// Who hosts which partition, and who leads it.
 #[derive(Debug, Default)]
 pub(crate) struct Controller {
     assignments: BTreeMap<PartitionKey, Assignment>,
     /// The newest metadata that the brokers decided.
     image: Arc<MetadataImage>,
+    moved: Moved,
 }
 
 impl Controller {
@@ -91,8 +102,34 @@ impl Controller {
                 self.assignments.insert(key, assignment);
             }
         }
+        self.note_moves(image);
         self.image = image.clone();
         news
+    }
+
+    fn note_moves(&mut self, next: &MetadataImage) {
+        let has_new = |old: &[BrokerId], new: &[BrokerId]| new.iter().any(|it| !old.contains(it));
+        self.moved.replicas |= self.image.partitions().any(|(key, old)| {
+            let new = next.partition(TopicId::of(key), key.partition);
+            new.is_some_and(|new| has_new(&old.replicas, &new.replicas))
+        });
+        if let (Some(old), Some(new)) = (self.image.roster(), next.roster()) {
+            self.moved.voters |= has_new(&old.voters, &new.voters);
+        }
+    }
+
+    /// Whether replicas have moved, and voters too where they can.
+    pub(crate) fn has_moved(&self, broker_count: usize) -> bool {
+        self.has_moved_replicas() && self.has_moved_voters(broker_count)
+    }
+
+    pub(crate) fn has_moved_replicas(&self) -> bool {
+        self.moved.replicas
+    }
+
+    /// Whether a vote has moved, or cannot since all of so many brokers have one.
+    pub(crate) fn has_moved_voters(&self, broker_count: usize) -> bool {
+        self.moved.voters || broker_count <= 3 || broker_count == MOST_VOTERS
     }
 
     /// Up to where a partition is to be compacted.

@@ -27,6 +27,9 @@ const REPAIR_LIMIT: Micros = 10 * SECOND;
 /// All replicas are equal after this long, once it is known what is damaged.
 const EQUAL_LIMIT: Micros = 60 * SECOND;
 
+/// The heal of all but the network waits this long for a first move.
+const MOVE_LIMIT: Micros = 10 * SECOND;
+
 /// Within this time a segment of each replica is scrubbed.
 const SCRUB: Micros = 100 * MS;
 
@@ -38,6 +41,18 @@ const NAME_PROBE: &str = "liveness: an acked probe";
 const NAME_EQUAL: &str = "liveness: equal replicas";
 
 impl World {
+    /// Heals, unless the operator has yet to bring a move about and still has time for it.
+    pub(crate) fn heal_once_moved(&mut self) {
+        let is_owed = self.options.moves && !self.controller.has_moved(self.machines.len());
+        if is_owed && self.now - self.options.horizon < MOVE_LIMIT {
+            // Where much is lost, a cluster may not even have formed.
+            self.network.heal(self.now);
+            self.agenda.add(self.now + 100 * MS, Event::Heal);
+        } else {
+            self.heal();
+        }
+    }
+
     /// No more faults; everything that is broken is put right from outside.
     pub(crate) fn heal(&mut self) {
         self.trace.say(self.now, format_args!("heal"));

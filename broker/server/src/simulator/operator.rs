@@ -32,10 +32,13 @@ impl World {
             }
         }
         let broker = self.random.index(self.machines.len());
+        let is_overdue = self.now > self.options.horizon;
         let operation = match self.healed_at {
             Some(_) => self.repair(broker),
-            None if !self.controller.has_topic("lasting") || !self.random.chance(25) => None,
+            None if !self.controller.has_topic("lasting") => None,
+            None if !is_overdue && !self.random.chance(25) => None,
             None if image.version() < LEVEL => self.upgrade(broker),
+            None if is_overdue => self.move_a_vote(broker),
             None => self.whim(broker),
         };
         if let Some(operation) = operation {
@@ -59,6 +62,14 @@ impl World {
             4 => self.random.pick(&[Operation::BeginMaintenance, Operation::EndMaintenance])(id),
             _ => Operation::Vote(id, !image.voters().iter().any(|it| it.as_wire() == id)),
         })
+    }
+
+    /// What the heal waits for: brokers serve again, and a vote goes to another one.
+    fn move_a_vote(&self, broker: usize) -> Option<Operation> {
+        let (id, image) = (broker as i32 + 1, self.controller.image());
+        let votes = image.voters().iter().any(|it| it.as_wire() == id);
+        let is_owed = !self.controller.has_moved_voters(self.machines.len());
+        self.repair(broker).or(is_owed.then_some(Operation::Vote(id, !votes)))
     }
 
     /// In the end each broker is to serve again.

@@ -42,11 +42,13 @@ pub(crate) struct Run {
 }
 
 /// What came of a run.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Outcome {
     pub(crate) event_count: u64,
     pub(crate) trace_hash: u64,
     pub(crate) acked_count: usize,
+    /// Replicas moved, and voters where there are brokers for that.
+    pub(crate) has_moved: bool,
     /// Simulated time at the end.
     pub(crate) ended_at: Micros,
     pub(crate) violation: Option<Violation>,
@@ -97,14 +99,14 @@ impl Run {
     pub(crate) fn execute(&self) -> Outcome {
         quiet_panics();
         let _plant = Plant::new(self.bug);
-        let mut outcome =
-            Outcome { event_count: 0, trace_hash: 0, acked_count: 0, ended_at: 0, violation: None };
+        let mut outcome = Outcome::default();
         CATCHING.set(true);
         let ran = catch_unwind(AssertUnwindSafe(|| {
             let mut world = World::new(self);
             let result = self.run_all(&mut world, &mut outcome);
             outcome.trace_hash = world.trace_hash();
             outcome.acked_count = world.history.acked_count();
+            outcome.has_moved = world.controller.has_moved(world.machines.len());
             result
         }));
         CATCHING.set(false);

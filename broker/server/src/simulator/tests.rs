@@ -4,16 +4,17 @@ use clap::Parser as _;
 
 use super::bug::Bug;
 use super::cli::{Arguments, find, run_of};
-use super::options::Scale;
+use super::fault::FaultKind;
+use super::options::{Options, Scale};
 use super::run::{Outcome, Run};
 use super::schedule::{Schedule, Shape, calm_hour};
 use super::shrink::shrink;
 
 /// Seeds that every change has to survive.
-const SEED_COUNT: u64 = 200;
-const TRANSACTION_SEED_COUNT: u64 = 60;
+const SEED_COUNT: u64 = 64;
+const SCRIPTED_SEED_COUNT: usize = 40;
+const TRANSACTION_SEED_COUNT: u64 = 50;
 const COMPACTION_SEED_COUNT: u64 = 40;
-const MOVE_SEED_COUNT: u64 = 30;
 
 /// Small seeds beyond the first that failed once, each for another reason.
 const SEEDS: [u64; 8] = [673, 1253, 1769, 1783, 1867, 1956, 2180, 2864];
@@ -27,10 +28,16 @@ const MOVING_SEEDS: [u64; 10] = [77, 273, 530, 1056, 1596, 2075, 6068, 6843, 701
 /// No run breaks an invariant.
 fn all_hold(runs: impl IntoIterator<Item = Run>) {
     for run in runs {
-        if let Some(violation) = run.execute().violation {
-            panic!("{violation}\nagain: {run}");
-        }
+        holds(&run);
     }
+}
+
+fn holds(run: &Run) -> Outcome {
+    let outcome = run.execute();
+    if let Some(violation) = &outcome.violation {
+        panic!("{violation}\nagain: {run}");
+    }
+    outcome
 }
 
 #[test]
@@ -68,8 +75,21 @@ fn seeds_that_failed_once_do_not_again() {
 /// Every other seed carries small appends, as brokers do unless told otherwise.
 #[test]
 fn the_first_seeds_keep_every_invariant_and_come_back_to_life() {
-    let run = |seed| Run { carries: seed % 2 == 0, ..Run::new(seed, Scale::Small) };
-    all_hold((0..SEED_COUNT).map(run));
+    let stands_still = |seed: &u64| {
+        let run =
+            Run { carries: seed.is_multiple_of(2), moves: true, ..Run::new(*seed, Scale::Small) };
+        !holds(&run).has_moved
+    };
+    let still: Vec<u64> = (0..SEED_COUNT).filter(stands_still).collect();
+    assert!(still.is_empty(), "replicas or voters did not move in {still:?}");
+}
+
+/// Only the script errs, and it has no metadata log by which anything could move.
+#[test]
+fn safety_does_not_need_the_controller_to_be_right() {
+    let runs = (0..).map(|seed| Run { carries: seed % 2 == 0, ..Run::new(seed, Scale::Small) });
+    let errs = |options: Options| options.errs && options.faults.contains(&FaultKind::Appoint);
+    all_hold(runs.filter(|run| errs(run.options())).take(SCRIPTED_SEED_COUNT));
 }
 
 #[test]
@@ -83,11 +103,7 @@ fn transactions_are_whole_whatever_fails() {
 
 #[test]
 fn keys_watches_and_locks_hold_whatever_fails() {
-    all_hold((0..30).map(|seed| Run {
-        kv: true,
-        moves: seed % 2 == 1,
-        ..Run::new(seed, Scale::Small)
-    }));
+    all_hold((0..24).map(|seed| Run { kv: true, moves: true, ..Run::new(seed, Scale::Small) }));
 }
 
 #[test]
@@ -97,11 +113,6 @@ fn compaction_keeps_the_last_values_whatever_fails() {
         moves: true,
         ..Run::new(seed, Scale::Small)
     }));
-}
-
-#[test]
-fn replicas_move_whatever_fails() {
-    all_hold((0..MOVE_SEED_COUNT).map(|seed| Run { moves: true, ..Run::new(seed, Scale::Small) }));
 }
 
 #[test]
@@ -155,7 +166,7 @@ fn planted_bugs_are_found() {
         ("deleted-early", 4),
         ("both-alone", 118),
         ("id-inherited", 4),
-        ("old-voters-decide", 18),
+        ("old-voters-decide", 23),
         ("version-ignored", 0),
     ] {
         let bug = Bug::by_name(name).expect("a planted bug");

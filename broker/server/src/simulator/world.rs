@@ -260,7 +260,7 @@ impl World {
                 Ok(())
             }
             Event::Heal => {
-                self.heal();
+                self.heal_once_moved();
                 Ok(())
             }
             Event::CheckLiveness => self.check_liveness(),
