@@ -107,3 +107,15 @@ fn a_broker_without_the_port_has_no_store() {
     assert!(refused(&broker, &["kv", "get", "a"]).1.contains("--kv-listen"));
     assert!(!printed(&broker, &["topic", "list", "--internal"]).contains("kv"));
 }
+
+#[test]
+fn what_a_command_has_started_ends_when_the_key_of_its_lock_is_deleted() {
+    let (broker, _) = start(&[]);
+    // The inner shell does not hear SIGTERM, and has the output open as long as it lives.
+    let script = "sh -c 'trap \"\" TERM; echo working; exec sleep 600'; echo done";
+    let mut holder = Running::start(command(&broker, &["lock", "l", "--", "sh", "-c", script]));
+    assert_eq!(holder.line(), "working");
+    printed(&broker, &["kv", "delete", "--prefix", "l/"]);
+    assert_eq!(holder.exit_code(), Some(1));
+    assert_eq!(holder.lines.recv_timeout(PATIENCE), Err(mpsc::RecvTimeoutError::Disconnected));
+}

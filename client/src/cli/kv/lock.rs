@@ -3,18 +3,22 @@
 use std::ffi::OsString;
 use std::os::unix::process::ExitStatusExt;
 use std::pin::pin;
-use std::process::ExitCode;
+use std::process::{ExitCode, ExitStatus};
 use std::time::Duration;
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use serde_json::json;
-use synod_etcd::messages::{CampaignRequest, CampaignResponse, LeaderKey};
+use synod_etcd::messages::{
+    CampaignRequest, CampaignResponse, Filter, LeaderKey, RangeRequest, RangeResponse,
+    WatchCreateRequest, WatchRequest, WatchResponse,
+};
 use synod_etcd::{Error, Method};
 use tokio::process::{Child, Command};
 use tokio::time::{sleep, timeout};
 
+use super::family::Family;
 use super::lease::{Lease, grant, revoke, shown_id};
 use super::store::{Store, StoreArgs};
 use crate::cli::connect::{CLIENT_ID, parse_timeout};
@@ -27,7 +31,7 @@ const GRACE: Duration = Duration::from_secs(2);
 const HELP: &str = "\
 The command finds the fencing token in SYNOD_LOCK_TOKEN, the lock's key in SYNOD_LOCK_KEY, and a
 client id for topics with fence.lock in SYNOD_CLIENT_ID. Its exit code becomes that of synod. If the
-lock is lost, it gets SIGTERM, then SIGKILL, and the exit code is 1.
+lock is lost, it and what it has started get SIGTERM, then SIGKILL, and the exit code is 1.
 
 Examples:
   synod lock backup -- ./backup.sh
@@ -77,30 +81,81 @@ async fn hold(args: &LockArgs, lease: i64, store: &mut Store) -> Result<ExitCode
         holder = acquire(args, lease, store) => holder?,
         () = sleep(args.wait.unwrap_or(Duration::MAX)) => return Err(fail("held by another")),
     };
+    let mut lost = pin!(async {
+        tokio::select! {
+            failure = lost => failure,
+            () = deleted(&holder, store) => fail("lost: its key is gone"),
+        }
+    });
     let Some(mut child) = begin(args, &holder)? else {
         return tokio::select! {
             failure = lost => Err(failure),
             () = stopped => Ok(ExitCode::SUCCESS),
         };
     };
+    let mut family = Family::of(&child);
+    let mut status = None;
     let failure = loop {
         tokio::select! {
-            status = child.wait() => {
-                let status = status.map_err(Failure::failed)?;
-                // As shells tell of a signal.
-                let code = status.code().or(status.signal().map(|signal| 128 + signal));
-                return Ok(ExitCode::from(code.and_then(|it| u8::try_from(it).ok()).unwrap_or(1)));
+            ended = child.wait(), if status.is_none() => {
+                status = Some(ended.map_err(Failure::failed)?);
+            }
+            // Whoever was told to stop works under the lock until it has.
+            () = family.ended(), if status.is_some() => {
+                return Ok(status.map_or(ExitCode::FAILURE, exit_code));
             }
             failure = &mut lost => break failure,
-            () = &mut stopped => terminate(&child),
+            () = &mut stopped => {
+                family.signal(Signal::TERM);
+                stopped = Box::pin(stop::asked());
+            }
         }
-        stopped = Box::pin(stop::asked());
     };
-    terminate(&child);
-    if timeout(GRACE, child.wait()).await.is_err() {
-        child.kill().await.map_err(Failure::failed)?;
+    family.signal(Signal::TERM);
+    if timeout(GRACE, async { (child.wait().await, family.ended().await) }).await.is_err() {
+        family.signal(Signal::KILL);
+        child.wait().await.map_err(Failure::failed)?;
     }
     Err(failure)
+}
+
+/// As shells tell of a signal.
+fn exit_code(status: ExitStatus) -> ExitCode {
+    let code = status.code().or(status.signal().map(|signal| 128 + signal));
+    ExitCode::from(code.and_then(|it| u8::try_from(it).ok()).unwrap_or(1))
+}
+
+/// Waits until somebody deletes the holder's key, which frees the lock although its lease lives.
+async fn deleted(holder: &LeaderKey, store: &mut Store) {
+    let read = RangeRequest { key: holder.key.clone(), ..RangeRequest::default() };
+    loop {
+        let watched = async {
+            let seen: RangeResponse = store.call(Method::Range, &read).await?.next().await?;
+            if seen.kvs.first().is_none_or(|it| it.create_revision != holder.rev) {
+                return Ok(());
+            }
+            let watch = WatchRequest::Create(WatchCreateRequest {
+                key: holder.key.clone(),
+                start_revision: seen.header.revision + 1,
+                filters: vec![Filter::NoPut],
+                ..WatchCreateRequest::default()
+            });
+            let mut changes = store.call(Method::Watch, &watch).await?;
+            loop {
+                let response: WatchResponse = changes.next().await?;
+                if !response.events.is_empty() {
+                    return Ok(());
+                } else if response.canceled {
+                    return Err(Error::NO_LEADER);
+                }
+            }
+        };
+        if watched.await.is_ok() {
+            return;
+        }
+        // As long as the lease is renewed, no trouble here is a reason to give the lock up.
+        let _ = store.fail_over(Error::NO_LEADER).await;
+    }
 }
 
 /// As a campaign, since that tells the token.
@@ -134,11 +189,4 @@ fn begin(args: &LockArgs, holder: &LeaderKey) -> Result<Option<Child>, Failure> 
         .env(CLIENT_ID, format!("fence-{token}"))
         .spawn();
     child.map(Some).map_err(|it| Failure::failed(format!("cannot run {}: {it}", program.display())))
-}
-
-fn terminate(child: &Child) {
-    if let Some(pid) = child.id().and_then(|id| Pid::from_raw(id.cast_signed())) {
-        // It may have ended by itself.
-        let _ = kill_process(pid, Signal::TERM);
-    }
 }

@@ -1,6 +1,7 @@
 //! The commands for keys, leases and locks. They speak etcd's API.
 
 mod connection;
+mod family;
 mod keys;
 mod lease;
 mod lock;

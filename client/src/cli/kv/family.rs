@@ -1,0 +1,68 @@
+//! A command with the processes that it has started.
+//!
+//! They are found by their parents. In a process group of their own they could not read the
+//! terminal.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::time::Duration;
+
+use rustix::process::{Pid, Signal, kill_process};
+use tokio::process::Child;
+use tokio::time::sleep;
+
+/// Between two looks whether they have ended.
+const PAUSE: Duration = Duration::from_millis(20);
+
+pub(super) struct Family {
+    /// Those that are known. One whose parent ends stays a member.
+    members: Vec<i32>,
+}
+
+impl Family {
+    pub(super) fn of(command: &Child) -> Family {
+        Family { members: command.id().map(u32::cast_signed).into_iter().collect() }
+    }
+
+    pub(super) fn signal(&mut self, signal: Signal) {
+        self.refresh();
+        for member in self.members.iter().copied().filter_map(Pid::from_raw) {
+            // It may have ended by itself.
+            let _ = kill_process(member, signal);
+        }
+    }
+
+    /// Waits for all that were signalled, and for what they start. The command itself has ended.
+    pub(super) async fn ended(&mut self) {
+        while self.refresh() {
+            sleep(PAUSE).await;
+        }
+    }
+
+    /// Returns whether any runs. Without `/proc` only the command is known.
+    fn refresh(&mut self) -> bool {
+        let Some(parents) = parents() else { return false };
+        self.members.retain(|member| parents.contains_key(member));
+        while let Some((child, _)) = parents
+            .iter()
+            .find(|(child, parent)| self.members.contains(parent) && !self.members.contains(child))
+        {
+            self.members.push(*child);
+        }
+        !self.members.is_empty()
+    }
+}
+
+/// Of each process that runs.
+fn parents() -> Option<BTreeMap<i32, i32>> {
+    let process = |entry: fs::DirEntry| {
+        let id = entry.file_name().to_str()?.parse().ok()?;
+        let stat = fs::read(entry.path().join("stat")).ok()?;
+        // The name before the fields may hold anything.
+        let fields = str::from_utf8(stat.rsplit(|byte| *byte == b')').next()?).ok()?;
+        let mut fields = fields.split_whitespace();
+        fields.next().filter(|state| *state != "Z")?;
+        Some((id, fields.next()?.parse().ok()?))
+    };
+    Some(fs::read_dir("/proc").ok()?.flatten().filter_map(process).collect())
+}
