@@ -137,6 +137,9 @@ async fn serve(Stream(stream): Stream, client: Arc<Client>) {
             return ended.unwrap_or_else(|error| tracing::debug!(%error, "connection lost"));
         }
         () = idle(&client) => {}
+        () = client.memory.stalled() => {
+            return tracing::warn!(peer = %client.peer, "closed: it holds memory that others need");
+        }
         () = client.port.stop.cancelled() => {}
     }
     connection.as_mut().graceful_shutdown();

@@ -4,8 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 
 use bytes::Bytes;
+use tokio::sync::Notify;
+use tokio::time::sleep;
 
-use crate::limits::LOGIN_FRAME_SIZE;
+use crate::limits::{LOGIN_FRAME_SIZE, STALL_TIMEOUT};
 
 /// What a request counts for that waits although nobody has let it in.
 const WAITING_SIZE: usize = 4 << 10;
@@ -29,6 +31,10 @@ pub(super) struct Memory {
 #[derive(Debug, Default)]
 struct Own {
     size: AtomicUsize,
+    /// Bytes that it has given back so far.
+    freed: AtomicUsize,
+    /// It has come to hold more than its own share.
+    grown: Notify,
     /// Until it is known who the client is, it gets what a login takes.
     is_known: AtomicBool,
 }
@@ -58,7 +64,30 @@ impl Memory {
             true => own + size <= OWN_SIZE || (own < CONNECTION_SIZE && all < PORT_SIZE),
             false => own + size <= LOGIN_FRAME_SIZE,
         };
-        Some(Held(self.clone(), size)).filter(|_| fits)
+        if fits && own + size > OWN_SIZE {
+            self.own.grown.notify_one();
+        }
+        if !fits {
+            self.own.size.fetch_sub(size, Relaxed);
+            self.all.fetch_sub(size, Relaxed);
+        }
+        fits.then(|| Held(self.clone(), size))
+    }
+
+    /// Waits until the connection holds much and gets nowhere with it, while others find no room.
+    pub(super) async fn stalled(&self) {
+        loop {
+            self.own.grown.notified().await;
+            while self.own.size.load(Relaxed) > OWN_SIZE {
+                let freed = self.own.freed.load(Relaxed);
+                sleep(STALL_TIMEOUT).await;
+                let is_moving = self.own.freed.load(Relaxed) - freed > OWN_SIZE;
+                let is_large = self.own.size.load(Relaxed) > OWN_SIZE;
+                if is_large && !is_moving && self.all.load(Relaxed) >= PORT_SIZE {
+                    return;
+                }
+            }
+        }
     }
 
     /// Counts a request that anybody may make.
@@ -75,6 +104,7 @@ impl Memory {
 impl Drop for Held {
     fn drop(&mut self) {
         self.0.own.size.fetch_sub(self.1, Relaxed);
+        self.0.own.freed.fetch_add(self.1, Relaxed);
         self.0.all.fetch_sub(self.1, Relaxed);
     }
 }
@@ -101,6 +131,20 @@ mod tests {
         assert!(modest.hold(OWN_SIZE).is_some() && modest.hold(OWN_SIZE + 1).is_none());
         drop(held);
         assert!(modest.hold(OWN_SIZE + 1).is_some() && greedy[0].hold(1).is_some());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn who_does_not_read_is_stalled_only_while_others_find_no_room() {
+        let port = Memory::default();
+        let known = || Some(port.of_new_connection()).inspect(Memory::note_known).unwrap();
+        let stalls = async |it: &Memory| {
+            tokio::time::timeout(10 * STALL_TIMEOUT, it.stalled()).await.is_ok()
+        };
+        let (first, second, modest) = (known(), known(), known());
+        let _held = (first.hold(PORT_SIZE / 2), modest.hold(OWN_SIZE));
+        assert!(!stalls(&first).await);
+        let _more = second.hold(PORT_SIZE / 2);
+        assert!(stalls(&second).await && !stalls(&modest).await);
     }
 
     #[test]
