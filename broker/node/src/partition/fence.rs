@@ -7,6 +7,8 @@
 
 use std::sync::Arc;
 
+use synod_etcd::messages::RangeResponse;
+
 use super::{AppendError, Partition};
 use crate::planted::{PlantedBug, is_planted};
 
@@ -36,6 +38,11 @@ impl Claim {
         fence.filter(is_current).is_none_or(|it| it.lock != *lock || it.token < *token)
     }
 
+    /// Takes in that read: what [`holder`](crate::kv::lock::holder) was answered with.
+    pub fn handle_holder(&mut self, holder: &RangeResponse) {
+        self.holds = holder.kvs.first().is_some_and(|it| it.create_revision == self.fence.token);
+    }
+
     /// Judges a batch right before it is appended in `round`. Says whether it raises the fence.
     pub fn judge(&self, fence: Option<&Fence>, round: u32) -> Result<bool, AppendError> {
         if self.fence.round != round && !is_planted(PlantedBug::LockReadInOldRound) {
@@ -55,12 +62,13 @@ pub fn token_of(client_id: &str) -> Option<i64> {
 }
 
 impl Partition {
-    pub(super) fn pass_fence(&self, claim: &Claim) -> Result<(), AppendError> {
-        let round = self.view.leading_round().ok_or(AppendError::NotLeader)?;
-        if self.view.config().fence_lock.as_ref() != Some(&claim.fence.lock) {
-            // The setting has changed meanwhile. The producer comes again.
+    pub(super) fn pass_fence(&self, claim: Option<&Claim>) -> Result<(), AppendError> {
+        if self.view.config().fence_lock.as_ref() != claim.map(|claim| &claim.fence.lock) {
+            // The setting has changed since the batch arrived. The producer comes again.
             return Err(AppendError::NotReady);
         }
+        let Some(claim) = claim else { return Ok(()) };
+        let round = self.view.leading_round().ok_or(AppendError::NotLeader)?;
         if claim.judge(self.view.fence().as_deref(), round)? {
             self.view.set_fence(claim.fence.clone());
         }

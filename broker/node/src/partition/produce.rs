@@ -103,7 +103,9 @@ impl Partition {
                 return Ok(());
             }
         }
-        if let Some(Err(refusal)) = item.claim.map(|claim| self.pass_fence(&claim)) {
+        if !batch.header().is_control()
+            && let Err(refusal) = self.pass_fence(item.claim.as_deref())
+        {
             slot.fill(Err(refusal));
             return Ok(());
         }

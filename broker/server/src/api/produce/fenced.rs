@@ -39,7 +39,7 @@ impl Claims {
             // Producers try again after this code.
             let unknown = || refuse(ErrorCode::NOT_ENOUGH_REPLICAS, format!("cannot read {lock}"));
             let holder = Box::pin(self.holder(call, &lock)).await.ok_or_else(unknown)?;
-            claim.holds = holder.kvs.first().is_some_and(|it| it.create_revision == token);
+            claim.handle_holder(&holder);
         }
         Ok(Some(Box::new(claim)))
     }

@@ -81,7 +81,7 @@ async fn produce(lease: &mut Lease<'_>, token: i64) -> Option<()> {
     let mut claim = Box::new(Claim { fence, holds: false });
     if claim.is_above(view.fence().as_deref()) {
         let holder: RangeResponse = client.ask(lock::holder(LOCK.as_bytes())).await.ok()?;
-        claim.holds = holder.kvs.first().is_some_and(|it| it.create_revision == token);
+        claim.handle_holder(&holder);
     }
     lease.mishap(15).await;
     let record = EncodedRecord { key: Some(LOCK.into()), value: Some(token.to_string().into()) };
