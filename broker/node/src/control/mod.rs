@@ -49,11 +49,24 @@ pub struct Control {
     group: Group,
     config: MetadataConfig,
     reopening: Reopening,
+    /// Something has reached the group since its last turn. Most turns of a shard are for other
+    /// partitions, and records wait meanwhile.
+    has_news: bool,
 }
 
 impl Control {
     pub fn new(parts: GroupParts, config: MetadataConfig) -> Control {
-        Control { group: Group::new(parts), config, reopening: Reopening::default() }
+        Control {
+            group: Group::new(parts),
+            config,
+            reopening: Reopening::default(),
+            has_news: true,
+        }
+    }
+
+    fn group_mut(&mut self) -> &mut Group {
+        self.has_news = true;
+        &mut self.group
     }
 
     pub fn partition(&self) -> &Partition {
@@ -61,7 +74,7 @@ impl Control {
     }
 
     pub fn partition_mut(&mut self) -> &mut Partition {
-        self.group.partition()
+        self.group_mut().partition()
     }
 
     /// Whether [`Control::handle_request`] would take another request rather than refuse it as
@@ -72,12 +85,12 @@ impl Control {
 
     /// Takes a request of this broker.
     pub fn handle_request(&mut self, request: ControllerRequest) {
-        self.group.handle_request(request);
+        self.group_mut().handle_request(request);
     }
 
     /// The process of another broker has ended, as far as its host tells.
     pub fn handle_departed(&mut self, node: NodeId, incarnation: Incarnation) {
-        self.group.handle_departed(node, incarnation);
+        self.group_mut().handle_departed(node, incarnation);
     }
 
     /// Takes what another broker says.
@@ -90,7 +103,7 @@ impl Control {
         message: ControlMessage,
         effects: &mut Effects,
     ) -> Result<(), PartitionError> {
-        self.group.handle_message(from, message, effects)
+        self.group_mut().handle_message(from, message, effects)
     }
 
     /// A tick of the replicas passed.
@@ -98,7 +111,7 @@ impl Control {
     /// # Errors
     /// The log failed, or another process serves under this broker's number: only one of them may.
     pub fn handle_tick(&mut self, effects: &mut Effects) -> Result<(), PartitionError> {
-        self.group.handle_tick(effects)?;
+        self.group_mut().handle_tick(effects)?;
         self.reopening.handle_tick();
         match self.group.refusal() {
             Some(refusal) => Err(PartitionError::Refused(refusal)),
@@ -116,8 +129,10 @@ impl Control {
         effects: &mut Effects,
         messages: &mut Vec<(NodeId, ControlMessage)>,
     ) -> Result<(), PartitionError> {
-        self.group.step(now.wall_ms, effects)?;
-        messages.append(&mut self.group.take_messages());
+        if std::mem::take(&mut self.has_news) {
+            self.group.step(now.wall_ms, effects)?;
+            messages.append(&mut self.group.take_messages());
+        }
         Ok(())
     }
 
@@ -128,7 +143,7 @@ impl Control {
 
     /// It is folded.
     pub fn handle_loaded(&mut self, loaded: Loaded) {
-        self.group.handle_loaded(loaded);
+        self.group_mut().handle_loaded(loaded);
     }
 
     /// Ages the metadata log and keeps it short.
@@ -136,7 +151,7 @@ impl Control {
     /// # Errors
     /// The log failed.
     pub fn upkeep(&mut self, now_ms: i64, effects: &mut Effects) -> Result<(), PartitionError> {
-        self.group.upkeep(now_ms, effects)
+        self.group_mut().upkeep(now_ms, effects)
     }
 
     /// If the replica had to stop and nothing of it is under way: what it is to be opened anew
@@ -169,7 +184,7 @@ impl Control {
         match result {
             Ok(opened) => {
                 tracing::info!("the metadata log is open again");
-                self.group.reopen(opened);
+                self.group_mut().reopen(opened);
             }
             Err(error) if error.is_shortage() => {}
             Err(error) if error.is_device_failure() => return Err(error.into()),
