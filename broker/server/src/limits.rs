@@ -169,7 +169,7 @@ pub(crate) const PEER_KEEPALIVE_PROBES: u32 = 4;
 /// Connections to the peer port that may be without introduction at once.
 pub(crate) const PEER_STRANGERS: usize = 64;
 
-/// The same complaint about the same peer is logged this often.
+/// The same warning about the same peer is logged this often.
 pub(crate) const REPEATED_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Control messages received and not yet processed, over all peers.

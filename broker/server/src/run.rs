@@ -284,13 +284,13 @@ impl Server {
         if broker.roster().members.len() > 1 {
             return self.wait_for_peers(registered).await;
         }
-        let settled = async {
+        let started = async {
             match registered.await {
                 Some(end) => broker.carried_out(end, START_TIMEOUT).await,
                 None => false,
             }
         };
-        match tokio::time::timeout(START_TIMEOUT, settled).await {
+        match tokio::time::timeout(START_TIMEOUT, started).await {
             Ok(true) => Ok(()),
             Ok(false) | Err(_) => Err(ServeError::NotReady),
         }

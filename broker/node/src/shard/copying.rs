@@ -152,7 +152,7 @@ impl Copier {
 
 impl Transfer {
     /// Takes note of an answer, or of its absence. One that brings nothing new counts as none.
-    fn settle(&mut self, end: u64, pace: &Pace<'_>, now: Now) {
+    fn note_answer(&mut self, end: u64, pace: &Pace<'_>, now: Now) {
         let waited_ms = self.asked_ms.map_or(0, |at| now.mono_ms - at);
         if let Some(size) = self.answer.take() {
             pace.charge(size, now);
@@ -245,7 +245,7 @@ impl Shard {
             let (Some(partition), Some(entry)) = (partition, entry) else { continue };
             let pace = budgets.pace(&budgets.taking, partition.view().config().taking, now);
             let replica = partition.replica();
-            copy.settle(replica.log_end(), &pace, now);
+            copy.note_answer(replica.log_end(), &pace, now);
             if !replica.is_learning()
                 || replica.promised().round < entry.round
                 || active >= QUESTIONS

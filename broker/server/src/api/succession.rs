@@ -64,12 +64,12 @@ pub(super) async fn taken_over(context: &Context, view: &PartitionView, round: u
     }
     let news = Arc::<News>::default();
     let _registration = Registration::new(view.waiters().clone(), news.clone().into());
-    let settled = context.broker().carried_out(image.end(), LEADER_DOUBT);
-    tokio::pin!(settled);
+    let carried_out = context.broker().carried_out(image.end(), LEADER_DOUBT);
+    tokio::pin!(carried_out);
     while !leads() {
         tokio::select! {
             () = news.notified() => {}
-            _ = &mut settled => return,
+            _ = &mut carried_out => return,
         }
     }
 }

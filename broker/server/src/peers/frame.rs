@@ -194,7 +194,7 @@ pub(super) fn encode_head(
     payload_size: usize,
     header: impl FnOnce(Vec<u8>) -> Result<Vec<u8>, postcard::Error>,
 ) -> Result<Bytes, EncodeError> {
-    let mut head = header(vec![0; PREFIX_SIZE]).map_err(EncodeError::Form)?;
+    let mut head = header(vec![0; PREFIX_SIZE]).map_err(EncodeError::Header)?;
     let header_size = head.len() - PREFIX_SIZE;
     if header_size > PEER_HEADER_SIZE || payload_size > PEER_PAYLOAD_SIZE {
         return Err(EncodeError::TooLarge);
@@ -218,7 +218,7 @@ pub(super) enum EncodeError {
     #[error("it would be larger than a frame may be")]
     TooLarge,
     #[error("{0}")]
-    Form(postcard::Error),
+    Header(postcard::Error),
 }
 
 fn header_size(prefix: &[u8; PREFIX_SIZE]) -> usize {

@@ -308,7 +308,7 @@ impl Introduction {
 
     /// Tells whom this side has found where, itself included, while no cluster is formed.
     pub(crate) fn tell_found(&mut self, mut members: Vec<(u32, [u8; 16])>) {
-        assert!(self.cluster.is_none(), "the members of a formed cluster are settled");
+        assert!(self.cluster.is_none(), "the members of a formed cluster are fixed");
         members.push((self.node, self.directory));
         members.sort_unstable();
         self.members = members;

@@ -106,9 +106,9 @@ impl Door {
             Ok(Err(FrameError::Io(error))) if error.kind() != ErrorKind::InvalidData => {}
             Ok(Err(error)) => {
                 self.registry.metrics.peer_frames_refused.add(1);
-                self.complain(address, &error.to_string());
+                self.warn_of(address, &error.to_string());
             }
-            Err(dismissed) => self.complain(address, &dismissed.to_string()),
+            Err(dismissed) => self.warn_of(address, &dismissed.to_string()),
         }
     }
 
@@ -263,7 +263,7 @@ impl Door {
         }
     }
 
-    fn complain(&self, address: SocketAddr, text: &str) {
+    fn warn_of(&self, address: SocketAddr, text: &str) {
         // What garbage is called may change with each connection.
         if self.registry.log_limiter.is_due(&format!("address {}", address.ip()), "") {
             tracing::warn!(%address, "closed a connection to the peer port: {text}");

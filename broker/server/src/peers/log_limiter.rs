@@ -9,7 +9,7 @@ use crate::limits::REPEATED_LOG_INTERVAL;
 /// Most subjects that are remembered; with more of them the log may say a thing once too often.
 const SUBJECTS: usize = 256;
 
-/// What was said about whom, and when. The same complaint is repeated seldom; a new one is told at
+/// What was said about whom, and when. The same warning is repeated seldom; a new one is told at
 /// once.
 #[derive(Debug, Default)]
 pub(super) struct LogLimiter(Mutex<BTreeMap<String, (Instant, String)>>);
@@ -32,7 +32,7 @@ impl LogLimiter {
         true
     }
 
-    /// All is well with `subject` now: the next complaint is news.
+    /// All is well with `subject` now: the next warning is news.
     pub(super) fn clear(&self, subject: &str) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(subject);
     }

@@ -30,12 +30,12 @@ impl Sequence {
 struct Header {
     session: u64,
     number: u64,
-    messages: Vec<Form>,
+    messages: Vec<Envelope>,
 }
 
 /// A message without its payload.
 #[derive(Serialize, Deserialize)]
-enum Form {
+enum Envelope {
     Heartbeat(BrokerHeartbeat),
     Partition {
         topic: [u8; 16],
@@ -87,8 +87,8 @@ pub(super) fn pack(
     }
     let (count, is_new) = (messages.len(), messages.iter().any(ControlMessage::is_of_growth));
     let mut segments = vec![Bytes::new()];
-    let messages: Vec<Form> =
-        messages.into_iter().map(|message| Form::take(message, &mut segments)).collect();
+    let messages: Vec<Envelope> =
+        messages.into_iter().map(|message| Envelope::take(message, &mut segments)).collect();
     let mut header = Header { session: sequence.session, number: sequence.next, messages };
     let head = encode_head(Kind::Messages, is_new, size, |head| postcard::to_extend(&header, head));
     match head {
@@ -161,11 +161,11 @@ pub(super) fn unpack(
     Ok(messages)
 }
 
-impl Form {
+impl Envelope {
     /// Takes a message apart; its payload goes to the end of `segments`.
-    fn take(message: ControlMessage, segments: &mut Vec<Bytes>) -> Form {
+    fn take(message: ControlMessage, segments: &mut Vec<Bytes>) -> Envelope {
         match message {
-            ControlMessage::Heartbeat(heartbeat) => Form::Heartbeat(heartbeat),
+            ControlMessage::Heartbeat(heartbeat) => Envelope::Heartbeat(heartbeat),
             ControlMessage::Partition(message) => {
                 // What is too long for the field is refused as too large with the whole frame.
                 let size = |size| u32::try_from(size).unwrap_or(u32::MAX);
@@ -175,19 +175,21 @@ impl Form {
                 segments.extend((producers_size > 0).then_some(message.producers));
                 let PartitionKey { topic, partition } = message.key;
                 let message = message.message;
-                Form::Partition { topic, partition, message, payload_size, producers_size }
+                Envelope::Partition { topic, partition, message, payload_size, producers_size }
             }
-            ControlMessage::Request { id, body } => Form::Request { id, body },
-            ControlMessage::Answer { id, body } => Form::Answer { id, body },
-            ControlMessage::LagQuestion(asked) => Form::LagQuestion(asked),
-            ControlMessage::LagAnswer(told) => Form::LagAnswer(told),
-            ControlMessage::Standing(standing) => Form::Standing(standing),
-            ControlMessage::Candidacy { roster, prepare } => Form::Candidacy { roster, prepare },
-            ControlMessage::Roster { version, body } => Form::Roster { version, body },
+            ControlMessage::Request { id, body } => Envelope::Request { id, body },
+            ControlMessage::Answer { id, body } => Envelope::Answer { id, body },
+            ControlMessage::LagQuestion(asked) => Envelope::LagQuestion(asked),
+            ControlMessage::LagAnswer(told) => Envelope::LagAnswer(told),
+            ControlMessage::Standing(standing) => Envelope::Standing(standing),
+            ControlMessage::Candidacy { roster, prepare } => {
+                Envelope::Candidacy { roster, prepare }
+            }
+            ControlMessage::Roster { version, body } => Envelope::Roster { version, body },
         }
     }
 
-    /// The inverse of [`Form::take`]: puts pieces together until they are the whole payload.
+    /// The inverse of [`Envelope::take`]: puts pieces together until they are the whole payload.
     fn give(self, segments: &mut impl Iterator<Item = Bytes>) -> ControlMessage {
         let (payload_size, producers_size) = self.sizes();
         let (mut payload, mut size) = (Vec::new(), 0);
@@ -215,7 +217,7 @@ impl Form {
     /// Bytes of batches and of producers beside the message.
     fn sizes(&self) -> (usize, usize) {
         match self {
-            Form::Partition { payload_size, producers_size, .. } => {
+            Envelope::Partition { payload_size, producers_size, .. } => {
                 (*payload_size as usize, *producers_size as usize)
             }
             _ => (0, 0),
@@ -224,8 +226,8 @@ impl Form {
 
     fn join(self, payload: Vec<Bytes>, producers: Bytes) -> ControlMessage {
         match self {
-            Form::Heartbeat(heartbeat) => ControlMessage::Heartbeat(heartbeat),
-            Form::Partition { topic, partition, message, .. } => {
+            Envelope::Heartbeat(heartbeat) => ControlMessage::Heartbeat(heartbeat),
+            Envelope::Partition { topic, partition, message, .. } => {
                 let key = PartitionKey { topic, partition };
                 ControlMessage::Partition(PartitionMessage {
                     key,
@@ -235,13 +237,15 @@ impl Form {
                     producers,
                 })
             }
-            Form::Request { id, body } => ControlMessage::Request { id, body },
-            Form::Answer { id, body } => ControlMessage::Answer { id, body },
-            Form::LagQuestion(asked) => ControlMessage::LagQuestion(asked),
-            Form::LagAnswer(told) => ControlMessage::LagAnswer(told),
-            Form::Standing(standing) => ControlMessage::Standing(standing),
-            Form::Candidacy { roster, prepare } => ControlMessage::Candidacy { roster, prepare },
-            Form::Roster { version, body } => ControlMessage::Roster { version, body },
+            Envelope::Request { id, body } => ControlMessage::Request { id, body },
+            Envelope::Answer { id, body } => ControlMessage::Answer { id, body },
+            Envelope::LagQuestion(asked) => ControlMessage::LagQuestion(asked),
+            Envelope::LagAnswer(told) => ControlMessage::LagAnswer(told),
+            Envelope::Standing(standing) => ControlMessage::Standing(standing),
+            Envelope::Candidacy { roster, prepare } => {
+                ControlMessage::Candidacy { roster, prepare }
+            }
+            Envelope::Roster { version, body } => ControlMessage::Roster { version, body },
         }
     }
 }

@@ -151,7 +151,7 @@ pub(crate) fn grow(seed: u64, count: usize) -> Result<u64, Violation> {
     options.tuning.segment_size = 1 << 14;
     let mut world = World::of(seed, options, Vec::new(), None, false);
     world.healed_at = Some(0);
-    let is_settled = |world: &World| {
+    let is_at_rest = |world: &World| {
         !world.controller.is_moving() && world.controller.image().voters().len() == 5
     };
     let share = |world: &World, broker| world.controller.hosted(node(broker)).len();
@@ -159,7 +159,7 @@ pub(crate) fn grow(seed: u64, count: usize) -> Result<u64, Violation> {
         assert!(it.controller.image().brokers().all(|it| !it.lost), "growth loses no broker");
         // A founder that is registered after the topic was made waits for the next look at skew.
         let due = |broker| if broker < 3 { 0..=5 } else { 2..=5 };
-        is_settled(it) && (0..count).all(|broker| due(broker).contains(&share(it, broker)))
+        is_at_rest(it) && (0..count).all(|broker| due(broker).contains(&share(it, broker)))
     })?;
     let image = world.controller.image().clone();
     let observer = image.brokers().map(|it| it.id).find(|id| !image.voters().contains(id));
@@ -169,7 +169,7 @@ pub(crate) fn grow(seed: u64, count: usize) -> Result<u64, Violation> {
         world.run_to("the dead are replaced", |it| {
             let is_gone = share(it, machine_of(dead.0)) == 0
                 && !it.controller.image().voters().contains(&dead);
-            is_settled(it) && is_gone && it.history.acked_count() > acked
+            is_at_rest(it) && is_gone && it.history.acked_count() > acked
         })?;
     }
     world.heal();
