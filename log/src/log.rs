@@ -253,6 +253,11 @@ impl Log {
         &self.dir
     }
 
+    /// The device that its directory is on.
+    pub fn storage(&self) -> &Arc<dyn Storage> {
+        &self.storage
+    }
+
     /// The next sync, unless one is out or everything is durable.
     pub fn poll_sync(&mut self) -> Option<SyncJob> {
         let is_idle = self.sync.is_none() && !self.upkeep.sync_waits;

@@ -39,6 +39,7 @@
 //! know it, so they are parked until a quorum has said, after they were made, that it still leads.
 
 pub mod batches;
+pub mod checkpoint;
 mod fold;
 mod log;
 mod reads;
@@ -56,7 +57,7 @@ pub use reads::{Reads, Responses};
 pub use service::{Now, Request, Service, TopicService, Unserved};
 #[cfg(any(test, feature = "simulator"))]
 pub use snapshot::set_small_log_size;
-pub(crate) use snapshot::step_size;
+pub(crate) use snapshot::{small_log_size, step_size};
 
 /// Why a record could not be read or applied. The owner stops: going on would be a guess.
 pub type StateError = Box<dyn std::error::Error + Send + Sync>;
@@ -74,6 +75,9 @@ pub type Parts<S> = Box<dyn Iterator<Item = Restate<S>> + Send>;
 pub trait StateMachine: Clone + Default + Send + 'static {
     /// What the log is made of.
     type Record;
+
+    /// For a state that may be too large to fold at each start.
+    const CHECKPOINTING: Option<checkpoint::Checkpointing<Self>> = None;
 
     /// Folds in the record at `offset`; only compaction leaves gaps between offsets. A refused
     /// record leaves the state as it was.

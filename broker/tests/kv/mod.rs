@@ -5,6 +5,7 @@ mod commands;
 mod differential;
 mod fencing;
 mod gateway;
+mod large;
 mod limits;
 mod security;
 mod trouble;

@@ -72,6 +72,8 @@ errors! {
     LEASE_FULL = ResourceExhausted "synod: too many keys for one lease";
     TOO_MANY_QUOTAS = ResourceExhausted "synod: too many quotas, or too long a prefix";
     TOO_MANY_WATCHES = ResourceExhausted "synod: too many watches";
+    /// Nothing was done.
+    UNREADABLE = Unavailable "synod: keys cannot be read from the leader's disk at the moment";
     /// The request was carried out.
     ANSWER_DROPPED = Unavailable "synod: the answer was dropped, since too many wait to be read";
 }

@@ -2,29 +2,53 @@
 
 use std::any::Any;
 use std::fmt;
-use std::sync::Arc;
+use std::io::ErrorKind;
 
 use bytes::Bytes;
 use synod_log::LogError;
 use synod_wire::batch::Batches;
 
 use crate::metadata::named;
-use crate::partition::PartitionView;
+use crate::partition::{Partition, PartitionView};
 use crate::state_log::batches::{Run, runs};
-use crate::state_log::{Fold, StateError, StateMachine, step_size};
+use crate::state_log::checkpoint::CheckpointDir;
+use crate::state_log::{Fold, StateError, StateMachine, small_log_size, step_size};
 
 /// Bytes that are read at a time on another thread.
 const LOAD_SIZE: usize = 1 << 20;
 
-/// Folding that is to be done where it holds up nobody.
+/// Folding, or the writing of a checkpoint, that is to be done where it holds up nobody.
 pub struct Load(Box<dyn FnOnce() -> Loaded + Send>);
 
-/// What came of it: the [`Fold`] of some state.
+/// What came of it, such as the [`Fold`] of some state.
 pub struct Loaded(Box<dyn Any + Send>);
 
 impl Load {
-    pub(super) fn new<S: StateMachine>(view: Arc<PartitionView>, fold: Fold<S>) -> Load {
-        Load(Box::new(move || Loaded(Box::new(load(&view, fold)))))
+    pub(super) fn of<T: Any + Send>(work: impl FnOnce() -> T + Send + 'static) -> Load {
+        Load(Box::new(move || Loaded(Box::new(work()))))
+    }
+
+    /// Goes on with a fold. One that has not begun begins with its checkpoint, if it may.
+    pub(super) fn fold<S: StateMachine>(of: &Partition, fold: Fold<S>, may_restore: bool) -> Load {
+        let (view, compacted_end) = (of.view().clone(), of.compacted_end());
+        let dir = CheckpointDir::of(of.log());
+        Load::of(move || {
+            let Some(checkpointing) = S::CHECKPOINTING.filter(|_| fold.is_empty()) else {
+                return load(&view, fold);
+            };
+            let restored = may_restore.then(|| (checkpointing.restore)(&dir));
+            match restored {
+                Some(Ok((state, prefix))) if prefix.fits(view.log(), compacted_end) => {
+                    return load(&view, Fold::restored(state, fold.end(), prefix.end));
+                }
+                Some(Err(error)) if error.kind() != ErrorKind::NotFound => {
+                    tracing::warn!(partition = %named(view.key()), %error, "no checkpoint");
+                }
+                _ => {}
+            }
+            dir.clear();
+            load(&view, fold)
+        })
     }
 
     /// Does it. Blocks.
@@ -34,15 +58,19 @@ impl Load {
 }
 
 impl Loaded {
-    pub(super) fn into_fold<S: StateMachine>(self) -> Option<Fold<S>> {
-        self.0.downcast().ok().map(|fold| *fold)
+    /// What came of it, if that is a `T`.
+    pub(super) fn take<T: Any>(self) -> Result<T, Loaded> {
+        self.0.downcast().map(|it| *it).map_err(Loaded)
     }
 }
 
 /// Folds all that is decided, as far as it can be read: whoever goes on comes to the same place and
-/// sees the error.
+/// sees the error. A state with checkpoints comes back for one now and then.
 fn load<S: StateMachine>(view: &PartitionView, mut fold: Fold<S>) -> Fold<S> {
-    while fold.end() < view.high_watermark() {
+    let unsaved =
+        |fold: &Fold<S>| S::CHECKPOINTING.map(|it| (it.status)(fold.state()).unsaved_size);
+    let enough = unsaved(&fold).map(|size| size + 4 * small_log_size());
+    while fold.end() < view.high_watermark() && unsaved(&fold) <= enough {
         let batches = read(view, fold.end(), step_size(LOAD_SIZE)).map_err(StateError::from);
         let folded = batches.and_then(|batches| {
             let mut batches = batches.into_iter();

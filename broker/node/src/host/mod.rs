@@ -3,16 +3,20 @@
 //!
 //! The host folds what is decided, on another thread where that is much; has what cannot be read
 //! repaired from peers; begins and ends the service with the replica's leadership; proposes what is
-//! asked, and snapshots that keep the log short; and has a quorum confirm what is only read.
+//! asked, and snapshots that keep the log short; has a quorum confirm what is only read; and has a
+//! large state keep checkpoints.
 //!
 //! A new kind of state is a folder with a [`StateMachine`](crate::state_log::StateMachine) and a
 //! [`TopicService`](crate::state_log::TopicService), and one line where the shard registers its
 //! [`Kind`]s.
 
+mod checkpoints;
 mod load;
 #[cfg(test)]
 pub(crate) mod tests;
 mod topics;
+
+use std::fmt;
 
 use synod_log::LogError;
 use synod_paxos::Role;
@@ -23,6 +27,7 @@ use crate::planted::{PlantedBug, is_planted};
 use crate::state_log::batches::encode;
 use crate::state_log::{Fold, NotDone, Now, Service, StateMachine, step_size};
 
+use checkpoints::Saving;
 use load::ReadError;
 pub use load::{Load, Loaded};
 #[cfg(test)]
@@ -40,14 +45,16 @@ const READ_SIZE: usize = 64 << 10;
 /// host.follow(partition, now)?;            whether it began to lead just now
 /// …                                        requests to the service
 /// host.propose(partition, now, effects)?;
-/// if let Some(load) = host.poll_load(partition) { run it elsewhere; host.handle_loaded(…) }
+/// while let Some(load) = host.poll_load(partition) { run it elsewhere; host.handle_loaded(…) }
 /// ```
-#[derive(Debug)]
 pub struct Host<S: Service> {
     service: S,
     /// The round in which the service takes requests.
     round: Option<u32>,
     load: LoadState,
+    saving: Saving<S::State>,
+    /// Whether a fold that begins may do so with a checkpoint: not once one was found damaged.
+    may_restore: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,7 +66,9 @@ enum LoadState {
 
 impl<S: Service> Host<S> {
     pub fn new(service: S) -> Host<S> {
-        Host { service, round: None, load: LoadState::None }
+        let may_restore = S::State::CHECKPOINTING.is_some();
+        let load = if may_restore { LoadState::Wanted } else { LoadState::None };
+        Host { service, round: None, load, saving: Saving::Idle, may_restore }
     }
 
     pub fn service(&self) -> &S {
@@ -87,6 +96,7 @@ impl<S: Service> Host<S> {
             // Before anything of the next leader is folded.
             self.end_round();
         }
+        self.drop_if_damaged(partition);
         self.fold_decided(partition)?;
         // What an interrupted time of leading left in the log is decided before more is proposed.
         let is_folded = self.service.log().end() == partition.replica().log_end()
@@ -98,6 +108,10 @@ impl<S: Service> Host<S> {
             let error = "the log begins inside of a snapshot, whose beginning is lost";
             return Err(PartitionError::State(error.into()));
         }
+        if let Some(checkpointing) = S::State::CHECKPOINTING {
+            let log = partition.view().log().clone();
+            (checkpointing.attach)(self.service.log_mut().state_mut(), log);
+        }
         self.round = Some(round);
         self.service.log_mut().handle_leading();
         self.service.begin(round, now);
@@ -108,6 +122,18 @@ impl<S: Service> Host<S> {
         self.round = None;
         self.service.log_mut().handle_lost_leadership();
         self.service.end();
+    }
+
+    /// A state whose checkpoint cannot be read is folded from the log again.
+    fn drop_if_damaged(&mut self, partition: &Partition) {
+        let Some(checkpointing) = S::State::CHECKPOINTING else { return };
+        let is_damaged = (checkpointing.status)(self.service.log().state()).is_damaged;
+        if is_damaged && self.load != LoadState::UnderWay {
+            tracing::warn!(partition = %named(partition.key()), "its whole log is folded again");
+            self.end_round();
+            self.service.log_mut().handle_loaded(Fold::new(partition.view().log().start()));
+            (self.load, self.may_restore) = (LoadState::Wanted, false);
+        }
     }
 
     fn fold_decided(&mut self, partition: &mut Partition) -> Result<(), PartitionError> {
@@ -151,10 +177,14 @@ impl<S: Service> Host<S> {
         Ok(())
     }
 
-    /// What is to be folded on another thread.
+    /// The next that is to be done on another thread.
     pub fn poll_load(&mut self, partition: &Partition) -> Option<Load> {
-        if self.load != LoadState::Wanted {
+        if self.load == LoadState::UnderWay {
             return None;
+        }
+        let saving = self.saving.poll(self.service.log_mut(), partition);
+        if saving.is_some() || self.load != LoadState::Wanted {
+            return saving;
         }
         self.load = LoadState::UnderWay;
         let (fold, start) = (self.service.log().fold(), partition.view().log().start());
@@ -163,12 +193,16 @@ impl<S: Service> Host<S> {
             true => Fold::new(start),
             false => fold.clone(),
         };
-        Some(Load::new(partition.view().clone(), fold))
+        Some(Load::fold(partition, fold, self.may_restore))
     }
 
     /// It is folded, as far as it could be read.
     pub fn handle_loaded(&mut self, loaded: Loaded) {
-        let Some(fold) = loaded.into_fold::<S::State>() else { return };
+        let fold = match loaded.take::<Fold<S::State>>().map_err(Loaded::take) {
+            Ok(fold) => fold,
+            Err(Ok(saving)) => return self.saving = saving,
+            Err(Err(_)) => return,
+        };
         self.load = LoadState::None;
         // One that was begun for an earlier leadership may come late.
         let is_news = fold.end() > self.service.log().end() && !fold.is_empty();
@@ -238,6 +272,7 @@ impl<S: Service> Host<S> {
         partition: &mut Partition,
         effects: &mut Effects,
     ) -> Result<(), PartitionError> {
+        self.saving.handle_upkeep();
         if self.round.is_none() {
             return Ok(());
         }
@@ -254,5 +289,12 @@ impl<S: Service> Host<S> {
     pub fn into_service(mut self) -> S {
         self.service.log_mut().handle_lost_leadership();
         self.service
+    }
+}
+
+impl<S: Service + fmt::Debug> fmt::Debug for Host<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Host { service, round, load, .. } = self;
+        f.debug_tuple("Host").field(service).field(round).field(load).finish()
     }
 }

@@ -335,7 +335,8 @@ impl Hosts {
                 }
                 stepped => {
                     stepped?;
-                    self.loads.extend(host.poll_load(partition).map(|load| (*key, load)));
+                    let loads = std::iter::from_fn(|| host.poll_load(partition));
+                    self.loads.extend(loads.map(|load| (*key, load)));
                 }
             }
         }

@@ -12,8 +12,8 @@ use synod_etcd::messages::{
 };
 
 use super::changes::{Changes, ChangesRequest, event_size};
+use super::effort::told_size;
 use super::leases::LISTED_SIZE;
-use super::range::told_size;
 use super::record::Record;
 use crate::reply::Reply;
 use crate::state_log::{NotDone, Request, Unserved};

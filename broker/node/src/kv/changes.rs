@@ -4,8 +4,8 @@ use synod_etcd::messages::{Event, EventType};
 use synod_etcd::{Error, KeyRange};
 
 use super::Store;
+use super::effort::{Effort, told_size};
 use super::limits::{ANSWER_SIZE, BRIEF_READ_KEYS, PAGE_SIZE};
-use super::range::{Effort, told_size};
 use crate::planted::{PlantedBug, is_planted};
 
 synod_etcd::messages! {
@@ -41,7 +41,7 @@ pub(super) fn changes(
     swept: i64,
     effort: &mut Effort,
 ) -> Result<Changes, Error> {
-    let (from, revision, compacted) = (*from, store.revision(), store.compacted);
+    let (from, revision, compacted) = (*from, store.revision(), store.totals.compacted);
     let mut page = Changes { from, end: from, revision, compacted, ..Changes::default() };
     if from == 0 || (from < swept && !is_planted(PlantedBug::CompactedEventsSkipped)) {
         return Ok(Changes { is_compacted: from > 0, ..page });
@@ -50,23 +50,25 @@ pub(super) fn changes(
     page.end = from.max(revision + 1);
     let (mut size, mut last) = (0, from);
     for (count, version) in store.versions_from(from).enumerate() {
-        if version.mod_revision > last && (size >= PAGE_SIZE || count >= BRIEF_READ_KEYS / 2) {
-            page.end = version.mod_revision;
+        if version.mod_revision() > last && (size >= PAGE_SIZE || count >= BRIEF_READ_KEYS / 2) {
+            page.end = version.mod_revision();
             break;
         }
         effort.look()?;
-        last = version.mod_revision;
+        last = version.mod_revision();
         if range.contains(&version.key) {
             let kind = if version.is_deletion() { EventType::Delete } else { EventType::Put };
-            let prev_kv = store.past_value(&version.key, last - 1).cloned();
-            let event = Event { kind, kv: version.clone(), prev_kv };
+            let has_old = version.version != 1 && !page.is_bare;
+            let old = has_old.then(|| store.past_value(&version.key, last - 1));
+            let prev_kv = old.flatten().map(|old| effort.whole(store, &old)).transpose()?;
+            let event = Event { kind, kv: effort.whole(store, &version)?, prev_kv };
             size += event_size(&event);
             page.events.push(event);
         }
-    }
-    if size > ANSWER_SIZE {
-        page.is_bare = true;
-        page.events.iter_mut().for_each(|event| event.prev_kv = None);
+        if size > ANSWER_SIZE && !page.is_bare {
+            page.is_bare = true;
+            page.events.iter_mut().for_each(|event| event.prev_kv = None);
+        }
     }
     Ok(page)
 }

@@ -43,13 +43,13 @@ impl Expiry {
     /// Sets timers for some more of the leases that the round began with.
     pub(super) fn adopt(&mut self, store: &Store) {
         let Some(from) = self.unadopted else { return };
-        let mut leases = store.leases.range(from..);
+        let mut leases = store.leases_from(from);
         for (id, lease) in leases.by_ref().take(ADOPTED_LEASES) {
-            if !self.timers.contains_key(id) {
-                self.set(*id, logged(lease), self.begun_ms);
+            if let Some(lease) = lease.filter(|_| !self.timers.contains_key(&id)) {
+                self.set(id, logged(&lease), self.begun_ms);
             }
         }
-        self.unadopted = leases.next().map(|(id, _)| *id);
+        self.unadopted = leases.next().map(|(id, _)| id);
     }
 
     /// A record about a lease was decided.
@@ -62,7 +62,7 @@ impl Expiry {
     }
 
     pub(super) fn left(&self, store: &Store, id: i64, now_ms: u64) -> Option<Left> {
-        let Left { granted, ms } = logged(store.leases.get(&id)?);
+        let Left { granted, ms } = logged(&store.lease(id)?);
         let deadline_ms = self.timers.get(&id).map_or(self.begun_ms + ms, |it| it.deadline_ms);
         Some(Left { granted, ms: deadline_ms.saturating_sub(now_ms) })
     }
@@ -71,7 +71,7 @@ impl Expiry {
     pub(super) fn renew(&mut self, store: &Store, id: i64, now_ms: u64) -> Option<Left> {
         let left = self.left(store, id, now_ms)?;
         if left.ms > 0 {
-            let ms = store.leases.get(&id)?.ttl.unsigned_abs() * 1000;
+            let ms = store.lease(id)?.ttl.unsigned_abs() * 1000;
             self.set(id, Left { ms, ..left }, now_ms);
         }
         Some(left)

@@ -33,6 +33,9 @@ pub const LONG_READ_KEYS: usize = 50_000_000;
 /// Keys that a transaction which writes may look at: everybody else waits for it.
 pub const TXN_READ_KEYS: usize = 500_000;
 
+/// So many keys are looked at in the time that it takes to find one place in all tables.
+pub const SEEK_KEYS: usize = 16;
+
 /// A page of changes ends with the revision that makes it this large.
 pub const PAGE_SIZE: usize = 256 << 10;
 

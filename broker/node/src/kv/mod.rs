@@ -2,7 +2,8 @@
 //!
 //! The log has a record for each version of a key, each lease and each quota. What is no longer
 //! needed gets a tombstone, and the log is compacted by key like those of the coordinators. Every
-//! replica keeps the [`Store`] in memory; the leader's [`KvService`] answers each [`Ask`].
+//! replica folds it into a [`Store`], of which checkpoints keep all but the latest changes in
+//! files. The leader's [`KvService`] answers each [`Ask`].
 //!
 //! Watches and locks live on the broker that the client is connected to, and outlast a leader:
 //! [`watch`] hands out the changes that it reads from the leader, and [`lock`] makes locks of
@@ -11,7 +12,10 @@
 mod ask;
 mod changes;
 mod check;
+mod checkpoint;
+mod effort;
 mod expiry;
+mod keys;
 mod leases;
 pub mod limits;
 pub mod lock;
@@ -22,7 +26,9 @@ mod space;
 mod store;
 #[cfg(test)]
 mod tests;
+mod tree;
 mod txn;
+mod version;
 pub mod watch;
 
 pub use ask::{Answer, Ask, KvRequest, Outcome};

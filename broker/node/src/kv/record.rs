@@ -18,7 +18,7 @@ use synod_etcd::protobuf::{Budget, Message};
 use crate::state_log::{EncodedRecord, StateError};
 
 /// Where a version stands among all others.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {
     pub revision: i64,
     pub index: u32,

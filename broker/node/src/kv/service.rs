@@ -9,10 +9,12 @@ use synod_etcd::messages::{Quota, QuotaRequest, QuotaResponse, StatusResponse};
 use super::ask::{Answer, Ask, KvRequest, Outcome, Written};
 use super::changes::{ChangesRequest, changes};
 use super::check::check;
+use super::effort::Effort;
 use super::expiry::Expiry;
-use super::limits::{BRIEF_READ_KEYS, LONG_READ_KEYS, POLL_MS, TXN_READ_KEYS};
-use super::range::{Effort, range};
-use super::record::Record;
+use super::keys::Garbage;
+use super::limits::{LONG_READ_KEYS, POLL_MS, TXN_READ_KEYS};
+use super::range::range;
+use super::record::{Place, Record};
 use super::txn::Draft;
 use super::{Store, leases, space};
 use crate::config::KvConfig;
@@ -37,6 +39,8 @@ pub struct KvService {
     swept: i64,
     /// What `swept` becomes at the next upkeep.
     next_swept: i64,
+    /// No garbage lies before this.
+    first_garbage: Garbage,
     /// Versions that were decided since the last look for a chore.
     added: usize,
     /// The expiry and sweeping that is under way. It tells whether it was decided.
@@ -69,6 +73,7 @@ impl KvService {
             polls: Vec::new(),
             swept: 0,
             next_swept: 0,
+            first_garbage: Garbage::default(),
             added: 0,
             chore: None,
         }
@@ -80,7 +85,7 @@ impl KvService {
         write: impl FnOnce(&Store) -> Written + Send + 'static,
     ) {
         self.log.submit(
-            |store| write(store).unwrap_or_else(|error| (Vec::new(), error.into())),
+            |store| store.vouch(write(store)).unwrap_or_else(|error| (Vec::new(), error.into())),
             |answer| reply.send(answer.map_or_else(Outcome::from, Outcome::Ready)),
         );
     }
@@ -118,7 +123,8 @@ impl KvService {
         read: impl Fn(&Store, Effort) -> Result<R, Error> + Send + 'static,
     ) -> Outcome {
         let answer = |result: Result<R, Error>| result.map_or_else(Answer::from, Into::into);
-        match read(self.log.state(), Effort::new(BRIEF_READ_KEYS)) {
+        let read = move |store: &Store, effort| store.vouch(read(store, effort));
+        match read(self.log.state(), Effort::brief()) {
             Err(error) if error == Error::TOO_MANY_KEYS => {
                 let store = self.log.state().clone();
                 Outcome::Long(Box::new(move || answer(read(&store, Effort::new(LONG_READ_KEYS)))))
@@ -150,29 +156,45 @@ impl KvService {
         }
         let (due, swept) = (self.expiry.poll_due(self.now_ms), self.swept);
         let added = std::mem::take(&mut self.added);
-        let has_garbage = self.log.state().garbage().next().is_some_and(|(it, ..)| it <= swept);
-        if has_garbage || !due.is_empty() {
+        let store = self.log.state();
+        if self.first_garbage.0 <= swept {
+            let to_come = (store.revision() + 1, Place::default());
+            let first = store.garbage_from(self.first_garbage).next();
+            self.first_garbage = first.map_or(to_come, |(first, _)| first.min(to_come));
+        }
+        let first = self.first_garbage;
+        if first.0 <= swept || !due.is_empty() {
             let (reply, decided) = Reply::channel();
             self.chore = Some(decided);
-            self.log.submit(
-                move |store| {
-                    ([leases::expire(store, &due), space::sweep(store, swept, added)].concat(), ())
-                },
-                |outcome| reply.send(outcome.is_ok()),
-            );
+            let chore = move |store: &Store| {
+                [leases::expire(store, &due), space::sweep(store, first, swept, added)].concat()
+            };
+            self.tidy(chore, |is_decided| reply.send(is_decided));
         }
+    }
+
+    /// Writes what no client has asked for.
+    fn tidy(
+        &mut self,
+        write: impl FnOnce(&Store) -> Vec<Record> + Send + 'static,
+        done: impl FnOnce(bool) + Send + 'static,
+    ) {
+        self.log.submit(
+            |store| store.vouch(Ok(write(store))).map_or((Vec::new(), false), |it| (it, true)),
+            |outcome| done(outcome == Ok(true)),
+        );
     }
 
     fn show_usage(&self) {
         let store = self.log.state();
         let usage = Usage {
             revision: store.revision(),
-            compacted: store.compacted,
-            key_count: store.key_count(),
-            lease_count: store.leases.size(),
+            compacted: store.totals.compacted,
+            key_count: store.totals.key_count as usize,
+            lease_count: store.totals.lease_count as usize,
             size: store.size(),
             max_size: self.store_size,
-            history_size: store.history_size,
+            history_size: store.totals.history_size,
             quotas: store.quotas.clone(),
         };
         let before = self.shown.swap(Some(Arc::new(usage))).map_or(0, |it| it.size);
@@ -196,8 +218,9 @@ impl Service for KvService {
     fn begin(&mut self, _: u32, now: Now) {
         self.now_ms = now.mono_ms;
         self.expiry = Expiry::new(now.mono_ms);
-        self.swept = self.log.state().compacted;
+        self.swept = self.log.state().totals.compacted;
         self.next_swept = self.swept;
+        self.first_garbage = Garbage::default();
     }
 
     fn end(&mut self) {
@@ -292,9 +315,10 @@ impl TopicService for KvService {
 
     fn handle_upkeep(&mut self, _: Now) {
         let (store, limit) = (self.log.state(), self.history_size);
-        self.swept = std::mem::replace(&mut self.next_swept, store.compacted);
-        if store.history_size > limit {
-            self.log.submit(move |store| (space::compact_excess(store, limit), ()), drop);
+        self.swept = std::mem::replace(&mut self.next_swept, store.totals.compacted);
+        if store.totals.history_size > limit {
+            let first = self.first_garbage;
+            self.tidy(move |store| space::compact_excess(store, first, limit), drop);
         }
         self.show_usage();
     }
@@ -308,11 +332,11 @@ impl TopicService for KvService {
 fn status(store: &Store, store_size: u64) -> StatusResponse {
     StatusResponse {
         header: store.header(),
-        db_size: store.size().max(1) + store.history_size,
+        db_size: store.size().max(1) + store.totals.history_size,
         db_size_in_use: store.size().max(1),
         db_size_quota: store_size,
-        raft_index: store.end + 1,
-        raft_applied_index: store.end + 1,
+        raft_index: store.totals.end + 1,
+        raft_applied_index: store.totals.end + 1,
         ..StatusResponse::default()
     }
 }

@@ -1,52 +1,56 @@
-//! The fold of the store's log. Its maps are persistent: a clone is a snapshot, and costs nothing.
+//! The fold of the store's log. A clone is a snapshot, and costs nothing.
 //!
 //! A fold may meet a log that compaction has thinned out, where a version's successor or lease is
 //! gone and its own tombstone still to come. So no record relies on an earlier one.
+//!
+//! Where an iterator yields `None`, it has passed something that is gone: each step takes about as
+//! long.
 
+use std::fmt;
 use std::sync::Arc;
-use std::{fmt, iter};
 
-use bytes::Bytes;
-use rpds::{RedBlackTreeMapSync as Map, RedBlackTreeSetSync as Set};
-use synod_etcd::KeyRange;
+use bytes::{Buf, Bytes};
 use synod_etcd::messages::{Header, KeyValue, Quota};
+use synod_etcd::protobuf::{Budget, Message};
+use synod_etcd::{Error, KeyRange};
+use synod_log::LogView;
 
+use super::checkpoint::CHECKPOINTING;
+use super::keys::{self, Garbage};
 use super::limits::ENTRY_SIZE;
 use super::record::{Lease, Place, Record};
+use super::tree::Tree;
+use super::version::Version;
 use crate::planted::{PlantedBug, is_planted};
+use crate::state_log::checkpoint::Checkpointing;
 use crate::state_log::{EncodedRecord, StateError, StateMachine};
 
 /// Keys with their history, leases and quotas.
-#[derive(Clone, Default, PartialEq)]
+#[derive(Clone, Default)]
 pub struct Store {
-    /// First offset that is not folded in.
-    pub(super) end: u64,
-    /// Of the last version. Compaction leaves that one, so no record says it.
-    last_revision: i64,
-    /// Reads and watches cannot begin before this revision.
-    pub(super) compacted: i64,
-    /// All that the log holds, deletions too. Each is in `present` or in `garbage`.
-    versions: Map<Place, Arc<KeyValue>>,
-    present: Map<Bytes, (Place, Arc<KeyValue>)>,
-    /// Values that were replaced or deleted, by key and revision, and the revision that did so.
-    past: Map<(Bytes, i64), (i64, Arc<KeyValue>)>,
-    /// Sizes of versions that may go, by the revision that has to be compacted for that.
-    garbage: Map<(i64, Place), u64>,
-    pub(super) leases: Map<i64, Lease>,
-    /// By lease, for those that have keys.
-    attached: Map<i64, Attached>,
+    /// Laid out as [`keys`] says.
+    pub(super) tree: Tree,
+    pub(super) totals: Totals,
     /// In the order of their prefixes.
     pub(super) quotas: Arc<Vec<Quota>>,
-    present_size: u64,
-    /// Sum of `garbage`.
-    pub(super) history_size: u64,
+    /// For the values that checkpoints leave there.
+    pub(super) log: Option<LogView>,
 }
 
-#[derive(Clone, Default, PartialEq)]
-struct Attached {
-    keys: Set<Bytes>,
-    /// What their deletions count for.
-    size: u64,
+synod_etcd::messages! {
+    Totals {
+        /// First offset that is not folded in.
+        1 end: u64,
+        /// Of the last version. Compaction leaves that one, so no record says it.
+        2 last_revision: i64,
+        /// Reads and watches cannot begin before this revision.
+        3 compacted: i64,
+        4 key_count: u64,
+        5 lease_count: u64,
+        6 present_size: u64,
+        /// Of all garbage.
+        7 history_size: u64,
+    }
 }
 
 /// What a version counts for in limits and quotas.
@@ -61,7 +65,7 @@ pub(super) fn deletion_size(key: &[u8]) -> u64 {
 impl Store {
     /// That of an empty store is 1.
     pub fn revision(&self) -> i64 {
-        self.last_revision.max(1)
+        self.totals.last_revision.max(1)
     }
 
     pub(super) fn header(&self) -> Header {
@@ -70,151 +74,193 @@ impl Store {
 
     /// What the present keys and the leases count for.
     pub(super) fn size(&self) -> u64 {
-        self.present_size + self.leases.size() as u64 * ENTRY_SIZE
+        self.totals.present_size + self.totals.lease_count * ENTRY_SIZE
     }
 
-    pub(super) fn key_count(&self) -> usize {
-        self.present.size()
+    /// What was made of reads of this store, unless one of them has failed.
+    pub(super) fn vouch<T>(&self, made: Result<T, Error>) -> Result<T, Error> {
+        if self.tree.is_damaged() { Err(Error::UNREADABLE) } else { made }
     }
 
-    pub(super) fn key(&self, key: &[u8]) -> Option<&KeyValue> {
-        self.present.get(key).map(|(_, version)| &**version)
+    pub(super) fn key(&self, key: &[u8]) -> Option<Version> {
+        self.tree.get(&keys::present(key)).map(Version::decode)
     }
 
     /// The present keys of a range, in their order.
-    pub(super) fn keys(&self, range: KeyRange) -> impl Iterator<Item = &KeyValue> {
-        let from = self.present.range(range.key.clone()..).map(|(_, (_, version))| &**version);
-        from.take_while(move |version| range.contains(&version.key))
+    pub(super) fn keys(&self, range: &KeyRange) -> impl Iterator<Item = Option<Version>> + use<'_> {
+        let one = range.end.is_empty().then(|| self.key(&range.key));
+        let many = one.is_none().then(|| self.tree.scan(keys::present_in(range)));
+        one.into_iter().chain(many.into_iter().flatten().map(|(_, it)| it.map(Version::decode)))
     }
 
-    /// What the keys of a range were at a revision, in their order. A key that had no value then
-    /// comes as `None`, so that each step takes about as long.
-    pub(super) fn keys_at(
+    /// What those keys of a range were at a revision that have changed since. Each step takes two
+    /// seeks.
+    pub(super) fn past_keys(
         &self,
-        range: KeyRange,
+        range: &KeyRange,
         revision: i64,
-    ) -> impl Iterator<Item = Option<&KeyValue>> {
-        let mut present = self.keys(range.clone()).peekable();
-        let after = |from| self.past.range(from..).next().map(|((key, _), _)| key);
-        let first = (revision < self.revision()).then(|| after((range.key.clone(), 0))).flatten();
-        let past = iter::successors(first, move |key| after(((*key).clone(), i64::MAX)));
-        let mut past = past.take_while(move |key| range.contains(key)).peekable();
-        iter::from_fn(move || {
-            match past.next_if(|key| present.peek().is_none_or(|it| **key <= it.key)) {
-                Some(key) => Some(self.past_value(key, revision)),
-                None => present.next().map(|it| (it.mod_revision <= revision).then_some(it)),
-            }
+    ) -> impl Iterator<Item = Option<Version>> + use<'_> {
+        let mut rest = keys::past_in(range);
+        std::iter::from_fn(move || {
+            let (any, _) = self.tree.scan(rest.clone()).next()?;
+            rest.start = keys::past_up_to(&any, revision).end;
+            Some(self.past_at(&any, revision))
         })
     }
 
     /// What a key was at a revision, if it has changed since.
-    pub(super) fn past_value(&self, key: &Bytes, revision: i64) -> Option<&KeyValue> {
-        let (_, (ended, version)) = self.past.range(..=(key.clone(), revision)).next_back()?;
-        (version.key == key && revision < *ended).then_some(version)
+    pub(super) fn past_value(&self, key: &[u8], revision: i64) -> Option<Version> {
+        self.past_at(&keys::past(key, revision), revision)
+    }
+
+    fn past_at(&self, any: &[u8], revision: i64) -> Option<Version> {
+        let (_, last) = self.tree.scan(keys::past_up_to(any, revision)).next()?;
+        last.map(Version::decode).filter(|last| revision < last.ended)
     }
 
     /// The versions from a revision on, in the order in which they were made.
-    pub(super) fn versions_from(&self, revision: i64) -> impl Iterator<Item = &KeyValue> {
-        self.versions.range(Place { revision, index: 0 }..).map(|(_, version)| &**version)
+    pub(super) fn versions_from(&self, revision: i64) -> impl Iterator<Item = Version> {
+        let all = self.tree.scan(keys::from(keys::version(Place { revision, index: 0 })));
+        all.filter_map(|(_, version)| version.map(Version::decode))
     }
 
-    /// Versions that are history, oldest first: the revision whose compaction frees each, where it
-    /// is, and its size.
-    pub(super) fn garbage(&self) -> impl Iterator<Item = (i64, Place, u64)> {
-        self.garbage.iter().map(|((revision, place), size)| (*revision, *place, *size))
+    /// Versions that are history, oldest first, with their sizes. Much that is gone may lie before
+    /// the first: whoever asks again begins there.
+    pub(super) fn garbage_from(&self, first: Garbage) -> impl Iterator<Item = (Garbage, u64)> {
+        let all = self.tree.scan(keys::from(keys::garbage(first)));
+        all.filter_map(|(key, size)| Some((keys::garbage_of(&key), size?.get_u64())))
     }
 
-    pub(super) fn keys_of(&self, lease: i64) -> impl Iterator<Item = &Bytes> {
-        self.attached.get(&lease).into_iter().flat_map(|it| it.keys.iter())
+    pub(super) fn lease(&self, id: i64) -> Option<Lease> {
+        Lease::decode(&self.tree.get(&keys::lease(id))?, Budget::ANSWER).ok()
+    }
+
+    pub(super) fn leases_from(&self, id: i64) -> impl Iterator<Item = (i64, Option<Lease>)> {
+        self.tree.scan(keys::from(keys::lease(id))).map(|(key, lease)| {
+            (keys::lease_of(&key), lease.and_then(|it| Lease::decode(&it, Budget::ANSWER).ok()))
+        })
+    }
+
+    pub(super) fn keys_of(&self, lease: i64) -> impl Iterator<Item = Bytes> {
+        let all = self.tree.scan(keys::attached_to(lease));
+        all.filter_map(|(key, value)| value.map(|_| keys::attached_of(&key)))
     }
 
     /// What the revision that ends a lease would count for.
     pub(super) fn revocation_size(&self, lease: i64) -> u64 {
-        self.attached.get(&lease).map_or(0, |it| it.size)
+        self.tree.get(&keys::attached_size(lease)).map_or(0, |mut size| size.get_u64())
     }
 
-    pub(super) fn add_version(&mut self, place: Place, version: &Arc<KeyValue>) {
-        let key = &version.key;
-        self.last_revision = place.revision;
-        self.versions.insert_mut(place, version.clone());
-        if let Some((old_place, old)) = self.present.get(key).cloned() {
+    pub(super) fn add_version(&mut self, version: &Version) {
+        let (key, place, encoded) = (&version.key, version.place, version.encode());
+        self.totals.last_revision = place.revision;
+        self.tree.insert(keys::version(place), encoded.clone());
+        if let Some(old) = self.key(key) {
             self.discharge(&old);
-            self.add_garbage(place.revision, old_place, &old);
-            self.past.insert_mut((old.key.clone(), old_place.revision), (place.revision, old));
+            self.add_garbage(place.revision, &old);
+            let past = keys::past(key, old.mod_revision());
+            self.tree.insert(past, Version { ended: place.revision, ..old }.encode());
+            if version.is_deletion() {
+                self.tree.remove(keys::present(key));
+            }
         }
         if version.is_deletion() {
-            self.present.remove_mut(key);
-            self.add_garbage(deletion_freed_by(place), place, version);
+            self.add_garbage(deletion_freed_by(place), version);
         } else {
-            self.present.insert_mut(key.clone(), (place, version.clone()));
+            self.tree.insert(keys::present(key), encoded);
             self.charge(version);
         }
     }
 
-    fn add_garbage(&mut self, freed_by: i64, place: Place, version: &KeyValue) {
-        self.garbage.insert_mut((freed_by, place), size_of(version));
-        self.history_size += size_of(version);
+    fn add_garbage(&mut self, freed_by: i64, version: &Version) {
+        self.tree.insert(keys::garbage((freed_by, version.place)), number(version.size()));
+        self.totals.history_size += version.size();
     }
 
     fn remove_version(&mut self, place: Place) {
-        let Some(version) = self.versions.get(&place).cloned() else { return };
-        self.versions.remove_mut(&place);
-        let past_key = (version.key.clone(), place.revision);
-        let freed_by = match self.past.get(&past_key) {
-            Some((ended, _)) => *ended,
+        let Some(version) = self.tree.get(&keys::version(place)).map(Version::decode) else {
+            return;
+        };
+        self.tree.remove(keys::version(place));
+        let past = keys::past(&version.key, place.revision);
+        let freed_by = match self.tree.get(&past).map(Version::decode) {
+            Some(Version { ended, .. }) => {
+                self.tree.remove(past);
+                ended
+            }
             None if version.is_deletion() => deletion_freed_by(place),
+            None if self.tree.is_damaged() => return,
             None => {
-                self.present.remove_mut(&version.key);
+                self.tree.remove(keys::present(&version.key));
                 return self.discharge(&version);
             }
         };
-        self.past.remove_mut(&past_key);
-        self.garbage.remove_mut(&(freed_by, place));
-        self.history_size -= size_of(&version);
+        self.tree.remove(keys::garbage((freed_by, place)));
+        self.totals.history_size -= version.size();
     }
 
     /// Counts a present key towards the store, its quotas and its lease.
-    fn charge(&mut self, version: &KeyValue) {
-        self.usage(&version.key).for_each(|used| *used += size_of(version));
-        if version.lease != 0 && !self.attached.contains_key(&version.lease) {
-            self.attached.insert_mut(version.lease, Attached::default());
-        }
-        if let Some(attached) = self.attached_mut(version.lease) {
-            attached.keys.insert_mut(version.key.clone());
-            attached.size += deletion_size(&version.key);
+    fn charge(&mut self, version: &Version) {
+        self.count(version, 1);
+        if version.lease != 0 {
+            self.tree.insert(keys::attached(version.lease, &version.key), Bytes::new());
         }
     }
 
-    fn discharge(&mut self, version: &KeyValue) {
-        self.usage(&version.key).for_each(|used| *used -= size_of(version));
-        if let Some(attached) = self.attached_mut(version.lease) {
-            attached.keys.remove_mut(&version.key);
-            attached.size -= deletion_size(&version.key);
-            if attached.keys.is_empty() {
-                self.attached.remove_mut(&version.lease);
+    fn discharge(&mut self, version: &Version) {
+        self.count(version, -1);
+        if version.lease != 0 {
+            self.tree.remove(keys::attached(version.lease, &version.key));
+        }
+    }
+
+    fn count(&mut self, version: &Version, sign: i64) {
+        let add = |sum: u64, size: u64| sum.saturating_add_signed(sign * size.cast_signed());
+        self.totals.key_count = add(self.totals.key_count, 1);
+        self.totals.present_size = add(self.totals.present_size, version.size());
+        if self.quotas.iter().any(|quota| version.key.starts_with(&quota.prefix)) {
+            let quotas = Arc::make_mut(&mut self.quotas).iter_mut();
+            for quota in quotas.filter(|quota| version.key.starts_with(&quota.prefix)) {
+                quota.used = add(quota.used, version.size());
+            }
+        }
+        if version.lease != 0 {
+            let key = keys::attached_size(version.lease);
+            match add(self.revocation_size(version.lease), deletion_size(&version.key)) {
+                0 => self.tree.remove(key),
+                size => self.tree.insert(key, number(size)),
             }
         }
     }
 
-    fn attached_mut(&mut self, lease: i64) -> Option<&mut Attached> {
-        (lease != 0).then(|| self.attached.get_mut(&lease))?
-    }
-
-    /// The sums that a key is a part of.
-    fn usage(&mut self, key: &[u8]) -> impl Iterator<Item = &mut u64> {
-        let quotas = Arc::make_mut(&mut self.quotas).iter_mut();
-        let quotas = quotas.filter(|quota| key.starts_with(&quota.prefix));
-        quotas.map(|quota| &mut quota.used).chain([&mut self.present_size])
+    fn set_lease(&mut self, id: i64, lease: Option<&Lease>) {
+        let was_there = self.lease(id).is_some();
+        self.totals.lease_count += u64::from(lease.is_some());
+        self.totals.lease_count -= u64::from(was_there);
+        match lease {
+            Some(lease) => self.tree.insert(keys::lease(id), lease.encode().into()),
+            None if was_there => self.tree.remove(keys::lease(id)),
+            None => {}
+        }
     }
 
     fn set_quota(&mut self, prefix: &Bytes, limit: Option<u64>) {
-        let used = || self.keys(KeyRange::prefixed(prefix)).map(size_of).sum();
-        let quota = limit.map(|limit| Quota { prefix: prefix.clone(), limit, used: used() });
+        let known = self.quotas.iter().find(|quota| quota.prefix == prefix).map(|it| it.used);
+        let sum = || self.keys(&KeyRange::prefixed(prefix)).flatten().map(|it| it.size()).sum();
+        let quota = limit.map(|limit| Quota {
+            prefix: prefix.clone(),
+            limit,
+            used: known.unwrap_or_else(sum),
+        });
         let quotas = Arc::make_mut(&mut self.quotas);
         quotas.retain(|quota| quota.prefix != prefix);
         quotas.extend(quota);
         quotas.sort_by(|a, b| a.prefix.cmp(&b.prefix));
     }
+}
+
+fn number(number: u64) -> Bytes {
+    Bytes::copy_from_slice(&number.to_be_bytes())
 }
 
 /// A watch may begin at the compacted revision, and has to see a deletion there.
@@ -225,21 +271,25 @@ fn deletion_freed_by(place: Place) -> i64 {
 impl StateMachine for Store {
     type Record = Record;
 
+    const CHECKPOINTING: Option<Checkpointing<Store>> = Some(CHECKPOINTING);
+
     fn apply(&mut self, offset: u64, record: &Record) -> Result<(), StateError> {
         match record {
+            // It only waits to be folded anew.
+            _ if self.tree.is_damaged() => {}
             Record::Version(place, Some(version)) => {
-                if place.revision < self.last_revision || place.revision != version.mod_revision {
+                let is_late = place.revision < self.totals.last_revision;
+                if is_late || place.revision != version.mod_revision {
                     return Err(format!("a version at {place:?} is out of order").into());
                 }
-                self.add_version(*place, version);
+                self.add_version(&Version::new(*place, offset, version));
             }
             Record::Version(place, None) => self.remove_version(*place),
-            Record::Lease(id, Some(lease)) => self.leases.insert_mut(*id, lease.clone()),
-            Record::Lease(id, None) => _ = self.leases.remove_mut(id),
+            Record::Lease(id, lease) => self.set_lease(*id, lease.as_ref()),
             Record::Quota(prefix, limit) => self.set_quota(prefix, *limit),
-            Record::Compacted(revision) => self.compacted = *revision,
+            Record::Compacted(revision) => self.totals.compacted = *revision,
         }
-        self.end = offset + 1;
+        self.totals.end = offset + 1;
         Ok(())
     }
 
@@ -254,6 +304,6 @@ impl StateMachine for Store {
 
 impl fmt::Debug for Store {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Store({} keys at revision {})", self.key_count(), self.revision())
+        write!(f, "Store({} keys at revision {})", self.totals.key_count, self.revision())
     }
 }

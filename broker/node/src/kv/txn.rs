@@ -11,10 +11,12 @@ use synod_etcd::messages::{
 use synod_etcd::{Error, KeyRange};
 
 use super::Store;
+use super::effort::Effort;
 use super::limits::REVISION_SIZE;
-use super::range::{Effort, range};
+use super::range::range;
 use super::record::{Place, Record};
 use super::store::{deletion_size, size_of};
+use super::version::Version;
 
 /// The next revision of a store in the making. Its requests have passed `check`.
 pub(super) struct Draft<'a> {
@@ -32,21 +34,26 @@ impl<'a> Draft<'a> {
     }
 
     pub(super) fn put(&mut self, request: &PutRequest) -> Result<PutResponse, Error> {
-        if request.lease != 0 && !self.base.leases.contains_key(&request.lease) {
+        if request.lease != 0 && self.base.lease(request.lease).is_none() {
             return Err(Error::LEASE_NOT_FOUND);
         }
         // Nothing else in this revision touches the key.
         let (old, revision) = (self.base.key(&request.key), self.base.revision() + 1);
+        let old = old.as_ref();
         let kept = || old.ok_or(Error::KEY_NOT_FOUND);
+        let value = match request.ignore_value {
+            true => self.effort.value(self.base, kept()?)?,
+            false => request.value.clone(),
+        };
         self.add(KeyValue {
             key: request.key.clone(),
             create_revision: old.map_or(revision, |old| old.create_revision),
             mod_revision: revision,
             version: old.map_or(1, |old| old.version + 1),
-            value: if request.ignore_value { &kept()?.value } else { &request.value }.clone(),
+            value,
             lease: if request.ignore_lease { kept()?.lease } else { request.lease },
         })?;
-        let prev_kv = old.filter(|_| request.prev_kv).map(|old| self.effort.tell(old.clone()));
+        let prev_kv = old.filter(|_| request.prev_kv).map(|old| self.tell(old));
         Ok(PutResponse { prev_kv: prev_kv.transpose()?, header: self.header() })
     }
 
@@ -55,11 +62,11 @@ impl<'a> Draft<'a> {
         request: &DeleteRangeRequest,
     ) -> Result<DeleteRangeResponse, Error> {
         let mut response = DeleteRangeResponse::default();
-        for old in self.ahead().keys(KeyRange::new(&request.key, &request.range_end)) {
+        for old in self.ahead().keys(&KeyRange::new(&request.key, &request.range_end)).flatten() {
             self.add(deletion(&old.key, self.base.revision() + 1))?;
             response.deleted += 1;
             if request.prev_kv {
-                response.prev_kvs.push(self.effort.tell(old.clone())?);
+                response.prev_kvs.push(self.tell(&old)?);
             }
         }
         Ok(DeleteRangeResponse { header: self.header(), ..response })
@@ -109,18 +116,28 @@ impl<'a> Draft<'a> {
 
     /// Comparisons see the store as it was before the transaction, also nested ones.
     fn holds(&mut self, compare: &Compare) -> Result<bool, Error> {
-        let mut keys = self.base.keys(KeyRange::new(&compare.key, &compare.range_end)).peekable();
+        let range = KeyRange::new(&compare.key, &compare.range_end);
+        let mut keys = self.base.keys(&range).flatten().peekable();
         if keys.peek().is_none() {
             let has_zero = compare.target != CompareTarget::Value;
             return Ok(has_zero && holds_for(compare, &KeyValue::default()));
         }
         for version in keys {
             self.effort.look()?;
-            if !holds_for(compare, version) {
+            let version = match compare.target {
+                CompareTarget::Value => self.effort.whole(self.base, &version)?,
+                _ => version.with(Bytes::new()),
+            };
+            if !holds_for(compare, &version) {
                 return Ok(false);
             }
         }
         Ok(true)
+    }
+
+    fn tell(&mut self, version: &Version) -> Result<KeyValue, Error> {
+        let whole = self.effort.whole(self.base, version)?;
+        self.effort.tell(whole)
     }
 
     fn add(&mut self, version: KeyValue) -> Result<(), Error> {
@@ -136,7 +153,8 @@ impl<'a> Draft<'a> {
     fn ahead(&mut self) -> Store {
         let (store, count) = self.ahead.get_or_insert_with(|| (self.base.clone(), 0));
         for (place, version) in &self.versions[*count..] {
-            store.add_version(*place, version);
+            // It has no offset yet, and needs none as long as its value is in memory.
+            store.add_version(&Version::new(*place, 0, version));
         }
         *count = self.versions.len();
         store.clone()
@@ -153,7 +171,7 @@ impl<'a> Draft<'a> {
         }
         let own = self.versions.iter().map(|(_, it)| &**it).filter(|it| it.key.starts_with(prefix));
         let added: u64 = own.clone().filter(|it| !it.is_deletion()).map(size_of).sum();
-        let freed: u64 = own.filter_map(|it| self.base.key(&it.key)).map(size_of).sum();
+        let freed: u64 = own.filter_map(|it| self.base.key(&it.key)).map(|it| it.size()).sum();
         if added > freed && used + added - freed > limit { Err(Error::NO_SPACE) } else { Ok(()) }
     }
 

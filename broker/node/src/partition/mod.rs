@@ -199,7 +199,6 @@ impl Partition {
     }
 
     /// The log, for looking at.
-    #[cfg(any(test, feature = "simulator"))]
     pub fn log(&self) -> &Log {
         &self.log
     }

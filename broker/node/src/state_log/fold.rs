@@ -25,10 +25,19 @@ impl<S: StateMachine> Fold<S> {
         Self { start, end: start, ..Self::default() }
     }
 
+    /// Of a log that begins at `start`, `state` is the fold up to `end`.
+    pub fn restored(state: S, start: u64, end: u64) -> Self {
+        Self { state, start, end, size: 0, live_size: 0 }
+    }
+
     /// First offset that is not folded in.
     #[must_use]
     pub fn end(&self) -> u64 {
         self.end
+    }
+
+    pub fn state(&self) -> &S {
+        &self.state
     }
 
     /// Whether it has passed nothing.

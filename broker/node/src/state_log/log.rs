@@ -103,14 +103,20 @@ impl<S: StateMachine> StateLog<S> {
         &self.fold.state
     }
 
+    /// The same, for its checkpoints: what it says must not change.
+    pub fn state_mut(&mut self) -> &mut S {
+        &mut self.fold.state
+    }
+
     /// The same, to go on with elsewhere.
     pub fn fold(&self) -> &Fold<S> {
         &self.fold
     }
 
-    /// More was folded elsewhere, while this replica does not lead.
+    /// More was folded elsewhere, or the fold begins anew, while this replica does not lead.
     pub fn handle_loaded(&mut self, fold: Fold<S>) {
-        assert!(!self.leading && fold.end > self.fold.end, "a fold goes on, and waits for nobody");
+        let goes_on = fold.end > self.fold.end || fold.is_empty();
+        assert!(!self.leading && goes_on, "a fold goes on, and waits for nobody");
         self.fold = fold;
     }
 

@@ -37,7 +37,7 @@ mod small {
 
 #[cfg(any(test, feature = "simulator"))]
 pub use small::set_small_log_size;
-pub(super) use small::small_log_size;
+pub(crate) use small::small_log_size;
 
 /// A number of bytes to read or write at a time; small logs have small steps.
 pub(crate) fn step_size(most: usize) -> usize {

@@ -28,9 +28,12 @@ fn a_lease_ends_on_time_with_its_keys_however_the_wall_clock_jumps() {
         leader.now.wall_ms = wall_ms;
         leader.pass(9);
     }
-    assert_eq!((leader.left(1), leader.store().key_count()), (1, 3));
+    assert_eq!((leader.left(1), leader.store().totals.key_count), (1, 3));
     leader.pass(1);
-    assert_eq!((leader.left(1), leader.store().key_count(), leader.store().revision()), (-1, 1, 6));
+    assert_eq!(
+        (leader.left(1), leader.store().totals.key_count, leader.store().revision()),
+        (-1, 1, 6)
+    );
 }
 
 #[test]
@@ -92,7 +95,7 @@ fn a_full_disk_refuses_writes_and_puts_expiry_off() {
     assert_eq!(outcome.try_recv().unwrap().into_answer(), Error::NO_SPACE.into());
     assert!(!leader.decide(), "it does not spin");
     leader.pass(1);
-    assert_eq!((leader.left(1), leader.store().key_count()), (-1, 0));
+    assert_eq!((leader.left(1), leader.store().totals.key_count), (-1, 0));
 }
 
 #[test]
@@ -106,7 +109,25 @@ fn requests_come_in_between_when_many_leases_end_at_once() {
     assert!(leader.decide());
     let outcome = leader.send(put("a", 0, 0));
     assert!(leader.decide() && outcome.try_recv().is_ok());
-    assert!(leader.store().leases.size() > ADOPTED_LEASES * 9 / 10);
+    assert!(leader.store().totals.lease_count as usize > ADOPTED_LEASES * 9 / 10);
     while leader.decide() {}
-    assert!(leader.store().leases.is_empty());
+    assert_eq!(leader.store().totals.lease_count, 0);
+}
+
+#[test]
+#[ignore = "takes a minute"]
+fn a_million_leases_are_listed_adopted_and_ended() {
+    const COUNT: usize = 1_000_000;
+    let mut leader = Leader::new();
+    (1..=COUNT as i64).for_each(|id| leader.grant(id, 100));
+    let outcome = leader.send(synod_etcd::messages::LeaseLeasesRequest::default());
+    leader.decide();
+    let Ok(Outcome::Long(list)) = outcome.try_recv() else { panic!("listed on the shard") };
+    let listed: synod_etcd::messages::LeaseLeasesResponse = list().into_result().unwrap();
+    assert_eq!(listed.leases.len(), COUNT);
+    leader.next_round();
+    leader.pass(99);
+    assert_eq!(leader.store().totals.lease_count, COUNT as u64);
+    leader.pass(1);
+    assert_eq!(leader.store().totals.lease_count, 0);
 }

@@ -1,5 +1,6 @@
 //! The service on a log without peers, where a test says when time passes and what is decided.
 
+mod checkpoints;
 mod leases;
 mod space;
 mod watches;

@@ -10,6 +10,8 @@ use synod_etcd::messages::{
 use super::*;
 use crate::config::ByteSize;
 use crate::kv::limits::BRIEF_READ_KEYS;
+use crate::kv::store::Totals;
+use crate::kv::tree::Entry;
 use crate::partition::tests::schedules::Random;
 use crate::state_log::StateMachine;
 
@@ -40,6 +42,11 @@ fn records_keep_their_bytes() {
     assert_eq!(written.collect::<Vec<_>>(), golden);
 }
 
+fn content(store: &Store) -> (Vec<Entry>, &Totals, &[Quota]) {
+    let entries: Vec<_> = store.tree.scan("a".into().."z".into()).collect();
+    (entries, &store.totals, &store.quotas)
+}
+
 /// A fold that runs beside compaction may miss any record that a later one outdates.
 #[test]
 fn a_thinned_log_folds_to_the_same_store() {
@@ -63,7 +70,7 @@ fn a_thinned_log_folds_to_the_same_store() {
         {
             store.apply(offset, &Store::decode(record).unwrap()).unwrap();
         }
-        assert_eq!(&store, leader.store(), "seed {seed}");
+        assert_eq!(content(&store), content(leader.store()), "seed {seed}");
     }
 }
 
@@ -86,7 +93,10 @@ fn history_is_compacted_as_far_as_it_is_too_large() {
     (0..10).for_each(|_| leader.put("k", 743, 0).unwrap());
     leader.pass(3);
     let store = leader.store();
-    assert_eq!((store.revision(), store.compacted, store.history_size), (11, 8, 3000));
+    assert_eq!(
+        (store.revision(), store.totals.compacted, store.totals.history_size),
+        (11, 8, 3000)
+    );
 }
 
 #[test]
@@ -100,7 +110,7 @@ fn sweeping_keeps_up_with_many_writers() {
     let [before, after] = [(); 2].map(|()| {
         (0..1000).for_each(|_| drop(leader.send(put("k", 0, 0))));
         leader.decide();
-        leader.store().history_size
+        leader.store().totals.history_size
     });
     assert!(after < before);
 }
@@ -129,5 +139,5 @@ fn what_is_too_large_is_refused_and_changes_nothing() {
     success.insert(0, put("a", 0, 0).into());
     let txn = TxnRequest { success, ..Default::default() };
     assert_eq!(leader.ask::<Done>(txn), Err(Error::ANSWER_TOO_LARGE));
-    assert_eq!(leader.store().key_count(), 20);
+    assert_eq!(leader.store().totals.key_count, 20);
 }

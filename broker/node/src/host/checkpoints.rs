@@ -1,0 +1,65 @@
+//! When a host has its state write a checkpoint, and takes it up.
+
+use std::io;
+
+use super::Load;
+use crate::metadata::named;
+use crate::partition::Partition;
+use crate::state_log::checkpoint::{CheckpointDir, Prefix, Saved};
+use crate::state_log::{StateLog, StateMachine, small_log_size};
+
+/// One checkpoint is written at a time.
+pub(super) enum Saving<S> {
+    Idle,
+    UnderWay,
+    Done(io::Result<Saved<S>>),
+    /// The next try waits for so many upkeeps.
+    Paused(u32),
+}
+
+/// Upkeeps between a checkpoint that failed and the next try.
+const PAUSE: u32 = 10;
+
+impl<S: StateMachine> Saving<S> {
+    /// What is to be done on another thread. Not to be called while the fold goes on elsewhere.
+    pub(super) fn poll(&mut self, log: &mut StateLog<S>, partition: &Partition) -> Option<Load> {
+        let checkpointing = S::CHECKPOINTING?;
+        match std::mem::replace(self, Saving::Idle) {
+            Saving::Idle => {}
+            Saving::Done(Ok(saved)) => {
+                let before = log.state().clone();
+                saved(log.state_mut());
+                // To free its memory and its files takes long, too.
+                return Some(Load::of(move || drop(before)));
+            }
+            Saving::Done(Err(error)) => {
+                let partition = named(partition.key());
+                tracing::warn!(%partition, %error, "no checkpoint: the next start takes longer");
+                *self = Saving::Paused(PAUSE);
+                return None;
+            }
+            waiting => {
+                *self = waiting;
+                return None;
+            }
+        }
+        let status = (checkpointing.status)(log.state());
+        let is_outdated = |end| end < partition.compacted_end().min(log.end());
+        if status.unsaved_size < small_log_size() && !status.saved_end.is_some_and(is_outdated) {
+            return None;
+        }
+        let prefix = Prefix::of(partition.view().log(), log.end())?;
+        let save = (checkpointing.begin)(log.state_mut(), prefix);
+        let dir = CheckpointDir::of(partition.log());
+        *self = Saving::UnderWay;
+        Some(Load::of(move || Saving::Done(save(&dir))))
+    }
+
+    pub(super) fn handle_upkeep(&mut self) {
+        match self {
+            Saving::Paused(0) => *self = Saving::Idle,
+            Saving::Paused(left) => *left -= 1,
+            _ => {}
+        }
+    }
+}

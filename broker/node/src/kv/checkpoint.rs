@@ -1,0 +1,48 @@
+//! A checkpoint of the store: its tree's tables, with its sums as their note.
+
+use std::io;
+use std::sync::Arc;
+
+use synod_etcd::messages::Quota;
+use synod_etcd::protobuf::{Budget, Message};
+
+use super::store::Totals;
+use super::tree::Tree;
+use super::version::Version;
+use super::{Store, keys};
+use crate::state_log::checkpoint::{CheckpointDir, CheckpointStatus, Checkpointing, Prefix, Save};
+
+synod_etcd::messages! {
+    Note { 1 end: u64, 2 epoch: i64, 3 totals: Totals, 4 quotas: Vec<Quota> }
+}
+
+pub(super) const CHECKPOINTING: Checkpointing<Store> =
+    Checkpointing { restore, begin, status, attach: |store, log| store.log = Some(log) };
+
+fn restore(dir: &CheckpointDir) -> io::Result<(Store, Prefix)> {
+    let (tree, note) = Tree::open(dir)?;
+    let Note { end, epoch, totals, quotas } =
+        Note::decode(&note, Budget::ANSWER).or(Err(io::ErrorKind::InvalidData))?;
+    let store = Store { tree, totals, quotas: Arc::new(quotas), log: None };
+    Ok((store, Prefix { end, epoch: epoch as i32 }))
+}
+
+fn begin(store: &mut Store, Prefix { end, epoch }: Prefix) -> Save<Store> {
+    let (totals, quotas) = (store.totals.clone(), store.quotas.to_vec());
+    store.tree.freeze(end, Note { end, epoch: epoch.into(), totals, quotas }.encode().into());
+    let tree = store.tree.clone();
+    Box::new(move |dir| {
+        let kept =
+            |key: &[u8], value| if keys::holds_version(key) { Version::kept(value) } else { value };
+        let flushed = tree.flush(dir, kept)?;
+        Ok(Box::new(|store| store.tree.handle_flushed(flushed)))
+    })
+}
+
+fn status(Store { tree, .. }: &Store) -> CheckpointStatus {
+    CheckpointStatus {
+        saved_end: tree.saved_number(),
+        unsaved_size: tree.unsaved_size(),
+        is_damaged: tree.is_damaged(),
+    }
+}

@@ -1,0 +1,127 @@
+//! Where the store keeps what in its tree. Each kind of entry begins with a letter of its own, and
+//! numbers sort as their bytes do.
+//!
+//! | key | value |
+//! |---|---|
+//! | `k`, key | its present version |
+//! | `v`, place | each version that the log holds, deletions too; it is present or garbage |
+//! | `p`, key with an end mark, revision descending | a version that was replaced or deleted |
+//! | `g`, the revision whose compaction frees it, place | the size of a version that may go |
+//! | `l`, lease | the lease |
+//! | `a`, lease, key | nothing: the key is attached to the lease |
+//! | `s`, lease | what the deletions of its keys count for, if it has any |
+
+use std::ops::Range;
+
+use bytes::{Buf, Bytes};
+use synod_etcd::KeyRange;
+
+use super::record::Place;
+
+/// A version that is history, by the revision whose compaction frees it.
+pub(super) type Garbage = (i64, Place);
+
+pub(super) fn present(key: &[u8]) -> Bytes {
+    join(b'k', &[key])
+}
+
+pub(super) fn present_in(range: &KeyRange) -> Range<Bytes> {
+    bounds(range, present, b'k')
+}
+
+pub(super) fn version(Place { revision, index }: Place) -> Bytes {
+    join(b'v', &[&number(revision), &index.to_be_bytes()])
+}
+
+/// The first past version of a key from here on is its last one up to the revision.
+pub(super) fn past(key: &[u8], revision: i64) -> Bytes {
+    [&past_of(key)[..], &number(!revision)].concat().into()
+}
+
+/// What the past versions of a key begin with, and no others.
+fn past_of(key: &[u8]) -> Bytes {
+    let mut escaped = Vec::with_capacity(key.len());
+    for byte in key {
+        escaped.push(*byte);
+        escaped.extend((*byte == 0).then_some(1));
+    }
+    join(b'p', &[&escaped, &[0, 0]])
+}
+
+pub(super) fn past_in(range: &KeyRange) -> Range<Bytes> {
+    bounds(range, past_of, b'p')
+}
+
+/// Of the key that a past version is of: its versions up to a revision.
+pub(super) fn past_up_to(past: &[u8], revision: i64) -> Range<Bytes> {
+    let key = &past[..past.len() - 8];
+    [key, &number(!revision)].concat().into()..[key, &[u8::MAX; 9]].concat().into()
+}
+
+pub(super) fn garbage((freed_by, Place { revision, index }): Garbage) -> Bytes {
+    join(b'g', &[&number(freed_by), &number(revision), &index.to_be_bytes()])
+}
+
+pub(super) fn garbage_of(key: &[u8]) -> Garbage {
+    let key = &mut &key[1..];
+    (take_number(key), Place { revision: take_number(key), index: key.get_u32() })
+}
+
+pub(super) fn lease(id: i64) -> Bytes {
+    join(b'l', &[&number(id)])
+}
+
+pub(super) fn lease_of(key: &[u8]) -> i64 {
+    take_number(&mut &key[1..])
+}
+
+pub(super) fn attached(lease: i64, key: &[u8]) -> Bytes {
+    join(b'a', &[&number(lease), key])
+}
+
+pub(super) fn attached_to(lease: i64) -> Range<Bytes> {
+    let KeyRange { key, end } = KeyRange::prefixed(&attached(lease, b""));
+    key..end
+}
+
+pub(super) fn attached_of(key: &Bytes) -> Bytes {
+    key.slice(1 + 8..)
+}
+
+pub(super) fn attached_size(lease: i64) -> Bytes {
+    join(b's', &[&number(lease)])
+}
+
+/// The entries of one kind from this one on.
+pub(super) fn from(first: Bytes) -> Range<Bytes> {
+    let end = join(first[0] + 1, &[]);
+    first..end
+}
+
+pub(super) fn holds_version(key: &[u8]) -> bool {
+    b"kvp".contains(&key[0])
+}
+
+fn bounds(range: &KeyRange, first_of: fn(&[u8]) -> Bytes, kind: u8) -> Range<Bytes> {
+    let end = match &*range.end {
+        [] => first_of(&[&range.key[..], &[0]].concat()),
+        [0] => join(kind + 1, &[]),
+        end => first_of(end),
+    };
+    first_of(&range.key)..end
+}
+
+fn join(kind: u8, parts: &[&[u8]]) -> Bytes {
+    let mut key = Vec::with_capacity(1 + parts.iter().map(|part| part.len()).sum::<usize>());
+    key.push(kind);
+    parts.iter().for_each(|part| key.extend_from_slice(part));
+    key.into()
+}
+
+fn number(number: i64) -> [u8; 8] {
+    (number ^ i64::MIN).to_be_bytes()
+}
+
+fn take_number(bytes: &mut &[u8]) -> i64 {
+    bytes.get_i64() ^ i64::MIN
+}

@@ -1,0 +1,233 @@
+//! An ordered map of bytes whose older entries lie in files: a log-structured merge tree.
+//!
+//! Changes go into a persistent map, so a clone is a snapshot and costs nothing. A checkpoint
+//! freezes that map and, on another thread, merges it with the newest tables into one new table.
+//! Each table is more than twice as large as the next newer one, so there are few.
+//!
+//! A read that fails finds nothing, and marks the tree and all its clones as damaged. Whoever makes
+//! anything of reads asks [`Tree::is_damaged`] afterwards.
+
+mod filter;
+mod table;
+#[cfg(test)]
+mod tests;
+
+use std::io;
+use std::iter::{self, Peekable};
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use bytes::Bytes;
+use rpds::RedBlackTreeMapSync as Map;
+
+use crate::state_log::checkpoint::CheckpointDir;
+use filter::Probe;
+use table::{Footer, SUFFIX, Table};
+
+/// A key with its value, or without if it is removed.
+pub(super) type Entry = (Bytes, Option<Bytes>);
+
+/// Bytes that an entry takes in memory beside its key and value, more or less.
+const NODE_SIZE: usize = 128;
+
+#[derive(Clone, Default)]
+pub(super) struct Tree {
+    active: Memtable,
+    frozen: Option<Arc<Frozen>>,
+    /// The newest first.
+    tables: Arc<[Arc<Table>]>,
+    is_damaged: Arc<AtomicBool>,
+}
+
+#[derive(Clone, Default)]
+struct Memtable {
+    entries: Map<Bytes, Option<Bytes>>,
+    /// Of all that was put in, also what was replaced since.
+    size: u64,
+}
+
+/// What is to go into the next table.
+struct Frozen {
+    memtable: Memtable,
+    number: u64,
+    note: Bytes,
+}
+
+/// A frozen memtable, and the tables that hold it now.
+pub(super) struct Flushed {
+    frozen: Arc<Frozen>,
+    tables: Arc<[Arc<Table>]>,
+}
+
+impl Tree {
+    /// The tree as it was when it was last frozen and flushed, and the note of then.
+    pub(super) fn open(dir: &CheckpointDir) -> io::Result<(Tree, Bytes)> {
+        let mut names = dir.storage.list(&dir.path)?.into_iter().map(|entry| entry.name);
+        let newest = names.rfind(|name| name.ends_with(SUFFIX)).ok_or(io::ErrorKind::NotFound)?;
+        let mut tables = vec![Arc::new(Table::open(dir, &newest)?)];
+        while let Some(below) = tables.last().map(|it| &it.footer.below).filter(|it| !it.is_empty())
+        {
+            tables.push(Arc::new(Table::open(dir, &String::from_utf8_lossy(below))?));
+        }
+        let note = tables[0].footer.note.clone();
+        Ok((Tree { tables: tables.into(), ..Tree::default() }, note))
+    }
+
+    pub(super) fn is_damaged(&self) -> bool {
+        self.is_damaged.load(Ordering::Acquire)
+    }
+
+    /// Bytes that are in no table.
+    pub(super) fn unsaved_size(&self) -> u64 {
+        self.memtables().map(|it| it.size).sum()
+    }
+
+    pub(super) fn get(&self, key: &[u8]) -> Option<Bytes> {
+        self.active.entries.get(key).map_or_else(|| self.get_older(key), Clone::clone)
+    }
+
+    fn get_older(&self, key: &[u8]) -> Option<Bytes> {
+        if let Some(value) = self.frozen.as_ref().and_then(|it| it.memtable.entries.get(key)) {
+            return value.clone();
+        }
+        let probe = Probe::of(key);
+        let found = self.tables.iter().find_map(|table| table.get(key, probe).transpose())?;
+        self.checked(found)?.1
+    }
+
+    pub(super) fn insert(&mut self, key: Bytes, value: Bytes) {
+        self.active.size += (NODE_SIZE + key.len() + value.len()) as u64;
+        self.active.entries.insert_mut(key, Some(value));
+    }
+
+    /// Removes a key that is there. One that came and went between two checkpoints leaves nothing.
+    pub(super) fn remove(&mut self, key: Bytes) {
+        self.active.size += (NODE_SIZE + key.len()) as u64;
+        if self.active.entries.contains_key(&key) && self.get_older(&key).is_none() {
+            self.active.entries.remove_mut(&key);
+        } else {
+            self.active.entries.insert_mut(key, None);
+        }
+    }
+
+    /// The entries of a range in their order, with some that are removed: each step takes about as
+    /// long.
+    pub(super) fn scan(&self, Range { start, end }: Range<Bytes>) -> impl Iterator<Item = Entry> {
+        let memory = self.memtables().map(|memtable| memtable.scan(start.clone()));
+        let sources = memory.chain(self.tables.iter().map(|it| self.scan_table(it, start.clone())));
+        merge(sources.collect()).take_while(move |(key, _)| *key < end)
+    }
+
+    fn memtables(&self) -> impl Iterator<Item = &Memtable> {
+        iter::once(&self.active).chain(self.frozen.as_ref().map(|it| &it.memtable))
+    }
+
+    fn scan_table<'a>(&'a self, table: &'a Table, from: Bytes) -> Source<'a> {
+        source(table.scan(from).map_while(|entry| self.checked(entry)))
+    }
+
+    fn checked(&self, read: io::Result<Entry>) -> Option<Entry> {
+        read.inspect_err(|error| {
+            if !self.is_damaged.swap(true, Ordering::AcqRel) {
+                tracing::warn!(%error, "a checkpoint of the keys cannot be read");
+            }
+        })
+        .ok()
+    }
+
+    /// Sets the changes so far aside for [`Tree::flush`], unless others still are. Numbers ascend.
+    pub(super) fn freeze(&mut self, number: u64, note: Bytes) {
+        if self.frozen.is_none() {
+            let memtable = std::mem::take(&mut self.active);
+            self.frozen = Some(Arc::new(Frozen { memtable, number, note }));
+        }
+    }
+
+    /// Writes what is frozen into a table, of each value what `kept` leaves. Blocks.
+    pub(super) fn flush(
+        &self,
+        dir: &CheckpointDir,
+        kept: impl Fn(&[u8], Bytes) -> Bytes,
+    ) -> io::Result<Flushed> {
+        let Some(frozen) = self.frozen.clone() else { unreachable!("it was frozen first") };
+        if !dir.storage.exists(&dir.path)? {
+            dir.storage.create_dir(&dir.path)?;
+        }
+        let (mut entry_count, mut below) = (frozen.memtable.entries.size() as u64, &*self.tables);
+        let mut sources = vec![frozen.memtable.scan(Bytes::new())];
+        while let [table, rest @ ..] = below
+            && table.footer.entry_count <= 2 * entry_count
+        {
+            below = rest;
+            entry_count += table.footer.entry_count;
+            sources.push(self.scan_table(table, Bytes::new()));
+        }
+        let entries = merge(sources).filter(|(_, value)| value.is_some() || !below.is_empty());
+        let entries = entries.map(|(key, value)| {
+            let value = value.map(|value| kept(&key, value));
+            Ok((key, value))
+        });
+        // What was made of failed reads, here or before, must not be found at the next start.
+        let verdict = iter::from_fn(|| self.is_damaged().then(|| Err(io::Error::other("damage"))));
+        let footer = Footer {
+            number: frozen.number,
+            entry_count,
+            below: below.first().map(|it| it.name.clone().into()).unwrap_or_default(),
+            note: frozen.note.clone(),
+            ..Footer::default()
+        };
+        let table = Table::write(dir, footer, entries.chain(verdict));
+        let table = table.inspect_err(|_| remove_others(dir, &self.tables))?;
+        let tables: Arc<[_]> = iter::once(Arc::new(table)).chain(below.iter().cloned()).collect();
+        remove_others(dir, &tables);
+        Ok(Flushed { frozen, tables })
+    }
+
+    /// Reads from the new table from now on, if it is this tree's.
+    pub(super) fn handle_flushed(&mut self, Flushed { frozen, tables }: Flushed) {
+        if self.frozen.take_if(|own| Arc::ptr_eq(own, &frozen)).is_some() {
+            self.tables = tables;
+        }
+    }
+
+    /// The number that the newest table was frozen with.
+    pub(super) fn saved_number(&self) -> Option<u64> {
+        self.tables.first().map(|table| table.footer.number)
+    }
+}
+
+impl Memtable {
+    fn scan(&self, from: Bytes) -> Source<'_> {
+        source(self.entries.range(from..).map(|(key, value)| (key.clone(), value.clone())))
+    }
+}
+
+/// Ascending entries.
+type Source<'a> = Peekable<Box<dyn Iterator<Item = Entry> + 'a>>;
+
+fn source<'a>(entries: impl Iterator<Item = Entry> + 'a) -> Source<'a> {
+    (Box::new(entries) as Box<dyn Iterator<Item = Entry>>).peekable()
+}
+
+/// Each key once, as the first source has it that has it.
+fn merge(mut sources: Vec<Source<'_>>) -> impl Iterator<Item = Entry> {
+    iter::from_fn(move || {
+        let heads = sources.iter_mut().enumerate();
+        let (_, first) = heads.filter_map(|(index, it)| Some((&it.peek()?.0, index))).min()?;
+        let entry = sources[first].next()?;
+        for older in &mut sources[first + 1..] {
+            older.next_if(|(key, _)| *key == entry.0);
+        }
+        Some(entry)
+    })
+}
+
+/// Removes tables that were merged, and what failures have left. What stays goes the next time.
+fn remove_others(dir: &CheckpointDir, tables: &[Arc<Table>]) {
+    for entry in dir.storage.list(&dir.path).unwrap_or_default() {
+        if tables.iter().all(|table| table.name != entry.name) {
+            let _ = dir.storage.remove_file(&dir.path.join(entry.name));
+        }
+    }
+}

@@ -1,0 +1,57 @@
+//! A store that is too large to be kept in memory alone.
+
+use std::fs;
+use std::path::PathBuf;
+
+use super::gateway::{Gateway, number};
+use super::{start, until};
+use crate::support::broker::Broker;
+
+const TRANSACTIONS: usize = 100;
+const KEYS: usize = 100 * TRANSACTIONS;
+
+fn value(key: usize) -> String {
+    format!("{key:0600}")
+}
+
+fn tables(broker: &Broker) -> Vec<PathBuf> {
+    let list = |dir: PathBuf| fs::read_dir(dir).into_iter().flatten().flatten().map(|it| it.path());
+    let files =
+        list(broker.data_dir().join("partitions")).flat_map(|it| list(it.join("checkpoint")));
+    files.filter(|file| file.extension().is_some_and(|it| it == "table")).collect()
+}
+
+fn assert_whole(gateway: &Gateway) {
+    let read = gateway.insist("kv/range", "{key:'k/',range_end:'k0'}");
+    assert_eq!(number(&read["count"]), KEYS as i64);
+    assert!((0..KEYS).all(|key| read["kvs"][key]["value"] == value(key)));
+}
+
+#[test]
+fn keys_outlast_a_kill_and_a_damaged_checkpoint_and_reading_all_holds_up_nobody() {
+    let (mut broker, gateway) = start(&[]);
+    for first in (0..KEYS).step_by(KEYS / TRANSACTIONS) {
+        let put = |key| format!("{{request_put:{{key:'k/{key:05}',value:'{}'}}}}", value(key));
+        let puts: Vec<_> = (first..first + KEYS / TRANSACTIONS).map(put).collect();
+        gateway.call("kv/txn", &format!("{{success:[{}]}}", puts.join(",")));
+    }
+    until("a checkpoint", || tables(&broker).pop());
+    let mut unread = gateway.send("kv/range", "{key:'\\0',range_end:'\\0'}");
+    assert_eq!(unread.status(), 200);
+    gateway.call("kv/put", "{key:'other'}");
+    assert_eq!(number(&unread.next()["count"]), KEYS as i64);
+
+    broker.kill();
+    broker.restart();
+    assert_whole(&Gateway::ready(broker.kv()));
+    assert!(!broker.stderr().contains("checkpoint"), "{}", broker.stderr());
+
+    broker.kill();
+    let table = tables(&broker).into_iter().min().expect("a table");
+    let mut bytes = fs::read(&table).expect("a table");
+    bytes[100] ^= 1;
+    fs::write(&table, bytes).expect("it is written");
+    broker.restart();
+    assert_whole(&Gateway::ready(broker.kv()));
+    assert!(broker.stderr().contains("its whole log is folded again"), "{}", broker.stderr());
+}
