@@ -162,20 +162,39 @@ async fn a_broker_is_not_replaced_while_the_other_copies_are_damaged() {
     assert_eq!(cluster.read("kept"), "a\nb\n");
 }
 
+async fn start_on_fixture(directory: &Path, name: &str) -> TestCluster {
+    let mut cluster = TestCluster::prepare(directory, 3, &[]).await;
+    let fixture = format!("{}/tests/fixtures/{name}.tar.gz", env!("CARGO_MANIFEST_DIR"));
+    let tar =
+        Command::new("tar").args(["xzf", &fixture]).current_dir(directory.join("brokers")).status();
+    assert!(tar.expect("tar runs").success());
+    cluster.start_all(PATIENCE).expect("they start");
+    cluster
+}
+
+/// The first release wrote two topics and two groups, and all three brokers were killed.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_first_releases_killed_cluster_has_every_record_offset_and_topic() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let cluster = start_on_fixture(directory.path(), "0cb0778-killed").await;
+    assert!(cluster.read("numbers").lines().eq((0..1_000).map(|it| it.to_string())));
+    for partition in 0..3 {
+        let read = cluster.read(&format!("letters -p {partition}"));
+        assert!(read.lines().eq((1..=50).map(|it| format!("{partition}-{it}"))), "{read}");
+    }
+    for (group, expected) in [("readers", &[300][..]), ("spellers", &[50; 3])] {
+        let told = cluster.ask(&format!("group describe {group}"));
+        let offsets = told["partitions"].as_array().unwrap_or_else(|| panic!("{told}"));
+        assert!(offsets.iter().map(|it| &it["committed_offset"]).eq(expected), "{told}");
+    }
+}
+
 /// Three directories that the first release wrote: the first stopped in order, the others were
 /// killed. Its group had read 300 of 1,000 numbers.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_first_releases_cluster_starts_and_grows_once_its_version_is_raised() {
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let mut cluster = TestCluster::prepare(directory.path(), 3, &[]).await;
-    let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/0cb0778.tar.gz");
-    let tar = Command::new("tar")
-        .arg("xzf")
-        .arg(fixture)
-        .current_dir(directory.path().join("brokers"))
-        .status();
-    assert!(tar.expect("tar runs").success());
-    cluster.start_all(PATIENCE).expect("they start");
+    let mut cluster = start_on_fixture(directory.path(), "0cb0778").await;
     let numbers = |from| (from..1_000).map(|it| format!("{it}\n")).collect::<String>();
     assert_eq!(cluster.read("numbers"), numbers(0));
     let node = cluster.add().expect("free ports");
