@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -98,6 +99,21 @@ func (c *cluster) leader() int {
 func (c *cluster) memory(member int) string {
 	status := must(os.ReadFile(fmt.Sprintf("/proc/%d/status", c.processes[member].Process.Pid)))
 	return string(regexp.MustCompile(`RssAnon:\s*(.*)`).FindSubmatch(status)[1])
+}
+
+// processorTime is what all members have used so far.
+func (c *cluster) processorTime() (sum time.Duration) {
+	for _, process := range c.processes {
+		sum += processorTime(process.Process.Pid)
+	}
+	return sum
+}
+
+func processorTime(pid int) time.Duration {
+	_, stat, _ := strings.Cut(string(must(os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid)))), ") ")
+	fields := strings.Fields(stat)
+	ticks := must(strconv.Atoi(fields[11])) + must(strconv.Atoi(fields[12]))
+	return time.Duration(ticks) * 10 * time.Millisecond
 }
 
 func (c *cluster) kill() {

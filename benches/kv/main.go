@@ -60,14 +60,17 @@ func puts(c *cluster) {
 		}
 		log.Printf("one client at %s: %s", role, spread(times))
 	}
-	times := make([]time.Duration, 100_000)
+	times, before, own := make([]time.Duration, 100_000), c.processorTime(), processorTime(os.Getpid())
 	took := inParallel(c, 1000, len(times), func(client *clientv3.Client, n int) {
 		times[n] = timed(func() { must(client.Put(ctx, fmt.Sprint("key", n), value)) })
 	})
+	each := time.Duration(len(times))
+	theirs, own := (c.processorTime()-before)/each, (processorTime(os.Getpid())-own)/each
 	if count(c.client(0), "key") != len(times) {
 		panic("keys are missing")
 	}
-	log.Printf("1,000 clients: %.0f puts/s, %s", float64(len(times))/took.Seconds(), spread(times))
+	log.Printf("1,000 clients: %.0f puts/s, %s; processor time for each: members %v, clients %v",
+		float64(len(times))/took.Seconds(), spread(times), theirs, own)
 }
 
 // Each lease has a key, and all end within the same second. Another client puts meanwhile.
