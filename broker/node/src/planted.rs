@@ -54,6 +54,10 @@ pub enum PlantedBug {
     LockedWithoutLease,
     /// Leases are ended by deadlines that knew nothing of renewals (etcd #15247).
     LivingLeaseRevoked,
+    /// A checkpoint leaves out what was removed since the one before.
+    RemovalsNotSaved,
+    /// A start takes a checkpoint for the fold of the whole log.
+    CheckpointTakenForAll,
     /// A token that once held the lock is not compared again before the append.
     FenceLowered,
     /// A broker that leads again goes by the fence that it had. Left to the model check.
@@ -156,7 +160,7 @@ impl PlantedBug {
 
     /// Those that show only where keys are used, beside all others.
     #[cfg(any(test, feature = "simulator"))]
-    pub const OF_KV: [PlantedBug; 8] = [
+    pub const OF_KV: [PlantedBug; 10] = [
         PlantedBug::ReadUnconfirmed,
         PlantedBug::WatchGoesBack,
         PlantedBug::CompactedEventsSkipped,
@@ -164,6 +168,8 @@ impl PlantedBug {
         PlantedBug::ProgressBeforeEvents,
         PlantedBug::LockedWithoutLease,
         PlantedBug::LivingLeaseRevoked,
+        PlantedBug::RemovalsNotSaved,
+        PlantedBug::CheckpointTakenForAll,
         PlantedBug::FenceLowered,
     ];
 

@@ -11,7 +11,7 @@ const TRANSACTIONS: usize = 100;
 const KEYS: usize = 100 * TRANSACTIONS;
 
 fn value(key: usize) -> String {
-    format!("{key:0600}")
+    format!("{key:0800}")
 }
 
 fn tables(broker: &Broker) -> Vec<PathBuf> {

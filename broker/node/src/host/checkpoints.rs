@@ -45,7 +45,8 @@ impl<S: StateMachine> Saving<S> {
         }
         let status = (checkpointing.status)(log.state());
         let is_outdated = |end| end < partition.compacted_end().min(log.end());
-        if status.unsaved_size < small_log_size() && !status.saved_end.is_some_and(is_outdated) {
+        if status.unsaved_size < 2 * small_log_size() && !status.saved_end.is_some_and(is_outdated)
+        {
             return None;
         }
         let prefix = Prefix::of(partition.view().log(), log.end())?;

@@ -10,6 +10,7 @@ use synod_wire::batch::Batches;
 
 use crate::metadata::named;
 use crate::partition::{Partition, PartitionView};
+use crate::planted::{PlantedBug, is_planted};
 use crate::state_log::batches::{Run, runs};
 use crate::state_log::checkpoint::CheckpointDir;
 use crate::state_log::{Fold, StateError, StateMachine, small_log_size, step_size};
@@ -39,7 +40,9 @@ impl Load {
             let restored = may_restore.then(|| (checkpointing.restore)(&dir));
             match restored {
                 Some(Ok((state, prefix))) if prefix.fits(view.log(), compacted_end) => {
-                    return load(&view, Fold::restored(state, fold.end(), prefix.end));
+                    let is_all = is_planted(PlantedBug::CheckpointTakenForAll);
+                    let end = if is_all { view.log().end() } else { prefix.end };
+                    return load(&view, Fold::restored(state, fold.end(), end));
                 }
                 Some(Err(error)) if error.kind() != ErrorKind::NotFound => {
                     tracing::warn!(partition = %named(view.key()), %error, "no checkpoint");

@@ -17,30 +17,33 @@ use bytes::{Buf, Bytes};
 use synod_etcd::KeyRange;
 
 use super::record::Place;
+use super::tree::Key;
 
 /// A version that is history, by the revision whose compaction frees it.
 pub(super) type Garbage = (i64, Place);
 
-pub(super) fn present(key: &[u8]) -> Bytes {
+pub(super) fn present(key: &[u8]) -> Key {
     join(b'k', &[key])
 }
 
-pub(super) fn present_in(range: &KeyRange) -> Range<Bytes> {
+pub(super) fn present_in(range: &KeyRange) -> Range<Key> {
     bounds(range, present, b'k')
 }
 
-pub(super) fn version(Place { revision, index }: Place) -> Bytes {
+pub(super) fn version(Place { revision, index }: Place) -> Key {
     join(b'v', &[&number(revision), &index.to_be_bytes()])
 }
 
 /// The first past version of a key from here on is its last one up to the revision.
-pub(super) fn past(key: &[u8], revision: i64) -> Bytes {
-    [&past_of(key)[..], &number(!revision)].concat().into()
+pub(super) fn past(key: &[u8], revision: i64) -> Key {
+    let mut past = past_of(key);
+    past.extend_from_slice(&number(!revision));
+    past
 }
 
 /// What the past versions of a key begin with, and no others.
-fn past_of(key: &[u8]) -> Bytes {
-    let mut escaped = Vec::with_capacity(key.len());
+fn past_of(key: &[u8]) -> Key {
+    let mut escaped = Key::with_capacity(key.len());
     for byte in key {
         escaped.push(*byte);
         escaped.extend((*byte == 0).then_some(1));
@@ -48,17 +51,17 @@ fn past_of(key: &[u8]) -> Bytes {
     join(b'p', &[&escaped, &[0, 0]])
 }
 
-pub(super) fn past_in(range: &KeyRange) -> Range<Bytes> {
+pub(super) fn past_in(range: &KeyRange) -> Range<Key> {
     bounds(range, past_of, b'p')
 }
 
 /// Of the key that a past version is of: its versions up to a revision.
-pub(super) fn past_up_to(past: &[u8], revision: i64) -> Range<Bytes> {
-    let key = &past[..past.len() - 8];
-    [key, &number(!revision)].concat().into()..[key, &[u8::MAX; 9]].concat().into()
+pub(super) fn past_up_to(past: &[u8], revision: i64) -> Range<Key> {
+    let key = &past[1..past.len() - 8];
+    join(b'p', &[key, &number(!revision)])..join(b'p', &[key, &[u8::MAX; 9]])
 }
 
-pub(super) fn garbage((freed_by, Place { revision, index }): Garbage) -> Bytes {
+pub(super) fn garbage((freed_by, Place { revision, index }): Garbage) -> Key {
     join(b'g', &[&number(freed_by), &number(revision), &index.to_be_bytes()])
 }
 
@@ -67,7 +70,7 @@ pub(super) fn garbage_of(key: &[u8]) -> Garbage {
     (take_number(key), Place { revision: take_number(key), index: key.get_u32() })
 }
 
-pub(super) fn lease(id: i64) -> Bytes {
+pub(super) fn lease(id: i64) -> Key {
     join(b'l', &[&number(id)])
 }
 
@@ -75,25 +78,25 @@ pub(super) fn lease_of(key: &[u8]) -> i64 {
     take_number(&mut &key[1..])
 }
 
-pub(super) fn attached(lease: i64, key: &[u8]) -> Bytes {
+pub(super) fn attached(lease: i64, key: &[u8]) -> Key {
     join(b'a', &[&number(lease), key])
 }
 
-pub(super) fn attached_to(lease: i64) -> Range<Bytes> {
+pub(super) fn attached_to(lease: i64) -> Range<Key> {
     let KeyRange { key, end } = KeyRange::prefixed(&attached(lease, b""));
-    key..end
+    Key::from_slice(&key)..Key::from_slice(&end)
 }
 
-pub(super) fn attached_of(key: &Bytes) -> Bytes {
-    key.slice(1 + 8..)
+pub(super) fn attached_of(key: &[u8]) -> Bytes {
+    Bytes::copy_from_slice(&key[1 + 8..])
 }
 
-pub(super) fn attached_size(lease: i64) -> Bytes {
+pub(super) fn attached_size(lease: i64) -> Key {
     join(b's', &[&number(lease)])
 }
 
 /// The entries of one kind from this one on.
-pub(super) fn from(first: Bytes) -> Range<Bytes> {
+pub(super) fn from(first: Key) -> Range<Key> {
     let end = join(first[0] + 1, &[]);
     first..end
 }
@@ -102,7 +105,7 @@ pub(super) fn holds_version(key: &[u8]) -> bool {
     b"kvp".contains(&key[0])
 }
 
-fn bounds(range: &KeyRange, first_of: fn(&[u8]) -> Bytes, kind: u8) -> Range<Bytes> {
+fn bounds(range: &KeyRange, first_of: fn(&[u8]) -> Key, kind: u8) -> Range<Key> {
     let end = match &*range.end {
         [] => first_of(&[&range.key[..], &[0]].concat()),
         [0] => join(kind + 1, &[]),
@@ -111,11 +114,11 @@ fn bounds(range: &KeyRange, first_of: fn(&[u8]) -> Bytes, kind: u8) -> Range<Byt
     first_of(&range.key)..end
 }
 
-fn join(kind: u8, parts: &[&[u8]]) -> Bytes {
-    let mut key = Vec::with_capacity(1 + parts.iter().map(|part| part.len()).sum::<usize>());
+fn join(kind: u8, parts: &[&[u8]]) -> Key {
+    let mut key = Key::with_capacity(1 + parts.iter().map(|part| part.len()).sum::<usize>());
     key.push(kind);
     parts.iter().for_each(|part| key.extend_from_slice(part));
-    key.into()
+    key
 }
 
 fn number(number: i64) -> [u8; 8] {

@@ -86,12 +86,12 @@ impl Version {
         }
     }
 
-    /// What a checkpoint keeps of an encoded version: values of up to 256 bytes, and of small logs
+    /// What a checkpoint keeps of an encoded version: values of up to 128 bytes, and of small logs
     /// none.
     pub(super) fn kept(mut bytes: Bytes) -> Bytes {
         let mut header = &bytes[..];
         let (key_size, value_size) = (header.get_u32() as usize, header.get_u32());
-        if u64::from(value_size) > small_log_size() >> 15 {
+        if u64::from(value_size) > small_log_size() >> 16 {
             bytes.truncate(HEADER_SIZE + key_size);
         }
         bytes

@@ -302,7 +302,7 @@ impl<S: StateMachine> StateLog<S> {
     ///
     /// # Errors
     /// The batch is not the next one, or holds a record that cannot be read or applied. The state
-    /// is as before; the owner must stop.
+    /// is as before, unless it has checkpoints; the owner must stop.
     pub fn handle_decided(
         &mut self,
         base_offset: u64,
@@ -313,9 +313,13 @@ impl<S: StateMachine> StateLog<S> {
         {
             return Err(format!("decided batch at {base_offset} is not what was proposed").into());
         }
-        let (mut fold, mut seen) = (self.fold.clone(), Vec::with_capacity(records.len()));
-        fold.apply(base_offset, records, |record| seen.push(record))?;
-        self.fold = fold;
+        // While there is a copy, each change copies a path through the state's maps.
+        let before = S::CHECKPOINTING.is_none().then(|| self.fold.clone());
+        let mut seen = Vec::with_capacity(records.len());
+        if let Err(error) = self.fold.apply(base_offset, records, |record| seen.push(record)) {
+            before.into_iter().for_each(|before| self.fold = before);
+            return Err(error);
+        }
         let responses = self.in_flight.take().map(|in_flight| in_flight.parked).unwrap_or_default();
         Ok(Decided { records: seen, responses })
     }

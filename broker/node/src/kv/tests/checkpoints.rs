@@ -28,7 +28,7 @@ fn host() -> Host<KvService> {
 
 impl Hosted {
     fn new() -> Hosted {
-        set_small_log_size(2_000);
+        set_small_log_size(1_000);
         let mut hosted = Hosted { cluster: Cluster::led(), host: host(), loads: Vec::new() };
         hosted.lead();
         hosted

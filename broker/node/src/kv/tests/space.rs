@@ -43,7 +43,7 @@ fn records_keep_their_bytes() {
 }
 
 fn content(store: &Store) -> (Vec<Entry>, &Totals, &[Quota]) {
-    let entries: Vec<_> = store.tree.scan("a".into().."z".into()).collect();
+    let entries: Vec<_> = store.tree.scan(vec![b'a'].into()..vec![b'z'].into()).collect();
     (entries, &store.totals, &store.quotas)
 }
 

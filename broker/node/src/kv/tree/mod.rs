@@ -20,13 +20,18 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use rpds::RedBlackTreeMapSync as Map;
+use smallvec::SmallVec;
 
+use crate::planted::{PlantedBug, is_planted};
 use crate::state_log::checkpoint::CheckpointDir;
 use filter::Probe;
 use table::{Footer, SUFFIX, Table};
 
+/// Most are short, and compared without a look elsewhere in memory.
+pub(super) type Key = SmallVec<[u8; 32]>;
+
 /// A key with its value, or without if it is removed.
-pub(super) type Entry = (Bytes, Option<Bytes>);
+pub(super) type Entry = (Key, Option<Bytes>);
 
 /// Bytes that an entry takes in memory beside its key and value, more or less.
 const NODE_SIZE: usize = 128;
@@ -42,7 +47,7 @@ pub(super) struct Tree {
 
 #[derive(Clone, Default)]
 struct Memtable {
-    entries: Map<Bytes, Option<Bytes>>,
+    entries: Map<Key, Option<Bytes>>,
     /// Of all that was put in, also what was replaced since.
     size: u64,
 }
@@ -96,13 +101,13 @@ impl Tree {
         self.checked(found)?.1
     }
 
-    pub(super) fn insert(&mut self, key: Bytes, value: Bytes) {
+    pub(super) fn insert(&mut self, key: Key, value: Bytes) {
         self.active.size += (NODE_SIZE + key.len() + value.len()) as u64;
         self.active.entries.insert_mut(key, Some(value));
     }
 
     /// Removes a key that is there. One that came and went between two checkpoints leaves nothing.
-    pub(super) fn remove(&mut self, key: Bytes) {
+    pub(super) fn remove(&mut self, key: Key) {
         self.active.size += (NODE_SIZE + key.len()) as u64;
         if self.active.entries.contains_key(&key) && self.get_older(&key).is_none() {
             self.active.entries.remove_mut(&key);
@@ -113,7 +118,7 @@ impl Tree {
 
     /// The entries of a range in their order, with some that are removed: each step takes about as
     /// long.
-    pub(super) fn scan(&self, Range { start, end }: Range<Bytes>) -> impl Iterator<Item = Entry> {
+    pub(super) fn scan(&self, Range { start, end }: Range<Key>) -> impl Iterator<Item = Entry> {
         let memory = self.memtables().map(|memtable| memtable.scan(start.clone()));
         let sources = memory.chain(self.tables.iter().map(|it| self.scan_table(it, start.clone())));
         merge(sources.collect()).take_while(move |(key, _)| *key < end)
@@ -123,7 +128,7 @@ impl Tree {
         iter::once(&self.active).chain(self.frozen.as_ref().map(|it| &it.memtable))
     }
 
-    fn scan_table<'a>(&'a self, table: &'a Table, from: Bytes) -> Source<'a> {
+    fn scan_table<'a>(&'a self, table: &'a Table, from: Key) -> Source<'a> {
         source(table.scan(from).map_while(|entry| self.checked(entry)))
     }
 
@@ -155,15 +160,16 @@ impl Tree {
             dir.storage.create_dir(&dir.path)?;
         }
         let (mut entry_count, mut below) = (frozen.memtable.entries.size() as u64, &*self.tables);
-        let mut sources = vec![frozen.memtable.scan(Bytes::new())];
+        let mut sources = vec![frozen.memtable.scan(Key::new())];
         while let [table, rest @ ..] = below
             && table.footer.entry_count <= 2 * entry_count
         {
             below = rest;
             entry_count += table.footer.entry_count;
-            sources.push(self.scan_table(table, Bytes::new()));
+            sources.push(self.scan_table(table, Key::new()));
         }
-        let entries = merge(sources).filter(|(_, value)| value.is_some() || !below.is_empty());
+        let hides = !below.is_empty() && !is_planted(PlantedBug::RemovalsNotSaved);
+        let entries = merge(sources).filter(|(_, value)| value.is_some() || hides);
         let entries = entries.map(|(key, value)| {
             let value = value.map(|value| kept(&key, value));
             Ok((key, value))
@@ -198,7 +204,7 @@ impl Tree {
 }
 
 impl Memtable {
-    fn scan(&self, from: Bytes) -> Source<'_> {
+    fn scan(&self, from: Key) -> Source<'_> {
         source(self.entries.range(from..).map(|(key, value)| (key.clone(), value.clone())))
     }
 }

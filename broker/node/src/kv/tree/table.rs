@@ -18,8 +18,8 @@ use synod_etcd::protobuf::{Budget, Message};
 use synod_log::File;
 use synod_log::storage::Access;
 
-use super::Entry;
 use super::filter::{self, Probe};
+use super::{Entry, Key};
 use crate::state_log::checkpoint::CheckpointDir;
 use crate::state_log::step_size;
 
@@ -104,11 +104,11 @@ impl Table {
             return Ok(None);
         }
         let mut block = self.block(self.block_of(key), key)?;
-        Ok(take_entry(&mut block).filter(|(found, _)| found == key))
+        Ok(take_entry(&mut block).filter(|(found, _)| **found == *key))
     }
 
     /// The entries from a key on.
-    pub(super) fn scan(&self, from: Bytes) -> impl Iterator<Item = io::Result<Entry>> {
+    pub(super) fn scan(&self, from: Key) -> impl Iterator<Item = io::Result<Entry>> {
         let mut numbers = self.block_of(&from)..self.footer.blocks.len();
         let mut block = Bytes::new();
         iter::from_fn(move || {
@@ -147,7 +147,7 @@ fn write_blocks(
     entries: impl Iterator<Item = io::Result<Entry>>,
 ) -> io::Result<Footer> {
     let mut filter = filter::for_keys(std::mem::take(&mut footer.entry_count));
-    let (mut entries, mut out, mut last) = (entries.peekable(), Vec::new(), Bytes::new());
+    let (mut entries, mut out, mut last) = (entries.peekable(), Vec::new(), Key::new());
     while entries.peek().is_some() {
         let (start, mut from) = (out.len(), None);
         while out.len() - start < step_size(BLOCK_SIZE)
@@ -193,7 +193,7 @@ fn split_entry(mut bytes: &[u8]) -> Option<(&[u8], Option<&[u8]>, &[u8])> {
 
 fn take_entry(block: &mut Bytes) -> Option<Entry> {
     let (key, value, rest) = split_entry(block)?;
-    let entry = (block.slice_ref(key), value.map(|value| block.slice_ref(value)));
+    let entry = (Key::from_slice(key), value.map(|value| block.slice_ref(value)));
     block.advance(block.len() - rest.len());
     Some(entry)
 }

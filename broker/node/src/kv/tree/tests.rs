@@ -7,7 +7,7 @@ use super::*;
 use crate::partition::tests::schedules::{Random, each_seed};
 use crate::state_log::set_small_log_size;
 
-type Model = BTreeMap<Bytes, Bytes>;
+type Model = BTreeMap<Key, Bytes>;
 
 fn disk(seed: u64) -> (MemoryStorage, CheckpointDir) {
     let storage = MemoryStorage::new(seed);
@@ -16,12 +16,12 @@ fn disk(seed: u64) -> (MemoryStorage, CheckpointDir) {
     (storage.clone(), CheckpointDir { storage: Arc::new(storage), path: "/tables".into() })
 }
 
-fn key(random: &mut Random) -> Bytes {
+fn key(random: &mut Random) -> Key {
     (0..=random.below(4)).map(|_| [0, b'a', b'b', 0xfe][random.below(4)]).collect()
 }
 
-fn live(tree: &Tree, from: Bytes) -> Model {
-    let entries = tree.scan(from..Bytes::from_static(b"\xff"));
+fn live(tree: &Tree, from: Key) -> Model {
+    let entries = tree.scan(from..Key::from_slice(b"\xff"));
     entries.filter_map(|(key, value)| Some((key, value?))).collect()
 }
 
@@ -93,7 +93,7 @@ fn every_changed_byte_is_found_and_is_not_passed_on() {
 #[test]
 fn what_is_removed_leaves_the_files_and_most_absent_keys_need_no_read() {
     let ((storage, dir), mut tree) = (disk(1), Tree::default());
-    let key = |number: u32| Bytes::from(format!("key/{number}"));
+    let key = |number: u32| Key::from_vec(format!("key/{number}").into());
     (0..5000).for_each(|number| tree.insert(key(number), Bytes::new()));
     save(&mut tree, &dir, 1);
     let filter = &tree.tables[0].footer.filter;
@@ -104,5 +104,5 @@ fn what_is_removed_leaves_the_files_and_most_absent_keys_need_no_read() {
         (storage.list(&dir.path).unwrap().len(), tree.tables[0].footer.blocks.len()),
         (1, 0)
     );
-    assert!(live(&Tree::open(&dir).unwrap().0, Bytes::new()).is_empty());
+    assert!(live(&Tree::open(&dir).unwrap().0, Key::new()).is_empty());
 }
