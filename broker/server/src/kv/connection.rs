@@ -122,6 +122,7 @@ async fn serve(Stream(stream): Stream, client: Arc<Client>) {
     builder
         .http2()
         .timer(TokioTimer::new())
+        .auto_date_header(false)
         .max_concurrent_streams(STREAMS)
         .max_pending_accept_reset_streams(STREAMS as usize)
         .max_header_list_size(HEAD_SIZE)
@@ -129,8 +130,10 @@ async fn serve(Stream(stream): Stream, client: Arc<Client>) {
         .initial_connection_window_size(8 * STREAM_WINDOW)
         .keep_alive_interval(PING_INTERVAL)
         .keep_alive_timeout(PING_INTERVAL);
-    let service =
-        service_fn(|request| routes::handle(client.clone(), request).map(Ok::<_, Infallible>));
+    // On the heap, since the future is large and would be moved several times.
+    let service = service_fn(|request| {
+        Box::pin(routes::handle(client.clone(), request)).map(Ok::<_, Infallible>)
+    });
     let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
     tokio::select! {
         ended = connection.as_mut() => {

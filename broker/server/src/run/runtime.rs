@@ -20,6 +20,9 @@ pub(super) fn new(name: &str, blocking_threads: usize) -> io::Result<Runtime> {
     probe.join().map_err(|_| io::Error::other("a thread that does nothing has panicked"))?;
     let runtime = Builder::new_current_thread()
         .enable_all()
+        // Tasks that other threads have woken come first. So all answers of a shard's batch are
+        // there before a connection writes, and not each takes a system call.
+        .global_queue_interval(1)
         .max_blocking_threads(blocking_threads)
         .thread_keep_alive(KEEP_ALIVE)
         .thread_name(name)
