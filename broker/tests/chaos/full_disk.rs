@@ -25,6 +25,7 @@ use tokio::time::{Instant, sleep};
 use crate::chaos::cluster::{PATIENCE, TestCluster};
 use crate::chaos::scrape::{has_said, says, until};
 use crate::support::broker::Broker;
+use crate::support::cli::{command, printed};
 use crate::support::wire::{self, new_topic_request};
 
 /// Size of the file system in bytes: enough for a broker that holds no records.
@@ -196,6 +197,31 @@ fn a_topic_for_which_there_is_no_space_is_refused_as_a_storage_error() {
     while create("with-space", 1) != 0 {
         assert!(Instant::now() < deadline, "{}", broker.stderr());
     }
+    drop(broker);
+}
+
+#[test]
+#[ignore = "needs root, to mount small file systems"]
+fn keys_for_which_there_is_no_space_are_refused_in_etcds_words_until_there_is() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let disk = SmallDisk::mount(directory.path().join("disk"));
+    let broker = Broker::start_in_with(&disk.0.join("data"), &["--kv-listen=127.0.0.1:0"]);
+    let value = "v".repeat(100_000);
+    let put = |key: usize| {
+        let output = command(&broker, &["kv", "put", &key.to_string(), &value]).output();
+        Some(output.expect("it runs")).filter(|it| !it.status.success()).map(|it| it.stderr)
+    };
+    assert_eq!(put(0), None);
+    disk.fill();
+    let (count, refusal) = (1..1000).find_map(|key| Some((key, put(key)?))).expect("a refusal");
+    assert_eq!(String::from_utf8_lossy(&refusal), "synod: database space exceeded\n");
+    disk.empty();
+    let deadline = Instant::now() + PATIENCE;
+    while put(count).is_some() {
+        assert!(Instant::now() < deadline, "{}", broker.stderr());
+    }
+    let keys = printed(&broker, &["kv", "get", "--prefix", "", "--keys-only"]);
+    assert_eq!(keys.lines().count(), count + 1);
     drop(broker);
 }
 
