@@ -43,7 +43,7 @@ pub const PAGE_SIZE: usize = 256 << 10;
 pub const POLL_MS: u64 = 500;
 
 /// Records that expiry proposes at a time, so that requests come in between.
-pub const CHORE_RECORDS: usize = 128;
+pub const CHORE_RECORDS: usize = 32;
 
 /// Least and most versions that are swept at a time.
 pub const SWEPT_VERSIONS: (usize, usize) = (512, 16_384);
