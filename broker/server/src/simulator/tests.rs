@@ -144,13 +144,15 @@ fn planted_bugs_are_found() {
         ("dead-generation-commits", 18),
         ("reopened-with-old-journal", 9),
         ("read-unconfirmed", 77),
-        ("watch-goes-back", 14),
-        ("compacted-events-skipped", 63),
-        ("deletion-compacted-early", 194),
-        ("progress-before-events", 1),
-        ("locked-without-lease", 1),
-        ("living-lease-revoked", 3),
-        ("fence-lowered", 3),
+        ("watch-goes-back", 0),
+        ("compacted-events-skipped", 25),
+        ("deletion-compacted-early", 40),
+        ("progress-before-events", 2),
+        ("locked-without-lease", 0),
+        ("living-lease-revoked", 11),
+        ("removals-not-saved", 5),
+        ("checkpoint-taken-for-all", 2),
+        ("fence-lowered", 14),
         ("epoch-reused", 30),
         ("next-before-markers", 2),
         ("outcome-changed", 43),
@@ -170,7 +172,7 @@ fn planted_bugs_are_found() {
         ("version-ignored", 0),
     ] {
         let bug = Bug::by_name(name).expect("a planted bug");
-        assert!(find(bug, Scale::Small, first..first + 2_000).is_some(), "{name} is not found");
+        assert!(find(bug, Scale::Small, first..1_000).is_some(), "{name} is not found");
     }
 }
 
