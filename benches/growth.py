@@ -19,8 +19,10 @@ from typing import Any
 class Cluster:
     """Brokers on loopback. All end when `stack` does."""
 
-    def __init__(self, stack: ExitStack, synod: str, directory: Path, count: int) -> None:
-        self.stack, self.synod, self.directory = stack, synod, directory
+    def __init__(
+        self, stack: ExitStack, synod: str, directory: Path, count: int, options: str
+    ) -> None:
+        self.stack, self.synod, self.directory, self.options = stack, synod, directory, options
         self.kafka = {node: self.reserve() for node in range(1, count + 1)}
         self.founders = ",".join(f"{node}@{self.reserve()}" for node in self.kafka)
         self.running: dict[int, subprocess.Popen[bytes]] = {}
@@ -46,7 +48,7 @@ class Cluster:
         return child
 
     def start(self, node: int) -> None:
-        line = f"serve --node-id {node} --data-dir {node} --cluster {self.founders} --shards 1"
+        line = f"serve --node-id {node} --data-dir {node} --cluster {self.founders} {self.options}"
         addresses = f"--listen {self.kafka[node]} --http-listen 127.0.0.1:0"
         self.running[node] = self.spawn(f"{line} {addresses}", str(node))
 
@@ -173,9 +175,11 @@ def drain(cluster: Cluster) -> None:
 
 
 @contextmanager
-def cluster_of(count: int, synod: Path, parent: Path) -> Iterator[Cluster]:
+def cluster_of(
+    count: int, synod: Path, parent: Path, options: str = "--shards 1"
+) -> Iterator[Cluster]:
     with tempfile.TemporaryDirectory(dir=parent) as directory, ExitStack() as stack:
-        yield Cluster(stack, str(synod.resolve()), Path(directory).resolve(), count)
+        yield Cluster(stack, str(synod.resolve()), Path(directory).resolve(), count, options)
 
 
 def main() -> None:

@@ -121,8 +121,17 @@ func watches(c *cluster) {
 
 func start(c *cluster) {
 	keys, large := *megabytes*250, strings.Repeat("v", 4000)
+	// The members share one device, which they overload: a leader may be given up.
+	var refused atomic.Int64
 	inParallel(c, 100, keys, func(client *clientv3.Client, n int) {
-		must(client.Put(ctx, fmt.Sprint("key", n), large))
+		for {
+			_, err := client.Put(ctx, fmt.Sprint("key", n), large)
+			if err == nil {
+				return
+			} else if refused.Add(1) > 10_000 {
+				panic(err)
+			}
+		}
 	})
 	leader := c.leader()
 	memory := c.memory(leader)
@@ -132,7 +141,8 @@ func start(c *cluster) {
 	if count(c.client(0), "key") != keys {
 		panic("keys are missing")
 	}
-	log.Printf("%d MB (%s): failover %v, start of all %v", *megabytes, memory, failover, took)
+	log.Printf("%d MB (%s, %d puts repeated): failover %v, start of all %v",
+		*megabytes, memory, refused.Load(), failover, took)
 }
 
 // inParallel spreads so many jobs over clients, these over 99 connections, and those over the members.
