@@ -184,7 +184,7 @@ async fn the_first_releases_killed_cluster_has_every_record_offset_and_topic() {
     }
     for (group, expected) in [("readers", &[300][..]), ("spellers", &[50; 3])] {
         let told = cluster.ask(&format!("group describe {group}"));
-        let offsets = told["partitions"].as_array().unwrap_or_else(|| panic!("{told}"));
+        let offsets = told[0]["partitions"].as_array().unwrap_or_else(|| panic!("{told}"));
         assert!(offsets.iter().map(|it| &it["committed_offset"]).eq(expected), "{told}");
     }
 }
