@@ -99,6 +99,11 @@ impl Table {
         Ok(Table { name, footer, file })
     }
 
+    /// Bytes of its file.
+    pub(super) fn size(&self) -> u64 {
+        self.file.size()
+    }
+
     pub(super) fn get(&self, key: &[u8], probe: Probe) -> io::Result<Option<Entry>> {
         if !probe.may_be_in(&self.footer.filter) {
             return Ok(None);

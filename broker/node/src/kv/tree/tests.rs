@@ -106,3 +106,15 @@ fn what_is_removed_leaves_the_files_and_most_absent_keys_need_no_read() {
     );
     assert!(live(&Tree::open(&dir).unwrap().0, Key::new()).is_empty());
 }
+
+#[test]
+fn tables_are_not_merged_where_the_disk_has_little_room() {
+    let ((storage, dir), mut tree) = (disk(1), Tree::default());
+    let key = |number: u32| Key::from_slice(&number.to_be_bytes());
+    (0..1000).for_each(|number| tree.insert(key(number), vec![0; 1000].into()));
+    save(&mut tree, &dir, 1);
+    storage.set_capacity(Some(tree.tables[0].size() * 3 / 2));
+    (1000..2000).for_each(|number| tree.insert(key(number), Bytes::new()));
+    save(&mut tree, &dir, 2);
+    assert_eq!((tree.tables.len(), live(&tree, Key::new()).len()), (2, 2000));
+}
