@@ -89,10 +89,10 @@ impl Tree {
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Option<Bytes> {
-        self.active.entries.get(key).map_or_else(|| self.get_older(key), Clone::clone)
+        self.active.entries.get(key).map_or_else(|| self.older(key), Clone::clone)
     }
 
-    fn get_older(&self, key: &[u8]) -> Option<Bytes> {
+    fn older(&self, key: &[u8]) -> Option<Bytes> {
         if let Some(value) = self.frozen.as_ref().and_then(|it| it.memtable.entries.get(key)) {
             return value.clone();
         }
@@ -109,7 +109,7 @@ impl Tree {
     /// Removes a key that is there. One that came and went between two checkpoints leaves nothing.
     pub(super) fn remove(&mut self, key: Key) {
         self.active.size += (NODE_SIZE + key.len()) as u64;
-        if self.active.entries.contains_key(&key) && self.get_older(&key).is_none() {
+        if self.active.entries.contains_key(&key) && self.older(&key).is_none() {
             self.active.entries.remove_mut(&key);
         } else {
             self.active.entries.insert_mut(key, None);

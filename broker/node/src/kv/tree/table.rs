@@ -1,8 +1,8 @@
 //! A file of sorted entries, written once.
 //!
 //! ```text
-//! block …   entries of about 4 KiB: key size (4), value size + 1 or 0 for a removal (4), key, value
-//! footer    a protocol buffer: where each block begins, a filter, the table below, the owner's note
+//! block …   about 4 KiB of entries: key size (4), value size + 1, 0 if removed (4), key, value
+//! footer    a protocol buffer: where blocks begin, a filter, the table below, the owner's note
 //! size (8)  of the footer
 //! ```
 //!
