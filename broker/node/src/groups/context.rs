@@ -24,6 +24,8 @@ pub(super) struct GroupContext {
     pub(super) log: StateLog<GroupsState>,
     pub(super) timers: Timers,
     pub(super) now: Now,
+    /// The time that records get: never an earlier one than the log has.
+    pub(super) stamp_ms: i64,
     pub(super) config: Arc<GroupConfig>,
     pub(super) counters: Arc<GroupCounters>,
     pub(super) done: Done,

@@ -47,6 +47,7 @@ impl Service for Coordinator {
     fn begin(&mut self, _: u32, now: Now) {
         self.seen_mono_ms = now.mono_ms;
         self.context.now = now;
+        self.advance(now);
         self.retention.begin(now, self.state().newest_ms());
         let peopled = self.state().groups().filter_map(|(id, facts)| {
             let stored = facts.stored.as_ref().filter(|stored| !stored.members.is_empty())?;
@@ -168,6 +169,7 @@ impl Coordinator {
                 log,
                 timers: Timers::default(),
                 now: Now::default(),
+                stamp_ms: 0,
                 config,
                 counters,
                 done: Done::default(),
@@ -211,6 +213,7 @@ impl Coordinator {
         self.seen_mono_ms = self.seen_mono_ms.max(now.mono_ms);
         self.context.now.mono_ms += step_ms;
         self.context.now.wall_ms = now.wall_ms;
+        self.context.stamp_ms = now.wall_ms.max(self.state().newest_ms());
     }
 
     fn handle_stored(&mut self, stored: Stored) {

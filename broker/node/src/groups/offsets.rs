@@ -22,7 +22,7 @@ impl Coordinator {
             reply.send(Err(error));
             return;
         }
-        let now_ms = self.context.now.wall_ms;
+        let now_ms = self.context.stamp_ms;
         let expire_ms = commit.retention_ms.map(|retention| now_ms.saturating_add(retention));
         let longest = self.context.config.offset_metadata_size;
         let (mut committed, mut outcomes) = (Vec::new(), Vec::with_capacity(commit.offsets.len()));

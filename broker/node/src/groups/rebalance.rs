@@ -300,7 +300,7 @@ impl Group {
             generation: self.generation,
             protocol: self.protocol.clone(),
             leader: self.leader.clone(),
-            since_ms: Some(context.now.wall_ms),
+            since_ms: Some(context.stamp_ms),
             members: members.collect(),
         }
     }
@@ -347,7 +347,7 @@ impl Group {
 
     fn enter(&mut self, phase: Phase, context: &GroupContext) {
         self.phase = phase;
-        self.since_ms = Some(context.now.wall_ms);
+        self.since_ms = Some(context.stamp_ms);
     }
 
     fn note_stable(&mut self, context: &GroupContext) {

@@ -229,6 +229,21 @@ fn a_jump_of_the_wall_clock_forgets_nothing() {
 }
 
 #[test]
+fn what_a_coordinator_with_a_slow_clock_wrote_is_not_old_to_the_next() {
+    let mut lab = Lab::with(keeping_for_an_hour());
+    lab.send_commit(&outsider("before"), 4);
+    let right_ms = std::mem::replace(&mut lab.now.wall_ms, 1);
+    lab.take_over();
+    lab.send_commit(&outsider("g"), 5);
+    lab.now.wall_ms = right_ms;
+    lab.take_over();
+    lab.pass(20 * 60_000);
+    assert_eq!(lab.committed("g"), Some(5));
+    lab.pass(HOUR_MS);
+    assert_eq!(lab.committed("g"), None);
+}
+
+#[test]
 fn an_offset_may_name_its_own_end() {
     let mut lab = Lab::new();
     let offsets = vec![(partition("t", 0), CommittedOffset::default())];
