@@ -330,25 +330,27 @@ impl Machine {
         live.or_else(|| self.held.get(&key).copied()).unwrap_or_default()
     }
 
-    /// Notes what the disk holds of replicas whose incarnation ended while the process goes on.
-    /// Returns those that stopped for want of space.
-    pub(crate) fn note_ended(&mut self) -> Vec<PartitionKey> {
+    /// Notes what the disk holds, for when replicas are closed.
+    pub(crate) fn note_held(&mut self) {
+        if let Some(process) = self.process.as_ref().filter(|_| self.put_aside.is_none()) {
+            let keys = process.shard.replicas().map(Partition::key);
+            self.held.extend(keys.filter_map(|key| Some((key, held(process, key)?))));
+        }
+    }
+
+    /// The replicas that have stopped for want of space.
+    pub(crate) fn stopped(&self) -> Vec<PartitionKey> {
         let Some(process) = &self.process else { return Vec::new() };
         let over = process.shard.replicas().filter_map(|it| Some((it.key(), it.poll_ended()?)));
-        let over: Vec<_> = over.collect();
-        self.held.extend(over.iter().filter_map(|(key, _)| Some((*key, held(process, *key)?))));
-        let short = over.into_iter().filter(|(_, ended)| ended.reason == EndReason::Shortage);
+        let short = over.filter(|(_, ended)| ended.reason == EndReason::Shortage);
         short.map(|(key, _)| key).collect()
     }
 
     /// The process is over; its disk lost power, or not. Returns the process that was.
     pub(crate) fn end(&mut self, power_lost: bool, chance: u64) -> Option<Process> {
         self.entry = None;
+        self.note_held();
         let mut process = self.process.take()?;
-        if self.put_aside.is_none() {
-            let keys = process.shard.replicas().map(Partition::key);
-            self.held.extend(keys.filter_map(|key| Some((key, held(&process, key)?))));
-        }
         if !chance.is_multiple_of(4) && !self.power_off {
             let operation = self.storage.operation_count() + chance / 8 % LAST_OPERATIONS;
             self.storage.schedule(operation, Fault::PowerOff);

@@ -1,5 +1,7 @@
 //! Looking at a broker after each of its turns: what its replicas hold against the invariants.
 
+use std::sync::Arc;
+
 use synod_log::LogError;
 use synod_log::key::PartitionKey;
 use synod_paxos::Role;
@@ -8,11 +10,12 @@ use super::compaction::is_compacted;
 use super::groups::is_of_groups;
 use super::invariants::{Invariants, s04_decided_end, s06_prefixes, s21_bounds};
 use super::process::machine_of;
-use super::process::{Begun, node};
+use super::process::{Begun, Process, node};
 use super::transactions::is_of_transactions;
 use super::violation::{Checked, Violation};
 use super::world::World;
 use synod_node::control::METADATA_KEY;
+use synod_node::metadata::{BrokerId, MetadataImage, TopicId};
 use synod_node::partition::Partition;
 
 /// Bytes of decided batches that are looked at in one go.
@@ -62,8 +65,16 @@ impl World {
         if !self.machines[broker].storage.is_powered() {
             return Ok(());
         }
-        let (own_id, is_faulty) = (self.machines[broker].id, durable.faulty_end.is_some());
-        if durable.log_end == 0 && self.invariants.fold.begins_anew(own_id, *key, is_faulty) {
+        let machine = &self.machines[broker];
+        // One that takes itself for faulty begins with nothing at each start until it is repaired.
+        let open = machine.process.as_ref().filter(|it| it.replica(*key).is_some());
+        let image = open.filter(|_| durable.faulty_end.is_none()).map(Process::image);
+        let has_it = |image: &Arc<MetadataImage>| {
+            let entry = image.partition(TopicId::of(*key), key.partition);
+            entry.is_some_and(|it| it.is_hosted_by(BrokerId(machine.id.0)))
+        };
+        let back_at = image.filter(has_it).map_or(0, |it| it.end());
+        if durable.log_end == 0 && self.invariants.fold.begins_anew((machine.id, *key), back_at) {
             // If the broker died before the journal forgot the replica, it takes that for damaged.
             self.invariants.vows.forget(id, *key);
             self.invariants.corruption.forget(id, *key);
@@ -183,6 +194,9 @@ impl World {
                 // Damaged or unreadable here; another replica shows what it is.
                 Err(LogError::Corrupt { .. } | LogError::Io { .. }) => {
                     self.unseen.insert(key);
+                    if key == METADATA_KEY {
+                        self.invariants.fold.note_unseen(end);
+                    }
                     return Ok(());
                 }
                 Err(LogError::OutOfRange { .. }) => return Ok(()),

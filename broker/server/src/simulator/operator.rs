@@ -50,9 +50,8 @@ impl World {
 
     fn whim(&mut self, broker: usize) -> Option<Operation> {
         let (id, image) = (broker as i32 + 1, self.controller.image());
-        // A lost disk beside a damaged one is more than three replicas survive.
-        let is_sound = !self.options.faults.contains(&FaultKind::Damage);
-        let lost = image.brokers().find(|it| it.lost && is_sound).map(|it| it.id.as_wire());
+        let lost = image.brokers().find(|it| it.lost && self.may_lose_disks());
+        let lost = lost.map(|it| it.id.as_wire());
         let is_drained = image.numbered(id).is_some_and(|it| image.is_drained(it));
         Some(match self.random.below(10) {
             0 | 1 => Operation::Replace(lost?),
@@ -62,6 +61,11 @@ impl World {
             4 => self.random.pick(&[Operation::BeginMaintenance, Operation::EndMaintenance])(id),
             _ => Operation::Vote(id, !image.voters().iter().any(|it| it.as_wire() == id)),
         })
+    }
+
+    /// A lost disk beside damage that nobody has found yet is more than three replicas survive.
+    fn may_lose_disks(&self) -> bool {
+        !self.options.faults.contains(&FaultKind::Damage)
     }
 
     /// What the heal waits for: brokers serve again, and a vote goes to another one.
@@ -78,7 +82,8 @@ impl World {
         let member = image.roster()?.numbered(id)?;
         let waiting =
             self.machines[broker].entry.as_ref().map(|it| it.claimed.directory().to_string());
-        match (&member.directory, waiting) {
+        let is_lost = self.machines[broker].put_aside.is_none() || self.may_lose_disks();
+        match (&member.directory, waiting.filter(|_| is_lost)) {
             (Some(known), Some(waiting)) if *known != waiting => Some(Operation::Replace(id)),
             _ if image.is_in_maintenance(member.id) => Some(Operation::EndMaintenance(id)),
             _ => image.is_drained(member.id).then_some(Operation::Undrain(id)),

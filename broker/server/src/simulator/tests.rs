@@ -24,6 +24,8 @@ const GOVERNED_SEEDS: [u64; 6] = [44, 77, 88, 111, 245, 800_592];
 const CARRYING_SEEDS: [u64; 5] = [567, 3645, 6369, 7087, 8898];
 const TRANSACTING_SEEDS: [u64; 3] = [631, 1395, 2596];
 const MOVING_SEEDS: [u64; 10] = [77, 273, 530, 1056, 1596, 2075, 6068, 6843, 7013, 9083];
+/// … without transactions and compaction.
+const PLAINLY_MOVING_SEEDS: [u64; 6] = [620, 1407, 1539, 4721, 7593, 7770];
 
 /// No run breaks an invariant.
 fn all_hold(runs: impl IntoIterator<Item = Run>) {
@@ -69,6 +71,8 @@ fn seeds_that_failed_once_do_not_again() {
         moves: true,
         ..Run::new(seed, Scale::Small)
     }));
+    let moving = |seed| Run { carries: true, moves: true, ..Run::new(seed, Scale::Small) };
+    all_hold(PLAINLY_MOVING_SEEDS.map(moving));
     all_hold(scripted.into_iter().chain(governed).chain(carrying).chain(transacting));
 }
 

@@ -318,12 +318,18 @@ impl World {
         let machine = &mut self.machines[broker];
         let slowness = machine.slowness(now);
         let time = Now { mono_ms: now / 1_000, wall_ms: machine.wall_ms(now) };
+        if matches!(inputs.first(), Some(Input::Tick)) {
+            // It may close a replica that had not quite ended before.
+            machine.note_held();
+        }
         let Some(process) = &mut machine.process else { return Ok(()) };
         let count = inputs.len() as u64;
         let mut inputs = inputs.into_iter();
         let handled = inputs.try_for_each(|input| process.handle(input, time));
         let concluded = handled.and_then(|()| process.conclude(time));
-        let is_broken = process.shard.has_broken_state() && self.options.replica_count > 1;
+        // A device without power answers no read.
+        let can_read = self.options.replica_count > 1 && machine.storage.is_powered();
+        let is_broken = can_read && process.shard.has_broken_state();
         if is_broken || matches!(concluded, Err(PartitionError::State(_))) {
             let text = format!("{}: a decided log cannot be folded: {concluded:?}", node(broker));
             return Err(Violation::new(s15_fold::NAME, text));
@@ -344,7 +350,7 @@ impl World {
         self.note_ends(broker, false);
         self.observe(broker)?;
         let machine = &mut self.machines[broker];
-        for key in machine.note_ended() {
+        for key in machine.stopped() {
             self.invariants.corruption.note_unfinished(node(broker), key);
         }
         if slowness > 1 {

@@ -12,7 +12,7 @@ use synod_wire::batch::Batches;
 
 use crate::simulator::violation::{Checked, Violation, demand};
 use synod_node::control::decode;
-use synod_node::metadata::{BrokerId, LEVEL, MetadataImage, MetadataRecord, TopicId};
+use synod_node::metadata::{LEVEL, MetadataImage, MetadataRecord};
 use synod_node::state_log::{StateError, StateMachine};
 
 pub(crate) const NAME: &str = "S15 state is the fold of its log";
@@ -23,14 +23,16 @@ pub(crate) struct Fold {
     newest: MetadataImage,
     images: BTreeMap<u64, MetadataImage>,
     deleted: BTreeSet<[u8; 16]>,
-    /// Replicas whose data may go, since others are there instead.
-    released: BTreeSet<(NodeId, PartitionKey)>,
+    /// Replicas whose data may go, since others are there instead, and the last record that said so.
+    released: BTreeMap<(NodeId, PartitionKey), u64>,
     /// How many rounds of each partition its replicas' changes took.
     steps: BTreeMap<PartitionKey, u32>,
     /// Where the snapshot begins that the log is in the middle of.
     begun: Option<u64>,
     /// Where whole snapshots begin.
     snapshots: BTreeSet<u64>,
+    /// Up to where the log is decided at least, if that could not be read.
+    unseen_end: u64,
 }
 
 impl Fold {
@@ -65,7 +67,7 @@ impl Fold {
                 let before = self.hosts_of(&record);
                 StateMachine::apply(&mut self.newest, offset, &record).map_err(failed)?;
                 let after = self.hosts_of(&record);
-                self.released.extend(before.difference(&after).copied());
+                self.released.extend(before.difference(&after).map(|it| (*it, offset)));
                 match record {
                     MetadataRecord::ReplicasChanged { topic, partition, .. } => {
                         *self.steps.entry(topic.partition(partition)).or_default() += 1;
@@ -95,15 +97,14 @@ impl Fold {
         hosts.map(|host| (NodeId(host.0), topic.partition(*partition))).collect()
     }
 
-    /// A replica begins with nothing. Returns whether its data may be gone by decision. One that
-    /// takes itself for faulty begins so at each start until it is repaired.
-    pub(crate) fn begins_anew(&mut self, node: NodeId, key: PartitionKey, is_faulty: bool) -> bool {
-        let is_released = self.is_released(node, key);
-        let known = self.newest.partition(TopicId::of(key), key.partition);
-        if !is_faulty && known.is_some_and(|known| known.is_hosted_by(BrokerId(node.0))) {
-            self.released.remove(&(node, key));
+    /// A replica begins with nothing. Returns whether its data may be gone by decision. From now
+    /// on it may not, if the replica is back by metadata that ends at `back_at`, behind its release.
+    pub(crate) fn begins_anew(&mut self, replica: (NodeId, PartitionKey), back_at: u64) -> bool {
+        let released_at = self.released.get(&replica).copied();
+        if released_at.is_some_and(|offset| offset < back_at) {
+            self.released.remove(&replica);
         }
-        is_released
+        released_at.is_some()
     }
 
     /// How many rounds of a partition its replicas' changes took.
@@ -112,7 +113,7 @@ impl Fold {
     }
 
     pub(crate) fn is_released(&self, node: NodeId, key: PartitionKey) -> bool {
-        self.released.contains(&(node, key))
+        self.released.contains_key(&(node, key))
     }
 
     fn appointments(&self) -> Vec<(PartitionKey, Ballot)> {
@@ -131,11 +132,15 @@ impl Fold {
         std::mem::take(&mut self.deleted)
     }
 
+    /// The log is decided up to `end`, on a broker where it cannot be read.
+    pub(crate) fn note_unseen(&mut self, end: u64) {
+        self.unseen_end = self.unseen_end.max(end);
+    }
+
     /// Something is written or sent that the version before may not know.
     pub(crate) fn check_version(&self, is_new: bool, what: &impl std::fmt::Debug) -> Checked {
-        demand("nothing new before its version", !is_new || self.newest.version() >= LEVEL, || {
-            format!("{what:?}")
-        })
+        let may_be_raised = self.newest.version() >= LEVEL || self.end() < self.unseen_end;
+        demand("nothing new before its version", !is_new || may_be_raised, || format!("{what:?}"))
     }
 
     /// A broker's log begins here.
