@@ -56,6 +56,13 @@ impl<S: StateMachine> Saving<S> {
         Some(Load::of(move || Saving::Done(save(&dir))))
     }
 
+    /// Whether a fold has to wait for the device, since memory would hold too much of it.
+    pub(super) fn is_behind(&self, log: &StateLog<S>) -> bool {
+        let status = S::CHECKPOINTING.map(|it| (it.status)(log.state()));
+        !matches!(self, Saving::Idle)
+            && status.is_some_and(|it| it.unsaved_size > 16 * small_log_size())
+    }
+
     pub(super) fn handle_upkeep(&mut self) {
         match self {
             Saving::Paused(0) => *self = Saving::Idle,

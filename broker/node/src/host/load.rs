@@ -47,6 +47,9 @@ impl Load {
                 Some(Err(error)) if error.kind() != ErrorKind::NotFound => {
                     tracing::warn!(partition = %named(view.key()), %error, "no checkpoint");
                 }
+                Some(Ok(_)) => {
+                    tracing::info!(partition = %named(view.key()), "the checkpoint is outdated");
+                }
                 _ => {}
             }
             dir.clear();

@@ -183,7 +183,8 @@ impl<S: Service> Host<S> {
             return None;
         }
         let saving = self.saving.poll(self.service.log_mut(), partition);
-        if saving.is_some() || self.load != LoadState::Wanted {
+        let is_due = self.load == LoadState::Wanted && !self.saving.is_behind(self.service.log());
+        if saving.is_some() || !is_due {
             return saving;
         }
         self.load = LoadState::UnderWay;

@@ -1,11 +1,12 @@
 //! History, a page at a time: what watches are fed with.
 
-use synod_etcd::messages::{Event, EventType};
+use synod_etcd::messages::{Event, EventType, KeyValue};
 use synod_etcd::{Error, KeyRange};
 
 use super::Store;
 use super::effort::{Effort, told_size};
 use super::limits::{ANSWER_SIZE, BRIEF_READ_KEYS, PAGE_SIZE};
+use super::version::Version;
 use crate::planted::{PlantedBug, is_planted};
 
 synod_etcd::messages! {
@@ -49,6 +50,7 @@ pub(super) fn changes(
     // A leader that was superseded may know less than who asks.
     page.end = from.max(revision + 1);
     let (mut size, mut last) = (0, from);
+    let (mut news, mut olds) = (Vec::new(), Vec::new());
     for (count, version) in store.versions_from(from).enumerate() {
         if version.mod_revision() > last && (size >= PAGE_SIZE || count >= BRIEF_READ_KEYS / 2) {
             page.end = version.mod_revision();
@@ -57,17 +59,23 @@ pub(super) fn changes(
         effort.look()?;
         last = version.mod_revision();
         if range.contains(&version.key) {
-            let kind = if version.is_deletion() { EventType::Delete } else { EventType::Put };
-            let has_old = version.version != 1 && !page.is_bare;
-            let old = has_old.then(|| store.past_value(&version.key, last - 1));
-            let prev_kv = old.flatten().map(|old| effort.whole(store, &old)).transpose()?;
-            let event = Event { kind, kv: effort.whole(store, &version)?, prev_kv };
-            size += event_size(&event);
-            page.events.push(event);
+            let has_old = version.version != 1 && size <= ANSWER_SIZE;
+            let old = has_old.then(|| store.past_value(&version.key, last - 1)).flatten();
+            size += version.told_size() + old.as_ref().map_or(0, Version::told_size);
+            olds.extend(old.map(|old| (news.len(), old)));
+            news.push(version);
         }
-        if size > ANSWER_SIZE && !page.is_bare {
-            page.is_bare = true;
-            page.events.iter_mut().for_each(|event| event.prev_kv = None);
+    }
+    page.is_bare = size > ANSWER_SIZE;
+    let event = |kv: KeyValue| {
+        let kind = if kv.is_deletion() { EventType::Delete } else { EventType::Put };
+        Event { kind, kv, prev_kv: None }
+    };
+    page.events = effort.tell(store, news)?.into_iter().map(event).collect();
+    if !page.is_bare {
+        let (places, olds): (Vec<usize>, _) = olds.into_iter().unzip();
+        for (place, old) in places.into_iter().zip(effort.tell(store, olds)?) {
+            page.events[place].prev_kv = Some(old);
         }
     }
     Ok(page)

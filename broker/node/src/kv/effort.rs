@@ -51,16 +51,21 @@ impl Effort {
         Ok(())
     }
 
-    /// Counts a version that goes into the answer.
-    pub(super) fn tell(&mut self, version: KeyValue) -> Result<KeyValue, Error> {
-        let left = self.answer_size.checked_sub(told_size(&version));
+    /// Counts versions that go into the answer, and gives them their values. It reads those in the
+    /// order of the log, and so each batch once.
+    pub(super) fn tell(
+        &mut self,
+        store: &Store,
+        mut versions: Vec<Version>,
+    ) -> Result<Vec<KeyValue>, Error> {
+        let left = self.answer_size.checked_sub(versions.iter().map(Version::told_size).sum());
         self.answer_size = left.ok_or(Error::ANSWER_TOO_LARGE)?;
-        Ok(version)
-    }
-
-    /// A version with its value.
-    pub(super) fn whole(&mut self, store: &Store, version: &Version) -> Result<KeyValue, Error> {
-        Ok(version.with(self.value(store, version)?))
+        let mut unread: Vec<_> = versions.iter_mut().filter(|it| it.value.is_none()).collect();
+        unread.sort_unstable_by_key(|it| it.offset);
+        for version in unread {
+            version.value = Some(self.value(store, version)?);
+        }
+        Ok(versions.iter().map(|it| it.with(it.value.clone().unwrap_or_default())).collect())
     }
 
     pub(super) fn value(&mut self, store: &Store, version: &Version) -> Result<Bytes, Error> {

@@ -2,7 +2,6 @@
 
 use std::cmp::Ordering;
 
-use bytes::Bytes;
 use synod_etcd::messages::{RangeRequest, RangeResponse, SortOrder, SortTarget};
 use synod_etcd::{Error, KeyRange};
 
@@ -34,30 +33,33 @@ pub(super) fn range(
     let keys = KeyRange::new(&request.key, &request.range_end);
     let present = store.keys(&keys).map(|it| (1, it.filter(|it| it.mod_revision() <= revision)));
     let past = (revision < store.revision()).then(|| store.past_keys(&keys, revision));
-    // Bytes of the values that were read to sort by them.
-    let (mut found, mut read_size) = (Vec::new(), 0);
+    let is_by_value = request.sort_target == SortTarget::Value;
+    // Values count as soon as they are read to sort by them, or are sure to be told.
+    let counts_values = is_by_value || (request.limit <= 0 && !request.keys_only);
+    let size = |it: &Version| it.told_size() - if counts_values { 0 } else { it.value_size };
+    let (mut found, mut found_size) = (Vec::new(), 0);
     for (cost, version) in present.chain(past.into_iter().flatten().map(|it| (SEEK_KEYS, it))) {
         effort.spend(cost)?;
         response.count += i64::from(version.is_some());
         let Some(mut version) = version.filter(|it| is_wanted(request, it)) else { continue };
-        if request.sort_target == SortTarget::Value {
-            read_size += version.value_size;
+        if is_by_value {
             version.value = Some(effort.value(store, &version)?);
         }
+        found_size += size(&version);
         found.push(version);
-        if found.len() > 2 * limit || read_size > 2 * ANSWER_SIZE {
+        if found.len() > 2 * limit || found_size > ANSWER_SIZE + ANSWER_SIZE / 4 {
             keep_first(&mut found);
-            read_size = read_size.min(found.iter().map(|it| it.value_size).sum());
-            if read_size > ANSWER_SIZE {
+            found_size = found.iter().map(size).sum();
+            if found_size > ANSWER_SIZE {
                 return Err(Error::ANSWER_TOO_LARGE);
             }
         }
     }
     keep_first(&mut found);
-    for version in found {
-        let value = if request.keys_only { Bytes::new() } else { effort.value(store, &version)? };
-        response.kvs.push(effort.tell(version.with(value))?);
+    if request.keys_only {
+        found = found.into_iter().map(Version::without_value).collect();
     }
+    response.kvs = effort.tell(store, found)?;
     Ok(response)
 }
 

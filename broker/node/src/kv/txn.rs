@@ -53,23 +53,24 @@ impl<'a> Draft<'a> {
             value,
             lease: if request.ignore_lease { kept()?.lease } else { request.lease },
         })?;
-        let prev_kv = old.filter(|_| request.prev_kv).map(|old| self.tell(old));
-        Ok(PutResponse { prev_kv: prev_kv.transpose()?, header: self.header() })
+        let told = old.filter(|_| request.prev_kv).into_iter().cloned().collect();
+        Ok(PutResponse { prev_kv: self.effort.tell(self.base, told)?.pop(), header: self.header() })
     }
 
     pub(super) fn delete(
         &mut self,
         request: &DeleteRangeRequest,
     ) -> Result<DeleteRangeResponse, Error> {
-        let mut response = DeleteRangeResponse::default();
-        for old in self.ahead().keys(&KeyRange::new(&request.key, &request.range_end)).flatten() {
+        let (mut deleted, mut told) = (0, Vec::new());
+        for old in self.ahead().keys(&KeyRange::new(&request.key, &request.range_end)) {
+            self.effort.look()?;
+            let Some(old) = old else { continue };
             self.add(deletion(&old.key, self.base.revision() + 1))?;
-            response.deleted += 1;
-            if request.prev_kv {
-                response.prev_kvs.push(self.tell(&old)?);
-            }
+            deleted += 1;
+            told.extend(request.prev_kv.then_some(old));
         }
-        Ok(DeleteRangeResponse { header: self.header(), ..response })
+        let prev_kvs = self.effort.tell(self.base, told)?;
+        Ok(DeleteRangeResponse { header: self.header(), deleted, prev_kvs })
     }
 
     pub(super) fn txn(&mut self, request: &TxnRequest) -> Result<TxnResponse, Error> {
@@ -116,28 +117,18 @@ impl<'a> Draft<'a> {
 
     /// Comparisons see the store as it was before the transaction, also nested ones.
     fn holds(&mut self, compare: &Compare) -> Result<bool, Error> {
-        let range = KeyRange::new(&compare.key, &compare.range_end);
-        let mut keys = self.base.keys(&range).flatten().peekable();
-        if keys.peek().is_none() {
-            let has_zero = compare.target != CompareTarget::Value;
-            return Ok(has_zero && holds_for(compare, &KeyValue::default()));
-        }
-        for version in keys {
+        let is_of_values = compare.target == CompareTarget::Value;
+        let mut has_keys = false;
+        for version in self.base.keys(&KeyRange::new(&compare.key, &compare.range_end)) {
             self.effort.look()?;
-            let version = match compare.target {
-                CompareTarget::Value => self.effort.whole(self.base, &version)?,
-                _ => version.with(Bytes::new()),
-            };
-            if !holds_for(compare, &version) {
+            let Some(version) = version else { continue };
+            let value = is_of_values.then(|| self.effort.value(self.base, &version)).transpose()?;
+            if !holds_for(compare, &version.with(value.unwrap_or_default())) {
                 return Ok(false);
             }
+            has_keys = true;
         }
-        Ok(true)
-    }
-
-    fn tell(&mut self, version: &Version) -> Result<KeyValue, Error> {
-        let whole = self.effort.whole(self.base, version)?;
-        self.effort.tell(whole)
+        Ok(has_keys || (!is_of_values && holds_for(compare, &KeyValue::default())))
     }
 
     fn add(&mut self, version: KeyValue) -> Result<(), Error> {

@@ -4,7 +4,7 @@
 use bytes::{Buf, BufMut, Bytes};
 use synod_etcd::messages::KeyValue;
 
-use super::limits::ENTRY_SIZE;
+use super::limits::{ENTRY_SIZE, NUMBERS_SIZE};
 use super::record::Place;
 use crate::state_log::small_log_size;
 
@@ -45,6 +45,15 @@ impl Version {
     /// What it counts for in limits and quotas.
     pub(super) fn size(&self) -> u64 {
         ENTRY_SIZE + (self.key.len() + self.value_size) as u64
+    }
+
+    /// Its bytes in an answer, at most.
+    pub(super) fn told_size(&self) -> usize {
+        NUMBERS_SIZE + self.key.len() + self.value_size
+    }
+
+    pub(super) fn without_value(self) -> Version {
+        Version { value_size: 0, value: Some(Bytes::new()), ..self }
     }
 
     /// As clients are told of it.

@@ -9,6 +9,8 @@ use synod_log::Storage;
 use super::*;
 use crate::host::{Host, Load};
 use crate::kv::ChangesRequest;
+use crate::kv::effort::Effort;
+use crate::kv::range::range;
 use crate::partition::tests::cluster::Cluster;
 use crate::partition::tests::schedules::{Random, each_seed};
 use crate::state_log::checkpoint::{CheckpointDir, Prefix};
@@ -170,6 +172,40 @@ fn without_room_for_a_checkpoint_all_stays_in_memory() {
         hosted.turn();
     }
     assert_eq!((hosted.restart(), hosted.read()), (2, all));
+}
+
+#[test]
+fn without_room_for_a_checkpoint_a_long_fold_waits() {
+    let mut hosted = Hosted::new();
+    let all = (0..5).map(|_| hosted.fill()).last().unwrap();
+    let (dir, storage) = (hosted.dir(), hosted.cluster.node(1).storage.clone());
+    (hosted.host, hosted.loads) = (host(), Vec::new());
+    dir.clear();
+    // The first load would remove it.
+    (0..2).for_each(|_| hosted.turn());
+    storage.create_file(&dir.path).unwrap();
+    (0..200).for_each(|_| hosted.turn());
+    assert!(!hosted.host.is_leading());
+    assert!(hosted.host.service().log().state().tree.unsaved_size() < 30_000);
+    storage.remove_file(&dir.path).unwrap();
+    for _ in 0..20 {
+        hosted.cluster.node(1).with(|it, effects| hosted.host.keep_short(it, effects).unwrap());
+    }
+    hosted.lead();
+    assert_eq!(hosted.read(), all);
+}
+
+#[test]
+fn values_that_were_written_in_another_order_cost_one_read_of_each_batch() {
+    let mut hosted = Hosted::new();
+    for batch in 0..20 {
+        let puts = (0..10).map(|key| put(&format!("{key}/{batch:02}"), 40, 0).into());
+        hosted.ask(TxnRequest { success: puts.collect(), ..TxnRequest::default() });
+    }
+    let (store, all) = (hosted.host.service().log().state(), KeyRange::ALL.into());
+    let read = |effort| range(store, &all, &mut Effort::new(effort)).map(|it| it.kvs.len());
+    assert_eq!(read(200), Err(Error::TOO_MANY_KEYS), "the values are in the log alone");
+    assert_eq!(read(200 + 20 * 20), Ok(200));
 }
 
 #[test]
