@@ -161,7 +161,9 @@ impl Exchange {
         mut response: impl Response,
         [before, after]: [&str; 2],
     ) -> Result<Bytes, Error> {
-        members::sign(&self.port().broker, response.header_mut());
+        if let Some(header) = response.header_mut() {
+            members::sign(&self.port().broker, header);
+        }
         let bytes = match self.encoding {
             Encoding::Grpc => frame::grpc(&response),
             Encoding::Json => {

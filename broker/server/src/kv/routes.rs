@@ -127,9 +127,7 @@ async fn call_here(
             exchange.answer(access::authenticate(client, requests.one().await?).await?)
         }
         // There is never an alarm, and nothing to defragment. Tools that look after etcd ask.
-        Method::Defragment => {
-            requests.one().await.and_then(|Empty {}| exchange.answer(Done::default()))
-        }
+        Method::Defragment => requests.one().await.and_then(|it: Empty| exchange.answer(it)),
         Method::Alarm => {
             let AlarmRequest { action, alarm } = requests.one().await?;
             let raises = action == AlarmAction::Activate && alarm != AlarmType::None;

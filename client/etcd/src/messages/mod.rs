@@ -20,7 +20,7 @@ pub type Text = std::borrow::Cow<'static, str>;
 crate::messages! {
     Header { 1 cluster_id: u64, 2 member_id: u64, 3 revision: i64, 4 raft_term: u64 }
 
-    /// A request without fields that matter here.
+    /// A message without fields that matter here.
     Empty {}
 
     /// A response that says nothing else.
@@ -36,14 +36,20 @@ impl Header {
 
 /// What a client is answered.
 pub trait Response: Message + Json {
-    fn header_mut(&mut self) -> &mut Header;
+    fn header_mut(&mut self) -> Option<&mut Header>;
+}
+
+impl Response for Empty {
+    fn header_mut(&mut self) -> Option<&mut Header> {
+        None
+    }
 }
 
 macro_rules! responses {
     ($($name:ident)+) => {$(
         impl Response for $name {
-            fn header_mut(&mut self) -> &mut Header {
-                &mut self.header
+            fn header_mut(&mut self) -> Option<&mut Header> {
+                Some(&mut self.header)
             }
         }
     )+};
