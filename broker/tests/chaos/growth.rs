@@ -1,6 +1,7 @@
 //! Clusters that grow, shrink and lose disks.
 
 use std::fs;
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -160,6 +161,57 @@ async fn a_broker_is_not_replaced_while_the_other_copies_are_damaged() {
     cluster.restart(3);
     cluster.run("cluster health --wait=60");
     assert_eq!(cluster.read("kept"), "a\nb\n");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_removal_that_is_interrupted_goes_on_and_can_be_asked_for_again() {
+    let mut cluster = TestCluster::start_with(4, &["--set=auto_rebalance=false"]).await;
+    cluster.create_on("kept", &[1, 2, 3]).await;
+    let text = format!("{}\n", "x".repeat(1_000)).repeat(8_000);
+    assert!(cluster.write("kept", &text));
+    let admin = cluster.admin().await;
+    let alter = async |it, change| admin.alter_config(&it, &[change], false).await.expect("set");
+    let all = ConfigChange::Set("follower.replication.throttled.replicas".into(), "*".into());
+    alter(ConfigResource::Topic("kept".into()), all).await;
+    let rate = "follower.replication.throttled.rate";
+    alter(ConfigResource::Broker(4), ConfigChange::Set(rate.into(), "1000".into())).await;
+
+    let mut command = cli::command_at(&cluster.bootstrap().join(","), &["cluster", "remove", "1"]);
+    let mut removal = command.spawn().expect("it runs");
+    cluster.until("it moves", |it| it.attempt("cluster moves").1.contains("kept-0"));
+    removal.kill().expect("killed");
+    assert_eq!(removal.wait().expect("it ends").code(), None, "it was not through");
+    alter(ConfigResource::Broker(4), ConfigChange::Unset(rate.into())).await;
+    cluster.run("cluster moves --wait=60");
+    assert!(!admin.topic("kept").await.expect("told").partitions[0].replicas.contains(&1));
+    cluster.run("cluster remove 1");
+    cluster.until("it ends", |it| !it.is_running(1));
+    assert!(cluster.read("kept") == text);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_metadata_log_that_is_missing_or_damaged_comes_back_from_the_others() {
+    let mut cluster = TestCluster::start(3).await;
+    cluster.create_on("kept", &[1, 2, 3]).await;
+    cluster.create_on("single", &[3]).await;
+    assert!(cluster.write("single", "a\nb\n"));
+    let log = cluster.data_dir(3).join("partitions/00000000000000000000000000000001-0");
+    let damage = |log: &Path| {
+        let mut files = fs::read_dir(log).expect("a log").map(|it| it.expect("a file").path());
+        let segment = files.find(|it| it.extension().is_some_and(|it| it == "log"));
+        let file = fs::File::options().write(true).open(segment.expect("a segment"));
+        file.and_then(|it| it.write_all_at(b"damage", 100)).expect("written");
+    };
+    for harm in [damage, |log: &Path| fs::remove_dir_all(log).expect("removed")] {
+        assert!(cluster.stop(3, PATIENCE).is_some_and(|status| status.success()));
+        harm(&log);
+        cluster.restart(3);
+        cluster.run("cluster health --wait=60");
+        assert_eq!(cluster.read("single"), "a\nb\n");
+    }
+    // It votes again.
+    cluster.kill(1);
+    cluster.until("the others decide", |it| it.attempt("topic delete kept").0);
 }
 
 async fn start_on_fixture(directory: &Path, name: &str) -> TestCluster {

@@ -170,7 +170,8 @@ async fn grow_and_heal(cluster: &mut TestCluster, workload: &Workload) {
     limit(ConfigChange::Unset("follower.replication.throttled.rate".into())).await;
     cluster.run("cluster moves --wait=60");
 
-    assert_eq!(cluster.ask("cluster maintenance 3 --wait=60")["leaderships"], 0);
+    cluster.run("cluster maintenance 3 --wait=60");
+    assert_eq!(cluster.ask("cluster maintenance 3")["leaderships"], 0);
     cluster.refused("cluster maintenance 4", "Broker 3 is in maintenance");
     cluster.run("cluster maintenance 3 --end");
     cluster.run("cluster remove 1");

@@ -62,6 +62,12 @@ fn a_full_store_takes_deletes_and_recovers_by_itself() {
     for line in ["synod_kv_used_bytes 771\n", "synod_kv_errors_total{method=\"Put\"} 1\n"] {
         assert!(metrics.contains(line), "{line}");
     }
+    crate::support::cli::printed(&broker, &["kv", "quota", "2", "300"]);
+    let lines = ["used_bytes{prefix=\"2\"} 257\n", "limit_bytes{prefix=\"2\"} 300\n"];
+    until("the quota to show", || {
+        let metrics = http_get(TcpStream::connect(broker.http()).ok()?, "/metrics", "");
+        lines.iter().all(|line| metrics.contains(&format!("synod_kv_quota_{line}"))).then_some(())
+    });
 }
 
 #[test]

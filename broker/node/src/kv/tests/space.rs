@@ -9,9 +9,12 @@ use synod_etcd::messages::{
 
 use super::*;
 use crate::config::ByteSize;
-use crate::kv::limits::BRIEF_READ_KEYS;
+use crate::kv::limits::{BRIEF_READ_KEYS, QUOTAS, TXN_READ_KEYS};
+use crate::kv::record::Place;
+use crate::kv::space::set_quota;
 use crate::kv::store::Totals;
 use crate::kv::tree::Entry;
+use crate::kv::version::Version;
 use crate::partition::tests::schedules::Random;
 use crate::state_log::StateMachine;
 
@@ -140,4 +143,38 @@ fn what_is_too_large_is_refused_and_changes_nothing() {
     let txn = TxnRequest { success, ..Default::default() };
     assert_eq!(leader.ask::<Done>(txn), Err(Error::ANSWER_TOO_LARGE));
     assert_eq!(leader.store().totals.key_count, 20);
+}
+
+#[test]
+fn a_new_quota_over_too_many_keys_is_refused() {
+    let mut store = Store::default();
+    let add = |store: &mut Store, index: usize| {
+        let (key, index) = (format!("k/{index}").into(), index as u32);
+        let place = Place { revision: 2, index };
+        store.add_version(&Version { key, place, version: 1, ..Version::default() });
+    };
+    let set = |store: &Store, prefix, limit| {
+        set_quota(store, quota(prefix, limit).set.unwrap()).map(|(records, _)| records)
+    };
+    (0..TXN_READ_KEYS).for_each(|index| add(&mut store, index));
+    let records = set(&store, "k", 1).unwrap();
+    store.apply(0, &records[0]).unwrap();
+    add(&mut store, TXN_READ_KEYS);
+    assert_eq!(set(&store, "k/", 1).err(), Some(Error::TOO_MANY_KEYS));
+    for (prefix, limit) in [("k", 2), ("k", 0), ("other", 1)] {
+        assert!(set(&store, prefix, limit).is_ok(), "{prefix} {limit}");
+    }
+}
+
+#[test]
+fn quotas_are_few_and_their_prefixes_short() {
+    let mut leader = Leader::new();
+    let mut set = |prefix: String, limit| {
+        let set = Some(Quota { prefix: prefix.into(), limit, used: 0 });
+        leader.ask::<Done>(QuotaRequest { set }).err()
+    };
+    assert_eq!(set("k".repeat(1025), 1), Some(Error::TOO_MANY_QUOTAS));
+    (0..QUOTAS).for_each(|prefix| assert_eq!(set(prefix.to_string(), 1), None));
+    assert_eq!(set("more".into(), 1), Some(Error::TOO_MANY_QUOTAS));
+    assert_eq!([set("0".into(), 2), set("0".into(), 0), set("more".into(), 1)], [None, None, None]);
 }

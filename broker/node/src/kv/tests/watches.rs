@@ -90,3 +90,16 @@ fn progress_follows_the_events_that_it_covers() {
     assert_eq!(brief(watcher.0.notify_progress(watcher.1)), [], "it was not idle");
     assert_eq!(brief(watcher.0.notify_progress(watcher.1)), [(0, 2, 0)]);
 }
+
+#[test]
+fn watches_beyond_their_memory_are_refused_until_one_ends() {
+    let mut leader = Leader::new();
+    let Watcher(mut watches, stream) = Watcher::new(&mut leader, WatchCreateRequest::default());
+    let store = leader.ask(ChangesRequest::default()).unwrap();
+    let large = WatchCreateRequest { key: vec![b'k'; 1 << 20].into(), ..Default::default() };
+    let create = |watches: &mut Watches| watches.create(stream, &large, &store).remove(0);
+    assert!((0..127).all(|_| !create(&mut watches).canceled));
+    assert_eq!(create(&mut watches).cancel_reason, Error::TOO_MANY_WATCHES.message);
+    watches.cancel(stream, 1).unwrap();
+    assert!(!create(&mut watches).canceled);
+}
