@@ -154,7 +154,7 @@ pub(crate) const DIAL_PAUSE_LIMIT: Duration = Duration::from_millis(500);
 /// How long a connection to a peer may take no byte before it is given up.
 pub(crate) const PEER_STALL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Time between two signs of life of whoever reads a connection between brokers, and the silence
+/// Time between two keepalives from the reading side of a connection between brokers; the silence
 /// after which its dialer gives it up. Longer than the silence after which a broker counts as gone:
 /// a connection is not to blame for that.
 pub(crate) const PEER_PING_INTERVAL: Duration = Duration::from_millis(300);

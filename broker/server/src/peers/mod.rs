@@ -12,7 +12,7 @@
 //! | `queue`, `link`, `links` | what waits; one connection out; those of one channel |
 //! | `contacts`, `presence` | when peers were heard; whose process has ended |
 //! | `formation`, `admission` | founding a cluster; joining one |
-//! | `ping` | signs of life of whoever reads a connection |
+//! | `ping` | keepalives, which the reading side of a connection sends |
 //! | `listener`, `reader` | connections in; what they carry |
 
 mod admission;
