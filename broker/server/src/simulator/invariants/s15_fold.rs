@@ -23,7 +23,7 @@ pub(crate) struct Fold {
     newest: MetadataImage,
     images: BTreeMap<u64, MetadataImage>,
     deleted: BTreeSet<[u8; 16]>,
-    /// Replicas whose data may go, since others are there instead, and the last record that said so.
+    /// Replicas whose data may go, since others are there instead, and by which record.
     released: BTreeMap<(NodeId, PartitionKey), u64>,
     /// How many rounds of each partition its replicas' changes took.
     steps: BTreeMap<PartitionKey, u32>,
@@ -97,8 +97,8 @@ impl Fold {
         hosts.map(|host| (NodeId(host.0), topic.partition(*partition))).collect()
     }
 
-    /// A replica begins with nothing. Returns whether its data may be gone by decision. From now
-    /// on it may not, if the replica is back by metadata that ends at `back_at`, behind its release.
+    /// A replica begins with nothing. Returns whether its data may be gone by decision. That ends
+    /// if the metadata by which it is back, up to `back_at`, has its last release.
     pub(crate) fn begins_anew(&mut self, replica: (NodeId, PartitionKey), back_at: u64) -> bool {
         let released_at = self.released.get(&replica).copied();
         if released_at.is_some_and(|offset| offset < back_at) {
