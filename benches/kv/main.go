@@ -86,7 +86,7 @@ func expiry(c *cluster) {
 	}
 	time.Sleep(time.Until(end))
 	left := *leases
-	for ; left > 0 && time.Since(end) < *leaseTime/2; left = count(client, "leased") {
+	for ; left > 0 && time.Since(end) < 2**leaseTime; left = count(client, "leased") {
 		for range 200 {
 			times = append(times, timed(func() { must(client.Put(ctx, "other", value)) }))
 		}

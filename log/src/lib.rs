@@ -77,6 +77,7 @@ pub use crate::log::Log;
 pub use crate::log::recovery::RecoveryReport;
 pub use crate::log_error::{Damage, LogError};
 pub use crate::memory::MemoryStorage;
+pub use crate::mmap::merge_freed_memory_at_once;
 pub use crate::os::OsStorage;
 pub use crate::producers::{ProducerBatch, ProducerCheck, ProducerState, ProducerStates};
 pub use crate::storage::{File, Storage};

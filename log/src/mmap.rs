@@ -1,4 +1,5 @@
-//! Read-only shared mappings of files, and who has any: the only `unsafe` code of the workspace.
+//! Read-only shared mappings of files, who has any, and one setting of the allocator: the only
+//! `unsafe` code of the workspace.
 #![expect(unsafe_code, reason = "mapping a file is unsafe by nature; all of it is in this module")]
 
 use std::fs;
@@ -105,6 +106,18 @@ pub(crate) fn populate(bytes: &[u8]) -> bool {
     let status =
         unsafe { libc::madvise(start, bytes.len() + misaligned, libc::MADV_POPULATE_READ) };
     status == 0
+}
+
+/// Has the thread that frees a small block merge it with its neighbours. Otherwise glibc leaves
+/// that to the thread that allocated it, all at once: a shard stands still for 50 ms when another
+/// thread has dropped its large map. To be called first in `main`.
+pub fn merge_freed_memory_at_once() {
+    #[cfg(target_env = "gnu")]
+    // SAFETY: the call takes two numbers, and holds the allocator's lock. Blocks that wait to be
+    // merged are still found afterwards.
+    unsafe {
+        libc::mallopt(libc::M_MXFAST, 0);
+    }
 }
 
 /// Whether this is the only descriptor of the file, and nothing maps it, in any process. The system
