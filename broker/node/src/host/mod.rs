@@ -264,6 +264,12 @@ impl<S: Service> Host<S> {
         }
     }
 
+    /// Whether a compaction would write most of the log again as it is.
+    pub fn is_mostly_live(&self, partition: &Partition) -> bool {
+        let status = S::State::CHECKPOINTING.map(|it| (it.status)(self.service.log().state()));
+        status.is_some_and(|it| partition.view().log().size() / 2 < it.live_size)
+    }
+
     /// Keeps the log short. To be called each second or so.
     ///
     /// # Errors

@@ -48,6 +48,7 @@ const EARLY_MS: u64 = 800;
 /// A host of whatever service.
 trait Hosted: fmt::Debug + Send {
     fn is_leading(&self) -> bool;
+    fn is_mostly_live(&self, partition: &Partition) -> bool;
     fn step(
         &mut self,
         partition: &mut Partition,
@@ -72,6 +73,10 @@ trait Hosted: fmt::Debug + Send {
 impl<S: TopicService> Hosted for Host<S> {
     fn is_leading(&self) -> bool {
         Host::is_leading(self)
+    }
+
+    fn is_mostly_live(&self, partition: &Partition) -> bool {
+        Host::is_mostly_live(self, partition)
     }
 
     fn step(
@@ -366,6 +371,12 @@ impl Hosts {
     #[cfg(any(test, feature = "simulator"))]
     pub fn has_broken(&self) -> bool {
         self.slots.values().any(|slot| slot.host.is_none())
+    }
+
+    /// Whether a partition is a log of which a compaction would free little.
+    pub fn is_mostly_live(&self, partition: &Partition) -> bool {
+        let host = self.slots.get(&partition.key()).and_then(|slot| slot.host.as_ref());
+        host.is_some_and(|host| host.is_mostly_live(partition))
     }
 
     /// What is to be folded on other threads.

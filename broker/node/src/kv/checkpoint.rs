@@ -6,6 +6,7 @@ use std::sync::Arc;
 use synod_etcd::messages::Quota;
 use synod_etcd::protobuf::{Budget, Message};
 
+use super::limits::ENTRY_SIZE;
 use super::store::Totals;
 use super::tree::Tree;
 use super::version::Version;
@@ -39,10 +40,11 @@ fn begin(store: &mut Store, Prefix { end, epoch }: Prefix) -> Save<Store> {
     })
 }
 
-fn status(Store { tree, .. }: &Store) -> CheckpointStatus {
+fn status(Store { tree, totals, .. }: &Store) -> CheckpointStatus {
     CheckpointStatus {
         saved_end: tree.saved_number(),
         unsaved_size: tree.unsaved_size(),
+        live_size: totals.present_size.saturating_sub(totals.key_count * ENTRY_SIZE),
         is_damaged: tree.is_damaged(),
     }
 }

@@ -299,6 +299,7 @@ impl Shard {
             }
             if let Some(round) = partition.view().leading_round()
                 && let Some(end) = partition.due_compaction(now.wall_ms)
+                && !self.hosts.is_mostly_live(partition)
                 && decided.is_none_or(|it| it.end < end && it.done.contains(&me))
             {
                 let led = LedPartition { topic, partition: key.partition, round };

@@ -81,6 +81,8 @@ pub struct CheckpointStatus {
     pub saved_end: Option<u64>,
     /// Bytes that the state has in memory alone.
     pub unsaved_size: u64,
+    /// Bytes that any compaction leaves of its log, at least.
+    pub live_size: u64,
     /// A checkpoint could not be read. The state is wrong from then on, and answers nothing.
     pub is_damaged: bool,
 }

@@ -209,6 +209,15 @@ fn values_that_were_written_in_another_order_cost_one_read_of_each_batch() {
 }
 
 #[test]
+fn the_log_is_worth_a_compaction_once_half_of_it_is_not_present_keys() {
+    let mut hosted = Hosted::new();
+    for expected in [true, false] {
+        (0..10).for_each(|key| drop(hosted.ask(put(&key.to_string(), 500, 0))));
+        assert_eq!(hosted.host.is_mostly_live(hosted.cluster.partition(1)), expected);
+    }
+}
+
+#[test]
 fn a_checkpoint_fits_only_its_own_records_and_nothing_compacted_behind_it() {
     let mut hosted = Hosted::new();
     hosted.fill();
