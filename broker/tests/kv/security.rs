@@ -2,6 +2,7 @@
 
 use std::io::Read;
 use std::net::TcpStream;
+use std::thread;
 
 use kafka_protocol::messages::WriteTxnMarkersRequest;
 use kafka_protocol::messages::write_txn_markers_request::{
@@ -128,6 +129,50 @@ fn a_token_ends_with_the_session() {
     let bob = log_in(&Gateway::ready(broker.kv()), "bob");
     let refusal = until("its end", || bob.try_call("kv/range", "{key:'a'}").err());
     assert_eq!(refusal, "etcdserver: invalid auth token");
+}
+
+#[test]
+fn open_streams_and_lock_waits_outlive_their_token_but_not_the_password() {
+    let site = Site::new();
+    let broker =
+        site.start("kv_listen=127.0.0.1:0 kv.protocol=SASL_PLAINTEXT sasl.session_lifetime=2s");
+    shell(&site, &broker, "synod user create bob --new-password-file password");
+    let anonymous = Gateway::ready(broker.kv());
+    let call = |path, body| until(path, || log_in(&anonymous, "bob").try_call(path, body).ok());
+    // Returns the stream behind its first message, and the client whose token has opened it.
+    let open = |path, body| {
+        until(path, || {
+            let bob = log_in(&anonymous, "bob");
+            let mut stream = bob.send(path, body);
+            (stream.status() == 200 && stream.next()["error"].is_null()).then_some((stream, bob))
+        })
+    };
+    call("lease/grant", "{TTL:600,ID:1}");
+    call("lock/lock", "{name:'l',lease:1}");
+    let (mut observer, _) = open("election/observe", "{name:'l'}");
+    let script = r#"
+        etcdctl --user bob:$(cat password) lock l -- echo granted >etcdctl.out &
+        synod lock l --user bob --password-file password --mechanism PLAIN \
+            --endpoints $ETCDCTL_ENDPOINTS -- echo granted >synod.out
+        wait $!; cat etcdctl.out synod.out"#;
+    thread::scope(|scope| {
+        let waiters = scope.spawn(|| shell(&site, &broker, script));
+        let queue = || call("kv/range", "{key:'l/',range_end:'l0'}")["count"].take();
+        until("two waiters", || (queue() == "3" || waiters.is_finished()).then_some(()));
+        let (mut watch, bob) = open("watch", "{create_request:{key:'a'}}");
+        until("the last token to expire", || bob.try_call("kv/range", "{key:'a'}").err());
+
+        call("kv/put", "{key:'a',value:'1'}");
+        assert_eq!(watch.events(1)[0]["kv"]["value"], "1");
+        call("lock/unlock", "{key:'l/1'}");
+        assert!(observer.next()["kv"]["key"].is_string());
+        assert_eq!(waiters.join().expect("both get the lock"), "granted\ngranted\n");
+
+        let renew = "synod user delete bob; synod user create bob --new-password-file password";
+        shell(&site, &broker, renew);
+        call("kv/put", "{key:'a'}");
+        assert_eq!(watch.next()["error"]["message"], "etcdserver: invalid auth token");
+    });
 }
 
 #[test]

@@ -30,6 +30,8 @@ pub(super) const SET_QUOTAS: Rights = &[(AlterConfigs, Topic)];
 pub(super) struct Caller {
     pub(super) client: Arc<Client>,
     token: Option<Arc<str>>,
+    /// When the request arrived. As in etcd, a stream outlives the token that opened it.
+    arrived_ms: i64,
 }
 
 impl Caller {
@@ -37,7 +39,7 @@ impl Caller {
         let token = headers.get("token").or_else(|| headers.get(AUTHORIZATION));
         let token =
             token.and_then(|it| Some(it.to_str().ok()?.trim_start_matches("Bearer ").into()));
-        Caller { client, token }
+        Caller { client, token, arrived_ms: unix_time_ms() }
     }
 
     /// Goes by the users and rules of now.
@@ -47,7 +49,7 @@ impl Caller {
             Some(user) => user,
             None => {
                 let token = self.token.as_ref().ok_or(Error::NO_USER)?;
-                &tokens::verify(port.broker.image().security(), token, unix_time_ms())
+                &tokens::verify(port.broker.image().security(), token, self.arrived_ms)
                     .ok_or(Error::INVALID_TOKEN)?
             }
         };

@@ -230,7 +230,7 @@ impl Requests {
 }
 
 impl Responses {
-    /// Waits while the client does not read. A stream ends with its client's token or right.
+    /// Waits while the client does not read. A stream ends with its user's password or ACL.
     pub(super) async fn send(&self, response: impl Response) -> Result<(), Error> {
         self.exchange.caller.check(READ)?;
         let bytes = self.exchange.encode(response, ["{\"result\":", "}\n"])?;
