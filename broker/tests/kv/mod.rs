@@ -7,6 +7,7 @@ mod fencing;
 mod gateway;
 mod large;
 mod limits;
+mod probes;
 mod security;
 mod trouble;
 

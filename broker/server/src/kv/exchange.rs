@@ -233,6 +233,11 @@ impl Responses {
     /// Waits while the client does not read. A stream ends with its user's password or ACL.
     pub(super) async fn send(&self, response: impl Response) -> Result<(), Error> {
         self.exchange.caller.check(READ)?;
+        self.send_public(response).await
+    }
+
+    /// Sends a message that needs no authentication.
+    pub(super) async fn send_public(&self, response: impl Response) -> Result<(), Error> {
         let bytes = self.exchange.encode(response, ["{\"result\":", "}\n"])?;
         self.frames.send(Frame::data(bytes)).await.or(Err(Error::STOPPED))
     }

@@ -63,13 +63,6 @@ pub(super) fn version() -> HttpResponse {
     json(200, format!(r#"{{"etcdserver":"{VERSION}",{rest}}}"#))
 }
 
-pub(super) async fn health(port: &Port) -> HttpResponse {
-    match port.broker.majority_lost().is_none() && status(port, Empty {}).await.is_ok() {
-        true => json(200, r#"{"health":"true","reason":""}"#),
-        false => json(503, r#"{"health":"false","reason":"RAFT NO LEADER"}"#),
-    }
-}
-
 /// To etcd's clients 0 is nobody, so node 0 gets a number that no other node can have.
 fn member_id(broker: BrokerId) -> u64 {
     if broker.0 == 0 { 1 << 32 } else { broker.0.into() }

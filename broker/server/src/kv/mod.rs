@@ -9,6 +9,7 @@ mod exchange;
 mod locks;
 mod members;
 mod memory;
+mod probes;
 mod routes;
 mod watching;
 

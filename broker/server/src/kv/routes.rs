@@ -16,6 +16,7 @@ use synod_node::kv::{Answer, Ask};
 use super::access::{self, READ, SET_QUOTAS, WRITE};
 use super::connection::Client;
 use super::exchange::{Encoding, Exchange, HttpResponse, Requests, Responses, json, json_error};
+use super::probes::Probe;
 use super::{locks, members, watching};
 use crate::kv_leader::{answer_to, by_size};
 
@@ -32,7 +33,11 @@ pub(super) async fn handle(client: Arc<Client>, request: Request<Incoming>) -> H
         Encoding::Json => Method::from_json_path(uri.path()),
     };
     let Some(method) = method.filter(|_| is_post) else {
-        return Box::pin(other_page(&exchange, uri.path(), method.is_some())).await;
+        let Some(probe) = Probe::parse(exchange.encoding, &uri) else {
+            return other_page(&exchange, uri.path(), method.is_some());
+        };
+        let result = Box::pin(probe.respond(&exchange, requests)).await;
+        return result.unwrap_or_else(|error| exchange.refuse(&error));
     };
     let (began, metrics) = (Instant::now(), exchange.port().metrics());
     let admitted =
@@ -137,14 +142,10 @@ async fn call_here(
     }
 }
 
-async fn other_page(exchange: &Exchange, path: &str, needs_post: bool) -> HttpResponse {
+fn other_page(exchange: &Exchange, path: &str, needs_post: bool) -> HttpResponse {
     match path {
         _ if exchange.encoding == Encoding::Grpc => exchange.refuse(&Error::UNKNOWN_METHOD),
         "/version" => members::version(),
-        "/health" => match exchange.caller.client.memory.hold_waiting() {
-            Some(_held) => members::health(exchange.port()).await,
-            None => exchange.refuse(&Error::TOO_MANY_REQUESTS),
-        },
         _ if needs_post => {
             json(405, json_error(&Error::new(Code::Unimplemented, "synod: use POST")))
         }
