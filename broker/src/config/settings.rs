@@ -326,6 +326,11 @@ pub(super) static SETTINGS: &[Setting] = &[
         "What earlier versions of keys may take; beyond it the oldest revisions are compacted."
     ),
     setting!(
+        kv.watch_progress_interval,
+        Duration::from_millis(100)..=DAY,
+        "Time between two progress notifications to an idle watch that has requested them."
+    ),
+    setting!(
         tls.certificate,
         "This broker's certificate with its chain, in PEM. Read again when it changes."
     ),

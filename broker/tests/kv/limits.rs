@@ -105,3 +105,13 @@ fn who_goes_away_or_loses_its_lease_leaves_the_queue() {
     assert_eq!(last.next()["header"], unlocked["header"]);
     assert_eq!(observer.next()["kv"]["key"], "l/4");
 }
+
+#[test]
+fn an_idle_watch_gets_progress_notifications_at_the_configured_interval() {
+    let (_broker, gateway) = start(&["--set=kv.watch_progress_interval=100ms"]);
+    let mut watch = gateway.send("watch", "{create_request:{key:'idle',progress_notify:true}}");
+    assert_eq!(watch.next()["created"], true);
+    let header = gateway.call("kv/put", "{key:'other'}")["header"].take();
+    let progress = until("progress", || Some(watch.next()).filter(|it| it["header"] == header));
+    assert!(progress["events"].is_null() && progress["canceled"].is_null(), "{progress}");
+}

@@ -1,5 +1,7 @@
 //! Settings of the store of keys, and of its port.
 
+use std::time::Duration;
+
 use synod_wire::security::{Mechanism, Protocol};
 
 use super::{ByteSize, ClientAuth, Config, HostPort, ListenerConfig};
@@ -14,12 +16,21 @@ pub struct KvConfig {
     pub store_size: ByteSize,
     /// What earlier versions may take before the oldest revisions are compacted.
     pub history_size: ByteSize,
+    /// Time between two progress notifications to an idle watch that has requested them.
+    pub watch_progress_interval: Duration,
 }
 
 impl Default for KvConfig {
     fn default() -> KvConfig {
         let (store_size, history_size) = (ByteSize(2 << 30), ByteSize(256 << 20));
-        KvConfig { advertise: None, protocol: None, store_size, history_size }
+        let watch_progress_interval = Duration::from_secs(600);
+        KvConfig {
+            advertise: None,
+            protocol: None,
+            store_size,
+            history_size,
+            watch_progress_interval,
+        }
     }
 }
 

@@ -2,7 +2,6 @@
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use synod_etcd::Error;
 use synod_etcd::messages::{WatchCreateRequest, WatchRequest, WatchResponse};
@@ -10,14 +9,11 @@ use synod_node::kv::watch::{Step, StreamId, Watches};
 use synod_node::kv::{Changes, ChangesRequest};
 use tokio::sync::Notify;
 use tokio::task::coop::consume_budget;
-use tokio::time::{Instant, interval_at, sleep};
+use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep};
 
 use super::exchange::{Requests, Responses};
 use super::{PAUSE, Port};
 use crate::news::News;
-
-/// Time between two notes of progress to idle watches that want them; as in etcd.
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(600);
 
 #[derive(Debug, Default)]
 pub(super) struct Feed {
@@ -60,7 +56,9 @@ pub(super) async fn feed(port: Arc<Port>) {
 /// The method Watch. It goes on when the client has no more to ask.
 pub(super) async fn serve(mut requests: Requests, responses: Responses) -> Result<(), Error> {
     let stream = Subscription::open(responses.exchange.port());
-    let mut progress = interval_at(Instant::now() + PROGRESS_INTERVAL, PROGRESS_INTERVAL);
+    let interval = stream.port.broker.config().kv.watch_progress_interval;
+    let mut progress = interval_at(Instant::now() + interval, interval);
+    progress.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut has_requests = true;
     loop {
         let due = tokio::select! {
