@@ -143,6 +143,11 @@ impl Context {
         self.connection.software.get().is_some_and(is_it)
     }
 
+    /// Whether the client is Synod's own library or command line.
+    pub(crate) fn is_synod(&self) -> bool {
+        self.connection.software.get().is_some_and(|name| name.starts_with("synod "))
+    }
+
     pub(crate) fn broker(&self) -> &Arc<Broker> {
         &self.connection.broker
     }

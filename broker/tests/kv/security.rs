@@ -198,6 +198,18 @@ fn the_log_is_closed_to_clients_of_kafka() {
     assert_eq!(gateway.call("kv/put", "{key:'a',prev_kv:true}")["prev_kv"]["value"], "1");
 }
 
+#[test]
+fn a_pattern_subscriber_is_not_assigned_the_log() {
+    let script = r#"
+        synod topic create t; echo record | synod produce t
+        kcat -b $SYNOD_BROKERS -G g -X auto.offset.reset=earliest -c 1 '^(t|.*kv)$' 2>log   # record
+        grep -c assigned log   # 1
+        fails grep __synod_kv log
+        kcat -b $SYNOD_BROKERS -L -t __synod_kv   # topic "__synod_kv" with 1 partitions:
+        synod topic list --internal | grep -o __synod_kv   # __synod_kv"#;
+    transcript(&Site::new(), &start(&[]).0, script);
+}
+
 fn log_in(gateway: &Gateway, user: &str) -> Gateway {
     let answer =
         gateway.call("auth/authenticate", &format!("{{name:\"{user}\",password:\"{PASSWORD}\"}}"));

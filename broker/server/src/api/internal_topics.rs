@@ -26,6 +26,12 @@ pub(super) fn check_open(topic: &str) -> Result<(), ErrorCode> {
     if topic == KV_TOPIC { Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED) } else { Ok(()) }
 }
 
+/// Whether Metadata for all topics names this one. librdkafka and kafkajs match a subscription
+/// pattern against internal topics, too, and would be assigned a partition that they cannot fetch.
+pub(super) fn is_listed(context: &Context, topic: &str) -> bool {
+    check_open(topic).is_ok() || context.is_synod()
+}
+
 async fn create(context: &Context, name: &'static str) -> Result<(), AdminError> {
     let _creating = context.broker().internal_topics().lock().await;
     if context.image().topic(name).is_some() {

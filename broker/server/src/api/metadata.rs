@@ -16,6 +16,7 @@ use synod_wire::security::ResourceType::Topic;
 use synod_wire::{ApiKey, ErrorCode, RequestHeader, Str, Uuid};
 
 use super::error_codes::of_admin_error;
+use super::internal_topics::is_listed;
 use super::mutations::{self, sift};
 use super::succession::carried_out_image;
 use super::{operations, rights};
@@ -149,7 +150,8 @@ impl Wanted {
         match self {
             Self::All => {
                 let visible = seen.image.topics().filter(|it| seen.context.may(Topic, &it.name));
-                visible.map(|topic| seen.topic(topic)).collect()
+                let listed = visible.filter(|it| is_listed(seen.context, &it.name));
+                listed.map(|topic| seen.topic(topic)).collect()
             }
             Self::These(asked) => asked.iter().map(|one| one.answer(seen, failed)).collect(),
         }
