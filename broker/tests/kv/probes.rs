@@ -6,9 +6,10 @@ use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 
-use super::Three;
 use super::gateway::Gateway;
+use super::{LISTEN, Three, until};
 use crate::security::site::{Site, http_get};
+use crate::support::broker::Broker;
 
 /// The status and the body.
 fn fetch(gateway: &Gateway, path: &str) -> String {
@@ -73,4 +74,14 @@ fn a_broker_without_a_majority_is_live_but_not_ready() {
     assert!(readiness.starts_with("503 "), "{readiness}");
     assert!(readiness.contains("[-]linearizable_read failed: etcdserver: "), "{readiness}");
     assert_live(&gateway);
+}
+
+#[test]
+fn waiting_for_brokers_to_create_the_store_is_not_a_warning() {
+    let broker = Broker::start_with(&[LISTEN, "--set=groups.offsets_replication_factor=3"]);
+    let line = until("a line about the store", || {
+        let is_of_store = |line: &&str| line.contains("__synod_kv") || line.contains("KV store");
+        broker.stderr().lines().find(is_of_store).map(String::from)
+    });
+    assert!(line.contains("INFO") && line.contains("waits for more brokers"), "{line}");
 }

@@ -32,7 +32,7 @@ pub(super) fn is_listed(context: &Context, topic: &str) -> bool {
     check_open(topic).is_ok() || context.is_synod()
 }
 
-async fn create(context: &Context, name: &'static str) -> Result<(), AdminError> {
+pub(crate) async fn create(context: &Context, name: &'static str) -> Result<(), AdminError> {
     let _creating = context.broker().internal_topics().lock().await;
     if context.image().topic(name).is_some() {
         return Ok(());

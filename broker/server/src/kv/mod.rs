@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use synod_etcd::Error;
 use synod_node::kv::{Answer, Ask, KV_TOPIC};
+use synod_node::metadata::AdminErrorKind;
 use synod_node::metadata::record::GROWTH_LEVEL;
 use tokio::net::TcpListener;
 use tokio::time::sleep;
@@ -25,7 +26,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::memory::Memory;
 use self::watching::Feed;
-use crate::api::internal_topics::ensure;
+use crate::api::internal_topics::create;
 use crate::broker::Broker;
 use crate::clients::ConnectionSlots;
 use crate::context::Context;
@@ -98,9 +99,19 @@ async fn create_log(broker: Arc<Broker>) {
     if !is_known() {
         tracing::warn!("keys are served once the whole cluster has taken up this release");
     }
+    let mut logged = None;
     while context.image().topic(KV_TOPIC).is_none() {
-        if is_known() {
-            ensure(&context, KV_TOPIC).await;
+        if is_known()
+            && let Err(error) = create(&context, KV_TOPIC).await
+            && logged.replace(error.kind) != Some(error.kind)
+        {
+            use AdminErrorKind::{Busy, InvalidReplicationFactor, NotController, OutcomeUnknown};
+            match error.kind {
+                Busy | InvalidReplicationFactor | NotController | OutcomeUnknown => {
+                    tracing::info!(reason = %error, "the KV store waits for more brokers to start");
+                }
+                _ => tracing::warn!(%error, "cannot create the topic {KV_TOPIC}; retrying"),
+            }
         }
         sleep(PAUSE).await;
     }
