@@ -195,11 +195,11 @@ async fn kafkas_tools_see_and_change_the_cluster() {
     run_on(
         &bootstrap,
         &[
-            step(FEATURES, "describe").shows("synod.version").shows("FinalizedVersionLevel: 5"),
-            step(FEATURES, "upgrade --feature synod.version=5").shows("was upgraded to 5"),
-            step(FEATURES, "upgrade --feature synod.version=6")
+            step(FEATURES, "describe").shows("synod.version").shows("FinalizedVersionLevel: 6"),
+            step(FEATURES, "upgrade --feature synod.version=6").shows("was upgraded to 6"),
+            step(FEATURES, "upgrade --feature synod.version=7")
                 .fails()
-                .shows("knows only version 5"),
+                .shows("knows only version 6"),
             step(FEATURES, "downgrade --feature synod.version=4").fails().shows("never falls"),
             step(TOPICS, "--describe --topic paged --partition-size-limit-per-response 2")
                 .shows("Partition: 4"),

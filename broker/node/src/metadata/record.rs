@@ -234,7 +234,7 @@ impl From<Change> for MetadataRecord {
 /// What this version understands: the metadata records up to [`MetadataRecord::SnapshotEnded`], and
 /// all that has a level below. Nothing is written, and nothing offered to clients, that a
 /// registered broker would refuse.
-pub const LEVEL: u16 = GROWTH_LEVEL;
+pub const LEVEL: u16 = RECOVERY_LEVEL;
 
 /// From this level on brokers know of compaction.
 pub const COMPACTION_LEVEL: u16 = 1;
@@ -250,6 +250,9 @@ pub const SECURITY_LEVEL: u16 = 4;
 
 /// From this level on brokers join and leave. It is the first that a record has to put in force.
 pub const GROWTH_LEVEL: u16 = 5;
+
+/// From this level on the KV store can be restored from a snapshot.
+pub const RECOVERY_LEVEL: u16 = 6;
 
 /// The cluster without its topics, as a snapshot has it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use synod_log::MemoryStorage;
 use synod_node::metadata::request::Operate;
-use synod_node::metadata::{Ask, BrokerId, ControllerRequest, LEVEL};
+use synod_node::metadata::{Ask, BrokerId, ControllerRequest, GROWTH_LEVEL, LEVEL};
 use synod_wire::messages::operate_cluster::ClusterOperation as Operation;
 
 use super::agenda::{MS, SECOND};
@@ -106,7 +106,9 @@ impl World {
         let may_be_old = self.options.upgrades
             && !self.admin.is_upgrading
             && broker < self.options.founder_count;
-        LEVEL - u16::from(may_be_old && (!self.controller.has_brokers() || self.random.chance(40)))
+        let is_old = may_be_old && (!self.controller.has_brokers() || self.random.chance(40));
+        // The last version that lacks metadata records and messages which the simulator uses.
+        if is_old { GROWTH_LEVEL - 1 } else { LEVEL }
     }
 
     fn exchange_disk(&mut self, broker: usize) {
