@@ -6,7 +6,7 @@
 //! tools tell what a broker does: they say how this one does it.
 
 use super::{
-    changeable_table::CHANGEABLE,
+    changeable_table::{CHANGEABLE, THROTTLES},
     config_key::{ConfigKey, ConfigType, Synonym},
     config_view::{ConfigSource, ConfigSynonym, ConfigView, Effective, followed_by},
     topic_config_table::TOPIC_KEYS,
@@ -98,6 +98,13 @@ impl BrokerKey {
             Self::Changeable(key) => Some(*key),
             Self::Fixed(_) => None,
         }
+    }
+
+    /// Whether DescribeConfigs leaves the setting out while it is not set, as Kafka does. Tools
+    /// such as Cruise Control wait for a deleted replication throttle to disappear.
+    #[must_use]
+    pub fn is_hidden_when_unset(&self) -> bool {
+        THROTTLES.contains(&self.name())
     }
 
     /// The value in force on the view's broker, whose configuration is `config`.

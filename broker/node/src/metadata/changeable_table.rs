@@ -23,6 +23,13 @@ const TIERS: &str = "Kept for tools. All segments are on the broker's own disk."
 const LISTENERS: &str = "Kept for tools. Listeners follow the broker's own configuration alone.";
 const PLUGINS: &str = "Kept for tools. The broker loads no classes.";
 
+/// Kafka's replication throttles.
+pub(super) const THROTTLES: [&str; 3] = [
+    "follower.replication.throttled.rate",
+    "leader.replication.throttled.rate",
+    "replica.alter.log.dirs.io.max.bytes.per.second",
+];
+
 /// All rows.
 pub(super) static CHANGEABLE: &[ConfigKey] = &[
     acts(

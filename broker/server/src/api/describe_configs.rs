@@ -122,6 +122,9 @@ fn broker(
             continue;
         }
         let mut effective = key.effective(view, config);
+        if key.is_hidden_when_unset() && effective.source == ConfigSource::Default {
+            continue;
+        }
         if all_brokers {
             // What is set for all brokers, and nothing of this one's own.
             effective.synonyms.retain(|place| place.source == ConfigSource::AllBrokers);

@@ -219,6 +219,26 @@ async fn what_can_be_changed_on_a_running_broker_is_kept_and_shown() {
 }
 
 #[tokio::test(flavor = "current_thread")]
+async fn a_replication_throttle_is_described_only_while_it_is_set() {
+    with_broker(Config::default(), async |context| {
+        for name in [
+            "follower.replication.throttled.rate",
+            "leader.replication.throttled.rate",
+            "replica.alter.log.dirs.io.max.bytes.per.second",
+        ] {
+            for (resource, source) in [((BROKER, ""), 3), ((BROKER, "1"), 2)] {
+                assert_eq!(alter(context, resource, &[(name, 0, Some("1000"))]).await.0, 0);
+                let set = describe(context, 4, (BROKER, "1"), Some(&[name])).await;
+                assert_eq!(told(&set), [(name, Some("1000"), source)]);
+                assert_eq!(alter(context, resource, &[(name, 1, None)]).await.0, 0);
+                assert_eq!(told(&describe(context, 4, (BROKER, "1"), Some(&[name])).await), []);
+            }
+        }
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "current_thread")]
 async fn refused_resources_do_not_shift_the_answers_of_others() {
     with_broker(Config::default(), async |context| {
         for name in ["a", "b"] {
