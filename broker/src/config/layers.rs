@@ -196,7 +196,7 @@ impl Merge {
             keys.iter().map(|key| (settings::env_name(key), key)).collect();
         let mut ours: Vec<_> = variables
             .iter()
-            .filter(|(name, _)| name.starts_with(PREFIX) && !is_foreign(name))
+            .filter(|(name, _)| name.starts_with(PREFIX) && !is_foreign(name, variables))
             .collect();
         ours.sort();
         for (name, value) in ours {
@@ -248,9 +248,17 @@ fn known_keys() -> Vec<String> {
 }
 
 /// Variables with our prefix that others set: the client commands', and those that Kubernetes
-/// gives to every container beside a service called `synod`.
-fn is_foreign(name: &str) -> bool {
+/// gives to every container beside a service called `synod` or `synod-…`. Each such service has a
+/// variable `…_SERVICE_HOST`; without one, `SYNOD_HTTP_PORT` is a misspelt setting.
+fn is_foreign(name: &str, variables: &[(String, String)]) -> bool {
+    let mut services = variables.iter().filter_map(|(name, _)| name.strip_suffix("_SERVICE_HOST"));
+    let is_of_service = |service| {
+        name.strip_prefix(service).is_some_and(|rest| {
+            ["_PORT", "_SERVICE_HOST", "_SERVICE_PORT"].iter().any(|it| rest.starts_with(it))
+        })
+    };
     OTHER_VARIABLES.contains(&name)
+        || services.any(is_of_service)
         || name.starts_with("SYNOD_CLIENT_")
         || name == "SYNOD_PORT"
         || name.starts_with("SYNOD_PORT_")

@@ -189,6 +189,19 @@ fn variables_of_others_are_let_alone() {
 }
 
 #[test]
+fn variables_of_any_kubernetes_service_are_ignored() {
+    for service in ["SYNOD_EXTERNAL", "SYNOD_0", "SYNOD_KV", "SYNOD_LISTENER_OUTSIDE"] {
+        let endings = "SERVICE_HOST SERVICE_PORT SERVICE_PORT_KAFKA PORT PORT_9092_TCP \
+                       PORT_9092_TCP_ADDR PORT_9092_TCP_PORT PORT_9092_TCP_PROTO";
+        let mut layers = env([("SYNOD_KV_LISTEN", "a:2379")]);
+        layers.env.extend(endings.split(' ').map(|it| (format!("{service}_{it}"), "1".into())));
+        assert_eq!(Vec::from_iter(loaded(&layers).sources.keys()), ["kv_listen"]);
+        layers.env.extend(strings([("SYNOD_HTTP_PORT", "9644")]));
+        assert_eq!(problems(&layers).len(), 1, "a misspelt setting is still an error");
+    }
+}
+
+#[test]
 fn bad_values_name_key_value_and_what_is_expected() {
     for (key, value, expected) in [
         ("node_id", "2147483648", "a whole number from 0 to 2147483647"),
