@@ -71,6 +71,7 @@ fn commands_tell_results_and_mistakes() {
         fails synod kv watch raw --revision 2   # the history before revision 3 is compacted
         fails synod kv put endless < /dev/zero   # synod: request is too large
         head -c 1600000 /dev/zero | fails synod kv put large   # synod: request is too large
+        synod kv quota r 64MB   # r       261 B  61.0 MiB
         synod kv quota r 1KiB   # r       261 B  1.0 KiB
         head -c 600 /dev/zero | fails synod kv put rich   # synod: database space exceeded
         synod kv delete --prefix ''   # deleted 1

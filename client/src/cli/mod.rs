@@ -34,6 +34,7 @@ mod progress;
 mod quota;
 mod recover;
 mod replace;
+mod size;
 mod stop;
 mod survey;
 mod time;

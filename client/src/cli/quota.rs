@@ -7,6 +7,7 @@ use serde::Serialize;
 
 use super::connect::AdminArgs;
 use super::output::{Failure, print_table};
+use super::size::split_unit;
 use crate::admin::{Admin, QuotaEntity};
 
 const KEYS: [&str; 5] = [
@@ -15,15 +16,6 @@ const KEYS: [&str; 5] = [
     "request_percentage",
     "controller_mutation_rate",
     "connection_creation_rate",
-];
-
-const UNITS: [(&str, u32); 6] = [
-    ("kb", 1_000),
-    ("mb", 1_000_000),
-    ("gb", 1_000_000_000),
-    ("kib", 1 << 10),
-    ("mib", 1 << 20),
-    ("gib", 1 << 30),
 ];
 
 const EXAMPLES: &str = "\
@@ -175,9 +167,8 @@ fn parse_quota(text: &str) -> Result<(&'static str, f64), String> {
     let (key, value) = text.split_once('=').ok_or("write it as in producer_byte_rate=10MB")?;
     let (key, value) = (parse_key(key)?, value.to_lowercase());
     let (value, is_bytes) = (value.trim().trim_end_matches("/s"), key.ends_with("byte_rate"));
-    let scaled = UNITS.iter().find_map(|(unit, size)| Some((value.strip_suffix(unit)?, *size)));
-    let (number, size) = scaled.filter(|_| is_bytes).unwrap_or((value, 1));
-    let value = number.trim().parse().map(|number: f64| number * f64::from(size));
+    let (number, size) = if is_bytes { split_unit(value) } else { (value.trim().to_owned(), 1) };
+    let value = number.parse().map(|number: f64| number * size as f64);
     match value.map(|value| if is_bytes { value.round() } else { value }) {
         Ok(..=0.0) => Err("a quota is above 0; synod acl deny shuts somebody out".into()),
         Ok(value) if value.is_finite() => Ok((key, value)),

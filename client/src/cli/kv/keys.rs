@@ -20,6 +20,7 @@ use super::lease::{parse_id, shown_id};
 use super::store::{Store, StoreArgs};
 use crate::cli::cluster::bytes;
 use crate::cli::output::{Failure, print, print_table};
+use crate::cli::size::parse_size;
 use crate::cli::stop;
 
 /// Bytes of standard input that are read for a value: more than any broker takes.
@@ -316,12 +317,4 @@ fn raw(argument: &OsString) -> Bytes {
 
 fn text(bytes: &[u8]) -> String {
     Escaped(&String::from_utf8_lossy(bytes)).to_string()
-}
-
-fn parse_size(text: &str) -> Result<u64, &'static str> {
-    let units = [("KiB", 10), ("MiB", 20), ("GiB", 30), ("", 0)];
-    let size = |(unit, shift): (&str, u32)| {
-        text.strip_suffix(unit)?.parse::<u64>().ok()?.checked_mul(1u64 << shift)
-    };
-    units.into_iter().find_map(size).ok_or("give a size such as 65536, 64KiB or 100MiB")
 }
