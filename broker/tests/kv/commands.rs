@@ -54,7 +54,11 @@ fn the_examples_of_the_manual_print_what_it_says() {
     let (_, page) = include_str!("../../../docs/keys.md").split_once("## Fencing").expect("it");
     let blocks: Vec<_> = page.split("```").filter_map(|it| it.strip_prefix("sh\n")).collect();
     assert_eq!(blocks.len(), 9);
-    transcript(&Site::new(), &start(&[]).0, &blocks.concat());
+    let (script, broker) = (blocks.concat(), start(&[]).0);
+    for variable in ["SYNOD_BROKERS", "ETCDCTL_"] {
+        assert!(!script.contains(variable), "only the test's shell sets {variable}");
+    }
+    transcript(&Site::new(), &broker, &script.replace("localhost:9092", broker.kafka()));
 }
 
 #[test]
