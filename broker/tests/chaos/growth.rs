@@ -113,8 +113,13 @@ async fn a_lost_majority_is_written_off_only_when_the_operator_agrees() {
     assert!(cluster.write("single", "c\n"));
     assert_eq!(cluster.read("single"), "c\n");
 
-    cluster.kill_all();
     [1, 2].into_iter().for_each(|node| cluster.lose_disk(node));
+    let hint = "with --data-dir DIR";
+    cluster.until("no controller", |it| {
+        it.attempt("cluster unsafe-recover 1,2 --timeout 1").2.contains(hint)
+    });
+    cluster.kill_all();
+    cluster.refused("cluster unsafe-recover 1,2 --timeout 0.2", hint);
     let recover =
         |ids| format!("cluster unsafe-recover {ids} --data-dir {}", cluster.data_dir(3).display());
     cluster.refused(&recover("3"), "own directory");

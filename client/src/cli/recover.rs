@@ -11,7 +11,8 @@ use super::ask;
 use super::connect::AdminArgs;
 use super::copying::ids;
 use super::output::{Failure, complain, conclude, print, print_table};
-use crate::admin::{ClusterOperation, Remains};
+use crate::admin::{Admin, ClusterOperation, Remains};
+use crate::{Cluster, Error};
 
 /// Arguments of `cluster unsafe-recover`.
 #[derive(Debug, Args)]
@@ -92,13 +93,25 @@ fn tell(remains: &Remains) -> Result<(), Failure> {
     print_table(["PARTITION", "SURVIVORS", "LOST"], &rows.collect::<Vec<_>>())
 }
 
+/// After the loss of most voters, survivors have no controller or accept no clients at all.
+fn suggest_data_dir(error: Error) -> Failure {
+    if !error.is_retriable() {
+        return error.into();
+    }
+    Failure::failed(format!(
+        "cannot reach a controller; if most voters are lost, stop the surviving brokers and run \
+         this command on each with --data-dir DIR --dry-run ({error})"
+    ))
+}
+
 pub(super) async fn run(args: RecoverArgs) -> Result<(), Failure> {
     if args.data_dir.is_some() {
         return Err(Failure::usage("only the broker's own binary can open a data directory"));
     }
-    let (admin, operation) =
-        (args.admin.admin().await?, ClusterOperation::UnsafeRecover(args.lost.clone()));
-    let losses = admin.operate(&operation, true).await?.losses;
+    let config = args.admin.access.client_config(&args.admin.connect)?;
+    let admin = Admin::new(Cluster::connect(config).await.map_err(suggest_data_dir)?);
+    let operation = ClusterOperation::UnsafeRecover(args.lost.clone());
+    let losses = admin.operate(&operation, true).await.map_err(suggest_data_dir)?.losses;
     let mut logs = std::collections::BTreeMap::new();
     for broker in
         losses.iter().flat_map(|it| &it.survivors).collect::<std::collections::BTreeSet<_>>()
