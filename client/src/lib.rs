@@ -41,6 +41,9 @@ pub mod admin;
 pub mod cli;
 pub mod cluster;
 pub mod consumer;
+#[cfg(unix)]
+#[doc(hidden)]
+pub mod hangup;
 pub mod history;
 pub mod producer;
 pub mod security;

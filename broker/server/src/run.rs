@@ -23,7 +23,7 @@ mod storage;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use futures_util::future::{OptionFuture, join_all};
+use futures_util::future::{BoxFuture, Fuse, FutureExt, OptionFuture, join_all};
 use synod_log::data_dir::DataDirError;
 use synod_log::key::PartitionKey;
 use synod_node::metadata::record::Endpoint;
@@ -64,7 +64,7 @@ use synod_node::metadata::{
 use synod_node::shard::shard_of;
 use synod_node::transactions::Ended;
 
-/// Runs a broker until SIGTERM or SIGINT. Prints one line on stdout when clients are served.
+/// Runs a broker until SIGTERM, SIGINT or SIGHUP. Prints a line on stdout when clients are served.
 ///
 /// # Errors
 /// See [`ServeError`]. A write or sync that fails while the broker runs ends the process at once
@@ -140,22 +140,24 @@ async fn take_part(
 }
 
 /// The signals that ask a broker to stop.
-#[derive(Debug)]
 struct StopSignals {
     terminate: Signal,
     interrupt: Signal,
+    hangup: Fuse<BoxFuture<'static, ()>>,
 }
 
 impl StopSignals {
     fn new() -> std::io::Result<StopSignals> {
         let terminate = signal(SignalKind::terminate())?;
-        Ok(StopSignals { terminate, interrupt: signal(SignalKind::interrupt())? })
+        let hangup = synod_client::hangup::received().boxed().fuse();
+        Ok(StopSignals { terminate, interrupt: signal(SignalKind::interrupt())?, hangup })
     }
 
     async fn received(&mut self) {
         tokio::select! {
             _ = self.terminate.recv() => tracing::info!("SIGTERM: stopping"),
             _ = self.interrupt.recv() => tracing::info!("SIGINT: stopping"),
+            () = &mut self.hangup => tracing::info!("SIGHUP: stopping"),
         }
     }
 }

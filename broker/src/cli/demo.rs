@@ -64,6 +64,7 @@ async fn interrupted() {
     tokio::select! {
         _ = interrupt.recv() => {}
         _ = terminate.recv() => {}
+        () = synod_client::hangup::received() => {}
     }
 }
 

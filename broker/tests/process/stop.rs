@@ -1,10 +1,12 @@
 //! SIGTERM: what is parked is answered, what is acked is synced, exit status 0.
 
+use std::io::{BufRead, BufReader};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use kafka_protocol::messages::fetch_request::FetchRequest;
 use kafka_protocol::messages::metadata_request::MetadataRequest;
-use rustix::process::Signal;
+use rustix::process::{Pid, Signal, kill_process};
 
 use crate::load::Load;
 use crate::support::broker::Broker;
@@ -64,6 +66,35 @@ fn sigint_stops_too() {
     let (status, time, stderr) = broker.wait();
     assert_eq!(status.code(), Some(0), "{stderr}");
     assert!(time < STOP_PROMISE, "{time:?}");
+}
+
+#[test]
+fn sighup_stops_in_order_unless_it_is_inherited_as_ignored() {
+    for (inherited, signals, cause) in [
+        ("--default-signal=HUP", &[Signal::HUP][..], "SIGHUP: stopping"),
+        ("--ignore-signal=HUP", &[Signal::HUP, Signal::TERM], "SIGTERM: stopping"),
+    ] {
+        let data_dir = tempfile::tempdir().expect("a temporary directory");
+        let mut command = Command::new("env");
+        command.args(["-i", inherited, env!("CARGO_BIN_EXE_synod"), "serve"]);
+        command
+            .args(["listen", "peer-listen", "http-listen"].map(|it| format!("--{it}=127.0.0.1:0")));
+        command.arg("--data-dir").arg(data_dir.path());
+        let mut broker =
+            command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it runs");
+        let _ready = BufReader::new(broker.stdout.take().expect("a pipe")).lines().next();
+        let status = std::fs::read_to_string(format!("/proc/{}/status", broker.id()));
+        for signal in signals {
+            kill_process(Pid::from_child(&broker), *signal).expect("it runs");
+        }
+        let output = broker.wait_with_output().expect("it ends");
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success() && stderr.contains(cause), "{output:?}");
+        let status = status.expect("the process status");
+        let mask = status.lines().find_map(|it| it.strip_prefix("SigIgn:")).expect("a mask");
+        let is_ignored = u64::from_str_radix(mask.trim(), 16).expect("hexadecimal") & 1 == 1;
+        assert_eq!(is_ignored, inherited.contains("ignore"));
+    }
 }
 
 /// What was answered before the end is there after it, although requests were in flight.

@@ -1,6 +1,6 @@
 //! Signals that ask a command to end.
 
-/// Waits for SIGINT or SIGTERM. From the first call on neither ends the process by itself.
+/// Waits for SIGINT, SIGTERM or SIGHUP. From the first call on none ends the process by itself.
 pub(super) async fn asked() {
     tokio::select! {
         _ = tokio::signal::ctrl_c() => {}
@@ -12,7 +12,10 @@ pub(super) async fn asked() {
 async fn terminated() {
     use tokio::signal::unix::{SignalKind, signal};
     match signal(SignalKind::terminate()) {
-        Ok(mut terminate) => drop(terminate.recv().await),
+        Ok(mut terminate) => tokio::select! {
+            _ = terminate.recv() => {}
+            () = crate::hangup::received() => {}
+        },
         // Without a handler the signal ends the process.
         Err(_) => std::future::pending().await,
     }
