@@ -7,6 +7,7 @@ mod descriptors;
 mod kill;
 mod load;
 mod metadata_log;
+mod permissions;
 mod refusals;
 mod restart;
 mod scarce;

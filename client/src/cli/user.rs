@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
@@ -111,7 +112,8 @@ fn new_password(args: &CreateArgs) -> Result<String, String> {
 
 /// Adds a user to those that wait in a data directory, in place of one with the same name.
 fn leave(dir: &Path, name: &str, password: &str, iterations: u32) -> io::Result<()> {
-    fs::create_dir_all(dir)?;
+    dir.parent().map_or(Ok(()), fs::create_dir_all)?;
+    fs::DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
     // Two commands at once must not lose a user.
     let lock = File::open(dir)?;
     lock.lock()?;

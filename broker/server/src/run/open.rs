@@ -1,6 +1,8 @@
 //! Opening what the directory holds.
 
 use std::io::ErrorKind;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
 use std::sync::Arc;
 
 use synod_log::LogConfig;
@@ -26,6 +28,7 @@ pub(super) fn open_storage(
     claimed: ClaimedDir,
     metrics: &Arc<Metrics>,
 ) -> Result<Storage, ServeError> {
+    warn_if_accessible(claimed.path());
     let mut data_dir = claimed.open(ClusterClaim::AnyOrNew(ClusterId(random_id()?)))?;
     if let Some(reason) = data_dir.suspect() {
         tracing::warn!(
@@ -68,6 +71,18 @@ pub(super) fn open_storage(
         compaction_turn: CompactionTurn::default(),
         copy_budgets: CopyBudgets::default(),
     })
+}
+
+/// The mode of an existing directory is the operator's choice, so it is not changed.
+fn warn_if_accessible(data_dir: &Path) {
+    let mode = std::fs::metadata(data_dir).map_or(0, |it| it.mode() & 0o777);
+    if mode & 0o077 != 0 {
+        let path = data_dir.display();
+        tracing::warn!(
+            "data directory {path} has mode {mode:o}, so other users of this machine may be able \
+             to read its records and credentials; run: chmod 700 {path}"
+        );
+    }
 }
 
 /// Notes in the directory whether there will be carriers. Where a full disk does not take that,
