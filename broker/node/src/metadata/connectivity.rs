@@ -280,6 +280,14 @@ impl Connectivity {
         self.fresh(broker).map_or(0, |heard| self.tick - heard.since)
     }
 
+    /// Whether the broker is known to have been reachable for [`CALM_TICKS`]. This broker knows
+    /// that of itself only by a link to another one.
+    #[must_use]
+    pub fn has_stayed(&self, broker: BrokerId) -> bool {
+        let is_heard = |other: &BrokerId| self.steady_ticks(*other) >= CALM_TICKS;
+        if broker == self.me { self.heard.keys().any(is_heard) } else { is_heard(&broker) }
+    }
+
     /// Whether the broker is linked to a majority of the replicas, itself included.
     #[must_use]
     pub fn reaches_majority(&self, broker: BrokerId, replicas: &[BrokerId]) -> bool {

@@ -63,12 +63,22 @@ impl<'a> Leadership<'a> {
         let fit = |broker: &&BrokerId| may(**broker) && self.can_lead(**broker, replicas);
         // Of several minima `min_by_key` takes the first: the replicas' order decides.
         let load = |broker: BrokerId| self.counts.get(&broker).copied().unwrap_or_default();
-        let is_new = |broker| self.connectivity.steady_ticks(broker) < CALM_TICKS;
         replicas
             .iter()
             .filter(fit)
-            .min_by_key(|it| (self.image.is_in_maintenance(**it), is_new(**it), load(**it)))
+            .min_by_key(|it| {
+                (self.image.is_in_maintenance(**it), self.returned_at(**it), load(**it))
+            })
             .copied()
+    }
+
+    /// The metadata offset at which a broker came back, if that may have been within
+    /// [`CALM_TICKS`]. A controller that has just restarted has heard no broker for that long, and
+    /// knows only from the log which came back last.
+    fn returned_at(&self, broker: BrokerId) -> Option<u64> {
+        let known = self.image.broker(broker)?;
+        let is_first_startup = known.start <= 1 && self.connectivity.tick() < CALM_TICKS;
+        (!is_first_startup && !self.connectivity.has_stayed(broker)).then_some(known.since)
     }
 
     /// The record that appoints `leader`, in a round above the last one and above `promised`. Once

@@ -406,6 +406,32 @@ fn a_successor_that_did_not_come_back_just_now_is_preferred() {
 }
 
 #[test]
+fn a_restarted_broker_is_not_the_successor_whichever_broker_is_the_controller() {
+    for (controller, uptime) in [(3, 60), (3, 2 * CALM_TICKS), (1, 60), (1, 2 * CALM_TICKS)] {
+        let mut net = Net::led_by(3, controller).with_partition(&[2, 3, 1]);
+        net.pass(uptime);
+        net.kill(3);
+        net.pass(12);
+        net.heal();
+        net.cluster.take(vec![MetadataRecord::BrokerRegistered {
+            broker: BrokerId(3),
+            incarnation: IncarnationId([1; 16]),
+            endpoints: Vec::new(),
+            rack: None,
+            start: 2,
+            level: 1,
+        }]);
+        if controller == 3 {
+            net.connectivity = Connectivity::new(BrokerId(3), 10);
+        }
+        net.pass(if uptime == 60 { 20 } else { 60 });
+        net.kill(2);
+        net.pass(40);
+        assert_eq!(net.leader(), 1, "controller {controller} after {uptime} ticks");
+    }
+}
+
+#[test]
 fn a_resignation_moves_leadership_according_to_its_reason() {
     use ResignReason::{Faulty, PromisesMissing, QuorumLost, Stale};
     for (reason, stays, round) in [
