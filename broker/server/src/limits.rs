@@ -87,7 +87,7 @@ pub(crate) const CONTROLLER_INBOX: usize = 256;
 /// How long a start may take until all partitions are in service.
 pub(crate) const START_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Threads for work that waits and is no shard's: looking up the names of other brokers, lag.
+/// Threads for work that waits and is no shard's, such as finding the lag of groups.
 pub(crate) const BLOCKING_THREADS: usize = 16;
 
 /// How long an answer about new topics waits until they can be used.
@@ -140,8 +140,11 @@ pub(crate) const LEADER_DOUBT: Duration = Duration::from_millis(800);
 /// closes one connection after the other. Answers that name it wait that long for the news.
 pub(crate) const NEWS_DELAY: Duration = Duration::from_millis(10);
 
-/// How long connecting to a peer may take.
+/// How long connecting to one IP address of a peer may take.
 pub(crate) const DIAL_TIMEOUT: Duration = Duration::from_millis(1000);
+
+/// After this time without a connection, a peer's next IP address is tried as well.
+pub(crate) const DIAL_STAGGER: Duration = Duration::from_millis(200);
 
 /// How long the other side's introduction may take, on both sides. It covers the dial by which the
 /// other side may verify this one.

@@ -1,5 +1,6 @@
 //! A broker's life: open the data, start the shards, serve, stop.
 
+mod addresses;
 mod calls;
 mod entry;
 mod error;
@@ -77,7 +78,10 @@ pub fn run(config: Config) -> Result<(), ServeError> {
 
 async fn serve(config: Config) -> Result<(), ServeError> {
     let mut stop = StopSignals::new()?;
-    let mut entry = Entry::open(config)?;
+    let mut entry = tokio::select! {
+        entry = Entry::open(config) => entry?,
+        () = stop.received() => return Ok(()),
+    };
     let new_users = NewUsers::read(&entry.config.data_dir).map_err(ServeError::Security)?;
     let (kafka, waits) = (entry.listeners.kafka.clone(), entry.waits());
     let kv = entry.listeners.kv.clone();

@@ -6,3 +6,4 @@ mod cli;
 mod cluster_identity;
 mod deploy;
 pub(crate) mod http;
+mod machines;

@@ -37,7 +37,7 @@ impl Site {
         fs::read_to_string(self.path(name)).expect(name)
     }
 
-    pub(super) fn write(&self, name: &str, content: &str) {
+    pub(crate) fn write(&self, name: &str, content: &str) {
         fs::write(self.path(name), content).expect(name);
     }
 

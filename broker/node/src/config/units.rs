@@ -117,9 +117,14 @@ impl HostPort {
         HostPort { host: self.host.clone(), port }
     }
 
+    /// The host as an IP address; `None` for a DNS name.
+    pub fn ip(&self) -> Option<IpAddr> {
+        self.host.parse().ok()
+    }
+
     /// Whether the host is the "every address" address, which nobody can connect to.
     pub fn is_unspecified(&self) -> bool {
-        self.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified())
+        self.ip().is_some_and(|ip| ip.is_unspecified())
     }
 }
 

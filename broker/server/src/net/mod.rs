@@ -3,6 +3,7 @@
 mod address;
 mod frame;
 mod pace;
+mod resolver;
 mod segments;
 mod strangers;
 mod stream;
@@ -10,6 +11,7 @@ mod stream;
 pub(crate) use address::plain;
 pub(crate) use frame::{FrameError, FrameReader, InboundFrame};
 pub(crate) use pace::Pace;
+pub(crate) use resolver::resolve;
 pub(crate) use segments::Segments;
 pub(crate) use strangers::{Dismissed, Strangers};
 pub(crate) use stream::{Detached, ReadHalf, Stream, WriteHalf};

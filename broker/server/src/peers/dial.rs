@@ -1,9 +1,11 @@
 //! Reaching a peer: connection, introduction, answer.
 
 use std::io;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use futures_util::stream::{FuturesUnordered, StreamExt};
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 use tokio_util::codec::Decoder;
@@ -13,8 +15,8 @@ use super::frame::{Frame, FrameDecoder, FrameError};
 use super::hello::{Hello, HelloReply, Introduction, Mismatch, Refusal, Session};
 use super::ping;
 use super::socket;
-use crate::limits::{DIAL_TIMEOUT, HELLO_TIMEOUT};
-use crate::net::Stream;
+use crate::limits::{DIAL_STAGGER, DIAL_TIMEOUT, HELLO_TIMEOUT};
+use crate::net::{Stream, resolve};
 use crate::security::PeerSecurity;
 use synod_node::config::HostPort;
 
@@ -45,7 +47,8 @@ fn show_refusal(refusal: &Refusal) -> &'static str {
              run with one node id, or the list is wrong. Only the one at that address takes part"
         }
         Refusal::Unverified => {
-            "it cannot reach this broker at its address in the cluster list and so cannot verify it"
+            "it cannot reach this broker at its address in the cluster list and so cannot verify \
+             it; check firewalls and DNS"
         }
         Refusal::Forming => "its cluster is not formed yet",
         Refusal::NotServing => "it is starting or stopping",
@@ -104,9 +107,7 @@ pub(super) async fn ask(
     security: &PeerSecurity,
     decoder: FrameDecoder,
 ) -> Result<(Stream, Frame), DialError> {
-    let connect = TcpStream::connect((address.host(), address.port()));
-    let connected = tokio::time::timeout(DIAL_TIMEOUT, connect).await;
-    let socket = connected.map_err(|_| DialError::NoConnection)??;
+    let socket = connect(&resolve(address).await?, TcpStream::connect).await?;
     socket::prepare(&socket)?;
     let tls = security.dialing(hello.to);
     let hello = hello.encode().map_err(io::Error::other)?;
@@ -122,6 +123,27 @@ pub(super) async fn ask(
         Ok((socket, frame))
     };
     within(HELLO_TIMEOUT, talk).await?
+}
+
+/// The first connection to any of a peer's IP addresses. A silent one does not hold up the others.
+async fn connect<T, F: Future<Output = io::Result<T>>>(
+    addresses: &[SocketAddr],
+    connect_to: impl Fn(SocketAddr) -> F,
+) -> Result<T, DialError> {
+    let (mut untried, mut attempts) = (addresses.iter(), FuturesUnordered::new());
+    let mut failure = DialError::NoConnection;
+    loop {
+        if let Some(address) = untried.next() {
+            attempts.push(tokio::time::timeout(DIAL_TIMEOUT, connect_to(*address)));
+        }
+        match tokio::time::timeout(DIAL_STAGGER, attempts.next()).await {
+            Ok(Some(Ok(Ok(socket)))) => return Ok(socket),
+            Ok(Some(Ok(Err(error)))) => failure = error.into(),
+            Ok(Some(Err(_))) => failure = DialError::NoConnection,
+            Ok(None) => return Err(failure),
+            Err(_) => {}
+        }
+    }
 }
 
 async fn within<T>(time: Duration, work: impl Future<Output = T>) -> Result<T, DialError> {
@@ -156,5 +178,32 @@ pub(super) async fn read_introduction(
         if socket.read_buf(&mut buffer).await? == 0 {
             return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn every_address_of_a_peer_gets_its_own_timeout() {
+        let (silent, refusing, slow) = (1, 2, 3);
+        let attempt = async |address: SocketAddr| {
+            if address.port() == refusing {
+                return Err(io::ErrorKind::ConnectionRefused.into());
+            }
+            let delay = if address.port() == slow { 0.9 } else { 1000.0 };
+            tokio::time::sleep(DIAL_TIMEOUT.mul_f64(delay)).await;
+            Ok(address.port())
+        };
+        let dial = async |ports: &[u16]| {
+            let addresses = ports.iter().map(|port| SocketAddr::from(([10, 0, 0, 1], *port)));
+            connect(&addresses.collect::<Vec<_>>(), attempt).await
+        };
+        let began = tokio::time::Instant::now();
+        assert_eq!(dial(&[silent, refusing, silent, slow]).await.unwrap(), slow);
+        assert!(began.elapsed() < 2 * DIAL_STAGGER + DIAL_TIMEOUT);
+        assert!(matches!(dial(&[refusing]).await, Err(DialError::Io(_))));
+        assert!(matches!(dial(&[silent, refusing]).await, Err(DialError::NoConnection)));
     }
 }

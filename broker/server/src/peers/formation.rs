@@ -118,6 +118,14 @@ impl Formation {
             Err(Refusal::Mismatch(mismatch)) => Some(*mismatch),
             _ => None,
         };
+        if let Err(mismatch) = own.fits(&reply.from, Some(voter.node_id))
+            && mismatch.may_be_stale_dns(&voter.address)
+        {
+            let text = format!("{place}: {}", mismatch.describe(own, &reply.from));
+            self.registry.warn_of_stale_dns(voter.node_id, &text);
+            round.missing.push(text);
+            return Ok(None);
+        }
         if let Err(mismatch) = own.fits(&reply.from, None) {
             self.registry.mind(mismatch);
         }

@@ -125,6 +125,14 @@ impl Mismatch {
         }
     }
 
+    /// Whether a stale DNS name can explain it. Where IP addresses are reused, as in Kubernetes, a
+    /// name may lead to any broker for a while.
+    pub(super) fn may_be_stale_dns(self, dialed: &HostPort) -> bool {
+        use Mismatch::{Clusters, Lists, Oneself, SameNode, WrongNode};
+        dialed.ip().is_none()
+            && matches!(self, WrongNode { .. } | Oneself | SameNode | Lists | Clusters)
+    }
+
     /// Tells the operator of the broker `own` about `other`, and what to do.
     pub(crate) fn describe(self, own: &Introduction, other: &Introduction) -> String {
         let (me, it) = (BrokerId(own.node), BrokerId(other.node));

@@ -240,11 +240,12 @@ impl PeerRegistry {
         for (address, has_moved) in [(known, false), (told, true)] {
             let Some(address) = address else { continue };
             let reply = probe(&address, self.own(), from.node, &self.security).await;
-            let Some(reply) =
-                reply.ok().filter(|it| it.from.node == from.node || from.address().is_none())
-            else {
-                continue;
+            let is_evidence = |it: &Introduction| match address.ip() {
+                Some(_) => it.node == from.node || from.address().is_none(),
+                // A stale DNS name may lead to any broker, also to one of another cluster.
+                None => it.node == from.node && it.cluster == from.cluster,
             };
+            let Some(reply) = reply.ok().filter(|it| is_evidence(&it.from)) else { continue };
             *failed = None;
             if reply.from.node == from.node {
                 self.note_found(&reply.from);
@@ -269,6 +270,9 @@ impl PeerRegistry {
     pub(super) fn failed(&self, voter: &Voter, error: &DialError) {
         let text = format!("node {} at {}: {error}", BrokerId(voter.node_id), voter.address);
         if let DialError::Mismatch { mismatch, .. } = error {
+            if mismatch.may_be_stale_dns(&voter.address) {
+                return self.warn_of_stale_dns(voter.node_id, &text);
+            }
             self.mind(*mismatch);
             self.note_copy(voter.node_id, *mismatch);
         }
@@ -312,6 +316,13 @@ impl PeerRegistry {
                 drop(misfits);
                 self.give_up(text);
             }
+        }
+    }
+
+    /// A peer's DNS name leads to the wrong broker, which is no reason to stop.
+    pub(super) fn warn_of_stale_dns(&self, node: u32, text: &str) {
+        if self.log_limiter.is_due(&subject(node), text) {
+            tracing::warn!("{text}. Its DNS name may be stale; trying again");
         }
     }
 

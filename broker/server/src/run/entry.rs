@@ -4,17 +4,16 @@
 //! which cluster the directory is.
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use synod_log::data_dir::{ClaimedDir, DataDir};
 use synod_log::identity::{DirectoryId, Membership};
 use synod_log::os::OsStorage;
 
 use super::ServeError;
+use super::addresses::{local_address, retry};
 use super::listeners::{Listeners, peer_address};
 use crate::enrolment::{enrol, id_of, roster_of};
 use crate::http::{Health, HttpServer, Readiness};
-use crate::limits::{FORMATION_REPORT, FORMATION_ROUND};
 use crate::metrics::Metrics;
 use crate::peers::{FormationError, Own, Peers};
 use crate::random::random_id;
@@ -42,7 +41,7 @@ impl Entry {
     ///
     /// # Errors
     /// The directory is not this broker's, or a socket is taken.
-    pub(super) fn open(config: Config) -> Result<Entry, ServeError> {
+    pub(super) async fn open(config: Config) -> Result<Entry, ServeError> {
         let config = Arc::new(config);
         if config.voter_count() == 2 {
             tracing::warn!(
@@ -59,9 +58,9 @@ impl Entry {
         let claim = || DataDir::claim(Arc::new(OsStorage), &config.data_dir, node, directory);
         let mut entries = std::fs::read_dir(&config.data_dir).into_iter().flatten();
         let used = entries.next().map(|_| claim()).transpose()?;
-        let listeners = Listeners::bind(&config, security.listeners, security.kv)?;
+        // HTTP comes first, so that probes are answered while the broker waits for DNS.
         let http = HttpServer::start_with(
-            &config.http_listen,
+            &local_address(&config.http_listen, "http_listen", &health).await,
             metrics.clone(),
             health.clone(),
             security.http,
@@ -71,6 +70,7 @@ impl Entry {
             setting: "http_listen",
             source,
         })?;
+        let listeners = Listeners::bind(&config, security.listeners, security.kv, &health).await?;
         let claimed = used.map_or_else(claim, Ok)?;
         check_membership(&claimed, &config)?;
         let incarnation =
@@ -134,20 +134,17 @@ impl Entry {
 
     /// Asks until this directory is admitted: an operator may have to give up another one first.
     async fn apply(&mut self, seeds: &[Seed], only_replaces: bool) -> Result<(), ServeError> {
-        let (mut turns, mut warn_at) = (seeds.iter().cycle(), Instant::now());
-        let (cluster_id, roster) = loop {
-            let seed = turns.next().expect("there is a seed");
-            let text = match self.peers.apply(seed, only_replaces).await {
-                Ok(admitted) => break admitted,
-                Err(reason) => format!("waiting to join by {seed}: {reason}"),
-            };
-            if Instant::now() >= warn_at {
-                warn_at = Instant::now() + FORMATION_REPORT;
-                tracing::warn!("{text}");
+        let (cluster_id, roster) = retry(&self.health, async || {
+            let mut reasons = Vec::new();
+            for seed in seeds {
+                match self.peers.apply(seed, only_replaces).await {
+                    Ok(admitted) => return Ok(admitted),
+                    Err(reason) => reasons.push(format!("by {seed}: {reason}")),
+                }
             }
-            self.health.set(Readiness::Starting(text));
-            tokio::time::sleep(FORMATION_ROUND).await;
-        };
+            Err(format!("waiting to join {}", reasons.join("; ")))
+        })
+        .await;
         enrol(&mut self.claimed, cluster_id, &roster)?;
         tracing::info!("admitted to cluster {cluster_id} as broker {}", self.claimed.node_id());
         self.peers.stop();

@@ -4,7 +4,11 @@ use std::io;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::sync::Arc;
 
+use futures_util::future::OptionFuture;
+
 use super::ServeError;
+use super::addresses::local_address;
+use crate::http::Health;
 use crate::net::plain;
 use crate::peers::Peers;
 use crate::security;
@@ -38,20 +42,25 @@ impl Bound {
 }
 
 impl Listeners {
-    pub(super) fn bind(
+    pub(super) async fn bind(
         config: &Config,
-        kafka: Vec<Arc<security::Listener>>,
+        listeners: Vec<Arc<security::Listener>>,
         kv: Option<Arc<security::Listener>>,
+        health: &Health,
     ) -> Result<Listeners, ServeError> {
         let setting = if config.listeners.is_empty() { "listen" } else { "listeners" };
-        let bound = |listener: Arc<security::Listener>, setting| {
-            let (socket, address) = bind(&listener.config.address, setting)?;
-            Ok(Bound { listener, address, socket: Arc::new(socket) })
+        let peer_listen = local_address(&config.peer_listen, "peer_listen", health).await;
+        let bound = async |listener: Arc<security::Listener>, setting| {
+            let address = local_address(&listener.config.address, setting, health).await;
+            let (socket, address) = bind(&address, setting)?;
+            Ok::<_, ServeError>(Bound { listener, address, socket: Arc::new(socket) })
         };
-        let kafka =
-            kafka.into_iter().map(|it| bound(it, setting)).collect::<Result<_, ServeError>>()?;
-        let kv = kv.map(|it| bound(it, "kv_listen")).transpose()?;
-        let (peer, peer_address) = bind(&config.peer_listen, "peer_listen")?;
+        let mut kafka = Vec::new();
+        for listener in listeners {
+            kafka.push(bound(listener, setting).await?);
+        }
+        let kv = OptionFuture::from(kv.map(|it| bound(it, "kv_listen"))).await.transpose()?;
+        let (peer, peer_address) = bind(&peer_listen, "peer_listen")?;
         Ok(Listeners { kafka, kv, peer, peer_address })
     }
 }

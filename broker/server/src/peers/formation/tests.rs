@@ -154,6 +154,16 @@ async fn a_list_that_leads_to_the_wrong_places_is_told() {
 }
 
 #[tokio::test]
+async fn a_dns_name_that_leads_to_the_wrong_broker_is_waited_for() {
+    let mut bound = bind(2).await;
+    let list = list(&[bound[0].1, bound[1].1]).replace("127.0.0.1", "localhost");
+    let (second, _) = bound.pop().expect("two");
+    let mut misled = start(second, own(1, 10, &list));
+    let rounds = tokio::time::timeout(PATIENCE, misled.rounds.wait_for(|count| *count >= 3));
+    rounds.await.expect("in time").expect("it goes on dialing");
+}
+
+#[tokio::test]
 async fn two_brokers_with_one_node_id_do_not_form_a_cluster() {
     let mut bound = bind(3).await;
     let (elsewhere, _) = bound.pop().expect("three");
