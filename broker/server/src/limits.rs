@@ -150,6 +150,11 @@ pub(crate) const DIAL_STAGGER: Duration = Duration::from_millis(200);
 /// other side may verify this one.
 pub(crate) const HELLO_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// How long a broker tries to reach one that asks to join. The response has to leave in time.
+pub(crate) const DIAL_BACK_TIMEOUT: Duration = Duration::from_secs(2);
+
+const _: () = assert!(DIAL_BACK_TIMEOUT.as_millis() < HELLO_TIMEOUT.as_millis());
+
 /// First and longest pause between two dials of one link.
 pub(crate) const DIAL_PAUSE: Duration = Duration::from_millis(25);
 pub(crate) const DIAL_PAUSE_LIMIT: Duration = Duration::from_millis(500);

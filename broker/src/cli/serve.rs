@@ -58,8 +58,8 @@ pub(super) struct ConfigArgs {
     /// The brokers that found the cluster, the same list on each
     #[arg(long, value_name = "ID@HOST:PORT,...")]
     cluster: Option<String>,
-    /// Join a running cluster by the peer port of any of its brokers; the id is allotted if unset
-    #[arg(long, value_name = "HOST:PORT")]
+    /// Join a running cluster by the peer ports of some of its brokers; the id is allotted if unset
+    #[arg(long, value_name = "HOST:PORT,...")]
     join: Option<String>,
     /// Failure domain of this broker
     #[arg(long, value_name = "NAME")]

@@ -1,7 +1,7 @@
 //! The table of settings: one row per key, and the only place that knows them all.
 
 use super::values::Value;
-use super::{ByteSize, Config, NotAValue};
+use super::{ByteSize, Config, NotAValue, Seed};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
@@ -151,7 +151,7 @@ pub(super) static SETTINGS: &[Setting] = &[
     ),
     setting!(
         peer_listen,
-        "Where other brokers connect. Default in a cluster: this broker's address in the list."
+        "Where other brokers connect. Default in a cluster: the list's address, or one that reaches them."
     ),
     setting!(http_listen, "Where /metrics, /healthz and /readyz are served."),
     setting!(
@@ -162,10 +162,17 @@ pub(super) static SETTINGS: &[Setting] = &[
         cluster,
         "The brokers that found the cluster, the same list on each. Unset: this one alone."
     ),
-    setting!(
-        join,
-        "The peer port of any broker of a running cluster, for an empty data directory to join it."
-    ),
+    Setting {
+        key: "join",
+        doc: "The peer ports of brokers of a running cluster, for an empty data directory to join it.",
+        expected: || <Vec<Seed>>::EXPECTED.to_owned(),
+        set: |config, text| {
+            let mut seeds = <Option<Vec<Seed>>>::read(text)?.into_iter().flatten();
+            (config.join, config.join_fallbacks) = (seeds.next(), seeds.collect());
+            Ok(())
+        },
+        show: |config| config.seeds().cloned().collect::<Vec<_>>().show(),
+    },
     setting!(
         peer_advertise,
         "Where other brokers are told to connect. Unset: the list's address, or peer_listen."

@@ -76,9 +76,12 @@ type Row<'a> = (String, Option<toml::Value>, &'a Source);
 fn rows(Loaded { config, sources }: &Loaded) -> impl Iterator<Item = Row<'_>> {
     // Beside named listeners, `listen` has no default.
     let listens = config.listeners.is_empty() || sources.contains_key("listen");
-    let plain = SETTINGS.iter().map(move |it| {
-        (it.key.to_owned(), (it.show)(config).filter(|_| listens || it.key != "listen"))
-    });
+    // A broker that joins chooses `peer_listen` at startup.
+    let is_routed = config.join.is_some() && !sources.contains_key("peer_listen");
+    let is_known = move |key| (listens || key != "listen") && !(is_routed && key == "peer_listen");
+    let plain = SETTINGS
+        .iter()
+        .map(move |it| (it.key.to_owned(), (it.show)(config).filter(|_| is_known(it.key))));
     let defaults = config.topic_defaults.iter();
     let defaults = defaults.map(|(name, value)| (format!("{TOPIC_DEFAULTS}{name}"), value.clone()));
     let named = listeners::shown(config).into_iter().chain(defaults);

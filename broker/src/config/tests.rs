@@ -258,6 +258,22 @@ fn topic_defaults_are_judged_by_the_topic_settings_own_rules() {
 }
 
 #[test]
+fn join_takes_several_addresses() {
+    let first = loaded(&file("join = ['a:9192', '2@[::1]:9192']"));
+    let seeds: Vec<_> = first.config.seeds().map(Seed::to_string).collect();
+    assert_eq!(seeds, ["a:9192", "2@[::1]:9192"]);
+    let shown = show_effective(&first);
+    assert!(shown.contains("# peer_listen is unset"), "{shown}");
+    assert!(loaded(&file(&shown)).config.seeds().eq(first.config.seeds()));
+    let undone = Layers { file: file(&shown).file, ..env([("SYNOD_JOIN", "")]) };
+    assert_eq!(loaded(&undone).config.seeds().count(), 0);
+    assert_eq!(problems(&file("join = 'a:9192,b'")).len(), 1);
+    let tls = "node_id = 4\npeers.tls = 'require'\ntls = { certificate = 'c', authority = 'a' }";
+    let unnamed = problems(&file(&format!("{tls}\njoin = '1@a:9192,b:9192'")));
+    assert!(unnamed[0].contains("ID@HOST:PORT, with node_id set"), "{unnamed:?}");
+}
+
+#[test]
 fn bad_voters_are_refused() {
     for value in [
         "a:1",

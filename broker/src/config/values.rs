@@ -37,7 +37,6 @@ macro_rules! parsed {
 
 parsed! {
     HostPort => "HOST:PORT such as 127.0.0.1:9092 or [::1]:9092";
-    Seed => "HOST:PORT or ID@HOST:PORT of a broker's peer port, such as a:9192";
     Cluster => "up to 64 distinct brokers ID@HOST:PORT such as 1@a:9192,2@b:9192,3@c:9192";
     ByteSize => "a size such as 65536, 64KiB or 100MiB";
     ReplicaSelector => ReplicaSelector::RACK_AWARE;
@@ -57,6 +56,19 @@ impl Value for Box<str> {
 
     fn show(&self) -> Option<toml::Value> {
         Some(self.to_string().into())
+    }
+}
+
+impl Value for Vec<Seed> {
+    const EXPECTED: &'static str = "peer ports as HOST:PORT or ID@HOST:PORT, such as a:9192,b:9192";
+
+    fn read(text: &str) -> Result<Vec<Seed>, NotAValue> {
+        text.split(',').map(str::parse).collect()
+    }
+
+    fn show(&self) -> Option<toml::Value> {
+        let seeds: Vec<_> = self.iter().map(Seed::to_string).collect();
+        (!seeds.is_empty()).then(|| seeds.join(",").into())
     }
 }
 

@@ -11,6 +11,75 @@ fn on_machines(script: &str) {
     site.run(&format!("timeout -s KILL 240 unshare {user} {namespaces} bash script"));
 }
 
+/// Starts the commands of a page that end in `# on MACHINE`.
+fn commands_of(page: &str) -> Vec<String> {
+    let lines = page.lines().filter_map(|line| line.split_once("# on "));
+    let commands: Vec<_> =
+        lines.map(|(command, machine)| format!("serve {machine} {command}")).collect();
+    assert_eq!(commands.len(), 3);
+    commands
+}
+
+/// Writes and reads from machine e, through partitions that each of `brokers` leads.
+fn round_trip(brokers: &[&str]) -> String {
+    let count = brokers.len();
+    format!(
+        "export SYNOD_BROKERS={}:9092
+         on e synod cluster health --wait=60 | grep 'healthy: {count} brokers'
+         on e synod topic create orders -p {count}
+         for p in $(seq 0 {}); do echo $p | on e synod produce orders -p $p; done
+         [ $(on e synod consume orders -o beginning -e | wc -l) = {count} ]",
+        brokers[count - 1],
+        count - 1,
+    )
+}
+
+#[test]
+fn the_readme_founds_a_cluster_on_three_machines_and_adds_a_fourth() {
+    let readme = include_str!("../../../README.md");
+    let join = readme.split('`').find(|it| it.starts_with("synod serve --join")).expect("a line");
+    // Debian and Ubuntu resolve a machine's own name to loopback.
+    let founders = commands_of(readme).join("\n").replace(
+        "serve b ",
+        r#"sed 's/10.0.0.2/127.0.1.1/' hosts > b/hosts
+           serve b unshare --mount sh -c 'mount --bind hosts /etc/hosts && exec "$@"' - "#,
+    );
+    let check = round_trip(&["a", "b", "c", "d"]);
+    on_machines(&format!("{founders}\nready a b c\nserve d {join}\nready d\n{check}"));
+}
+
+#[test]
+fn the_manual_grows_one_broker_to_three_machines() {
+    let [a, b, c] = &commands_of(include_str!("../../../docs/operations.md"))[..] else {
+        unreachable!()
+    };
+    let check = round_trip(&["a", "c", "b"]);
+    on_machines(&format!(
+        "{a}\n{b}\nready a b
+         # A broker that cannot be reached takes no id, and one address of --join is enough.
+         serve d synod serve --join a:9192 --peer-listen 127.0.0.1:9192
+         says d 'cannot reach this broker at 127.0.0.1:9192'
+         stop d
+         {}
+         says c '^synod ready node=3 .* peer=10.0.0.3:9192'
+         stop b; serve b synod serve --node-id 2 --listen 0.0.0.0:9092
+         says b '^synod ready node=2 .* peer=10.0.0.2:9192'
+         {check}",
+        c.replace("--join ", "--join unknown:9192,e:9192,"),
+    ));
+}
+
+#[test]
+fn a_broker_that_other_machines_cannot_reach_is_not_joined() {
+    on_machines(
+        "serve a synod serve
+         serve b synod serve --peer-listen 0.0.0.0:9192 --advertise localhost:9092
+         ready a b
+         serve c synod serve --join a:9192,b:9192
+         says c 'a:9192: .* peer_listen .* b:9192: it advertises localhost:9192 .* peer_advertise'",
+    );
+}
+
 #[test]
 fn a_cluster_forms_although_every_dns_lookup_waits_for_a_silent_name_server() {
     on_machines(

@@ -51,6 +51,8 @@ pub struct Config {
     pub cluster: Option<Cluster>,
     /// A broker of the running cluster that an empty directory is to become part of.
     pub join: Option<Seed>,
+    /// More brokers of that cluster, which are asked in turn: see [`Config::seeds`].
+    pub join_fallbacks: Vec<Seed>,
     /// Where other brokers are told to connect.
     pub peer_advertise: Option<HostPort>,
     /// Name of the failure domain this broker stands in.
@@ -160,6 +162,7 @@ impl Default for Config {
             kv_listen: None,
             cluster: None,
             join: None,
+            join_fallbacks: Vec::new(),
             peer_advertise: None,
             auto_rebalance: true,
             upgrade_delay: DAY,
@@ -241,6 +244,11 @@ impl Config {
         TlsConfig { authority, client_auth: ClientAuth::Required, ..tls }
     }
 
+    /// All brokers that the setting `join` names.
+    pub fn seeds(&self) -> impl Iterator<Item = &Seed> {
+        self.join.iter().chain(&self.join_fallbacks)
+    }
+
     /// Voters of the metadata group: 1 without a `cluster`.
     pub fn voter_count(&self) -> usize {
         self.cluster.as_ref().map_or(1, |cluster| cluster.voters().len())
@@ -269,6 +277,7 @@ impl Config {
     pub fn derive_defaults(&mut self, is_set: impl Fn(&str) -> bool) {
         let open = [
             "node_id",
+            "peer_listen",
             "default_replication_factor",
             "groups.offsets_replication_factor",
             "transactions.state_replication_factor",
@@ -313,7 +322,7 @@ impl Config {
             Some(_) if self.cluster.is_some() => {
                 problems.push(("join", "unset beside a cluster list".into()))
             }
-            Some(seed) if self.peers.tls != PeerTls::Off && !is_named(seed) => {
+            Some(_) if self.peers.tls != PeerTls::Off && !self.seeds().all(is_named) => {
                 let expected =
                     "ID@HOST:PORT, with node_id set: certificates of brokers name their ids";
                 problems.push(("join", expected.into()));

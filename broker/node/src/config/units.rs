@@ -122,6 +122,11 @@ impl HostPort {
         self.host.parse().ok()
     }
 
+    /// Whether the host is `localhost` or a loopback address, which no other machine can reach.
+    pub fn is_loopback(&self) -> bool {
+        self.host == "localhost" || self.ip().is_some_and(|ip| ip.to_canonical().is_loopback())
+    }
+
     /// Whether the host is the "every address" address, which nobody can connect to.
     pub fn is_unspecified(&self) -> bool {
         self.ip().is_some_and(|ip| ip.is_unspecified())

@@ -2,21 +2,23 @@
 //! the controller, and gets the roster that has it.
 
 use std::io;
+use std::net::IpAddr;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use synod_log::DataDir;
 use synod_log::identity::{ClusterId, DirectoryId};
-use synod_node::config::Seed;
+use synod_node::config::{HostPort, Seed};
 use synod_node::metadata::Roster;
 use synod_node::metadata::request::Admit;
 
 use super::channel::Channel;
-use super::dial::{DialError, ask};
+use super::dial::{DialError, ask, probe};
 use super::frame::{FrameDecoder, Kind, encode_head};
 use super::hello::{Hello, Introduction, decode};
 use super::registry::PeerRegistry;
 use crate::controller_handle::ControllerHandle;
+use crate::limits::DIAL_BACK_TIMEOUT;
 
 /// The cluster's id and its roster, or why there is no admission now.
 #[derive(Serialize, Deserialize)]
@@ -38,6 +40,9 @@ pub(super) async fn apply(
         DialError::Frame(_) => format!(
             "{error}; is that a broker's port for peers (9192 unless set), and is peers.tls alike?"
         ),
+        DialError::Io(it) if it.kind() == io::ErrorKind::ConnectionRefused => {
+            format!("{it}; does that broker run, with a peer_listen that other machines can reach?")
+        }
         _ => error.to_string(),
     })?;
     let Admission(outcome) =
@@ -48,22 +53,61 @@ pub(super) async fn apply(
 
 /// The answer to whoever asks this broker.
 pub(super) async fn answer(
-    hello: &Hello,
-    own: Introduction,
+    registry: &PeerRegistry,
+    (hello, remote): (&Hello, IpAddr),
     controller: Option<&ControllerHandle>,
 ) -> io::Result<Bytes> {
     let from = &hello.from;
     let outcome = async {
-        let (cluster, controller) = own.cluster.zip(controller).ok_or("it is starting")?;
+        let (cluster, controller) =
+            registry.own().cluster.zip(controller).ok_or("it is starting")?;
+        let address = from.address().ok_or("no address was given")?;
+        let only_replaces = hello.channel == Channel::Join { only_replaces: true };
+        if !only_replaces {
+            check_addresses(registry, from, &address, remote).await?;
+        }
         let request = Admit {
             number: Some(from.node).filter(|node| *node != DataDir::UNNUMBERED),
             directory: DirectoryId(from.directory).to_string(),
-            address: from.address().ok_or("no address was given")?.to_string(),
-            only_replaces: hello.channel == Channel::Join { only_replaces: true },
+            address: address.to_string(),
+            only_replaces,
         };
         Ok((cluster, controller.admit(request).await.map_err(|it| it.message)?.encode()))
     };
     let admission = Admission(outcome.await);
     encode_head(Kind::Admission, true, 0, |head| postcard::to_extend(&admission, head))
         .map_err(io::Error::other)
+}
+
+/// Checks that both brokers can connect to each other, before the new one takes an id for ever.
+async fn check_addresses(
+    registry: &PeerRegistry,
+    from: &Introduction,
+    address: &HostPort,
+    remote: IpAddr,
+) -> Result<(), String> {
+    let (directory, roster) = (DirectoryId(from.directory).to_string(), registry.contacts.roster());
+    let admitted = roster.members.iter().find(|it| it.directory.as_ref() == Some(&directory));
+    if admitted.is_some_and(|it| it.address == address.to_string()) {
+        // It asks again because the response was lost.
+        return Ok(());
+    }
+    if registry.address.is_loopback() && !remote.is_loopback() {
+        return Err(format!(
+            "it advertises {} to other brokers, which they cannot reach from other machines; set \
+             its peer_advertise",
+            registry.address
+        ));
+    }
+    let dial = probe(address, registry.own(), from.node, &registry.security);
+    let reason = match tokio::time::timeout(DIAL_BACK_TIMEOUT, dial).await {
+        Ok(Ok(reply)) if reply.from.directory == from.directory => return Ok(()),
+        Ok(Ok(_)) => "another broker is there".to_owned(),
+        Ok(Err(error)) => error.to_string(),
+        Err(_) => "no response".to_owned(),
+    };
+    Err(format!(
+        "it cannot reach this broker at {address} ({reason}); set peer_listen, and behind NAT \
+         peer_advertise, to an address that the other brokers can reach"
+    ))
 }

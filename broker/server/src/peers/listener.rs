@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
@@ -101,7 +101,7 @@ impl Door {
 
     /// Takes the introduction of whoever has connected, answers, and leads the connection on.
     async fn meet(self: Arc<Self>, socket: TcpStream, address: SocketAddr) {
-        match self.strangers.meet(address.ip(), self.take(socket)).await {
+        match self.strangers.meet(address.ip(), self.take(socket, address.ip())).await {
             Ok(Ok(())) => {}
             Ok(Err(FrameError::Io(error))) if error.kind() != ErrorKind::InvalidData => {}
             Ok(Err(error)) => {
@@ -112,7 +112,7 @@ impl Door {
         }
     }
 
-    async fn take(&self, socket: TcpStream) -> Result<(), FrameError> {
+    async fn take(&self, socket: TcpStream, remote: IpAddr) -> Result<(), FrameError> {
         socket::prepare(&socket)?;
         let mut first = [0];
         if socket.peek(&mut first).await? == 0 {
@@ -120,7 +120,7 @@ impl Door {
         }
         let tls = self.registry.security.accepting(first[0]).map_err(untrusted)?;
         let mut socket = Stream::accept(socket, tls).await?;
-        let introduced = self.introduce(&mut socket).await;
+        let introduced = self.introduce(&mut socket, remote).await;
         if matches!(introduced, Err(FrameError::Version { .. })) {
             // The other side learns the version of this one from the answer's prefix.
             let _ = self.reply(&mut socket, 0, Err(Refusal::NotServing)).await;
@@ -142,7 +142,11 @@ impl Door {
     }
 
     /// The dialer's introduction and the answer to it. `None`: there is nothing to read after it.
-    async fn introduce(&self, socket: &mut Stream) -> Result<Option<(Hello, Session)>, FrameError> {
+    async fn introduce(
+        &self,
+        socket: &mut Stream,
+        remote: IpAddr,
+    ) -> Result<Option<(Hello, Session)>, FrameError> {
         let (frame, rest) = read_introduction(socket, FrameDecoder::for_hello()).await?;
         if !rest.is_empty() {
             return Err(FrameError::Header("more follows before the answer"));
@@ -153,7 +157,9 @@ impl Door {
         }
         if let Channel::Join { .. } = hello.channel {
             let controller = self.inbound.get().map(|inbound| &inbound.controller);
-            socket.send(&admission::answer(&hello, self.registry.own(), controller).await?).await?;
+            socket
+                .send(&admission::answer(&self.registry, (&hello, remote), controller).await?)
+                .await?;
             return Ok(None);
         }
         let outcome = self.judge(&hello).await;
@@ -241,12 +247,16 @@ impl Door {
 
     /// Says in this broker's log what is wrong with the other side.
     fn note_refusal(&self, hello: &Hello, refusal: &Refusal) {
-        let node = hello.from.node;
+        let (node, own) = (hello.from.node, self.registry.own());
+        if hello.channel == Channel::Probe && own.cluster.is_none() && own.voters.is_empty() {
+            // This broker is asking to join, and its address is being checked.
+            return;
+        }
         let text = match refusal {
             Refusal::Mismatch(Mismatch::Released) => AdminError::released(BrokerId(node)).message,
             Refusal::Mismatch(mismatch) => {
                 self.registry.note_copy(node, *mismatch);
-                mismatch.describe(&self.registry.own(), &hello.from)
+                mismatch.describe(&own, &hello.from)
             }
             Refusal::Impostor => format!(
                 "a process that says it is node {node} is not the one that answers at node \

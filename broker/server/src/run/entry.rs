@@ -10,8 +10,8 @@ use synod_log::identity::{DirectoryId, Membership};
 use synod_log::os::OsStorage;
 
 use super::ServeError;
-use super::addresses::{local_address, retry};
-use super::listeners::{Listeners, peer_address};
+use super::addresses::{PeerAddresses, local_address, retry};
+use super::listeners::Listeners;
 use crate::enrolment::{enrol, id_of, roster_of};
 use crate::http::{Health, HttpServer, Readiness};
 use crate::metrics::Metrics;
@@ -19,7 +19,7 @@ use crate::peers::{FormationError, Own, Peers};
 use crate::random::random_id;
 use crate::random::random_topic_id;
 use crate::security::Security;
-use synod_node::config::{Cluster, Config, Seed};
+use synod_node::config::{Cluster, Config, HostPort, Seed};
 use synod_node::messages::Incarnation;
 
 /// A broker that holds its directory and its sockets, and answers other brokers and supervisors.
@@ -70,7 +70,11 @@ impl Entry {
             setting: "http_listen",
             source,
         })?;
-        let listeners = Listeners::bind(&config, security.listeners, security.kv, &health).await?;
+        let others = other_brokers(&config, used.as_ref())?;
+        let peer = PeerAddresses::choose(&config, &others, &health).await;
+        let listeners =
+            Listeners::bind(&config, security.listeners, security.kv, &peer.listen, &health)
+                .await?;
         let claimed = used.map_or_else(claim, Ok)?;
         check_membership(&claimed, &config)?;
         let incarnation =
@@ -83,7 +87,7 @@ impl Entry {
             cluster: founders(&config).cloned(),
             membership: None,
             security: security.peers,
-            address: peer_address(&config, listeners.peer_address),
+            address: peer.advertised(listeners.peer_address),
         };
         let peers = meet_peers(own.clone(), &claimed, &listeners, &metrics)?;
         Ok(Entry { config, metrics, health, listeners, http, peers, own, claimed })
@@ -101,10 +105,11 @@ impl Entry {
     /// The other brokers and this one do not fit together.
     pub(super) async fn join_cluster(&mut self) -> Result<(), ServeError> {
         if self.claimed.membership().is_none() && !self.claimed.is_alone() {
-            match (self.config.join.clone(), founders(&self.config).cloned()) {
-                (Some(seed), _) => self.apply(&[seed], false).await?,
-                (None, Some(list)) => self.form(&list).await?,
-                (None, None) => {}
+            let seeds: Vec<Seed> = self.config.seeds().cloned().collect();
+            if !seeds.is_empty() {
+                self.apply(&seeds, false).await?;
+            } else if let Some(list) = founders(&self.config).cloned() {
+                self.form(&list).await?;
             }
         }
         Arc::make_mut(&mut self.config).node_id = self.claimed.node_id();
@@ -169,6 +174,19 @@ fn meet_peers(
     }
     peers.listen(tokio::net::TcpListener::from_std(listeners.peer.try_clone()?)?);
     Ok(peers)
+}
+
+/// The peer addresses of the cluster's other brokers, as far as settings and directory know them.
+fn other_brokers(config: &Config, used: Option<&ClaimedDir>) -> Result<Vec<HostPort>, ServeError> {
+    let listed = founders(config).into_iter().flat_map(Cluster::voters);
+    let listed = listed.filter(|it| it.node_id != config.node_id).map(|it| it.address.clone());
+    let configured = config.seeds().map(|it| it.address.clone()).chain(listed);
+    let roster = used.map(roster_of).transpose()?.flatten();
+    let Some((roster, own)) = roster.zip(used.map(id_of)) else { return Ok(configured.collect()) };
+    let members = roster.members.iter().filter(|it| it.id != own);
+    let members = members.filter_map(|it| it.address.parse().ok());
+    // The last broker of a cluster must not wait for the names of those that were removed.
+    Ok(configured.chain(members).filter(|_| roster.members.len() > 1).collect())
 }
 
 /// The list of the founders, if there are several.

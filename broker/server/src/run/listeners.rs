@@ -1,7 +1,7 @@
 //! The sockets that a broker listens on, and what others are told of them.
 
 use std::io;
-use std::net::{SocketAddr, TcpListener, UdpSocket};
+use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 
 use futures_util::future::OptionFuture;
@@ -9,7 +9,6 @@ use futures_util::future::OptionFuture;
 use super::ServeError;
 use super::addresses::local_address;
 use crate::http::Health;
-use crate::net::plain;
 use crate::peers::Peers;
 use crate::security;
 use synod_node::config::{Config, HostPort, ListenerConfig};
@@ -46,10 +45,10 @@ impl Listeners {
         config: &Config,
         listeners: Vec<Arc<security::Listener>>,
         kv: Option<Arc<security::Listener>>,
+        peer_listen: &HostPort,
         health: &Health,
     ) -> Result<Listeners, ServeError> {
         let setting = if config.listeners.is_empty() { "listen" } else { "listeners" };
-        let peer_listen = local_address(&config.peer_listen, "peer_listen", health).await;
         let bound = async |listener: Arc<security::Listener>, setting| {
             let address = local_address(&listener.config.address, setting, health).await;
             let (socket, address) = bind(&address, setting)?;
@@ -60,7 +59,7 @@ impl Listeners {
             kafka.push(bound(listener, setting).await?);
         }
         let kv = OptionFuture::from(kv.map(|it| bound(it, "kv_listen"))).await.transpose()?;
-        let (peer, peer_address) = bind(&peer_listen, "peer_listen")?;
+        let (peer, peer_address) = bind(peer_listen, "peer_listen")?;
         Ok(Listeners { kafka, kv, peer, peer_address })
     }
 }
@@ -80,6 +79,15 @@ fn bind(
 
 /// Where the broker says that it can be reached.
 pub(super) fn endpoints(peers: &Peers, listeners: &Listeners, http: SocketAddr) -> Vec<Endpoint> {
+    let is_local =
+        |it: &Bound| it.address.ip().is_loopback() && it.listener.config.advertise.is_none();
+    let has_remote_peers = peers.roster().members.len() > 1 && !peers.address().is_loopback();
+    if has_remote_peers && listeners.kafka.iter().all(is_local) {
+        tracing::warn!(
+            "this broker listens for clients only on loopback, so clients on other machines \
+             cannot use the partitions that it leads; set --listen, for example to 0.0.0.0:9092"
+        );
+    }
     let kafka = listeners.kafka.iter().map(|bound| {
         let ListenerConfig { name, advertise, .. } = &bound.listener.config;
         Endpoint {
@@ -117,22 +125,4 @@ fn kafka_host(peers: &Peers, advertise: Option<&HostPort>, bound: SocketAddr) ->
         None if bound.ip().is_unspecified() => Some(peers.address().host().to_owned()),
         None => Some(bound.ip().to_canonical().to_string()),
     }
-}
-
-/// Where other brokers are to reach this one. One that listens everywhere and is told nothing takes
-/// the address from which it reaches its seed, or else the host that it gives to clients.
-pub(super) fn peer_address(config: &Config, bound: SocketAddr) -> HostPort {
-    let routed = || {
-        let (seed, socket) =
-            (&config.join.as_ref()?.address, UdpSocket::bind((bound.ip(), 0)).ok()?);
-        // That only asks the routing table.
-        socket.connect((seed.host(), seed.port())).ok()?;
-        Some(HostPort::from(plain(socket.local_addr().ok()?)))
-    };
-    let told = config.peer_advertise.clone().or_else(|| Some(config.own_voter()?.address.clone()));
-    told.unwrap_or_else(|| {
-        let guessed =
-            config.peer_listen.is_unspecified().then(|| routed().or(config.advertise.clone()));
-        guessed.flatten().as_ref().unwrap_or(&config.peer_listen).with_port(bound.port())
-    })
 }
