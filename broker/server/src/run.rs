@@ -186,7 +186,9 @@ fn serve_peers(
     let shards = shards.iter().map(ShardThread::peers).collect();
     let (lags, reported) = Inbound::lags();
     let (calls, called) = Inbound::calls();
-    peers.serve(Inbound { shards, control, lags, calls, controller: broker.controller().clone() });
+    let (controller, join_needs_mtls) =
+        (broker.controller().clone(), broker.config().join_needs_mtls());
+    peers.serve(Inbound { shards, control, lags, calls, controller, join_needs_mtls });
     tokio::spawn(calls::serve(broker.clone(), called));
     tokio::spawn(markers::send(broker.clone(), ended));
     LagMonitor::start(broker.clone(), links, reported)

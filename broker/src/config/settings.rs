@@ -378,6 +378,10 @@ pub(super) static SETTINGS: &[Setting] = &[
     ),
     setting!(peers.key, "The private key of peers.certificate. Unset: in its file."),
     setting!(peers.authority, "Who signs the certificates of brokers. Unset: tls.authority."),
+    setting!(
+        peers.allow_unauthenticated_join,
+        "Whether a broker that authenticates clients admits new brokers without mTLS."
+    ),
     setting!(http.tls, "Whether the HTTP port speaks TLS, with tls.certificate."),
     setting!(http.token_file, "Bearer tokens, one in a line; all but /healthz asks for one."),
     setting!(audit.file, "Where the audit log is appended. Unset: stderr."),

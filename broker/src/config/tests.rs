@@ -274,6 +274,22 @@ fn join_takes_several_addresses() {
 }
 
 #[test]
+fn joining_needs_mtls_wherever_clients_are_authenticated() {
+    let ssl = "tls = { certificate = 'c', authority = 'a' }\nlisteners = 'SSL://a:1'";
+    for (settings, is_needed) in [
+        ("", false),
+        (ssl, false),
+        (&format!("{ssl}\nlistener.ssl.tls.client_auth = 'requested'"), true),
+        ("acl.enabled = true", true),
+        ("listeners = 'PLAINTEXT://a:1,SASL_PLAINTEXT://a:2'", true),
+        ("kv_listen = 'a:1'\nkv.protocol = 'SASL_PLAINTEXT'", true),
+        ("acl.enabled = true\npeers.allow_unauthenticated_join = true", false),
+    ] {
+        assert_eq!(loaded(&file(settings)).config.join_needs_mtls(), is_needed, "{settings}");
+    }
+}
+
+#[test]
 fn bad_voters_are_refused() {
     for value in [
         "a:1",

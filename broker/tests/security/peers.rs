@@ -6,6 +6,7 @@ use std::net::{TcpListener, TcpStream};
 use synod_broker::demo::brokers::{Brokers, Setup};
 
 use super::site::{Site, until};
+use crate::support::broker::Broker;
 
 #[tokio::test]
 async fn a_broker_is_who_its_certificate_says() {
@@ -41,6 +42,33 @@ async fn a_broker_is_who_its_certificate_says() {
     misled.links().lead_to(2, broker.peer().parse().unwrap());
     misled.start(1).unwrap();
     until("the refusal", async || misled.log_tail(1).contains("not valid for name")).await;
+}
+
+#[test]
+fn a_broker_that_authenticates_clients_admits_brokers_only_by_mtls_or_a_setting() {
+    let site = Site::new();
+    let secured = "listeners=SASL_PLAINTEXT://127.0.0.1:0 acl.enabled=true";
+    let join = |name: &str, args: &[String]| {
+        Broker::start_in_with(
+            &site.path(name),
+            &args.iter().map(String::as_str).collect::<Vec<_>>(),
+        )
+    };
+    let first = site.start(&format!("{secured} peers.tls=accept"));
+    site.run(&format!(
+        "synod serve --join {} --data-dir plain --{{,peer-,http-}}listen=127.0.0.1:0 &> log &
+         trap 'kill $!' EXIT
+         timeout 60 sh -c 'until grep -q -e mTLS -e admitted log; do sleep 0.05; done'
+         grep 'admits new brokers only by mTLS.*peers.allow_unauthenticated_join' log",
+        first.peer()
+    ));
+    assert!(first.stderr().contains("asked to join without mTLS"), "{}", first.stderr());
+    join("second", &site.args("2", &format!("peers.tls=dial node_id=2 join=1@{}", first.peer())));
+
+    let site = Site::new();
+    let first = site.start(&format!("{secured} peers.allow_unauthenticated_join=true"));
+    assert!(first.stderr().contains("bypass authentication and ACLs"), "{}", first.stderr());
+    join("allowed", &[format!("--join={}", first.peer())]);
 }
 
 fn is_answered(mut stream: impl Read + Write, hello: &[u8]) -> bool {

@@ -184,7 +184,13 @@ impl Default for Config {
             sasl: SaslConfig::default(),
             oauth: OAuthConfig::default(),
             acl: AclConfig::default(),
-            peers: PeersConfig { tls: PeerTls::Off, certificate: None, key: None, authority: None },
+            peers: PeersConfig {
+                tls: PeerTls::Off,
+                certificate: None,
+                key: None,
+                authority: None,
+                allow_unauthenticated_join: false,
+            },
             http: HttpConfig::default(),
             audit: AuditConfig { file: None, level: LogLevel::Info, format: None },
             logging: Logging { level: LogLevel::Info, format: LogFormat::Text },
@@ -242,6 +248,17 @@ impl Config {
         }
         let authority = own.authority.or(tls.authority);
         TlsConfig { authority, client_auth: ClientAuth::Required, ..tls }
+    }
+
+    /// Whether a new broker has to authenticate by mTLS. A broker can read and change everything,
+    /// so this holds wherever clients are authenticated or authorized.
+    pub fn join_needs_mtls(&self) -> bool {
+        let authenticates = |it: ListenerConfig| {
+            it.protocol.has_sasl()
+                || it.protocol.has_tls() && it.tls.client_auth != ClientAuth::None
+        };
+        let mut listeners = self.client_listeners().into_iter().chain(self.kv_listener());
+        !self.peers.allow_unauthenticated_join && (self.acl.enabled || listeners.any(authenticates))
     }
 
     /// All brokers that the setting `join` names.

@@ -76,6 +76,8 @@ pub struct PeersConfig {
     pub certificate: Option<PathBuf>,
     pub key: Option<PathBuf>,
     pub authority: Option<PathBuf>,
+    /// Whether a broker that authenticates clients admits new brokers without mTLS.
+    pub allow_unauthenticated_join: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -24,6 +24,13 @@ use crate::limits::DIAL_BACK_TIMEOUT;
 #[derive(Serialize, Deserialize)]
 struct Admission(Result<([u8; 16], String), String>);
 
+impl Admission {
+    fn encode(&self) -> io::Result<Bytes> {
+        encode_head(Kind::Admission, true, 0, |head| postcard::to_extend(self, head))
+            .map_err(io::Error::other)
+    }
+}
+
 /// Asks one broker, once.
 ///
 /// # Errors
@@ -74,9 +81,21 @@ pub(super) async fn answer(
         };
         Ok((cluster, controller.admit(request).await.map_err(|it| it.message)?.encode()))
     };
-    let admission = Admission(outcome.await);
-    encode_head(Kind::Admission, true, 0, |head| postcard::to_extend(&admission, head))
-        .map_err(io::Error::other)
+    Admission(outcome.await).encode()
+}
+
+/// The response to a broker that asks without a certificate where one is needed.
+pub(super) fn reject_unauthenticated(registry: &PeerRegistry, remote: IpAddr) -> io::Result<Bytes> {
+    let remedy = "set peers.tls = require on all brokers, or, if only trusted hosts can reach the \
+                  peer port, peers.allow_unauthenticated_join = true on the running ones";
+    if registry.log_limiter.is_due(&format!("join from {remote}"), "") {
+        tracing::warn!(
+            %remote,
+            "rejected a broker that asked to join without mTLS; to admit it, {remedy}"
+        );
+    }
+    let reason = "it authenticates clients, and so admits new brokers only by mTLS";
+    Admission(Err(format!("{reason}; {remedy}"))).encode()
 }
 
 /// Checks that both brokers can connect to each other, before the new one takes an id for ever.

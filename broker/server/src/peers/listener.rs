@@ -43,6 +43,8 @@ pub(crate) struct Inbound {
     pub(crate) calls: mpsc::Sender<Received>,
     /// Whoever admits brokers.
     pub(crate) controller: ControllerHandle,
+    /// Whether brokers that are not members have to authenticate by mTLS.
+    pub(crate) join_needs_mtls: bool,
 }
 
 /// A control message, who sent it, and the room that it takes until it is handled.
@@ -155,14 +157,24 @@ impl Door {
         if let Some(certificate) = socket.certificate() {
             PeerSecurity::check_node(certificate, hello.from.node).map_err(untrusted)?;
         }
+        let inbound = self.inbound.get();
+        let is_untrusted =
+            socket.certificate().is_none() && inbound.is_some_and(|it| it.join_needs_mtls);
         if let Channel::Join { .. } = hello.channel {
-            let controller = self.inbound.get().map(|inbound| &inbound.controller);
-            socket
-                .send(&admission::answer(&self.registry, (&hello, remote), controller).await?)
-                .await?;
+            let response = if is_untrusted {
+                admission::reject_unauthenticated(&self.registry, remote)
+            } else {
+                admission::answer(
+                    &self.registry,
+                    (&hello, remote),
+                    inbound.map(|it| &it.controller),
+                )
+                .await
+            };
+            socket.send(&response?).await?;
             return Ok(None);
         }
-        let outcome = self.judge(&hello).await;
+        let outcome = self.judge(&hello, socket.certificate().is_some()).await;
         if let Err(refusal) = &outcome {
             self.note_refusal(&hello, refusal);
         }
@@ -173,7 +185,7 @@ impl Door {
         })
     }
 
-    async fn judge(&self, hello: &Hello) -> Result<Session, Refusal> {
+    async fn judge(&self, hello: &Hello, is_authenticated: bool) -> Result<Session, Refusal> {
         let own = self.registry.own();
         own.fits(&hello.from, None).map_err(Refusal::Mismatch)?;
         if self.registry.contacts.roster().released.contains(&BrokerId(hello.from.node)) {
@@ -194,6 +206,12 @@ impl Door {
         }
         if !self.registry.is_formed() {
             return Err(Refusal::Forming);
+        }
+        // A broker may have joined unnoticed. That claim needs the same proof as a join itself.
+        let is_member = self.registry.contacts.roster().member(BrokerId(hello.from.node)).is_some();
+        if !is_member && !is_authenticated && self.inbound.get().is_none_or(|it| it.join_needs_mtls)
+        {
+            return Err(Refusal::Unverified);
         }
         self.registry.verify(&hello.from).await?;
         self.registry.learn(hello.from.known.iter().copied());

@@ -55,6 +55,10 @@ fn own(node: u32, start: u64, addresses: &[SocketAddr]) -> Own {
 }
 
 fn side(listener: TcpListener, own: Own) -> Side {
+    side_with(listener, own, false)
+}
+
+fn side_with(listener: TcpListener, own: Own, join_needs_mtls: bool) -> Side {
     let metrics = Arc::new(Metrics::new());
     let peers = Peers::new(own, metrics.clone());
     peers.listen(listener);
@@ -66,6 +70,7 @@ fn side(listener: TcpListener, own: Own) -> Side {
         lags: Inbound::lags().0,
         calls: Inbound::calls().0,
         controller: crate::controller_handle::ControllerHandle::new(1).0,
+        join_needs_mtls,
     });
     Side { peers, control, _shards: shards, metrics }
 }
@@ -157,6 +162,23 @@ async fn a_link_comes_back_after_the_peers_restart() {
     assert_eq!(link.connections.value(), 2);
     links.send(NodeId(2), request(2));
     assert_eq!(receive(&mut b).await, (NodeId(1), request(2)));
+}
+
+#[tokio::test]
+async fn a_secured_broker_takes_unauthenticated_connections_only_from_members() {
+    for join_needs_mtls in [false, true] {
+        let [(a, first), (b, second), (c, third)] = [bind().await, bind().await, bind().await];
+        let _first = side_with(a, own(1, 1, &[first, second]), join_needs_mtls);
+        let member = side(b, own(2, 1, &[first, second]));
+        let unknown = side(c, Own { address: third.into(), ..own(3, 1, &[first, second, third]) });
+        unknown.peers.set_roster(&Arc::new(unknown.peers.roster().next()));
+        for (side, is_taken) in [(member, true), (unknown, !join_needs_mtls)] {
+            let registry = &side.peers.registry;
+            let hello = registry.hello(1, Channel::Control);
+            let dialed = dial::dial(&first.into(), &hello, &registry.security).await;
+            assert_eq!(dialed.is_ok(), is_taken, "{dialed:?}");
+        }
+    }
 }
 
 /// A second process as node 1, which the first one's address does not lead to.

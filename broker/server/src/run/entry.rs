@@ -19,7 +19,7 @@ use crate::peers::{FormationError, Own, Peers};
 use crate::random::random_id;
 use crate::random::random_topic_id;
 use crate::security::Security;
-use synod_node::config::{Cluster, Config, HostPort, Seed};
+use synod_node::config::{Cluster, Config, HostPort, PeerTls, Seed};
 use synod_node::messages::Incarnation;
 
 /// A broker that holds its directory and its sockets, and answers other brokers and supervisors.
@@ -46,6 +46,12 @@ impl Entry {
         if config.voter_count() == 2 {
             tracing::warn!(
                 "a cluster of 2 brokers stops while either is away; 3 survive one's loss"
+            );
+        }
+        if config.peers.allow_unauthenticated_join && config.peers.tls != PeerTls::Require {
+            tracing::warn!(
+                "peers.allow_unauthenticated_join is set: any host that reaches the peer port can \
+                 join as a broker and bypass authentication and ACLs"
             );
         }
         let metrics = Arc::new(Metrics::new());
