@@ -77,6 +77,22 @@ pub struct Appended {
     pub log_start_offset: u64,
 }
 
+/// What is to be done with a batch that is not rejected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Verdict {
+    Append,
+    /// The log has it already.
+    Repeated(Stored),
+}
+
+/// The place of a batch in the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Stored {
+    pub(super) base_offset: u64,
+    pub(super) end: u64,
+    pub(super) log_append_time: Option<i64>,
+}
+
 /// Why a batch was not appended, or why that is not known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AppendError {

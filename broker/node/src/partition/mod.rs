@@ -26,6 +26,7 @@ mod payload;
 mod produce;
 mod producer_snapshots;
 mod readers;
+mod sequences;
 mod status;
 mod storing;
 #[cfg(test)]
@@ -65,7 +66,6 @@ pub use open::{Copies, OpenError, Past, recover};
 use payload::InTransit;
 pub use status::ReplicaStatus;
 use storing::Mark;
-use transactions::Verdict;
 pub use transactions::Verified;
 pub use trouble::{Trouble, Troubles};
 pub use upkeep::{first_batch_base, log_config, replica_config};

@@ -8,8 +8,9 @@ use synod_log::producers::{ProducerBatch, ProducerCheck};
 use synod_paxos::{Ballot, Proposal, ProposeError};
 
 use super::answers::Waiting;
+use super::append::{Stored, Verdict};
 use super::{
-    Acks, AppendError, Appended, Effects, Partition, PartitionError, Produced, Verdict, payload,
+    Acks, AppendError, AppendItem, Appended, Effects, Partition, PartitionError, Produced, payload,
 };
 use crate::limits::REPLICA_MESSAGE_SIZE;
 use crate::metadata::named;
@@ -64,8 +65,8 @@ impl Partition {
             && matches!(check, ProducerCheck::Append)
     }
 
-    /// Writes a batch to the log, to be proposed with all in `written`, unless it is refused or was
-    /// appended before.
+    /// Writes a batch to the log, to be proposed with all in `written`, unless it is rejected or
+    /// was appended before.
     fn append_one(
         &mut self,
         produced: Produced,
@@ -73,72 +74,55 @@ impl Partition {
         written: &mut Vec<Batch>,
     ) -> Result<(), PartitionError> {
         let Produced { item, acks, slot } = produced;
-        if let Err(refusal) = self.check_leads(acks) {
-            slot.fill(Err(refusal));
-            return Ok(());
-        }
-        let mut batch = item.batch;
-        let log_start_offset = self.log.start();
-        let appended = |base_offset, log_append_time| Appended {
-            base_offset,
-            log_append_time,
-            log_start_offset,
+        let outcome = match self.admit(&item, acks) {
+            Ok(Verdict::Append) => self.write_item(item, now_ms, written)?,
+            Ok(Verdict::Repeated(stored)) => Ok(stored),
+            Err(error) => Err(error),
         };
-        match self.log.producers().check(&ProducerBatch::from(batch.header())) {
-            ProducerCheck::Append => {}
-            ProducerCheck::Duplicate(original) => {
-                let end = original.base_offset + u64::from(original.last_offset_delta) + 1;
-                // Kafka tells the batch's own time of a repeat, whatever the topic's setting.
-                let appended = appended(original.base_offset, Some(original.timestamp));
+        match outcome {
+            Ok(Stored { base_offset, end, log_append_time }) => {
+                let log_start_offset = self.log.start();
+                let appended = Appended { base_offset, log_append_time, log_start_offset };
                 self.answers.wait(Waiting { end, slot, appended }, acks);
-                return Ok(());
             }
-            // Kafka answers a repeat that is too old to be remembered as out of order, too.
-            ProducerCheck::OldDuplicate | ProducerCheck::OutOfOrder { .. } => {
-                slot.fill(Err(AppendError::OutOfOrderSequence));
-                return Ok(());
-            }
-            ProducerCheck::OldEpoch { .. } => {
-                slot.fill(Err(AppendError::InvalidProducerEpoch));
-                return Ok(());
-            }
+            Err(error) => slot.fill(Err(error)),
         }
-        if !batch.header().is_control()
-            && let Err(refusal) = self.pass_fence(item.claim.as_deref())
-        {
-            slot.fill(Err(refusal));
-            return Ok(());
+        Ok(())
+    }
+
+    /// Runs all checks that come before the append.
+    fn admit(&mut self, item: &AppendItem, acks: Acks) -> Result<Verdict, AppendError> {
+        self.check_leads(acks)?;
+        let header = item.batch.header();
+        if let repeated @ Verdict::Repeated(_) = self.check_sequence(header)? {
+            return Ok(repeated);
         }
-        if batch.header().is_transactional() {
-            match self.judge(&batch, item.verified) {
-                Verdict::Append => {}
-                Verdict::Repeated(end) => {
-                    self.answers.wait(Waiting { end, slot, appended: appended(end, None) }, acks);
-                    return Ok(());
-                }
-                Verdict::Refuse(refusal) => {
-                    slot.fill(Err(refusal));
-                    return Ok(());
-                }
-            }
+        if !header.is_control() {
+            self.pass_fence(item.claim.as_deref())?;
         }
+        match header.is_transactional() {
+            true => self.judge(&item.batch, item.verified),
+            false => Ok(Verdict::Append),
+        }
+    }
+
+    fn write_item(
+        &mut self,
+        item: AppendItem,
+        now_ms: i64,
+        written: &mut Vec<Batch>,
+    ) -> Result<Result<Stored, AppendError>, PartitionError> {
+        let (mut batch, log_append_time) = (item.batch, item.log_append_time.then_some(now_ms));
         if item.log_append_time {
             batch.set_log_append_time(now_ms);
         }
         let header = *batch.header();
-        match self.write_ahead(batch, written)? {
-            Ok((base_offset, end)) => {
-                self.view.metrics().received_size.add(header.size() as u64);
-                self.view
-                    .metrics()
-                    .received_records
-                    .add(header.record_count().unsigned_abs().into());
-                let appended = appended(base_offset, item.log_append_time.then_some(now_ms));
-                self.answers.wait(Waiting { end, slot, appended }, acks);
-            }
-            Err(refusal) => slot.fill(Err(refusal)),
-        }
-        Ok(())
+        Ok(self.write_ahead(batch, written)?.map(|(base_offset, end)| {
+            let metrics = self.view.metrics();
+            metrics.received_size.add(header.size() as u64);
+            metrics.received_records.add(header.record_count().unsigned_abs().into());
+            Stored { base_offset, end, log_append_time }
+        }))
     }
 
     /// Refuses what needs a leader, and what needs more followers than keep up. A follower must not

@@ -1,8 +1,9 @@
 //! Transactions in a partition: which batches may begin one, and which markers are news.
 
-use synod_log::batch::{Batch, Marker};
+use synod_log::batch::{Batch, BatchHeader, Marker};
 
-use super::{AppendError, Partition};
+use super::append::{Stored, Verdict};
+use super::{AppendError, Partition, PartitionView};
 use crate::planted::{PlantedBug, is_planted};
 
 /// The coordinator said that a transaction is open and may write to a partition, after this moment
@@ -17,37 +18,53 @@ pub struct Verified {
     pub has_own_epoch: bool,
 }
 
-/// What is to be done with a batch of a transaction.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Verdict {
-    Append,
-    /// It is a marker that the log has, before this offset. It may come when the next transaction
-    /// has begun, and must not end that one.
-    Repeated(u64),
-    Refuse(AppendError),
+impl PartitionView {
+    /// Prepares to ask the coordinator about a transactional batch. `None` if that is not needed,
+    /// because its transaction is already open in this partition.
+    ///
+    /// # Errors
+    /// This replica is not the leader.
+    pub fn verification(
+        &self,
+        header: &BatchHeader,
+        has_own_epoch: bool,
+    ) -> Result<Option<Verified>, AppendError> {
+        // The last transaction may still be open here when the next one begins with its own epoch.
+        let begins = has_own_epoch && header.base_sequence() == 0;
+        let open = header.producer_id().and_then(|id| self.log().open_transaction(id));
+        if !begins && open.is_some() {
+            return Ok(None);
+        }
+        let round = self.leading_round().ok_or(AppendError::NotLeader)?;
+        Ok(Some(Verified { round, end: self.log_end(), has_own_epoch }))
+    }
 }
 
 impl Partition {
     /// Judges a batch of a transaction. Its first one is taken only if the coordinator knows of it:
     /// else its marker would never come.
-    pub(super) fn judge(&self, batch: &Batch, verified: Option<Verified>) -> Verdict {
+    pub(super) fn judge(
+        &self,
+        batch: &Batch,
+        verified: Option<Verified>,
+    ) -> Result<Verdict, AppendError> {
         let header = batch.header();
-        let Some(producer_id) = header.producer_id() else {
-            return Verdict::Refuse(AppendError::NoTransaction);
-        };
+        let producer_id = header.producer_id().ok_or(AppendError::NoTransaction)?;
         let (log, transactions) = (&self.log, self.log.transactions());
         let last = transactions.last_marker(producer_id);
         if let Some(Marker { number, .. }) = Marker::parse(header, batch.body()) {
             let is_news = number == 0
                 || last.is_none_or(|last| number > last.number)
                 || is_planted(PlantedBug::LateMarkerObeyed);
-            return if is_news { Verdict::Append } else { Verdict::Repeated(log.end()) };
+            // A repeated marker may come when the next transaction has begun, and must not end it.
+            let stored = Stored { base_offset: log.end(), end: log.end(), log_append_time: None };
+            return Ok(if is_news { Verdict::Append } else { Verdict::Repeated(stored) });
         }
         let epoch = log.producers().state(producer_id).map(|it| it.producer_epoch);
         let is_open = transactions.first_offset(producer_id).is_some()
             && epoch == Some(header.producer_epoch());
         if !is_open && verified.is_some_and(|it| it.has_own_epoch) && header.base_sequence() != 0 {
-            return Verdict::Refuse(AppendError::OutOfOrderSequence);
+            return Err(AppendError::OutOfOrderSequence);
         }
         let may_begin = verified.is_some_and(|seen| {
             let round = self.view.leading_round();
@@ -56,6 +73,6 @@ impl Partition {
             round == Some(seen.round) && holds
         });
         let may_write = is_open || may_begin || is_planted(PlantedBug::UnverifiedBatchTaken);
-        if may_write { Verdict::Append } else { Verdict::Refuse(AppendError::NoTransaction) }
+        if may_write { Ok(Verdict::Append) } else { Err(AppendError::NoTransaction) }
     }
 }

@@ -11,7 +11,7 @@ use synod_wire::messages::add_partitions_to_txn::{
 use synod_wire::{ErrorCode, Str};
 
 use super::coordinator::{ask_service, partition_key};
-use super::error_codes::of_transaction_error;
+use super::error_codes::{of_append_error, of_transaction_error};
 use super::succession::taken_over;
 use crate::context::Context;
 use synod_node::groups::TopicPartition;
@@ -71,13 +71,10 @@ pub(super) async fn verified(
         id.filter(|id| !id.is_empty()).ok_or(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED)?;
     let producer_id = header.producer_id().ok_or(ErrorCode::INVALID_RECORD)?;
     let has_own_epoch = version >= ADDS_FROM;
-    // The last transaction may still be open here when the next one begins with its own epoch.
-    let begins = has_own_epoch && header.base_sequence() == 0;
-    if !begins && view.log().open_transaction(producer_id).is_some() {
+    let needed = view.verification(header, has_own_epoch);
+    let Some(verified) = needed.map_err(|error| of_append_error(error, version))? else {
         return Ok(None);
-    }
-    let round = view.leading_round().ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
-    let verified = Verified { round, end: view.log_end(), has_own_epoch };
+    };
     let who = Producer { id: producer_id, epoch: header.producer_epoch() };
     let answer = ask_wherever(context, id, who, partition, !has_own_epoch).await;
     answer.map_err(|code| match code {

@@ -366,12 +366,12 @@ impl World {
             return Doing::Writing;
         };
         let has_own_epoch = writer.has_own_epochs;
-        let begins = has_own_epoch && writer.sequences[partition as usize] == 0;
-        if !begins && view.log().open_transaction(who.id).is_some() {
-            return self.send_batch(index, None);
-        }
-        let Some(round) = view.leading_round() else { return Doing::Writing };
-        let verified = Verified { round, end: view.log_end(), has_own_epoch };
+        let Some(item) = self.next_batch(index, None) else { return Doing::Out };
+        let verified = match view.verification(item.batch.header(), has_own_epoch) {
+            Ok(Some(verified)) => verified,
+            Ok(None) => return self.send_batch(index, None),
+            Err(_) => return Doing::Writing,
+        };
         let partitions = [data_partition(partition)].into();
         let asked = self.ask_for_transaction(index, |id, reply| match has_own_epoch {
             true => TransactionRequest::Add(id, who, partitions, 0, reply),
