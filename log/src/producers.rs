@@ -435,7 +435,7 @@ fn sequence_after(sequence: i32, delta: u32) -> i32 {
 }
 
 /// Whether `sequence` lies in the half of the number circle that ends just before `next`.
-fn lies_behind(sequence: i32, next: i32) -> bool {
+pub fn lies_behind(sequence: i32, next: i32) -> bool {
     const COUNT: i64 = 1 << 31;
     let distance = (i64::from(next) - i64::from(sequence)).rem_euclid(COUNT);
     (1..=COUNT / 2).contains(&distance)

@@ -32,6 +32,13 @@ pub const IN_SYNC_LAG_TICKS: u32 = 100;
 /// Ticks for which whoever waits for new partitions waits for the leader that was appointed here.
 pub const TAKE_OVER_TICKS: u32 = 20;
 
+/// Producers whose rejected batches a partition remembers. Others may need one more retry.
+pub const REJECTED_PRODUCERS: usize = 1024;
+
+/// Milliseconds for which a leader waits for the retry of a rejected batch: librdkafka's default
+/// delivery timeout, which is longer than Java's.
+pub const REJECTION_MS: u64 = 300_000;
+
 /// Messages of one partition that wait for its disk; what comes beyond is lost, and repeated later.
 pub const HELD_MESSAGES: usize = 4096;
 

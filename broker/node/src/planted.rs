@@ -64,6 +64,10 @@ pub enum PlantedBug {
     FenceOfOldRound,
     /// A read of the lock counts in a later round. Left to the model check.
     LockReadInOldRound,
+    /// An unknown producer may begin at any sequence, even right after a rejection.
+    FirstBatchSkipped,
+    /// The batch behind a rejected one is out of order, and a new round times out all waiting ones.
+    OutOfOrderAfterRejection,
     /// A marker that comes again ends the next transaction.
     LateMarkerObeyed,
     /// A batch may begin a transaction that its coordinator does not know of.

@@ -5,6 +5,7 @@ mod quotas;
 mod rights;
 
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
 use synod_wire::{ApiKey, RequestHeader, Str};
@@ -53,6 +54,7 @@ struct Connection {
     /// Until then it is over a quota.
     muted_until: Mutex<Option<Instant>>,
     grants: Mutex<rights::Grants>,
+    had_unhosted_batch: AtomicBool,
 }
 
 impl Context {
@@ -75,6 +77,7 @@ impl Context {
             software: OnceLock::new(),
             muted_until: Mutex::default(),
             grants: Mutex::default(),
+            had_unhosted_batch: AtomicBool::default(),
         });
         Context { connection, api: ApiKey(-1), rights: &[], metered_as: None }
     }
@@ -110,6 +113,16 @@ impl Context {
     /// Tells this connection from others to this broker: later ones have greater numbers.
     pub(crate) fn number(&self) -> u64 {
         self.connection.number
+    }
+
+    /// Records that an idempotent batch was rejected because its partition is not hosted here.
+    pub(crate) fn note_unhosted_batch(&self) {
+        self.connection.had_unhosted_batch.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether that has ever happened on this connection.
+    pub(crate) fn had_unhosted_batch(&self) -> bool {
+        self.connection.had_unhosted_batch.load(Ordering::Relaxed)
     }
 
     /// Ends this client's connection.

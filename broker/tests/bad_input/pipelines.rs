@@ -136,3 +136,21 @@ fn a_client_that_never_reads_harms_nobody() {
     drop(greedy);
     watched.check_memory();
 }
+
+/// The first batch arrives before the broker knows the topic, and the second one afterwards.
+#[test]
+fn second_batch_does_not_overtake_a_first_one_for_an_unknown_topic() {
+    const UNKNOWN_TOPIC: i16 = 3;
+    const NOT_LEADER: i16 = 6;
+    let mut watched = Watched::start();
+    let mut connection = watched.connect();
+    let mut produce = |sequence| {
+        let batch = Batch::of(&["x"]).with_producer(9, 0, sequence);
+        let response = connection.call(9, &produce_request("new", 0, -1, batch.encode()));
+        let partition = &response.responses[0].partition_responses[0];
+        (partition.error_code, partition.base_offset)
+    };
+    assert_eq!(produce(0), (UNKNOWN_TOPIC, -1));
+    watched.create("new");
+    assert_eq!([1, 0, 1].map(produce), [(NOT_LEADER, -1), (0, 0), (0, 1)]);
+}

@@ -127,6 +127,28 @@ pub enum AppendError {
     Unknown,
 }
 
+impl AppendError {
+    /// The error for the producer's batches that are in flight behind the rejected one. `None` if
+    /// the producer gives the rejected batch up, so that there is nothing to wait for.
+    pub(super) fn for_later_batches(self) -> Option<AppendError> {
+        match self {
+            Self::NotHosted
+            | Self::NotLeader
+            | Self::NotReady
+            | Self::NotEnoughReplicas
+            | Self::NotEnoughReplicasAfterAppend
+            | Self::Busy
+            | Self::Shortage
+            | Self::Faulty
+            | Self::Unknown => Some(self),
+            Self::OutOfOrderSequence
+            | Self::InvalidProducerEpoch
+            | Self::NoTransaction
+            | Self::Fenced => None,
+        }
+    }
+}
+
 /// Collects the outcomes of a request and answers when the last one is there.
 #[derive(Debug)]
 pub struct PendingAppend {

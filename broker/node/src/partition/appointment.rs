@@ -4,6 +4,7 @@ use synod_paxos::{AppointError, Ballot, NodeId, ReplicaSet, Role};
 
 use super::{Effects, Partition, PartitionError, Resignation};
 use crate::limits::{CHECK_QUORUM_TICKS, TAKE_OVER_TICKS};
+use crate::metadata::controller::FIRST_ROUND;
 use crate::metadata::named;
 use crate::metadata::request::ResignReason;
 use crate::planted::{PlantedBug, is_planted};
@@ -118,6 +119,9 @@ impl Partition {
             return;
         }
         tracing::debug!(partition = %named(self.key), ?round, "leading");
+        if round > Some(FIRST_ROUND) {
+            self.view.note_missed_rejections();
+        }
         self.view.set_leading_round(round);
         self.in_sync.clear();
         if round.is_some() {

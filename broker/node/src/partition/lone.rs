@@ -99,11 +99,19 @@ impl Harness {
     }
 
     pub fn append(&mut self, batch: Batch, acks: Acks) -> mpsc::Receiver<Vec<AppendOutcome>> {
+        let item =
+            AppendItem { key: KEY, batch, log_append_time: false, verified: None, claim: None };
+        self.append_item(item, acks)
+    }
+
+    pub fn append_item(
+        &mut self,
+        item: AppendItem,
+        acks: Acks,
+    ) -> mpsc::Receiver<Vec<AppendOutcome>> {
         let (reply, answer) = Reply::channel();
         let reply = AppendReply::Outcomes(reply);
         let slot = PendingAppend::slots(1, reply, Arc::new(())).next().expect("one");
-        let item =
-            AppendItem { key: KEY, batch, log_append_time: false, verified: None, claim: None };
         let mut run = vec![Produced { item, acks, slot }];
         while !run.is_empty() {
             run = self.partition.append(run, 5, &mut self.effects).expect("log");

@@ -26,6 +26,7 @@ mod payload;
 mod produce;
 mod producer_snapshots;
 mod readers;
+mod rejections;
 mod sequences;
 mod status;
 mod storing;

@@ -74,6 +74,7 @@ impl Partition {
         written: &mut Vec<Batch>,
     ) -> Result<(), PartitionError> {
         let Produced { item, acks, slot } = produced;
+        let header = *item.batch.header();
         let outcome = match self.admit(&item, acks) {
             Ok(Verdict::Append) => self.write_item(item, now_ms, written)?,
             Ok(Verdict::Repeated(stored)) => Ok(stored),
@@ -85,7 +86,12 @@ impl Partition {
                 let appended = Appended { base_offset, log_append_time, log_start_offset };
                 self.answers.wait(Waiting { end, slot, appended }, acks);
             }
-            Err(error) => slot.fill(Err(error)),
+            Err(error) => {
+                if let Some(for_later) = error.for_later_batches() {
+                    self.view.note_rejection(&header, for_later);
+                }
+                slot.fill(Err(error));
+            }
         }
         Ok(())
     }
@@ -118,6 +124,7 @@ impl Partition {
         }
         let header = *batch.header();
         Ok(self.write_ahead(batch, written)?.map(|(base_offset, end)| {
+            self.view.rejections().handle_appended(&header);
             let metrics = self.view.metrics();
             metrics.received_size.add(header.size() as u64);
             metrics.received_records.add(header.record_count().unsigned_abs().into());

@@ -61,6 +61,9 @@ impl Partition {
         }
         // Ticks that a pause swallowed only make the log remember producers for longer.
         self.log.tick(self.ticks * TICK_MS);
+        let expiration = self.view.config().producer_expiration.as_millis();
+        let expiration_ms = u64::try_from(expiration).unwrap_or(u64::MAX);
+        self.view.rejections().expire(self.ticks * TICK_MS, expiration_ms);
         self.view.set_damaged_count(self.log.corrupt().len());
         if self.is_damaged_anew() && self.has_peers() {
             self.end(EndReason::Corrupt);

@@ -1,14 +1,17 @@
 //! What every thread may see of a partition: its decided log and where it stands.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use synod_log::LogView;
+use synod_log::batch::BatchHeader;
 use synod_log::key::PartitionKey;
 use synod_paxos::NodeId;
 
+use super::AppendError;
 use super::fence::Fence;
+use super::rejections::Rejections;
 use super::waiters::Waiters;
 use crate::metadata::TopicConfig;
 use crate::topic_metrics::TopicMetrics;
@@ -38,6 +41,8 @@ pub struct PartitionView {
     /// How many ranges of offsets cannot be read.
     damaged_count: AtomicU64,
     fence: ArcSwapOption<Fence>,
+    /// Connections also write here: they reject batches that never reach the shard.
+    rejections: Mutex<Rejections>,
     waiters: Arc<Waiters>,
 }
 
@@ -65,6 +70,7 @@ impl PartitionView {
             is_sound: AtomicBool::new(false),
             damaged_count: AtomicU64::new(0),
             fence: ArcSwapOption::empty(),
+            rejections: Mutex::default(),
             waiters: Arc::default(),
         }
     }
@@ -85,6 +91,21 @@ impl PartitionView {
 
     pub(super) fn set_fence(&self, fence: Fence) {
         self.fence.store(Some(Arc::new(fence)));
+    }
+
+    /// Records that a batch was rejected and will be retried. Until then its producer's later
+    /// batches get the same error.
+    pub fn note_rejection(&self, header: &BatchHeader, error: AppendError) {
+        self.rejections().handle_rejected(header, error, self.log_end());
+    }
+
+    /// Records that batches may have been rejected without [a note](Self::note_rejection).
+    pub fn note_missed_rejections(&self) {
+        self.rejections().handle_missed(self.log_end());
+    }
+
+    pub(super) fn rejections(&self) -> MutexGuard<'_, Rejections> {
+        self.rejections.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub fn log(&self) -> &LogView {

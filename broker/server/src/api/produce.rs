@@ -1,6 +1,7 @@
 //! Produce (0): checks batches and hands them to the shards of their partitions.
 
 mod fenced;
+mod rejected;
 mod transactional;
 mod validate;
 
@@ -9,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::FutureExt;
-use synod_log::batch::Batch;
+use synod_log::batch::{Batch, BatchHeader};
 use synod_wire::messages::produce::{
     BatchIndexAndErrorMessage, PartitionProduceData, PartitionProduceResponse, ProduceRequest,
     ProduceResponse, TopicProduceResponse,
@@ -29,6 +30,7 @@ use crate::budget::BudgetShare;
 use crate::context::Rights;
 use crate::fetch_sessions::TopicKey;
 use fenced::Claims;
+use rejected::note_rejection;
 use synod_node::metadata::is_internal;
 use synod_node::partition::{
     Acks, AppendItem, AppendOutcome, AppendReply, AppendRequest, PartitionView,
@@ -166,6 +168,7 @@ async fn prepare(
         let mut partitions = Vec::with_capacity(topic.partition_data.len());
         for (place, partition) in topic.partition_data.into_iter().enumerate() {
             let index = partition.index;
+            let header = partition.records.as_deref().and_then(|it| BatchHeader::parse(it).ok());
             let checked = match (acks, allowed) {
                 (_, Err(code)) => Err((code.into(), -1)),
                 (None, _) => Err((ErrorCode::INVALID_REQUIRED_ACKS.into(), -1)),
@@ -183,7 +186,13 @@ async fn prepare(
                     });
                     PartitionProduceResponse { index, ..Default::default() }
                 }
-                Err((refusal, log_start_offset)) => refused(index, refusal, log_start_offset),
+                Err((refusal, log_start_offset)) => {
+                    if let Some(header) = header {
+                        let view = allowed.and_then(|name| lookup.hosted(name, index)).ok();
+                        note_rejection(&call.context, view.as_deref(), &header, refusal.code);
+                    }
+                    refused(index, refusal, log_start_offset)
+                }
             });
         }
         response.responses.push(TopicProduceResponse {
@@ -207,6 +216,9 @@ async fn check(
         return Err((ErrorCode::INVALID_TOPIC_EXCEPTION.into(), -1));
     }
     taken_over(&call.context, &view, 0).await;
+    if call.context.had_unhosted_batch() {
+        view.note_missed_rejections();
+    }
     view.metrics().produce_requests.add(1);
     let checked = look_at(partition, &view, topic, call.header.api_version).await;
     let (batch, log_append_time) = checked.map_err(|refusal| {

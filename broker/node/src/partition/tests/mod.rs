@@ -3,6 +3,7 @@
 pub(crate) mod cluster;
 mod compaction;
 pub(crate) mod lone;
+mod producers;
 mod replication;
 pub(crate) mod schedules;
 

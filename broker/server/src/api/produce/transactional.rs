@@ -7,6 +7,7 @@ use synod_log::batch::BatchHeader;
 use synod_wire::messages::produce::{ProduceRequest, ProduceResponse};
 use synod_wire::{ErrorCode, Str};
 
+use super::rejected::note_rejection;
 use super::{Dispatch, Place, refused};
 use crate::api::Call;
 use crate::api::transactions::verified;
@@ -74,6 +75,11 @@ async fn verify(
 ) -> Result<Option<Verified>, ErrorCode> {
     let header: &BatchHeader = item.batch.header();
     let view = call.context.partitions().partition(TopicId::of(item.key), item.key.partition);
-    let view = view.ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
-    verified(&call.context, &view, id, (header, partition), call.header.api_version).await
+    let outcome = match &view {
+        Some(view) => {
+            verified(&call.context, view, id, (header, partition), call.header.api_version).await
+        }
+        None => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
+    };
+    outcome.inspect_err(|code| note_rejection(&call.context, view.as_deref(), header, *code))
 }

@@ -1,0 +1,128 @@
+//! Batches that were rejected with a retriable error, and whose producers will send them again.
+//!
+//! A producer has up to five batches in flight. If one is rejected, those behind it must neither be
+//! appended nor get a final error: librdkafka takes the success of a later batch as proof that the
+//! earlier ones were written, and after OUT_OF_ORDER_SEQUENCE_NUMBER it sends everything again under
+//! a new epoch, including batches that timed out but were written.
+//!
+//! The records are in memory only. Where one may be missing (under an earlier leader, for example),
+//! the leader rejects the batch once. Producers retry their oldest batch first, so a batch that
+//! returns with no lower sequence before it has no missing predecessor.
+
+use std::collections::BTreeMap;
+
+use synod_log::batch::BatchHeader;
+use synod_log::producers::lies_behind;
+
+use super::AppendError;
+use crate::limits::{REJECTED_PRODUCERS, REJECTION_MS};
+
+/// Why the log alone cannot tell whether an earlier batch of the producer is still to come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Doubt {
+    /// The batch does not continue the sequence, or the log has no sequence for its producer.
+    Jump,
+    /// The batch continues an aborted one, whose sequence numbers the producer may be reusing.
+    AfterAbort,
+}
+
+/// The rejected batches of one producer, by their base sequences.
+#[derive(Clone, Copy, Debug)]
+struct Rejected {
+    epoch: i16,
+    first: i32,
+    last: i32,
+    /// The error for the batches behind the first.
+    error: AppendError,
+    since_ms: u64,
+}
+
+/// The rejections of one partition on this broker.
+#[derive(Debug, Default)]
+pub(super) struct Rejections {
+    producers: BTreeMap<i64, Rejected>,
+    /// Records may be missing for producers that have written nothing from this offset on.
+    complete_from: Option<u64>,
+    now_ms: u64,
+}
+
+impl Rejections {
+    /// Checks that no earlier batch of the producer is still to come. `newest` is the offset of the
+    /// producer's newest batch in the log.
+    pub(super) fn check(
+        &mut self,
+        header: &BatchHeader,
+        doubt: Doubt,
+        newest: Option<u64>,
+    ) -> Result<(), AppendError> {
+        let sequence = header.base_sequence();
+        let may_be_missing = newest < self.complete_from;
+        match self.of(header) {
+            Some(rejected) if rejected.first == sequence => Ok(()),
+            Some(rejected) if lies_behind(rejected.first, sequence) => {
+                if doubt == Doubt::AfterAbort {
+                    // The abort may have discarded the rejected batch, so one retry is all to ask.
+                    rejected.first = sequence;
+                }
+                Err(rejected.error)
+            }
+            _ if may_be_missing => Err(AppendError::NotReady),
+            _ => Ok(()),
+        }
+    }
+
+    /// Records a rejection, when the log ends at `log_end`.
+    pub(super) fn handle_rejected(
+        &mut self,
+        header: &BatchHeader,
+        error: AppendError,
+        log_end: u64,
+    ) {
+        let Some(id) = header.producer_id().filter(|_| !header.is_control()) else { return };
+        let (epoch, sequence) = (header.producer_epoch(), header.base_sequence());
+        let new = Rejected { epoch, first: sequence, last: sequence, error, since_ms: self.now_ms };
+        if self.producers.len() >= REJECTED_PRODUCERS && !self.producers.contains_key(&id) {
+            self.producers.pop_first();
+            self.handle_missed(log_end);
+        }
+        let rejected = self.producers.entry(id).or_insert(new);
+        if rejected.epoch < epoch {
+            *rejected = new;
+        } else if rejected.epoch == epoch && !lies_behind(rejected.first, sequence) {
+            *rejected = Rejected { last: rejected.last, ..new };
+        }
+        if rejected.epoch == epoch && lies_behind(rejected.last, sequence) {
+            rejected.last = sequence;
+        }
+    }
+
+    /// A batch was appended. Its producer is forgotten once all rejected batches have returned.
+    pub(super) fn handle_appended(&mut self, header: &BatchHeader) {
+        let sequence = header.base_sequence();
+        let Some(rejected) = self.of(header).filter(|_| !header.is_control()) else { return };
+        if lies_behind(sequence, rejected.first) {
+            // A change of leader may still drop this batch.
+            rejected.first = sequence;
+        }
+        if !lies_behind(sequence, rejected.last) {
+            self.producers.remove(&header.producer_id().unwrap_or(-1));
+        }
+    }
+
+    /// Batches may have been rejected or lost without a record, before the log ended at `log_end`.
+    pub(super) fn handle_missed(&mut self, log_end: u64) {
+        self.complete_from = Some(log_end);
+    }
+
+    /// Forgets batches that their producers must have given up, and those of forgotten producers.
+    pub(super) fn expire(&mut self, now_ms: u64, producer_expiration_ms: u64) {
+        self.now_ms = now_ms;
+        let limit_ms = REJECTION_MS.min(producer_expiration_ms);
+        self.producers.retain(|_, rejected| now_ms.saturating_sub(rejected.since_ms) < limit_ms);
+    }
+
+    fn of(&mut self, header: &BatchHeader) -> Option<&mut Rejected> {
+        let rejected = self.producers.get_mut(&header.producer_id()?)?;
+        (rejected.epoch == header.producer_epoch()).then_some(rejected)
+    }
+}

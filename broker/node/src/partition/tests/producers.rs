@@ -1,0 +1,103 @@
+//! Idempotent and transactional producers with several batches in flight.
+
+use super::super::lone::Harness;
+use super::*;
+use crate::limits::{REJECTED_PRODUCERS, REJECTION_MS};
+
+fn item(batch: Batch) -> AppendItem {
+    AppendItem { key: KEY, batch, log_append_time: false, verified: None, claim: None }
+}
+
+/// Hands a batch in, lets everything finish, and returns its offset.
+fn outcome(harness: &mut Harness, item: AppendItem) -> Result<u64, AppendError> {
+    let answer = harness.append_item(item, Acks::All);
+    harness.quiesce();
+    answer.try_recv().expect("a response")[0].map(|appended| appended.base_offset)
+}
+
+fn write(harness: &mut Harness, sequence: i32) -> Result<u64, AppendError> {
+    outcome(harness, item(sequenced(sequence, &["x"])))
+}
+
+/// As a connection does when it cannot verify a transaction or read a lock.
+fn reject(harness: &Harness, batch: &Batch) {
+    harness.partition.view().note_rejection(batch.header(), AppendError::NotEnoughReplicas);
+}
+
+#[test]
+fn second_batch_waits_for_a_first_one_that_the_leader_was_not_ready_for() {
+    let mut harness = Harness::new();
+    assert_eq!(write(&mut harness, 0), Err(AppendError::NotLeader));
+    assert!(harness.partition.is_ready());
+    for sequence in [1, 2, 1] {
+        assert_eq!(write(&mut harness, sequence), Err(AppendError::NotLeader));
+    }
+    assert_eq!([0, 1, 2].map(|it| write(&mut harness, it)), [Ok(0), Ok(1), Ok(2)]);
+    assert_eq!(write(&mut harness, 9), Err(AppendError::OutOfOrderSequence), "a real gap");
+}
+
+#[test]
+fn batches_behind_one_that_found_the_disk_full_get_the_same_error() {
+    for first in [0, 1] {
+        let mut harness = Harness::ready();
+        (0..first).for_each(|sequence| assert!(write(&mut harness, sequence).is_ok()));
+        harness.storage.set_capacity(Some(0));
+        let large = sequenced(first, &[&"x".repeat(1 << 20)]);
+        assert_eq!(outcome(&mut harness, item(large.clone())), Err(AppendError::Shortage));
+        harness.storage.set_capacity(None);
+        assert_eq!(write(&mut harness, first + 1), Err(AppendError::Shortage));
+        assert_eq!(outcome(&mut harness, item(large)), Ok(first as u64));
+        assert_eq!(write(&mut harness, first + 1), Ok(first as u64 + 1));
+    }
+}
+
+#[test]
+fn gap_stays_retriable_until_every_rejected_batch_has_returned() {
+    let mut harness = Harness::ready();
+    (0..2).for_each(|sequence| reject(&harness, &sequenced(sequence, &["x"])));
+    assert_eq!(write(&mut harness, 0), Ok(0), "late, over an earlier connection");
+    assert_eq!(write(&mut harness, 2), Err(AppendError::NotEnoughReplicas));
+}
+
+#[test]
+fn rejections_are_ordered_across_the_wrap_of_the_sequence() {
+    let mut harness = Harness::ready();
+    assert_eq!(write(&mut harness, i32::MAX - 1), Ok(0));
+    reject(&harness, &sequenced(i32::MAX, &["x"]));
+    assert_eq!(write(&mut harness, 0), Err(AppendError::NotEnoughReplicas));
+    assert_eq!([i32::MAX, 0].map(|it| write(&mut harness, it)), [Ok(1), Ok(2)]);
+}
+
+#[test]
+fn new_leader_asks_once_for_a_retry_of_a_jump_in_sequence() {
+    let mut harness = Harness::ready();
+    harness.lead(2);
+    assert_eq!([7, 7].map(|it| write(&mut harness, it)), [Err(AppendError::NotReady), Ok(0)]);
+    assert_eq!(write(&mut harness, 20), Err(AppendError::OutOfOrderSequence), "it has written");
+    harness.lead(3);
+    let errors = [Err(AppendError::NotReady), Err(AppendError::OutOfOrderSequence)];
+    assert_eq!([20, 20].map(|it| write(&mut harness, it)), errors);
+    assert_eq!(write(&mut harness, 8), Ok(1), "the next sequence needs no retry");
+}
+
+#[test]
+fn evicted_rejection_still_keeps_the_next_batch_out() {
+    let mut harness = Harness::ready();
+    reject(&harness, &sequenced(0, &["x"]));
+    for producer_id in 100..100 + REJECTED_PRODUCERS as i64 {
+        let stamp = ProducerStamp { producer_id, producer_epoch: 0, base_sequence: 0 };
+        reject(&harness, &batch(&["x"], stamp));
+    }
+    assert_eq!(write(&mut harness, 1), Err(AppendError::NotReady));
+    assert_eq!([0, 1].map(|it| write(&mut harness, it)), [Ok(0), Ok(1)]);
+}
+
+#[test]
+fn producer_that_gave_a_rejected_batch_up_goes_on_after_the_timeout() {
+    let mut harness = Harness::ready();
+    reject(&harness, &sequenced(0, &["x"]));
+    harness.partition.view().rejections().expire(REJECTION_MS - 1, u64::MAX);
+    assert_eq!(write(&mut harness, 1), Err(AppendError::NotEnoughReplicas));
+    harness.partition.view().rejections().expire(REJECTION_MS, u64::MAX);
+    assert_eq!(write(&mut harness, 1), Ok(0));
+}
