@@ -91,8 +91,25 @@ impl Answers {
         for waiting in self.undecided.drain(..).chain(self.unsynced.drain(..)) {
             waiting.slot.fill(Err(AppendError::Unknown));
         }
+        self.give_up_deletions();
+    }
+
+    /// Fails the deletions, which belong to the round in which they were requested.
+    pub(super) fn give_up_deletions(&mut self) {
         for waiting in self.deletions.drain(..) {
             waiting.reply.send(Err(DeletionError::NotLeader));
+        }
+    }
+
+    /// The log is cut at `end`. Other batches will be decided at the offsets from there on.
+    pub(super) fn truncated(&mut self, end: u64) {
+        for queue in [&mut self.undecided, &mut self.unsynced] {
+            for waiting in std::mem::take(queue) {
+                match waiting.end <= end {
+                    true => queue.push_back(waiting),
+                    false => waiting.slot.fill(Err(AppendError::Unknown)),
+                }
+            }
         }
     }
 

@@ -145,6 +145,10 @@ impl Partition {
 
     /// Notes how far the followers are.
     pub(super) fn watch_followers(&mut self) {
+        if !self.answers.is_empty() && !self.is_ready() && !self.can_become_ready() {
+            // They were kept for a round that does not begin.
+            self.give_up_waiting();
+        }
         if self.is_ready() {
             self.look_at_followers(1);
             self.refuse_missing_replicas();

@@ -30,17 +30,24 @@ impl Partition {
             }
             Output::Append { write, batches } => self.take_append(write, &batches),
             Output::Truncate { write, end } => {
+                self.answers.truncated(end);
                 self.durability.writes.push(write, Write::Cut(Cut::Truncate { end }));
             }
             Output::RestartLog { write, at } => {
+                self.answers.truncated(0);
                 self.durability.writes.push(write, Write::Cut(Cut::Restart { at }));
             }
             // Shown when the log holds it.
             Output::Decided { .. } => {}
             Output::RoleChanged { role, ballot } => {
                 tracing::debug!(partition = %named(self.key), ?role, %ballot, "role changed");
-                if !matches!(role, Role::Leader { .. }) {
-                    self.give_up_waiting();
+                match role {
+                    Role::Leader { .. } => {}
+                    // It is about to lead the next round, which decides what remains in its log.
+                    Role::Candidate if !is_planted(PlantedBug::OutOfOrderAfterRejection) => {
+                        self.answers.give_up_deletions();
+                    }
+                    Role::Candidate | Role::Follower => self.give_up_waiting(),
                 }
             }
             Output::Send { to, message, after: None } => self.send(to, message, effects),
