@@ -68,6 +68,8 @@ pub enum PlantedBug {
     FirstBatchSkipped,
     /// The batch behind a rejected one is out of order, and a new round times out all waiting ones.
     OutOfOrderAfterRejection,
+    /// A batch that reuses the sequence of an aborted one is acknowledged as its duplicate.
+    ReusedSequenceAcked,
     /// A marker that comes again ends the next transaction.
     LateMarkerObeyed,
     /// A batch may begin a transaction that its coordinator does not know of.

@@ -111,6 +111,8 @@ pub enum AppendError {
     Busy,
     #[error("a batch of this producer is missing before this one")]
     OutOfOrderSequence,
+    #[error("the batch has sequence numbers from before its transaction")]
+    SequenceReused,
     #[error("the producer's epoch is older than the partition's")]
     InvalidProducerEpoch,
     /// Or it has ended, or may not write to this partition.
@@ -141,6 +143,8 @@ impl AppendError {
             | Self::Shortage
             | Self::Faulty
             | Self::Unknown => Some(self),
+            // Its response may be lost, and the success of the next batch would then stand for it.
+            Self::SequenceReused => Some(Self::NotReady),
             Self::OutOfOrderSequence
             | Self::InvalidProducerEpoch
             | Self::NoTransaction

@@ -1,7 +1,7 @@
 //! Sequence numbers: whether a batch of an idempotent producer is the next one, or a retry.
 
 use synod_log::batch::BatchHeader;
-use synod_log::producers::{ProducerBatch, ProducerCheck, RememberedBatch};
+use synod_log::producers::{ProducerBatch, ProducerCheck, RememberedBatch, lies_behind};
 
 use super::append::{Stored, Verdict};
 use super::rejections::Doubt;
@@ -10,16 +10,14 @@ use crate::planted::{PlantedBug, is_planted};
 
 impl Partition {
     pub(super) fn check_sequence(&self, header: &BatchHeader) -> Result<Verdict, AppendError> {
-        match self.log.producers().check(&ProducerBatch::from(header)) {
+        let check = self.log.producers().check(&ProducerBatch::from(header));
+        if self.reuses_sequence(header, check) {
+            return Err(AppendError::SequenceReused);
+        }
+        match check {
             ProducerCheck::Append => {
-                let is_first = header.base_sequence() == 0 || header.is_control();
-                if header.producer_id().is_some()
-                    && !is_first
-                    && self.newest_batch(header).is_none()
-                    && !is_planted(PlantedBug::FirstBatchSkipped)
-                {
-                    // The producer may have been forgotten, so any sequence can be its next one.
-                    self.check_rejections(header, Doubt::Jump)?;
+                if let Some(doubt) = self.doubt(header) {
+                    self.check_rejections(header, doubt)?;
                 }
                 Ok(Verdict::Append)
             }
@@ -39,6 +37,40 @@ impl Partition {
             }
             ProducerCheck::OldEpoch { .. } => Err(AppendError::InvalidProducerEpoch),
         }
+    }
+
+    /// Whether a transactional batch has sequence numbers from before its transaction. librdkafka
+    /// reuses those of batches that it discards in an abort, although they may have been written.
+    fn reuses_sequence(&self, header: &BatchHeader, check: ProducerCheck) -> bool {
+        if !header.is_transactional() || is_planted(PlantedBug::ReusedSequenceAcked) {
+            return false;
+        }
+        let open_from = || self.log.transactions().first_offset(header.producer_id()?);
+        match check {
+            ProducerCheck::Duplicate(original) => {
+                open_from().is_none_or(|first| original.base_offset < first)
+            }
+            ProducerCheck::OldDuplicate => open_from().is_none(),
+            ProducerCheck::OutOfOrder { expected_sequence } => {
+                lies_behind(header.base_sequence(), expected_sequence) && open_from().is_none()
+            }
+            ProducerCheck::Append | ProducerCheck::OldEpoch { .. } => false,
+        }
+    }
+
+    /// Why a batch that the log would take may still have a missing predecessor.
+    fn doubt(&self, header: &BatchHeader) -> Option<Doubt> {
+        let id = header.producer_id().filter(|_| !header.is_control())?;
+        let Some(newest) = self.newest_batch(header) else {
+            // The producer may have been forgotten, so any sequence can be its next one.
+            let jumps = header.base_sequence() != 0 && !is_planted(PlantedBug::FirstBatchSkipped);
+            return jumps.then_some(Doubt::Jump);
+        };
+        let marker = self.log.transactions().last_marker(id);
+        marker.filter(|marker| marker.end > newest.base_offset)?;
+        let aborted =
+            self.view.log().aborted_transactions(newest.base_offset, newest.base_offset + 1);
+        aborted.iter().any(|it| it.producer_id == id).then_some(Doubt::AfterAbort)
     }
 
     fn check_rejections(&self, header: &BatchHeader, doubt: Doubt) -> Result<(), AppendError> {

@@ -38,6 +38,7 @@ pub(crate) fn is_definite(error: AppendError) -> bool {
         | AppendError::NotEnoughReplicas
         | AppendError::Busy
         | AppendError::OutOfOrderSequence
+        | AppendError::SequenceReused
         | AppendError::InvalidProducerEpoch
         | AppendError::NoTransaction
         | AppendError::Fenced

@@ -239,6 +239,7 @@ impl World {
                     | AppendError::InvalidProducerEpoch
                     | AppendError::OutOfOrderSequence,
                 ))) => self.end_transaction(index, Outcome::Abort),
+                Ok(Some(Err(AppendError::SequenceReused))) => self.give_up(index),
                 _ if is_late && self.transactions.random.chance(30) => self.give_up(index),
                 // The very same again.
                 _ => Doing::Writing,

@@ -1,5 +1,8 @@
 //! Idempotent and transactional producers with several batches in flight.
 
+use synod_log::batch::Marker;
+use synod_wire::batch::{BatchBuilder, Compression, NewRecord};
+
 use super::super::lone::Harness;
 use super::cluster::Cluster;
 use super::*;
@@ -138,4 +141,58 @@ fn kept_producer_times_out_if_the_next_round_does_not_begin() {
     cluster.appoint(1);
     cluster.run(TAKE_OVER_TICKS + 1);
     assert_eq!(answer.try_recv().expect("a response"), [Err(AppendError::Unknown)]);
+}
+
+/// A batch of `count` records that the coordinator has verified just now.
+fn transactional(harness: &Harness, base_sequence: i32, count: usize) -> AppendItem {
+    let mut builder = BatchBuilder::new().transactional();
+    (0..count).for_each(|_| assert!(builder.append(&NewRecord::default()).is_ok()));
+    let stamp = ProducerStamp { producer_id: 9, producer_epoch: 0, base_sequence };
+    let bytes = builder.build(Compression::None, stamp).expect("a batch");
+    let batch = Batch::parse(bytes).expect("a batch").0;
+    let verified = harness.partition.view().verification(batch.header(), false).expect("leader");
+    AppendItem { verified, ..item(batch) }
+}
+
+fn transact(harness: &mut Harness, sequence: i32, count: usize) -> Result<u64, AppendError> {
+    outcome(harness, transactional(harness, sequence, count))
+}
+
+fn end_transaction(harness: &mut Harness, is_commit: bool) {
+    let number = harness.partition.log().end() + 1;
+    let marker =
+        Marker { producer_id: 9, producer_epoch: 0, is_commit, coordinator_epoch: 1, number };
+    outcome(harness, item(marker.batch(0))).expect("the marker is written");
+}
+
+#[test]
+fn sequence_reused_after_an_abort_is_rejected_whatever_the_batch_size() {
+    for count in [1, 2, 3] {
+        let mut harness = Harness::ready();
+        assert_eq!([0, 0].map(|it| transact(&mut harness, it, 2)), [Ok(0), Ok(0)], "a retry");
+        end_transaction(&mut harness, false);
+        assert_eq!(transact(&mut harness, 0, count), Err(AppendError::SequenceReused));
+        assert_eq!(harness.partition.log().end(), 3);
+    }
+}
+
+#[test]
+fn batch_behind_a_rejected_one_is_not_taken_as_the_successor_of_an_aborted_one() {
+    let mut harness = Harness::ready();
+    assert_eq!(transact(&mut harness, 0, 1), Ok(0));
+    end_transaction(&mut harness, false);
+    reject(&harness, &transactional(&harness, 0, 1).batch);
+    assert_eq!(transact(&mut harness, 1, 1), Err(AppendError::NotEnoughReplicas));
+    assert_eq!(transact(&mut harness, 0, 1), Err(AppendError::SequenceReused));
+    assert_eq!(transact(&mut harness, 1, 1), Err(AppendError::NotReady));
+    assert_eq!(transact(&mut harness, 1, 1), Ok(2), "it is the producer's oldest batch after all");
+}
+
+#[test]
+fn transaction_after_a_commit_begins_without_a_retry_under_a_new_leader() {
+    let mut harness = Harness::ready();
+    assert_eq!(transact(&mut harness, 0, 1), Ok(0));
+    end_transaction(&mut harness, true);
+    harness.lead(2);
+    assert_eq!(transact(&mut harness, 1, 1), Ok(2));
 }
