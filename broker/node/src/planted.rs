@@ -70,6 +70,8 @@ pub enum PlantedBug {
     OutOfOrderAfterRejection,
     /// A batch that reuses the sequence of an aborted one is acknowledged as its duplicate.
     ReusedSequenceAcked,
+    /// A batch that was verified in the round before fails its transaction.
+    NewRoundFailsTransaction,
     /// A marker that comes again ends the next transaction.
     LateMarkerObeyed,
     /// A batch may begin a transaction that its coordinator does not know of.

@@ -66,13 +66,21 @@ impl Partition {
         if !is_open && verified.is_some_and(|it| it.has_own_epoch) && header.base_sequence() != 0 {
             return Err(AppendError::OutOfOrderSequence);
         }
-        let may_begin = verified.is_some_and(|seen| {
-            let round = self.view.leading_round();
+        if is_open || is_planted(PlantedBug::UnverifiedBatchTaken) {
+            return Ok(Verdict::Append);
+        }
+        match verified.filter(|seen| self.view.leading_round() == Some(seen.round)) {
             // After its own marker a transaction's epoch is an old one.
-            let holds = seen.has_own_epoch || last.is_none_or(|last| last.end <= seen.end);
-            round == Some(seen.round) && holds
-        });
-        let may_write = is_open || may_begin || is_planted(PlantedBug::UnverifiedBatchTaken);
-        if may_write { Ok(Verdict::Append) } else { Err(AppendError::NoTransaction) }
+            Some(seen) if seen.has_own_epoch || last.is_none_or(|last| last.end <= seen.end) => {
+                Ok(Verdict::Append)
+            }
+            // A new round may have changed the log since the batch arrived. Its retry is verified.
+            None if (verified.is_some() || transactions.first_offset(producer_id).is_none())
+                && !is_planted(PlantedBug::NewRoundFailsTransaction) =>
+            {
+                Err(AppendError::NotReady)
+            }
+            _ => Err(AppendError::NoTransaction),
+        }
     }
 }

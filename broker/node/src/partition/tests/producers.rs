@@ -196,3 +196,20 @@ fn transaction_after_a_commit_begins_without_a_retry_under_a_new_leader() {
     harness.lead(2);
     assert_eq!(transact(&mut harness, 1, 1), Ok(2));
 }
+
+#[test]
+fn batch_that_was_verified_in_the_round_before_is_retriable() {
+    let mut harness = Harness::ready();
+    let verified = transactional(&harness, 0, 1);
+    harness.lead(2);
+    assert_eq!(outcome(&mut harness, verified), Err(AppendError::NotReady));
+    assert_eq!(transact(&mut harness, 0, 1), Ok(0));
+}
+
+#[test]
+fn batch_whose_transaction_ended_after_its_verification_is_not_written() {
+    let mut harness = Harness::ready();
+    let verified = transactional(&harness, 0, 1);
+    end_transaction(&mut harness, false);
+    assert_eq!(outcome(&mut harness, verified), Err(AppendError::NoTransaction));
+}
