@@ -72,6 +72,8 @@ pub enum PlantedBug {
     ReusedSequenceAcked,
     /// A batch that was verified in the round before fails its transaction.
     NewRoundFailsTransaction,
+    /// A non-transactional batch is stored in the middle of its producer's transaction.
+    PlainBatchInTransaction,
     /// A marker that comes again ends the next transaction.
     LateMarkerObeyed,
     /// A batch may begin a transaction that its coordinator does not know of.

@@ -118,6 +118,8 @@ pub enum AppendError {
     /// Or it has ended, or may not write to this partition.
     #[error("the producer has no transaction open here")]
     NoTransaction,
+    #[error("the batch is not transactional, but its producer has a transaction open here")]
+    OpenTransaction,
     #[error("the producer does not hold the topic's lock")]
     Fenced,
     #[error("there is no space, or no file can be opened")]
@@ -148,6 +150,7 @@ impl AppendError {
             Self::OutOfOrderSequence
             | Self::InvalidProducerEpoch
             | Self::NoTransaction
+            | Self::OpenTransaction
             | Self::Fenced => None,
         }
     }

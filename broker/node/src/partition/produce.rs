@@ -100,6 +100,9 @@ impl Partition {
     fn admit(&mut self, item: &AppendItem, acks: Acks) -> Result<Verdict, AppendError> {
         self.check_leads(acks)?;
         let header = item.batch.header();
+        if !header.is_transactional() {
+            self.check_outside_transaction(header)?;
+        }
         if let repeated @ Verdict::Repeated(_) = self.check_sequence(header)? {
             return Ok(repeated);
         }

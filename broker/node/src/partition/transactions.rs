@@ -41,6 +41,19 @@ impl PartitionView {
 }
 
 impl Partition {
+    /// Rejects a non-transactional batch of a producer whose transaction is open here. With a
+    /// higher epoch it would fence the marker, and the transaction would never end.
+    pub(super) fn check_outside_transaction(
+        &self,
+        header: &BatchHeader,
+    ) -> Result<(), AppendError> {
+        let open = header.producer_id().and_then(|id| self.log.transactions().first_offset(id));
+        match open.is_none() || is_planted(PlantedBug::PlainBatchInTransaction) {
+            true => Ok(()),
+            false => Err(AppendError::OpenTransaction),
+        }
+    }
+
     /// Judges a batch of a transaction. Its first one is taken only if the coordinator knows of it:
     /// else its marker would never come.
     pub(super) fn judge(

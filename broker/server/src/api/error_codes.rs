@@ -104,7 +104,7 @@ pub(crate) fn of_append_error(error: AppendError, version: i16) -> ErrorCode {
         AppendError::SequenceReused => ErrorCode::UNKNOWN_PRODUCER_ID,
         AppendError::InvalidProducerEpoch => ErrorCode::INVALID_PRODUCER_EPOCH,
         AppendError::Fenced => ErrorCode::PRODUCER_FENCED,
-        AppendError::NoTransaction => ErrorCode::INVALID_TXN_STATE,
+        AppendError::NoTransaction | AppendError::OpenTransaction => ErrorCode::INVALID_TXN_STATE,
         AppendError::Shortage | AppendError::Faulty if version < STORAGE_ERROR_FROM => {
             ErrorCode::NOT_LEADER_OR_FOLLOWER
         }

@@ -41,6 +41,7 @@ pub(crate) fn is_definite(error: AppendError) -> bool {
         | AppendError::SequenceReused
         | AppendError::InvalidProducerEpoch
         | AppendError::NoTransaction
+        | AppendError::OpenTransaction
         | AppendError::Fenced
         | AppendError::Shortage
         | AppendError::Faulty => true,

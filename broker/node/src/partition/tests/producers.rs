@@ -213,3 +213,15 @@ fn batch_whose_transaction_ended_after_its_verification_is_not_written() {
     end_transaction(&mut harness, false);
     assert_eq!(outcome(&mut harness, verified), Err(AppendError::NoTransaction));
 }
+
+#[test]
+fn non_transactional_batch_is_rejected_while_its_producer_has_a_transaction_open() {
+    let mut harness = Harness::ready();
+    assert_eq!(transact(&mut harness, 0, 1), Ok(0));
+    for (producer_epoch, base_sequence) in [(1, 0), (0, 1), (0, 0)] {
+        let plain = batch(&["x"], ProducerStamp { producer_id: 9, producer_epoch, base_sequence });
+        assert_eq!(outcome(&mut harness, item(plain)), Err(AppendError::OpenTransaction));
+    }
+    end_transaction(&mut harness, true);
+    assert_eq!(harness.partition.view().last_stable_offset(), 2);
+}
