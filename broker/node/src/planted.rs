@@ -74,6 +74,8 @@ pub enum PlantedBug {
     NewRoundFailsTransaction,
     /// A non-transactional batch is stored in the middle of its producer's transaction.
     PlainBatchInTransaction,
+    /// A request starts while an earlier one of its connection still waits.
+    RequestsOvertake,
     /// A marker that comes again ends the next transaction.
     LateMarkerObeyed,
     /// A batch may begin a transaction that its coordinator does not know of.

@@ -3,13 +3,16 @@
 use std::time::Duration;
 
 use kafka_protocol::messages::api_versions_request::ApiVersionsRequest;
+use kafka_protocol::messages::create_topics_request::CreateTopicsRequest;
 use kafka_protocol::messages::fetch_request::FetchRequest;
 use kafka_protocol::messages::metadata_request::MetadataRequest;
 use kafka_protocol::messages::produce_request::ProduceRequest;
 
 use crate::bad_input::Watched;
 use crate::support::batch::Batch;
-use crate::support::wire::{fetch_request, frame, produce_request, read_partition};
+use crate::support::wire::{
+    fetch_request, frame, new_topic_request, produce_request, read_partition,
+};
 
 /// A wait in ms that no test sits out: something must end it.
 const FOR_EVER: i32 = 1_000_000;
@@ -153,4 +156,22 @@ fn second_batch_does_not_overtake_a_first_one_for_an_unknown_topic() {
     assert_eq!(produce(0), (UNKNOWN_TOPIC, -1));
     watched.create("new");
     assert_eq!([1, 0, 1].map(produce), [(NOT_LEADER, -1), (0, 0), (0, 1)]);
+}
+
+#[test]
+fn requests_sent_at_once_see_the_effects_of_those_before_them() {
+    let watched = Watched::start();
+    let mut connection = watched.connect();
+    let requests = [
+        frame(1, 5, &new_topic_request("new", 1, &[])),
+        frame(2, 9, &produce_request("new", 0, -1, Batch::of(&["x"]).encode())),
+        frame(3, 11, &fetch_request("new", 0, 0, 0)),
+    ];
+    connection.send_bytes(&requests.concat()).expect("requests can be sent");
+    let (_, created) = connection.receive::<CreateTopicsRequest>(5).expect("a response");
+    assert_eq!(created.topics[0].error_code, 0);
+    let (_, produced) = connection.receive::<ProduceRequest>(9).expect("a response");
+    assert_eq!(produced.responses[0].partition_responses[0].error_code, 0);
+    let (_, fetched) = connection.receive::<FetchRequest>(11).expect("a response");
+    assert_eq!(fetched.responses[0].partitions[0].high_watermark, 1);
 }

@@ -8,8 +8,8 @@ use bytes::Bytes;
 use futures_util::future::{FutureExt, LocalBoxFuture};
 use futures_util::stream::{FuturesOrdered, StreamExt};
 use synod_node::security::QuotaKey;
-use synod_wire::LENGTH_SIZE;
 use synod_wire::security::Protocol;
+use synod_wire::{ApiKey, LENGTH_SIZE};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
@@ -17,6 +17,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use super::error::ConnectionError;
 use super::listener::Accepted;
 use super::login::{Login, Session, note_login};
+use super::order::RequestOrder;
 use crate::api::{self, Answer, ApiError};
 use crate::broker::Broker;
 use crate::context::Context;
@@ -73,6 +74,9 @@ struct Connection<'a> {
     reader: FrameReader,
     writer: WriteHalf,
     pipeline: Pipeline,
+    order: RequestOrder,
+    /// The next request, while it waits for earlier ones. Nothing is read meanwhile.
+    held: Option<InboundFrame>,
     session: Option<Session>,
 }
 
@@ -93,9 +97,17 @@ impl<'a> Connection<'a> {
         let (read, writer) = stream.into_split();
         let (limits, budget) = (&context.config().limits, context.broker().budget().clone());
         let reader = FrameReader::new(read, LOGIN_FRAME_SIZE, limits.idle_timeout, budget);
-        let pipeline = Pipeline::new();
-        let mut connection =
-            Connection { context, listener, reader, writer, pipeline, session: None };
+        let (pipeline, order) = (Pipeline::new(), RequestOrder::default());
+        let mut connection = Connection {
+            context,
+            listener,
+            reader,
+            writer,
+            pipeline,
+            order,
+            held: None,
+            session: None,
+        };
         if protocol.has_sasl() {
             connection.session = connection.login().begin().await?;
         } else {
@@ -133,7 +145,8 @@ impl<'a> Connection<'a> {
             // What holds memory that others may need is read to its end.
             let muted = self.context.muted_until().filter(|_| !self.reader.holds_budget());
             let unmuted = async { sleep_until(muted.unwrap_or_else(Instant::now)).await };
-            let room = self.pipeline.len() < PIPELINE_DEPTH && muted.is_none();
+            let room =
+                self.pipeline.len() < PIPELINE_DEPTH && muted.is_none() && self.held.is_none();
             tokio::select! {
                 biased;
                 Some(answer) = self.pipeline.next(), if !self.pipeline.is_empty() => {
@@ -143,6 +156,12 @@ impl<'a> Connection<'a> {
                     end = Some(Err(ApiError::UnanswerableRefusal.into()));
                 }
                 () = unmuted, if muted.is_some() => self.reader.renew_deadline(),
+                () = self.order.idle(), if end.is_none() && self.held.is_some() => {
+                    if let Some(frame) = self.held.take() {
+                        end = self.start(frame).await.err().map(Err);
+                    }
+                    self.reader.renew_deadline();
+                }
                 frame = self.reader.next(), if end.is_none() && room => match frame {
                     Ok(Some(frame)) => end = self.start(frame).await.err().map(Err),
                     // Without its client nobody waits for the answers that are still due.
@@ -160,6 +179,11 @@ impl<'a> Connection<'a> {
 
     /// Starts to handle a request; its answer takes its place behind the others.
     async fn start(&mut self, frame: InboundFrame) -> Result<(), ConnectionError> {
+        let api = ApiKey(frame.body.first_chunk().map_or(-1, |key| i16::from_be_bytes(*key)));
+        let Some(running) = self.order.start(api) else {
+            self.held = Some(frame);
+            return Ok(());
+        };
         let metrics = &self.context.broker().metrics().connections;
         metrics.received_size.add((LENGTH_SIZE + frame.body.len()) as u64);
         if let Some(session) = self.session
@@ -169,7 +193,7 @@ impl<'a> Connection<'a> {
             return Box::pin(self.renew(frame.body)).await;
         }
         let answer = api::start(self.context, frame).await?;
-        self.pipeline.push_back(answer);
+        self.pipeline.push_back(answer.inspect(|_| drop(running)).boxed_local());
         Ok(())
     }
 

@@ -4,6 +4,7 @@ mod connection;
 mod error;
 mod listener;
 mod login;
+pub(crate) mod order;
 
 pub(crate) use connection::serve;
 pub(crate) use listener::{Accepted, ConnectionSlots, accept_loop};
