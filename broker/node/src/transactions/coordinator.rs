@@ -67,6 +67,8 @@ pub struct Coordinator {
     early: BTreeMap<Str, Vec<(u64, TransactionRequest)>>,
     /// The newest and the last connection over which each transactional id was heard of.
     connections: BTreeMap<Str, (u64, u64)>,
+    /// Producers whose next transaction could not be opened yet, with the partitions it asked for.
+    unopened: BTreeMap<Str, (Producer, BTreeSet<TopicPartition>)>,
     /// Open transactions that an earlier coordinator began.
     inherited: BTreeSet<Str>,
 }
@@ -111,6 +113,7 @@ impl Service for Coordinator {
                 TransactionRecord::Forgotten { id } => {
                     assert!(!self.ended.contains_key(id), "an unfinished transaction stays");
                     self.connections.remove(id);
+                    self.unopened.remove(id);
                 }
                 TransactionRecord::Unknown => {}
             }
@@ -194,6 +197,7 @@ impl Coordinator {
             next_idle_look_ms: 0,
             early: BTreeMap::new(),
             connections: BTreeMap::new(),
+            unopened: BTreeMap::new(),
             inherited: BTreeSet::new(),
         }
     }
@@ -210,6 +214,10 @@ impl Coordinator {
             }
             TransactionRequest::Add(id, who, partitions, connection, reply) => {
                 self.hear(&id, connection);
+                match self.ended.contains_key(&id) {
+                    true => self.unopened.insert(id.clone(), (who, partitions.clone())),
+                    false => self.unopened.remove(&id),
+                };
                 let last_marker = self.last_marker();
                 self.step(id, reply, move |known| {
                     let (next, answer) = rules::add(known, who, &partitions, now_ms);
@@ -224,7 +232,7 @@ impl Coordinator {
                 });
             }
             TransactionRequest::End(id, end, reply) => {
-                if self.may_be_late(&id, &end) {
+                if self.may_be_late(&id, &end) || !self.open_for_abort(&id, &end) {
                     return reply.send(Err(TransactionError::Concurrent));
                 }
                 if is_planted(PlantedBug::MarkerBeforeDecision)
@@ -246,6 +254,20 @@ impl Coordinator {
             }
             TransactionRequest::List(reply) => reply.send(Ok(self.log.state().clone())),
         }
+    }
+
+    /// Opens a transaction that is aborted before it could be opened: the abort would otherwise
+    /// contradict the outcome of the one before. False while that one's markers are missing.
+    fn open_for_abort(&mut self, id: &Str, end: &End) -> bool {
+        let is_abort = end.outcome == Outcome::Abort && end.next == Next::SameEpoch;
+        let Some((who, partitions)) =
+            self.unopened.get(id).filter(|it| is_abort && it.0 == end.who)
+        else {
+            return true;
+        };
+        let (who, partitions, reply) = (*who, partitions.clone(), Reply::new(drop));
+        self.serve(TransactionRequest::Add(id.clone(), who, partitions, end.connection, reply));
+        !self.ended.contains_key(id)
     }
 
     /// Notes a client's connection. Returns the newest and the last one before it.

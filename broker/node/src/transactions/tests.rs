@@ -181,6 +181,24 @@ fn on(partition: i32) -> TopicPartition {
 }
 
 #[test]
+fn abort_succeeds_if_slow_markers_kept_its_transaction_from_opening() {
+    let mut lab = Lab::new();
+    let answer = lab.init("a", None);
+    let who = lab.now(answer).expect("a producer");
+    let _ = (lab.add("a", who, &[1]), lab.end("a", who, Outcome::Commit));
+    lab.step();
+    let answer = lab.add("a", who, &[1]);
+    assert_eq!(lab.now(answer), Err(TransactionError::Concurrent));
+    for (expected, outcome) in
+        [(Err(TransactionError::Concurrent), Outcome::Commit), (Ok(who), Outcome::Abort)]
+    {
+        let answer = lab.end("a", who, Outcome::Abort);
+        assert_eq!(lab.now(answer), expected);
+        assert_eq!(lab.mark_all()[0].outcome, outcome);
+    }
+}
+
+#[test]
 fn a_transaction_goes_its_way() {
     let mut lab = Lab::new();
     let answer = lab.init("a", None);
