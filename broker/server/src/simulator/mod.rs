@@ -42,6 +42,7 @@ mod journal;
 mod kv;
 mod liveness;
 mod machine;
+mod markers;
 mod network;
 mod observe;
 mod operator;

@@ -14,8 +14,8 @@ use synod_paxos::{Durable, NodeId};
 
 use super::agenda::Micros;
 use super::journal::Journal;
+use super::markers::Outgoing;
 use super::request::{Answered, Produce};
-use super::transactions::Outgoing;
 use crate::image_reader::{ImagePublisher, ImageReader};
 use crate::peers::Introduction;
 use synod_node::control::METADATA_KEY;

@@ -1,24 +1,21 @@
 //! Transactions: producers that begin, write to several partitions, commit or abort, lose patience
-//! and ask again, or are replaced by another of the same transactional id; and the markers that
-//! coordinators have sent.
+//! and ask again, or are replaced by another of the same transactional id.
 //!
 //! Requests may take long: then they come in the middle of a later transaction.
 
 use std::collections::BTreeMap;
 use std::sync::mpsc::{self, TryRecvError};
-use std::sync::{Arc, Mutex, PoisonError};
 
 use synod_log::batch::Batch;
 use synod_log::key::PartitionKey;
+use synod_wire::Str;
 use synod_wire::batch::{BatchBuilder, Compression, NewRecord, ProducerStamp};
-use synod_wire::{ErrorCode, Str};
 
 use super::agenda::{MS, Micros, SECOND};
-use super::invariants::s11_transactions;
+use super::markers::Sending;
 use super::process::Input;
 use super::process::machine_of;
 use super::random::Random;
-use super::violation::Checked;
 use super::world::{Event, World, budget_share};
 use synod_node::groups::{TopicPartition, partition_of};
 use synod_node::partition::{
@@ -26,8 +23,7 @@ use synod_node::partition::{
 };
 use synod_node::reply::Reply;
 use synod_node::transactions::{
-    End, Ended, Init, Marking, Next, Outcome, Producer, TransactionError, TransactionRequest,
-    check_adding,
+    End, Init, Next, Outcome, Producer, TransactionError, TransactionRequest, check_adding,
 };
 
 /// The topic that has the coordinators' logs.
@@ -43,7 +39,7 @@ pub(crate) const PARTITIONS: u32 = 2;
 const IDS: usize = 2;
 
 /// After this time without an answer a client connects anew and repeats its request.
-const PATIENCE: Micros = 300 * MS;
+pub(super) const PATIENCE: Micros = 300 * MS;
 
 /// Whether a partition is a log of coordinators of transactions.
 pub(crate) fn is_of_transactions(key: PartitionKey) -> bool {
@@ -55,15 +51,20 @@ pub(crate) fn is_transacted(key: PartitionKey) -> bool {
     key.topic == DATA_ID
 }
 
-fn data_partition(partition: u32) -> TopicPartition {
+pub(crate) fn data_partition(partition: u32) -> TopicPartition {
     TopicPartition { topic: DATA_TOPIC.into(), partition: partition as i32 }
 }
 
-fn data_key(partition: u32) -> PartitionKey {
+pub(crate) fn data_key(partition: u32) -> PartitionKey {
     PartitionKey { topic: DATA_ID, partition }
 }
 
-type Answer<T> = mpsc::Receiver<Result<T, TransactionError>>;
+/// The log of a transactional id's coordinator.
+pub(crate) fn state_key(id: &str) -> PartitionKey {
+    PartitionKey { topic: STATE_ID, partition: partition_of(id, PARTITIONS) }
+}
+
+pub(crate) type Answer<T> = mpsc::Receiver<Result<T, TransactionError>>;
 
 /// What a producer does, and what it waits for.
 #[derive(Debug)]
@@ -106,15 +107,6 @@ struct Forsaken {
     item: AppendItem,
 }
 
-/// The markers of one transaction on their way.
-#[derive(Debug)]
-struct Sending {
-    broker: usize,
-    pid: u64,
-    marking: Marking,
-    asked: BTreeMap<TopicPartition, (Micros, mpsc::Receiver<Vec<AppendOutcome>>)>,
-}
-
 /// How a transaction ended, as its client was told.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Told {
@@ -129,13 +121,13 @@ pub(crate) struct Told {
 pub(crate) struct Transactions {
     writers: Vec<Writer>,
     forsaken: Vec<Forsaken>,
-    markings: Vec<Option<Sending>>,
+    pub(super) markings: Vec<Option<Sending>>,
     pub(crate) told: Vec<Told>,
     /// The batches of each transaction whose client asked for a commit.
     pub(crate) to_commit: BTreeMap<u64, u32>,
     count: u64,
     next_id: i64,
-    random: Random,
+    pub(super) random: Random,
 }
 
 impl Transactions {
@@ -373,12 +365,18 @@ impl World {
             Ok(None) => return self.send_batch(index, None),
             Err(_) => return Doing::Writing,
         };
-        let partitions = [data_partition(partition)].into();
-        let asked = self.ask_for_transaction(index, |id, reply| match has_own_epoch {
+        self.transactions.writers[index].asked_at = self.now;
+        let id = self.transactions.writers[index].id.clone();
+        Doing::Verifying(self.verify(id, who, partition, verified), verified)
+    }
+
+    /// Asks the coordinator whether a producer may write to a partition, as its leader does.
+    pub(crate) fn verify(&mut self, id: Str, who: Producer, at: u32, how: Verified) -> Answer<u64> {
+        let (partitions, to) = ([data_partition(at)].into(), self.way_to_coordinator(&id));
+        self.ask_for_id(id, to, |id, reply| match how.has_own_epoch {
             true => TransactionRequest::Add(id, who, partitions, 0, reply),
             false => TransactionRequest::Verify(id, who, partitions, reply),
-        });
-        Doing::Verifying(asked, verified)
+        })
     }
 
     fn next_batch(&self, index: usize, verified: Option<Verified>) -> Option<AppendItem> {
@@ -449,11 +447,25 @@ impl World {
         request: impl FnOnce(Str, Reply<Result<T, TransactionError>>) -> TransactionRequest,
     ) -> Answer<T> {
         let id = self.transactions.writers[index].id.clone();
-        let key = PartitionKey { topic: STATE_ID, partition: partition_of(&id, PARTITIONS) };
-        let (reply, answer) = Reply::channel();
         self.transactions.writers[index].asked_at = self.now;
-        if let Some(broker) = self.leader(key) {
-            let (request, at) = (request(id, reply), self.now + self.way());
+        let to = self.way_to_coordinator(&id);
+        self.ask_for_id(id, to, request)
+    }
+
+    fn way_to_coordinator(&mut self, id: &str) -> Option<(usize, Micros)> {
+        Some((self.leader(state_key(id))?, self.way()))
+    }
+
+    /// Sends a request for a transactional id `to` a broker, with a delay.
+    pub(crate) fn ask_for_id<T: Send + 'static>(
+        &mut self,
+        id: Str,
+        to: Option<(usize, Micros)>,
+        request: impl FnOnce(Str, Reply<Result<T, TransactionError>>) -> TransactionRequest,
+    ) -> Answer<T> {
+        let (key, (reply, answer)) = (state_key(&id), Reply::channel());
+        if let Some((broker, delay)) = to {
+            let (request, at) = (request(id, reply), self.now + delay);
             if let TransactionRequest::Add(_, _, partitions, ..) = &request
                 && let Some(process) = &self.machines[broker].process
                 && let round = process.replica(key).and_then(|it| it.view().leading_round())
@@ -484,72 +496,26 @@ impl World {
         item: AppendItem,
         reply: Reply<Vec<AppendOutcome>>,
     ) {
+        let delay = self.way();
+        self.append_after(delay, broker, item, reply);
+    }
+
+    pub(crate) fn append_after(
+        &mut self,
+        delay: Micros,
+        broker: usize,
+        item: AppendItem,
+        reply: Reply<Vec<AppendOutcome>>,
+    ) {
         let request = AppendRequest {
             items: vec![item],
             acks: Acks::All,
             reply: AppendReply::Outcomes(reply),
             share: budget_share(),
         };
-        let at = self.now + self.way();
+        let at = self.now + delay;
         let pid = self.pid(broker);
         self.agenda.add(at, Event::Input { broker, pid, input: Input::Append(request) });
-    }
-
-    // ---- markers -----------------------------------------------------------------------------
-
-    /// A coordinator on a broker has transactions marked.
-    pub(crate) fn mark_all(&mut self, broker: usize, pid: u64, all: Vec<Ended>) {
-        for ended in all {
-            let (marking, asked) = (Marking::new(ended), BTreeMap::new());
-            let number = self.transactions.markings.len();
-            self.transactions.markings.push(Some(Sending { broker, pid, marking, asked }));
-            self.agenda.add(self.now, Event::Mark(number));
-        }
-    }
-
-    /// Goes on with the markers of one transaction.
-    pub(crate) fn mark(&mut self, number: usize) -> Checked {
-        let Some(mut sending) = self.transactions.markings[number].take() else { return Ok(()) };
-        let Sending { broker, pid, marking, asked } = &mut sending;
-        let key =
-            PartitionKey { topic: STATE_ID, partition: partition_of(marking.id(), PARTITIONS) };
-        let process = self.machines[*broker].process.as_ref().filter(|it| it.pid == *pid);
-        let Some(process) = process else { return Ok(()) };
-        let coordinator =
-            process.replica(key).filter(|it| marking.is_wanted(it.view().leading_round()));
-        let Some(coordinator) = coordinator else { return Ok(()) };
-        let log = self.invariants.compaction.entry(key).or_default();
-        s11_transactions::check_marking(log, coordinator.decided_end(), marking)?;
-        let mut answers = BTreeMap::new();
-        asked.retain(|partition, (at, answer)| match answer.try_recv() {
-            Ok(all) => {
-                answers.insert(partition.clone(), code_of(all[0]));
-                false
-            }
-            Err(error) => error == TryRecvError::Empty && self.now < *at + PATIENCE,
-        });
-        if let Some(request) = marking.handle_answers(&process.image(), &answers) {
-            let input = Input::Serve(key, Box::new(request));
-            let (broker, pid) = (*broker, Some(*pid));
-            self.agenda.add(self.now + 100, Event::Input { broker, pid, input });
-        }
-        for partition in marking.partitions() {
-            let key = data_key(partition.partition as u32);
-            let leader = self.leader(key).filter(|_| !asked.contains_key(partition));
-            let Some(leader) = leader else { continue };
-            let batch = marking.marker().batch(0);
-            let item =
-                AppendItem { key, batch, log_append_time: false, verified: None, claim: None };
-            let (reply, answer) = Reply::channel();
-            self.append(leader, item, reply);
-            asked.insert(partition.clone(), (self.now, answer));
-        }
-        if !marking.partitions().is_empty() {
-            self.transactions.markings[number] = Some(sending);
-            let pause = self.transactions.random.range(MS, 10 * MS);
-            self.agenda.add(self.now + pause, Event::Mark(number));
-        }
-        Ok(())
     }
 }
 
@@ -566,27 +532,4 @@ fn batch(number: u64, stamp: ProducerStamp) -> Batch {
     let built = added.and_then(|_| builder.build(Compression::None, stamp));
     let bytes = built.unwrap_or_else(|error| unreachable!("a small record: {error}"));
     Batch::parse(bytes).unwrap_or_else(|error| unreachable!("it was built: {error}")).0
-}
-
-/// The answer to a marker as it comes over the wire.
-fn code_of(outcome: AppendOutcome) -> ErrorCode {
-    match outcome {
-        Ok(_) => ErrorCode::NONE,
-        Err(AppendError::InvalidProducerEpoch) => ErrorCode::INVALID_PRODUCER_EPOCH,
-        Err(_) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
-    }
-}
-
-/// Where coordinators on one broker leave what is to be marked.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Outgoing(Arc<Mutex<Vec<Ended>>>);
-
-impl Outgoing {
-    pub(crate) fn push(&self, ended: Ended) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).push(ended);
-    }
-
-    pub(crate) fn take(&self) -> Vec<Ended> {
-        std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner))
-    }
 }
