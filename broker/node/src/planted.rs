@@ -185,6 +185,17 @@ impl PlantedBug {
         PlantedBug::FenceLowered,
     ];
 
+    /// Those that show only with producers that behave as librdkafka and Java's client do.
+    #[cfg(any(test, feature = "simulator"))]
+    pub const OF_THIRD_PARTY: [PlantedBug; 6] = [
+        PlantedBug::FirstBatchSkipped,
+        PlantedBug::OutOfOrderAfterRejection,
+        PlantedBug::ReusedSequenceAcked,
+        PlantedBug::RequestsOvertake,
+        PlantedBug::NewRoundFailsTransaction,
+        PlantedBug::PlainBatchInTransaction,
+    ];
+
     /// Whether it shows only where producers write in transactions.
     #[cfg(any(test, feature = "simulator"))]
     pub fn is_of_transactions(self) -> bool {

@@ -161,6 +161,9 @@ impl World {
         }
         if news.created.iter().any(|key| is_transacted(*key)) {
             self.begin_transactions();
+            if self.options.third_party {
+                self.begin_third_party();
+            }
         }
         if news.created.contains(&STORE_KEY) {
             self.begin_kv();

@@ -19,6 +19,7 @@ impl Bug {
         let core = synod_paxos::PlantedBug::ALL.map(Bug::Core);
         let log = synod_log::planted::PlantedBug::ALL.map(Bug::Log);
         let broker = planted::PlantedBug::ALL.into_iter().chain(planted::PlantedBug::OF_KV);
+        let broker = broker.chain(planted::PlantedBug::OF_THIRD_PARTY);
         core.into_iter().chain(log).chain(broker.map(Bug::Broker)).collect()
     }
 
@@ -54,6 +55,11 @@ impl Bug {
     /// Whether it shows only where producers write in transactions.
     pub(crate) fn is_of_transactions(self) -> bool {
         matches!(self, Bug::Broker(bug) if bug.is_of_transactions())
+    }
+
+    /// Whether it shows only with producers that behave as third-party libraries do.
+    pub(crate) fn is_of_third_party(self) -> bool {
+        matches!(self, Bug::Broker(bug) if planted::PlantedBug::OF_THIRD_PARTY.contains(&bug))
     }
 
     /// Whether it shows only where keys are used.

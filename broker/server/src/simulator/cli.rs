@@ -47,6 +47,9 @@ pub(crate) struct Arguments {
     /// Producers write in transactions, with the real controller.
     #[arg(long)]
     transacts: bool,
+    /// Producers behave as librdkafka and Java's client do, in transactions too.
+    #[arg(long)]
+    third_party: bool,
     /// Clients use keys, watches and locks, with the real controller.
     #[arg(long)]
     kv: bool,
@@ -126,8 +129,10 @@ pub(crate) fn run_of(arguments: &Arguments) -> Option<Run> {
 
 /// A seed's run with what there is to be in it.
 fn run_as_told(arguments: &Arguments, seed: u64, scale: Scale) -> Run {
-    let Arguments { governed, carries, transacts, kv, compacts, still, .. } = *arguments;
-    Run { governed, carries, transacts, kv, compacts, moves: !still, ..Run::new(seed, scale) }
+    let Arguments { governed, carries, transacts, third_party, kv, compacts, still, .. } =
+        *arguments;
+    let run = Run { third_party, ..Run::new(seed, scale) };
+    Run { governed, carries, transacts, kv, compacts, moves: !still, ..run }
 }
 
 fn run_one(run: &Run) -> bool {
@@ -274,9 +279,9 @@ pub(crate) fn find(bug: Bug, scale: Scale, seeds: std::ops::Range<u64>) -> Optio
         let (governed, carries) = (bug.is_of_controller(), bug.is_of_carrier());
         let kv = bug.is_of_kv();
         let (transacts, compacts) = (bug.is_of_transactions(), bug.is_of_compaction());
-        let moves = bug.is_of_replicas();
-        let clean =
-            Run { governed, carries, transacts, kv, compacts, moves, ..Run::new(seed, scale) };
+        let run = Run { third_party: bug.is_of_third_party(), ..Run::new(seed, scale) };
+        let moves = bug.is_of_replicas() || run.third_party;
+        let clean = Run { governed, carries, transacts, kv, compacts, moves, ..run };
         let outcome = Run { bug: Some(bug), ..clean.clone() }.execute();
         let found = outcome.violation.is_some() && clean.execute().violation.is_none();
         found.then_some((seed, outcome))

@@ -64,6 +64,8 @@ pub(crate) enum Event {
     Consume(usize),
     /// A producer with a transactional id acts.
     Transact(usize),
+    /// A producer that behaves as a third-party library acts.
+    ThirdParty(usize),
     /// Partitions are told how a transaction ended.
     Mark(usize),
     /// A writer of the compacted topic acts.

@@ -109,7 +109,8 @@ impl World {
         }
         self.clients.quiet = true;
         let are_done = self.clients.are_done() && self.transactions.are_done() && self.kv.is_done();
-        if are_done && self.compaction.is_done() && self.are_equal() {
+        if are_done && self.third_party.are_done() && self.compaction.is_done() && self.are_equal()
+        {
             self.trace.say(self.now, format_args!("all replicas are equal"));
             self.is_over = true;
             return self.check_end();
@@ -276,7 +277,9 @@ impl World {
         });
         let partitions: Result<Vec<_>, Violation> = read.collect();
         let (told, to_commit) = (&self.transactions.told, &self.transactions.to_commit);
-        s11_transactions::check_end(&partitions?, told, to_commit)
+        let partitions = partitions?;
+        self.invariants.deliveries.check_end(&partitions)?;
+        s11_transactions::check_end(&partitions, told, to_commit)
     }
 
     fn check_producers(&self, key: PartitionKey, voter: &NodeId) -> Checked {
@@ -329,6 +332,7 @@ impl World {
                 .map(|(key, it)| format!("{key}: {it:?}")),
         );
         lines.extend(self.transactions.unfinished());
+        lines.extend(self.third_party.unfinished().map(|it| format!("{it:?}")));
         for (key, voters) in self.replicated() {
             let decided_end = self.invariants.decided.end(key);
             let appointed = self.controller.get(key).map(|assignment| assignment.ballot);

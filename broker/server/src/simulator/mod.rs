@@ -17,6 +17,7 @@
 //! network             delay, loss, repetition, reordering, cuts
 //! controller          who is appointed
 //! clients, history    what is asked of brokers, and what they answered
+//! third_party         producers that behave as librdkafka and Java's client do
 //! observe             what replicas hold, after each turn
 //! copies              disks that are set back to what they were
 //! liveness            what has to happen after the faults
@@ -57,6 +58,7 @@ mod shrink;
 mod strike;
 #[cfg(test)]
 mod tests;
+mod third_party;
 mod trace;
 mod transactions;
 mod violation;

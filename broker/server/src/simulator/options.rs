@@ -49,6 +49,8 @@ pub(crate) struct Options {
     pub(crate) groups: bool,
     /// Producers write in transactions; with the real controller only.
     pub(crate) transacts: bool,
+    /// Producers behave as librdkafka and Java's client do; with transactions only.
+    pub(crate) third_party: bool,
     /// Clients use keys, watches and locks, with the real controller.
     pub(crate) kv: bool,
     /// There is a compacted topic; with the real controller only.
@@ -123,6 +125,7 @@ impl Options {
             small_log_size: 1 << 20,
             groups: false,
             transacts: false,
+            third_party: false,
             kv: false,
             compacts: false,
             moves: false,
@@ -189,6 +192,7 @@ impl Options {
             small_log_size: random.pick(&[200, 1_000, 5_000, 1 << 20]),
             groups: random.chance(60),
             transacts: false,
+            third_party: false,
             kv: false,
             compacts: false,
             moves: false,

@@ -32,6 +32,8 @@ pub(crate) struct Run {
     pub(crate) carries: bool,
     /// Producers write in transactions. The real controller appoints leaders then.
     pub(crate) transacts: bool,
+    /// Producers behave as librdkafka and Java's client do. This includes `transacts`.
+    pub(crate) third_party: bool,
     /// Clients use keys, watches and locks, with the real controller.
     pub(crate) kv: bool,
     /// There is a compacted topic. The real controller appoints leaders then.
@@ -64,6 +66,7 @@ impl Run {
             governed: false,
             carries: false,
             transacts: false,
+            third_party: false,
             kv: false,
             compacts: false,
             moves: false,
@@ -73,7 +76,9 @@ impl Run {
 
     /// What the run is like.
     pub(crate) fn options(&self) -> Options {
-        let Run { governed, carries, transacts, kv, compacts, moves, .. } = *self;
+        let Run { governed, carries, third_party, kv, compacts, moves, .. } = *self;
+        let transacts = self.transacts || third_party;
+        let drawn = Options::draw(self.seed, self.scale);
         let scripted = ![governed, transacts, kv, compacts, moves].contains(&true);
         let options = Options {
             scripted,
@@ -81,7 +86,10 @@ impl Run {
             transacts,
             kv,
             compacts,
-            ..Options::draw(self.seed, self.scale)
+            third_party,
+            // They retry for longer than such brokers remember them.
+            forgets_producers: drawn.forgets_producers && !third_party,
+            ..drawn
         };
         if moves { options.moving(self.seed) } else { options }
     }
@@ -149,6 +157,9 @@ impl fmt::Display for Run {
         }
         if self.transacts {
             f.write_str(" --transacts")?;
+        }
+        if self.third_party {
+            f.write_str(" --third-party")?;
         }
         if self.kv {
             f.write_str(" --kv")?;

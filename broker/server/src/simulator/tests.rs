@@ -14,6 +14,7 @@ use super::shrink::shrink;
 const SEED_COUNT: u64 = 64;
 const SCRIPTED_SEED_COUNT: usize = 40;
 const TRANSACTION_SEED_COUNT: u64 = 50;
+const THIRD_PARTY_SEED_COUNT: u64 = 30;
 const COMPACTION_SEED_COUNT: u64 = 40;
 
 /// Small seeds beyond the first that failed once, each for another reason.
@@ -100,6 +101,16 @@ fn safety_does_not_need_the_controller_to_be_right() {
 fn transactions_are_whole_whatever_fails() {
     all_hold((0..TRANSACTION_SEED_COUNT).map(|seed| Run {
         transacts: true,
+        moves: true,
+        ..Run::new(seed, Scale::Small)
+    }));
+}
+
+#[test]
+fn third_party_producers_get_what_they_were_told_whatever_fails() {
+    all_hold((0..THIRD_PARTY_SEED_COUNT).map(|seed| Run {
+        third_party: true,
+        carries: true,
         moves: true,
         ..Run::new(seed, Scale::Small)
     }));

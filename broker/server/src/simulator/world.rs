@@ -29,6 +29,7 @@ use super::random::Random;
 use super::request::Answered;
 use super::run::Run;
 use super::setting::Setting;
+use super::third_party::ThirdParty;
 use super::trace::Trace;
 use super::transactions::Transactions;
 use super::violation::{Checked, Violation};
@@ -61,6 +62,7 @@ pub(crate) struct World {
     pub(crate) admin: Admin,
     pub(crate) groups: Groups,
     pub(crate) transactions: Transactions,
+    pub(crate) third_party: ThirdParty,
     pub(crate) compaction: Compaction,
     pub(crate) kv: Kv,
     pub(crate) history: History,
@@ -108,6 +110,7 @@ impl World {
             admin: Admin::default(),
             groups: Groups::default(),
             transactions: Transactions::new(seed),
+            third_party: ThirdParty::new(seed),
             compaction: Compaction::new(seed),
             kv: Kv::new(seed),
             options,
@@ -248,6 +251,7 @@ impl World {
                 self.transact(writer);
                 Ok(())
             }
+            Event::ThirdParty(index) => self.run_third_party(index),
             Event::Mark(number) => self.mark(number),
             Event::SetKeys(writer) => {
                 self.set_keys(writer);

@@ -23,6 +23,7 @@
 //! | S22 deleted stays deleted | after each turn of a leader |
 //! | S23 compaction keeps the last values | for each reader that comes to the end, and at the end |
 //! | S24 keys, watches, leases and locks | at the end, each answer against the log |
+//! | S25 deliveries to third-party producers | for each response, and at the end against the log |
 //!
 //! S14 (a superseded leader acks nothing) is S5 at the time of the ack: what it acks would not be
 //! decided.
@@ -51,6 +52,7 @@ pub(super) mod s21_bounds;
 pub(super) mod s22_deleted;
 pub(super) mod s23_compaction;
 pub(super) mod s24_keys;
+pub(super) mod s25_deliveries;
 
 use std::collections::BTreeMap;
 
@@ -73,6 +75,7 @@ use self::s19_deletion::Deletion;
 use self::s20_strangers::Strangers;
 use self::s22_deleted::Deleted;
 use self::s23_compaction::Compacted;
+use self::s25_deliveries::Deliveries;
 use super::compaction::is_compacted;
 use super::history::{FIRST_TIMESTAMP, History};
 use super::transactions::is_transacted;
@@ -96,6 +99,7 @@ pub(crate) struct Invariants {
     pub(crate) quorums: Quorums,
     pub(crate) strangers: Strangers,
     pub(crate) deleted: Deleted,
+    pub(crate) deliveries: Deliveries,
     pub(crate) compaction: BTreeMap<PartitionKey, Compacted>,
 }
 

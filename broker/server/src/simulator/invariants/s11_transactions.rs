@@ -7,6 +7,7 @@ use synod_log::batch::{Batch, Marker};
 use synod_log::key::PartitionKey;
 
 use super::s23_compaction::Compacted;
+use super::s25_deliveries::FIRST_PRODUCER_ID;
 use crate::simulator::transactions::Told;
 use crate::simulator::violation::{Checked, Violation, demand};
 use synod_node::transactions::{Marking, Outcome, Phase, TransactionRecord};
@@ -53,6 +54,9 @@ pub(crate) fn check_end(
             rest = after;
             let (header, offset) = (batch.header(), batch.base_offset());
             let id = header.producer_id().unwrap_or(-1);
+            if id >= FIRST_PRODUCER_ID {
+                continue;
+            }
             if let Some(marker) = Marker::parse(header, batch.body()) {
                 if let Some(number) = open.remove(&id) {
                     let outcomes = &mut all.entry(number).or_default().outcomes;
