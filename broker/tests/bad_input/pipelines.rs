@@ -2,16 +2,23 @@
 
 use std::time::Duration;
 
+use kafka_protocol::messages::TransactionalId;
+use kafka_protocol::messages::add_partitions_to_txn_request::{
+    AddPartitionsToTxnRequest, AddPartitionsToTxnTopic,
+};
 use kafka_protocol::messages::api_versions_request::ApiVersionsRequest;
 use kafka_protocol::messages::create_topics_request::CreateTopicsRequest;
+use kafka_protocol::messages::end_txn_request::EndTxnRequest;
 use kafka_protocol::messages::fetch_request::FetchRequest;
+use kafka_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
+use kafka_protocol::messages::init_producer_id_request::InitProducerIdRequest;
 use kafka_protocol::messages::metadata_request::MetadataRequest;
 use kafka_protocol::messages::produce_request::ProduceRequest;
 
 use crate::bad_input::Watched;
 use crate::support::batch::Batch;
 use crate::support::wire::{
-    fetch_request, frame, new_topic_request, produce_request, read_partition,
+    fetch_request, frame, new_topic_request, produce_request, read_partition, text, topic_name,
 };
 
 /// A wait in ms that no test sits out: something must end it.
@@ -140,22 +147,26 @@ fn a_client_that_never_reads_harms_nobody() {
     watched.check_memory();
 }
 
-/// The first batch arrives before the broker knows the topic, and the second one afterwards.
+/// The connection rejects these first batches, so the shard never sees them.
 #[test]
-fn second_batch_does_not_overtake_a_first_one_for_an_unknown_topic() {
+fn second_batch_does_not_overtake_a_first_one_that_was_corrupt_or_came_before_its_topic() {
+    const CORRUPT: i16 = 2;
     const UNKNOWN_TOPIC: i16 = 3;
     const NOT_LEADER: i16 = 6;
     let mut watched = Watched::start();
-    let mut connection = watched.connect();
-    let mut produce = |sequence| {
-        let batch = Batch::of(&["x"]).with_producer(9, 0, sequence);
-        let response = connection.call(9, &produce_request("new", 0, -1, batch.encode()));
-        let partition = &response.responses[0].partition_responses[0];
-        (partition.error_code, partition.base_offset)
-    };
-    assert_eq!(produce(0), (UNKNOWN_TOPIC, -1));
-    watched.create("new");
-    assert_eq!([1, 0, 1].map(produce), [(NOT_LEADER, -1), (0, 0), (0, 1)]);
+    watched.create("old");
+    for (topic, crc, code) in [("old", Some(0), CORRUPT), ("new", None, UNKNOWN_TOPIC)] {
+        let mut connection = watched.connect();
+        let mut produce = |sequence, crc| {
+            let batch = Batch { crc, ..Batch::of(&["x"]).with_producer(9, 0, sequence) };
+            let response = connection.call(9, &produce_request(topic, 0, -1, batch.encode()));
+            let partition = &response.responses[0].partition_responses[0];
+            (partition.error_code, partition.base_offset)
+        };
+        assert_eq!(produce(0, crc), (code, -1));
+        watched.create(topic);
+        assert_eq!([1, 0, 1].map(|it| produce(it, None)), [(NOT_LEADER, -1), (0, 0), (0, 1)]);
+    }
 }
 
 #[test]
@@ -174,4 +185,36 @@ fn requests_sent_at_once_see_the_effects_of_those_before_them() {
     assert_eq!(produced.responses[0].partition_responses[0].error_code, 0);
     let (_, fetched) = connection.receive::<FetchRequest>(11).expect("a response");
     assert_eq!(fetched.responses[0].partitions[0].high_watermark, 1);
+}
+
+/// As librdkafka does when the application aborts right after `produce()`.
+#[test]
+fn abort_waits_for_the_add_partitions_before_it() {
+    let watched = Watched::start();
+    let (mut connection, id) = (watched.connect(), TransactionalId(text("pipelined")));
+    let find = FindCoordinatorRequest::default().with_key_type(1).with_key(id.0.clone());
+    let init = InitProducerIdRequest::default()
+        .with_transactional_id(Some(id.clone()))
+        .with_transaction_timeout_ms(60_000);
+    let attempts = (0..1_000).map(|_| (connection.call(1, &find), connection.call(1, &init)).1);
+    let who = attempts.into_iter().find(|it| it.error_code == 0).expect("a coordinator");
+    let topic = AddPartitionsToTxnTopic::default().with_name(topic_name("watched"));
+    let add = AddPartitionsToTxnRequest::default()
+        .with_v3_and_below_transactional_id(id.clone())
+        .with_v3_and_below_producer_id(who.producer_id)
+        .with_v3_and_below_producer_epoch(who.producer_epoch)
+        .with_v3_and_below_topics(vec![topic.with_partitions(vec![0])]);
+    let end = EndTxnRequest::default()
+        .with_transactional_id(id)
+        .with_producer_id(who.producer_id)
+        .with_producer_epoch(who.producer_epoch);
+    for round in 0..20 {
+        let end = end.clone().with_committed(round % 2 == 0);
+        let requests = [frame(1, 0, &add), frame(2, 0, &end)].concat();
+        connection.send_bytes(&requests).expect("requests can be sent");
+        let (_, added) = connection.receive::<AddPartitionsToTxnRequest>(0).expect("a response");
+        let (_, ended) = connection.receive::<EndTxnRequest>(0).expect("a response");
+        let added = &added.results_by_topic_v3_and_below[0].results_by_partition[0];
+        assert_eq!((added.partition_error_code, ended.error_code), (0, 0), "round {round}");
+    }
 }
