@@ -2,8 +2,8 @@
 //!
 //! A producer has up to five batches in flight. If one is rejected, those behind it must neither be
 //! appended nor get a final error: librdkafka takes the success of a later batch as proof that the
-//! earlier ones were written, and after OUT_OF_ORDER_SEQUENCE_NUMBER it sends everything again under
-//! a new epoch, including batches that timed out but were written.
+//! earlier ones were written, and after OUT_OF_ORDER_SEQUENCE_NUMBER it sends everything again
+//! under a new epoch, including batches that timed out but were written.
 //!
 //! The records are in memory only. Where one may be missing (under an earlier leader, for example),
 //! the leader rejects the batch once. Producers retry their oldest batch first, so a batch that

@@ -1,4 +1,4 @@
-//! S25: a reader of committed records finds what third-party producers were told, once and in order.
+//! S25: committed records are what third-party producers were told, once and in order.
 
 use std::collections::{BTreeMap, BTreeSet};
 
