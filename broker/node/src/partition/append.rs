@@ -56,6 +56,22 @@ pub struct AppendItem {
     pub verified: Option<Verified>,
     /// For a topic with `fence.lock`: the producer's token.
     pub claim: Option<Box<Claim>>,
+    /// The number of the client's connection.
+    pub connection: u64,
+}
+
+impl AppendItem {
+    /// A batch that needs nothing but the append.
+    pub fn new(key: PartitionKey, batch: Batch) -> AppendItem {
+        AppendItem {
+            key,
+            batch,
+            log_append_time: false,
+            verified: None,
+            claim: None,
+            connection: 0,
+        }
+    }
 }
 
 /// A producer's batch with the place for its outcome.

@@ -99,8 +99,7 @@ impl Harness {
     }
 
     pub fn append(&mut self, batch: Batch, acks: Acks) -> mpsc::Receiver<Vec<AppendOutcome>> {
-        let item =
-            AppendItem { key: KEY, batch, log_append_time: false, verified: None, claim: None };
+        let item = AppendItem::new(KEY, batch);
         self.append_item(item, acks)
     }
 

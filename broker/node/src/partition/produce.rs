@@ -74,7 +74,7 @@ impl Partition {
         written: &mut Vec<Batch>,
     ) -> Result<(), PartitionError> {
         let Produced { item, acks, slot } = produced;
-        let header = *item.batch.header();
+        let (header, connection) = (*item.batch.header(), item.connection);
         let outcome = match self.admit(&item, acks) {
             Ok(Verdict::Append) => self.write_item(item, now_ms, written)?,
             Ok(Verdict::Repeated(stored)) => Ok(stored),
@@ -88,7 +88,7 @@ impl Partition {
             }
             Err(error) => {
                 if let Some(for_later) = error.for_later_batches() {
-                    self.view.note_rejection(&header, for_later);
+                    self.view.note_rejection(&header, connection, for_later);
                 }
                 slot.fill(Err(error));
             }
@@ -103,7 +103,7 @@ impl Partition {
         if !header.is_transactional() {
             self.check_outside_transaction(header)?;
         }
-        if let repeated @ Verdict::Repeated(_) = self.check_sequence(header)? {
+        if let repeated @ Verdict::Repeated(_) = self.check_sequence(item)? {
             return Ok(repeated);
         }
         if !header.is_control() {

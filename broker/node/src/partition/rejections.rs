@@ -7,7 +7,7 @@
 //!
 //! The records are in memory only. Where one may be missing (under an earlier leader, for example),
 //! the leader rejects the batch once. Producers retry their oldest batch first, so a batch that
-//! returns with no lower sequence before it has no missing predecessor.
+//! returns over the same connection with no lower sequence before it has no missing predecessor.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use synod_log::batch::BatchHeader;
 use synod_log::producers::lies_behind;
 
 use super::AppendError;
-use crate::limits::{REJECTED_PRODUCERS, REJECTION_MS};
+use crate::limits::{LATE_REQUEST_MS, REJECTED_PRODUCERS, REJECTION_MS};
 
 /// Why the log alone cannot tell whether an earlier batch of the producer is still to come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,6 +34,9 @@ struct Rejected {
     last: i32,
     /// The error for the batches behind the first.
     error: AppendError,
+    /// The connection over which the first came last.
+    connection: u64,
+    /// Since when it is the first.
     since_ms: u64,
 }
 
@@ -52,13 +55,17 @@ impl Rejections {
     pub(super) fn check(
         &mut self,
         header: &BatchHeader,
+        connection: u64,
         doubt: Doubt,
         newest: Option<u64>,
     ) -> Result<(), AppendError> {
         let sequence = header.base_sequence();
-        let may_be_missing = newest < self.complete_from;
+        let (may_be_missing, now_ms) = (newest < self.complete_from, self.now_ms);
+        // Over another connection it may be an earlier attempt that was delayed.
+        let is_retry =
+            |it: &Rejected| it.connection == connection || now_ms >= it.since_ms + LATE_REQUEST_MS;
         match self.of(header) {
-            Some(rejected) if rejected.first == sequence => Ok(()),
+            Some(rejected) if rejected.first == sequence && is_retry(rejected) => Ok(()),
             Some(rejected) if lies_behind(rejected.first, sequence) => {
                 if doubt == Doubt::AfterAbort {
                     // The abort may have discarded the rejected batch, so one retry is all to ask.
@@ -75,12 +82,14 @@ impl Rejections {
     pub(super) fn handle_rejected(
         &mut self,
         header: &BatchHeader,
+        connection: u64,
         error: AppendError,
         log_end: u64,
     ) {
         let Some(id) = header.producer_id().filter(|_| !header.is_control()) else { return };
         let (epoch, sequence) = (header.producer_epoch(), header.base_sequence());
-        let new = Rejected { epoch, first: sequence, last: sequence, error, since_ms: self.now_ms };
+        let (first, last, since_ms) = (sequence, sequence, self.now_ms);
+        let new = Rejected { epoch, first, last, error, connection, since_ms };
         if self.producers.len() >= REJECTED_PRODUCERS && !self.producers.contains_key(&id) {
             self.producers.pop_first();
             self.handle_missed(log_end);
@@ -88,10 +97,13 @@ impl Rejections {
         let rejected = self.producers.entry(id).or_insert(new);
         if rejected.epoch < epoch {
             *rejected = new;
-        } else if rejected.epoch == epoch && !lies_behind(rejected.first, sequence) {
+        } else if rejected.epoch > epoch {
+            // The producer has given that epoch up.
+        } else if rejected.first == sequence {
+            (rejected.error, rejected.connection) = (error, connection);
+        } else if lies_behind(sequence, rejected.first) {
             *rejected = Rejected { last: rejected.last, ..new };
-        }
-        if rejected.epoch == epoch && lies_behind(rejected.last, sequence) {
+        } else if lies_behind(rejected.last, sequence) {
             rejected.last = sequence;
         }
     }
@@ -115,10 +127,13 @@ impl Rejections {
     }
 
     /// Forgets batches that their producers must have given up, and those of forgotten producers.
-    pub(super) fn expire(&mut self, now_ms: u64, producer_expiration_ms: u64) {
+    pub(super) fn expire(&mut self, now_ms: u64, producer_expiration_ms: u64, log_end: u64) {
         self.now_ms = now_ms;
-        let limit_ms = REJECTION_MS.min(producer_expiration_ms);
+        let (count, limit_ms) = (self.producers.len(), REJECTION_MS.min(producer_expiration_ms));
         self.producers.retain(|_, rejected| now_ms.saturating_sub(rejected.since_ms) < limit_ms);
+        if self.producers.len() < count {
+            self.handle_missed(log_end);
+        }
     }
 
     fn of(&mut self, header: &BatchHeader) -> Option<&mut Rejected> {

@@ -5,11 +5,12 @@ use synod_log::producers::{ProducerBatch, ProducerCheck, RememberedBatch, lies_b
 
 use super::append::{Stored, Verdict};
 use super::rejections::Doubt;
-use super::{AppendError, Partition};
+use super::{AppendError, AppendItem, Partition};
 use crate::planted::{PlantedBug, is_planted};
 
 impl Partition {
-    pub(super) fn check_sequence(&self, header: &BatchHeader) -> Result<Verdict, AppendError> {
+    pub(super) fn check_sequence(&self, item: &AppendItem) -> Result<Verdict, AppendError> {
+        let header = item.batch.header();
         let check = self.log.producers().check(&ProducerBatch::from(header));
         if self.reuses_sequence(header, check) {
             return Err(AppendError::SequenceReused);
@@ -17,7 +18,7 @@ impl Partition {
         match check {
             ProducerCheck::Append => {
                 if let Some(doubt) = self.doubt(header) {
-                    self.check_rejections(header, doubt)?;
+                    self.check_rejections(item, doubt)?;
                 }
                 Ok(Verdict::Append)
             }
@@ -31,7 +32,7 @@ impl Partition {
             ProducerCheck::OldDuplicate => Err(AppendError::OutOfOrderSequence),
             ProducerCheck::OutOfOrder { .. } => {
                 if !is_planted(PlantedBug::OutOfOrderAfterRejection) {
-                    self.check_rejections(header, Doubt::Jump)?;
+                    self.check_rejections(item, Doubt::Jump)?;
                 }
                 Err(AppendError::OutOfOrderSequence)
             }
@@ -73,9 +74,10 @@ impl Partition {
         aborted.iter().any(|it| it.producer_id == id).then_some(Doubt::AfterAbort)
     }
 
-    fn check_rejections(&self, header: &BatchHeader, doubt: Doubt) -> Result<(), AppendError> {
+    fn check_rejections(&self, item: &AppendItem, doubt: Doubt) -> Result<(), AppendError> {
+        let header = item.batch.header();
         let newest = self.newest_batch(header).map(|batch| batch.base_offset);
-        self.view.rejections().check(header, doubt, newest)
+        self.view.rejections().check(header, item.connection, doubt, newest)
     }
 
     /// The newest batch in the log with this producer id and epoch.

@@ -63,7 +63,7 @@ impl Partition {
         self.log.tick(self.ticks * TICK_MS);
         let expiration = self.view.config().producer_expiration.as_millis();
         let expiration_ms = u64::try_from(expiration).unwrap_or(u64::MAX);
-        self.view.rejections().expire(self.ticks * TICK_MS, expiration_ms);
+        self.view.rejections().expire(self.ticks * TICK_MS, expiration_ms, self.log.end());
         self.view.set_damaged_count(self.log.corrupt().len());
         if self.is_damaged_anew() && self.has_peers() {
             self.end(EndReason::Corrupt);

@@ -95,8 +95,8 @@ impl PartitionView {
 
     /// Records that a batch was rejected and will be retried. Until then its producer's later
     /// batches get the same error.
-    pub fn note_rejection(&self, header: &BatchHeader, error: AppendError) {
-        self.rejections().handle_rejected(header, error, self.log_end());
+    pub fn note_rejection(&self, header: &BatchHeader, connection: u64, error: AppendError) {
+        self.rejections().handle_rejected(header, connection, error, self.log_end());
     }
 
     /// Records that batches may have been rejected without [a note](Self::note_rejection).

@@ -226,7 +226,8 @@ async fn check(
         (refusal, if tells { wire_offset(view.log().start()) } else { -1 })
     })?;
     let claim = claims.make(call, &view).await.map_err(|refusal| (refusal, -1))?;
-    let item = AppendItem { key: view.key(), batch, log_append_time, verified: None, claim };
+    let (key, connection) = (view.key(), call.context.number());
+    let item = AppendItem { key, batch, log_append_time, verified: None, claim, connection };
     Ok((view, item))
 }
 

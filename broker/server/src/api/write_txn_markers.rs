@@ -119,13 +119,7 @@ fn item(view: &PartitionView, marker: &WritableTxnMarker) -> AppendItem {
         coordinator_epoch: marker.coordinator_epoch,
         number: marker.synod.cast_unsigned(),
     };
-    AppendItem {
-        key: view.key(),
-        batch: batch.batch(unix_time_ms()),
-        log_append_time: false,
-        verified: None,
-        claim: None,
-    }
+    AppendItem::new(view.key(), batch.batch(unix_time_ms()))
 }
 
 async fn begin(

@@ -171,7 +171,7 @@ impl World {
                 let round = view.leading_round()?;
                 Some(Verified { round, end: view.log_end(), has_own_epoch: false })
             });
-            let item = AppendItem { key, batch, log_append_time: false, verified, claim: None };
+            let item = AppendItem { verified, ..AppendItem::new(key, batch) };
             self.append(broker, item, reply);
         }
         self.compaction.writers[index].open = Some((batch, now, answer));

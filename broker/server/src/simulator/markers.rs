@@ -67,8 +67,7 @@ impl World {
             let leader = self.leader(key).filter(|_| !asked.contains_key(partition));
             let Some(leader) = leader else { continue };
             let batch = marking.marker().batch(0);
-            let item =
-                AppendItem { key, batch, log_append_time: false, verified: None, claim: None };
+            let item = AppendItem::new(key, batch);
             let (reply, answer) = Reply::channel();
             self.append(leader, item, reply);
             asked.insert(partition.clone(), (self.now, answer));

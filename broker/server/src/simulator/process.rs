@@ -283,13 +283,7 @@ impl Process {
 
     fn produce(&mut self, produce: Produce, now: Now) -> Result<(), PartitionError> {
         let (reply, answer) = Reply::channel();
-        let item = AppendItem {
-            key: produce.key,
-            batch: produce.batch.clone(),
-            log_append_time: false,
-            verified: None,
-            claim: None,
-        };
+        let item = AppendItem::new(produce.key, produce.batch.clone());
         let request = AppendRequest {
             items: vec![item],
             acks: produce.acks,

@@ -388,7 +388,7 @@ impl World {
             base_sequence: writer.sequences[partition as usize],
         };
         let (key, batch) = (data_key(partition), batch(writer.number, stamp));
-        Some(AppendItem { key, batch, log_append_time: false, verified, claim: None })
+        Some(AppendItem { verified, ..AppendItem::new(key, batch) })
     }
 
     fn send_batch(&mut self, index: usize, verified: Option<Verified>) -> Doing {

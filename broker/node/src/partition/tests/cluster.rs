@@ -155,8 +155,7 @@ impl Node {
             let (reply, answer) = Reply::channel();
             let reply = AppendReply::Outcomes(reply);
             let slot = PendingAppend::slots(1, reply, Arc::new(share)).next().expect("one");
-            let item =
-                AppendItem { key: KEY, batch, log_append_time: false, verified: None, claim: None };
+            let item = AppendItem::new(KEY, batch);
             (Produced { item, acks, slot }, answer)
         };
         let (run, answers): (Vec<_>, _) = batches.into_iter().map(&mut produce).unzip();

@@ -6,10 +6,10 @@ use synod_wire::batch::{BatchBuilder, Compression, NewRecord};
 use super::super::lone::Harness;
 use super::cluster::Cluster;
 use super::*;
-use crate::limits::{REJECTED_PRODUCERS, REJECTION_MS, TAKE_OVER_TICKS};
+use crate::limits::{LATE_REQUEST_MS, REJECTED_PRODUCERS, REJECTION_MS, TAKE_OVER_TICKS};
 
 fn item(batch: Batch) -> AppendItem {
-    AppendItem { key: KEY, batch, log_append_time: false, verified: None, claim: None }
+    AppendItem::new(KEY, batch)
 }
 
 /// Hands a batch in, lets everything finish, and returns its offset.
@@ -25,7 +25,7 @@ fn write(harness: &mut Harness, sequence: i32) -> Result<u64, AppendError> {
 
 /// As a connection does when it cannot verify a transaction or read a lock.
 fn reject(harness: &Harness, batch: &Batch) {
-    harness.partition.view().note_rejection(batch.header(), AppendError::NotEnoughReplicas);
+    harness.partition.view().note_rejection(batch.header(), 0, AppendError::NotEnoughReplicas);
 }
 
 #[test]
@@ -85,6 +85,16 @@ fn new_leader_asks_once_for_a_retry_of_a_jump_in_sequence() {
 }
 
 #[test]
+fn same_batch_over_another_connection_counts_as_a_retry_only_after_a_while() {
+    let mut harness = Harness::ready();
+    harness.lead(2);
+    let over = |connection| AppendItem { connection, ..item(sequenced(1, &["x"])) };
+    assert_eq!([2, 1].map(|it| outcome(&mut harness, over(it))), [Err(AppendError::NotReady); 2]);
+    harness.partition.view().rejections().expire(LATE_REQUEST_MS, u64::MAX, 0);
+    assert_eq!(outcome(&mut harness, over(3)), Ok(0), "its client reconnects after each error");
+}
+
+#[test]
 fn evicted_rejection_still_keeps_the_next_batch_out() {
     let mut harness = Harness::ready();
     reject(&harness, &sequenced(0, &["x"]));
@@ -100,10 +110,10 @@ fn evicted_rejection_still_keeps_the_next_batch_out() {
 fn producer_that_gave_a_rejected_batch_up_goes_on_after_the_timeout() {
     let mut harness = Harness::ready();
     reject(&harness, &sequenced(0, &["x"]));
-    harness.partition.view().rejections().expire(REJECTION_MS - 1, u64::MAX);
+    harness.partition.view().rejections().expire(REJECTION_MS - 1, u64::MAX, 0);
     assert_eq!(write(&mut harness, 1), Err(AppendError::NotEnoughReplicas));
-    harness.partition.view().rejections().expire(REJECTION_MS, u64::MAX);
-    assert_eq!(write(&mut harness, 1), Ok(0));
+    harness.partition.view().rejections().expire(REJECTION_MS, u64::MAX, 0);
+    assert_eq!([1, 1].map(|it| write(&mut harness, it)), [Err(AppendError::NotReady), Ok(0)]);
 }
 
 #[test]

@@ -21,7 +21,7 @@ pub(super) fn note_rejection(
         _ => AppendError::NotReady,
     };
     match view {
-        Some(view) => view.note_rejection(header, error),
+        Some(view) => view.note_rejection(header, context.number(), error),
         // The partition may be hosted here by the time that the next batch arrives.
         None => context.note_unhosted_batch(),
     }
