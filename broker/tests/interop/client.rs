@@ -22,6 +22,8 @@ pub(crate) enum Client {
     Kafkajs,
     Java,
     FranzGo,
+    /// segmentio/kafka-go. Its driver only consumes, so it is not in [`Client::ALL`].
+    KafkaGo,
 }
 
 impl Client {
@@ -44,6 +46,7 @@ impl Client {
             Client::Kafkajs => "kafkajs",
             Client::Java => "java",
             Client::FranzGo => "franz-go",
+            Client::KafkaGo => "kafka-go",
         }
     }
 
@@ -147,6 +150,11 @@ impl Client {
                 command
             }
             Client::FranzGo => Command::new(install::go()),
+            Client::KafkaGo => {
+                let mut command = Command::new(install::go());
+                command.arg("kafka-go");
+                command
+            }
         }
     }
 }

@@ -83,11 +83,11 @@ pub(crate) fn node() -> PathBuf {
     })
 }
 
-/// Builds the franz-go driver. Returns its path.
+/// Builds the driver of franz-go and kafka-go. Returns its path.
 pub(crate) fn go() -> PathBuf {
     let source = drivers().join("go");
-    let files = ["main.go", "secured.go", "go.mod", "go.sum"].map(|name| source.join(name));
-    let texts = files.map(|file| fs::read_to_string(file).expect("a Go source file"));
+    let files = ["main.go", "kafkago.go", "secured.go", "go.mod", "go.sum"];
+    let texts = files.map(|name| fs::read_to_string(source.join(name)).expect("a Go source file"));
     let dir = once("franz-go", &texts.concat(), |dir| {
         let hint = "go cannot build (is Go present and the module proxy reachable?)";
         let mut go = Command::new("go");

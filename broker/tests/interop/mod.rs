@@ -11,6 +11,7 @@ mod compaction;
 mod connect;
 mod coordinator;
 mod corpus;
+mod empty_batches;
 mod endure;
 mod failover;
 mod groups;

@@ -1,11 +1,13 @@
 //! Fetch (1): reads decided records, straight from the logs' shared views.
 
+mod batches;
 mod followers;
 
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use synod_log::batch::HEADER_SIZE;
 use synod_log::{LogError, LogView, Slice};
 use synod_wire::messages::fetch::{
     AbortedTransaction, EpochEndOffset, FetchRequest, FetchResponse, FetchableTopicResponse,
@@ -31,6 +33,9 @@ use crate::fetch_sessions::{Claim, SessionError, Told, TopicKey, Turn, Wanted};
 
 /// First version whose clients know `KAFKA_STORAGE_ERROR`.
 const STORAGE_ERROR_VERSION: i16 = 6;
+/// First version whose clients all cope with a response that has only an empty batch. On such a
+/// response kafka-go (10) goes back to offset 1, and kafka-python 2.0 (4) raises an exception.
+const LONE_EMPTY_BATCH_VERSION: i16 = 11;
 /// First version that can say where logs diverge.
 const DIVERGENCE_VERSION: i16 = 12;
 /// First version that names topics by id.
@@ -253,7 +258,14 @@ async fn look(context: &Context, turn: &Turn, limits: &Limits<'_>) -> Look {
             }
             code => found.urgent |= !code.is_none() || is_directed(&answer),
         }
-        found.size += answer.records.size();
+        // A lone empty batch does not end the wait, or kafkajs would fetch it in a busy loop.
+        match answer.records.size() {
+            HEADER_SIZE if limits.version < LONE_EMPTY_BATCH_VERSION => {
+                answer.records = Records::default();
+            }
+            HEADER_SIZE => {}
+            size => found.size += size,
+        }
         found.partitions.push(answer);
     }
     found
@@ -335,17 +347,14 @@ async fn read(
     if from >= end || (size == 0 && !first) {
         return Ok(answer);
     }
-    let slice = match log.is_resident(from, size) {
-        true => log.read(from, size, first, end),
-        false => read_cold(log, from, size, first, end).await,
-    };
-    match slice {
+    match read_records(log, from, size, first, end).await {
         Ok(slice) => {
             view.metrics().fetch_requests.add(1);
             view.metrics().sent_size.add(slice.size() as u64);
             view.metrics().sent_records.add(slice.next_offset.saturating_sub(from));
             if let Some(aborted) = &mut answer.aborted_transactions {
                 let found = log.aborted_transactions(slice.first_offset, slice.next_offset);
+                let found = batches::aborted_in(&slice.batches, &found);
                 aborted.extend(found.into_iter().map(|it| AbortedTransaction {
                     producer_id: it.producer_id,
                     first_offset: wire_offset(it.first_offset),
@@ -361,6 +370,29 @@ async fn read(
             let heals = matches!(error, LogError::Corrupt { .. }) && view.in_sync_count() > 1;
             Err(if heals { ErrorCode::KAFKA_STORAGE_ERROR } else { of_log_error(&error) })
         }
+    }
+}
+
+/// Reads from the first batch with records on, so that empty batches use up neither `size` nor the
+/// right to one batch of any size.
+async fn read_records(
+    log: &LogView,
+    mut from: u64,
+    size: usize,
+    first: bool,
+    end: u64,
+) -> Result<Slice, LogError> {
+    loop {
+        let mut slice = match log.is_resident(from, size) {
+            true => log.read(from, size, first, end)?,
+            false => read_cold(log, from, size, first, end).await?,
+        };
+        slice.batches = batches::without_empty(&slice.batches, end);
+        if !slice.is_empty() || slice.next_offset == from {
+            return Ok(slice);
+        }
+        from = slice.next_offset;
+        tokio::task::coop::consume_budget().await;
     }
 }
 

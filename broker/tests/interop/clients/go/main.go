@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"log"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -74,7 +75,11 @@ func main() {
 		case "produce":
 			results = append(results, produce(ctx, request.Bootstrap, job))
 		case "consume":
-			results = append(results, consume(ctx, request.Bootstrap, job))
+			read := consume
+			if slices.Contains(os.Args, "kafka-go") {
+				read = consumeWithKafkaGo
+			}
+			results = append(results, read(ctx, request.Bootstrap, job))
 		case "group":
 			results = append(results, group(request.Bootstrap, job))
 		case "transact":

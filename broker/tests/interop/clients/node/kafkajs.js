@@ -1,4 +1,4 @@
-// Driver of kafkajs. Its consumers always join a group, so it has "group" and no "consume".
+// Driver of kafkajs. Its consumers always join a group.
 const fs = require('fs')
 const { Kafka, CompressionTypes, CompressionCodecs, logLevel } = require('kafkajs')
 CompressionCodecs[CompressionTypes.Snappy] = require('kafkajs-snappy')
@@ -34,6 +34,26 @@ async function produce(kafka, job) {
     next.set(record.partition, offset + 1)
     return [record.partition, offset]
   })
+}
+
+// Reads "want" committed records. Headers are left out.
+async function consume(kafka, job) {
+  const consumer = kafka.consumer({ groupId: job.topics.join(), maxWaitTimeInMs: 100 })
+  await consumer.connect()
+  await consumer.subscribe({ topics: job.topics, fromBeginning: true })
+  const records = []
+  await new Promise((resolve, reject) => {
+    setTimeout(() => reject(new Error(`${records.length} of ${job.want} records were read`)), 60000)
+    consumer.run({
+      eachMessage: async ({ topic, partition, message }) => {
+        const [key, value] = [message.key, message.value].map((it) => it && it.toString('base64'))
+        records.push({ topic, partition, offset: Number(message.offset), key, value })
+        if (records.length === job.want) resolve()
+      },
+    })
+  })
+  await consumer.disconnect()
+  return records
 }
 
 async function admin(kafka, job) {
@@ -193,7 +213,7 @@ async function main() {
     logLevel: logLevel.NOTHING,
   })
   const results = []
-  const handlers = { produce, admin, group, watch, secured }
+  const handlers = { produce, consume, admin, group, watch, secured }
   for (const job of request.jobs) results.push(await handlers[job.do](kafka, job))
   process.stdout.write(JSON.stringify(results), () => process.exit())
 }

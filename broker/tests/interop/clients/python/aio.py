@@ -47,6 +47,7 @@ async def consume(bootstrap, job):
         enable_auto_commit=False,
         auto_offset_reset="earliest",
         check_crcs=True,
+        isolation_level="read_committed" if "committed" in job else "read_uncommitted",
     )
     await consumer.start()
     try:

@@ -53,6 +53,8 @@ def consume(bootstrap, job):
         enable_auto_commit=False,
         auto_offset_reset="earliest",
         check_crcs=True,
+        # Release 2.0 does not have this setting.
+        **({"isolation_level": "read_committed"} if "committed" in job else {}),
     )
     indexes = range(job["partitions"])
     partitions = [TopicPartition(topic, index) for topic in job["topics"] for index in indexes]
