@@ -35,7 +35,7 @@ use std::time::Duration;
 use crate::support::figures;
 
 /// A number from the environment.
-fn variable(name: &str, default: u64) -> u64 {
+pub(crate) fn variable(name: &str, default: u64) -> u64 {
     env::var(name).map_or(default, |text| text.parse().expect("a number"))
 }
 

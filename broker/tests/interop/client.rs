@@ -121,7 +121,7 @@ impl Client {
         drop(self.command());
     }
 
-    fn command(self) -> Command {
+    pub(crate) fn command(self) -> Command {
         let drivers = install::drivers();
         let python = |driver: &str, requirements: &str| {
             let mut command = Command::new("python3");

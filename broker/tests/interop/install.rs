@@ -86,7 +86,7 @@ pub(crate) fn node() -> PathBuf {
 /// Builds the driver of franz-go and kafka-go. Returns its path.
 pub(crate) fn go() -> PathBuf {
     let source = drivers().join("go");
-    let files = ["main.go", "kafkago.go", "secured.go", "go.mod", "go.sum"];
+    let files = ["main.go", "combined.go", "kafkago.go", "secured.go", "go.mod", "go.sum"];
     let texts = files.map(|name| fs::read_to_string(source.join(name)).expect("a Go source file"));
     let dir = once("franz-go", &texts.concat(), |dir| {
         let hint = "go cannot build (is Go present and the module proxy reachable?)";
@@ -160,11 +160,14 @@ pub(crate) fn java() -> String {
 
 /// Compiles the driver of the Java client. Returns a class path that has Apache Kafka's jars too.
 pub(crate) fn java_driver() -> String {
-    let (jars, source) = (java(), drivers().join("java/Driver.java"));
-    let recipe = fs::read_to_string(&source).expect("the driver's source") + &jars;
+    let jars = java();
+    let sources = ["Driver.java", "Combined.java"].map(|name| drivers().join("java").join(name));
+    let texts =
+        sources.each_ref().map(|file| fs::read_to_string(file).expect("a Java source file"));
+    let recipe = texts.concat() + &jars;
     let dir = once("java-driver", &recipe, |dir| {
         let hint = "the driver cannot be compiled (is a Java development kit there?)";
-        run(Command::new("javac").args(["-cp", &jars, "-d"]).arg(dir).arg(&source), hint);
+        run(Command::new("javac").args(["-cp", &jars, "-d"]).arg(dir).args(&sources), hint);
     });
     format!("{}:{jars}", dir.display())
 }

@@ -7,6 +7,7 @@
 mod admin;
 mod assignors;
 mod client;
+mod combined;
 mod compaction;
 mod connect;
 mod coordinator;

@@ -84,6 +84,8 @@ func main() {
 			results = append(results, group(request.Bootstrap, job))
 		case "transact":
 			results = append(results, transact(ctx, request.Bootstrap, job))
+		case "combined":
+			results = append(results, runCombined(request.Bootstrap, job))
 		case "watch":
 			results = append(results, watch(request.Bootstrap, job))
 		case "secured":

@@ -74,6 +74,7 @@ public final class Driver {
                 case "endure" -> results.add(driver.endure(job));
                 case "follow" -> results.add(driver.follow(job));
                 case "transact" -> results.add(driver.transact(job));
+                case "combined" -> results.addPOJO(new Combined(driver.bootstrap, job).run());
                 case "watch" -> results.add(driver.watch(job));
                 case "admin" -> results.add(driver.admin(job.get("topic").asText()));
                 case "secured" -> results.add(secured(job));

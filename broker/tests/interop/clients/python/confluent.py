@@ -16,6 +16,7 @@ from confluent_kafka.admin import (
     ResourceType,
 )
 
+import combined
 import driver
 
 WAIT_S = 60
@@ -339,6 +340,7 @@ driver.run({
     "endure": endure,
     "follow": follow,
     "transact": transact,
+    "combined": combined.run,
     "group": group,
     "watch": watch,
     "admin": admin,

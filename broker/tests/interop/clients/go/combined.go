@@ -1,0 +1,144 @@
+// The job "combined": idempotent writes, a transactional pipeline and a reader, all with default settings.
+
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"os"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+type combined struct {
+	Acked    [][]any  `json:"acked"`
+	Read     [][]any  `json:"read"`
+	Copied   []int64  `json:"copied"`
+	Commits  int      `json:"commits"`
+	Failures []string `json:"failures"`
+	job      job
+	options  []kgo.Opt
+}
+
+func runCombined(bootstrap string, job job) any {
+	c := &combined{Read: [][]any{}, Copied: make([]int64, job.Partitions), Failures: []string{}, job: job}
+	c.options = []kgo.Opt{
+		kgo.SeedBrokers(strings.Split(bootstrap, ",")...),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+		kgo.WithLogger(kgo.BasicLogger(os.Stderr, kgo.LogLevelWarn, nil)),
+	}
+	var parts sync.WaitGroup
+	parts.Go(c.write)
+	parts.Go(c.copy)
+	parts.Go(c.read)
+	parts.Wait()
+	return c
+}
+
+// goesOn waits, and then tells whether the job is to continue.
+func (c *combined) goesOn(paces int) bool {
+	time.Sleep(time.Duration(paces*c.job.PaceMs) * time.Millisecond)
+	_, err := os.Stat(c.job.Running)
+	return err == nil
+}
+
+func row(record *kgo.Record) []any {
+	return []any{record.Topic, record.Partition, record.Offset, string(record.Value)}
+}
+
+// available returns the fetched records. The client retries after any error but a loss of data.
+func available(poll func(context.Context) kgo.Fetches) []*kgo.Record {
+	soon, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
+	defer cancel()
+	fetches := poll(soon)
+	fetches.EachError(func(_ string, _ int32, err error) {
+		if _, isLoss := errors.AsType[*kgo.ErrDataLoss](err); isLoss {
+			log.Fatal(err)
+		}
+	})
+	return fetches.Records()
+}
+
+func (c *combined) write() {
+	client, err := kgo.NewClient(c.options...)
+	check(err)
+	defer client.Close()
+	sent := []*kgo.Record{}
+	for number := int32(0); c.goesOn(1); number++ {
+		partition := number % c.job.Partitions
+		key := fmt.Sprintf("%s p%d", c.job.ID, partition)
+		if number%3 == 0 {
+			key = fmt.Sprintf("%s %d", c.job.ID, number)
+		}
+		for _, topic := range []string{"input", "compacted"} {
+			record := kgo.KeyStringRecord(key, fmt.Sprintf("%s=%d", key, number))
+			record.Topic, record.Partition = topic, partition
+			client.Produce(context.Background(), record, func(_ *kgo.Record, err error) { check(err) })
+			sent = append(sent, record)
+		}
+	}
+	check(client.Flush(context.Background()))
+	for _, record := range sent {
+		c.Acked = append(c.Acked, row(record))
+	}
+}
+
+// copy aborts turn 2 right after sending, and turn 4 after the records are written. After an abort
+// the session goes back to the committed offsets by itself.
+func (c *combined) copy() {
+	ctx := context.Background()
+	options := []kgo.Opt{kgo.TransactionalID(c.job.ID), kgo.ConsumerGroup(c.job.ID), kgo.ConsumeTopics("input")}
+	session, err := kgo.NewGroupTransactSession(append(options, c.options...)...)
+	check(err)
+	defer session.Close()
+	for attempt := 0; c.goesOn(4); {
+		records := available(session.PollFetches)
+		if len(records) == 0 {
+			continue
+		}
+		turn := attempt % 5
+		attempt++
+		commits := turn != 2 && turn != 4
+		check(session.Begin())
+		var written kgo.FirstErrPromise
+		for _, record := range records {
+			value := fmt.Sprintf("%s %d", c.job.ID, record.Offset)
+			if !commits {
+				value = c.job.ID + " aborted"
+			}
+			copied := &kgo.Record{Topic: "output", Partition: record.Partition, Value: []byte(value)}
+			session.Produce(ctx, copied, written.Promise())
+		}
+		var failure error
+		if turn != 2 {
+			failure = written.Err()
+		}
+		committed, err := session.End(ctx, kgo.TransactionEndTry(commits && failure == nil))
+		check(err)
+		if committed {
+			for _, record := range records {
+				c.Copied[record.Partition] = record.Offset + 1
+			}
+			c.Commits++
+		} else if commits || failure != nil {
+			c.Failures = append(c.Failures, fmt.Sprintf("aborted; error of the records: %v", failure))
+		}
+	}
+}
+
+func (c *combined) read() {
+	client, err := kgo.NewClient(append([]kgo.Opt{kgo.ConsumeTopics("output", "compacted")}, c.options...)...)
+	check(err)
+	defer client.Close()
+	for c.goesOn(4) {
+		for _, record := range available(client.PollFetches) {
+			c.Read = append(c.Read, row(record))
+		}
+	}
+}

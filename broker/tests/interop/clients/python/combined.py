@@ -1,0 +1,124 @@
+"""The job "combined" of confluent-kafka: idempotent writes, a transactional pipeline and a reader.
+
+All have default settings, apart from those that switch these features on."""
+
+import itertools
+import os
+import time
+import traceback
+from concurrent.futures import ThreadPoolExecutor
+
+from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+
+
+def run(bootstrap, job):
+    def or_exit(part):
+        try:
+            return part(bootstrap, job)
+        except (KafkaException, AssertionError):
+            traceback.print_exc()
+            os._exit(1)
+
+    with ThreadPoolExecutor() as pool:
+        results = pool.map(or_exit, [write, copy, read])
+        return {name: value for result in results for name, value in result.items()}
+
+
+def rounds(job, paces):
+    for number in itertools.count():
+        if not os.path.exists(job["running"]):
+            return
+        yield number
+        time.sleep(paces * job["pace_ms"] / 1000)
+
+
+def new_consumer(bootstrap, group):
+    settings = {"group.id": group, "enable.auto.commit": False, "auto.offset.reset": "earliest"}
+    return Consumer({"bootstrap.servers": bootstrap, **settings})
+
+
+def available(consumer):
+    while (message := consumer.poll(0)) is not None:
+        if message.error() is None:
+            yield message
+        else:
+            assert not message.error().fatal(), message.error()
+
+
+def row(message):
+    offset = -1 if message.offset() is None else message.offset()
+    return [message.topic(), message.partition(), offset, message.value().decode()]
+
+
+def write(bootstrap, job):
+    producer = Producer({"bootstrap.servers": bootstrap, "enable.idempotence": True})
+    acked = []
+
+    def delivered(error, message):
+        assert error is None, error
+        acked.append(row(message))
+
+    for number in rounds(job, 1):
+        partition = number % job["partitions"]
+        key = f"{job['id']} {number}" if number % 3 == 0 else f"{job['id']} p{partition}"
+        for topic in ["input", "compacted"]:
+            producer.produce(topic, f"{key}={number}", key, partition, on_delivery=delivered)
+        producer.poll(0)
+    producer.flush()
+    return {"acked": sorted(acked, key=lambda it: int(it[3].split("=")[1]))}
+
+
+def insist(step, *arguments):
+    while True:
+        try:
+            return step(*arguments)
+        except KafkaException as error:
+            if not error.args[0].retriable():
+                raise
+
+
+def copy(bootstrap, job):
+    producer = Producer({"bootstrap.servers": bootstrap, "transactional.id": job["id"]})
+    insist(producer.init_transactions)
+    consumer, pending = new_consumer(bootstrap, job["id"]), []
+    # After a rebalance the consumer starts again at the committed offsets.
+    consumer.subscribe(["input"], on_revoke=lambda *_: pending.clear())
+    copied, commits, failures = [0] * job["partitions"], 0, []
+    for attempt in rounds(job, 4):
+        for message in available(consumer):
+            pending.append((message.partition(), message.offset()))
+        try:
+            if pending and transact(producer, consumer, job["id"], pending, attempt % 5):
+                for partition, offset in pending:
+                    copied[partition] = offset + 1
+                pending.clear()
+                commits += 1
+        except KafkaException as error:
+            failures.append(str(error))
+            # After a fatal error this raises too.
+            insist(producer.abort_transaction)
+    consumer.close()
+    return {"copied": copied, "commits": commits, "failures": failures}
+
+
+def transact(producer, consumer, name, pending, turn):
+    """Returns whether it committed. Turn 2 aborts right after sending, turn 4 after the offsets."""
+    commits = turn not in (2, 4)
+    producer.begin_transaction()
+    for partition, offset in pending:
+        value = f"{name} {offset if commits else 'aborted'}"
+        producer.produce("output", value, partition=partition)
+    if turn != 2:
+        offsets = [TopicPartition("input", at, last + 1) for at, last in dict(pending).items()]
+        insist(producer.send_offsets_to_transaction, offsets, consumer.consumer_group_metadata())
+    insist(producer.commit_transaction if commits else producer.abort_transaction)
+    return commits
+
+
+def read(bootstrap, job):
+    consumer = new_consumer(bootstrap, "unused")
+    places = itertools.product(["output", "compacted"], range(job["partitions"]))
+    consumer.assign([TopicPartition(topic, index, 0) for topic, index in places])
+    rows = [row(message) for _ in rounds(job, 4) for message in available(consumer)]
+    consumer.close()
+    return {"read": rows}

@@ -1,0 +1,134 @@
+//! Java, librdkafka and franz-go run transactional pipelines and idempotent writes, next to
+//! compare-and-set on the KV store, while brokers are killed, paused, joined, drained, replaced and
+//! removed. The history checker judges the result. `docs/testing.md` lists the variables.
+
+mod driver;
+mod faults;
+mod judge;
+mod register;
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+use std::time::Instant;
+
+use synod_client::admin::Admin;
+use synod_client::cluster::{Isolation, OffsetSpec, TopicPartition};
+use tempfile::NamedTempFile;
+
+use self::driver::Driver;
+use self::register::Register;
+use crate::chaos::cluster::TestCluster;
+use crate::chaos::variable;
+use crate::interop::client::Client;
+use crate::support::random::Random;
+
+const CLIENTS: [Client; 3] = [Client::Java, Client::Confluent, Client::FranzGo];
+
+/// All clients write to this topic, and each pipeline copies all of it to [`OUTPUT`].
+const INPUT: &str = "input";
+const OUTPUT: &str = "output";
+const COMPACTED: &str = "compacted";
+
+const PARTITIONS: i32 = 2;
+
+/// Few internal partitions keep the reassignments short.
+const BROKER_ARGS: [&str; 4] = [
+    "--kv-listen=127.0.0.1:0",
+    "--set=groups.offsets_partitions=2",
+    "--set=transactions.state_partitions=2",
+    "--set=groups.initial_rebalance_delay=0ms",
+];
+
+/// Time between two writes of a client to a topic. Transactions, reads and swaps take four times as
+/// long. The stall of a failover is enough to fill a client's five batches in flight.
+fn pace_ms() -> u64 {
+    variable("SYNOD_COMBINED_PACE_MS", 40)
+}
+
+#[test]
+fn guarantees_hold_for_real_clients_through_faults_and_membership_changes() {
+    CLIENTS.iter().for_each(|client| client.install());
+    let (first, runs) = (variable("SYNOD_TEST_SEED", 1), variable("SYNOD_COMBINED_RUNS", 1));
+    let is_done = AtomicBool::new(false);
+    let failed: Vec<u64> = thread::scope(|scope| {
+        for _ in 0..variable("SYNOD_COMBINED_BUSY_THREADS", 0) {
+            scope.spawn(|| {
+                while !is_done.load(Ordering::Relaxed) {
+                    std::hint::spin_loop()
+                }
+            });
+        }
+        let failed = (first..first + runs).filter(|seed| !passes(*seed)).collect();
+        is_done.store(true, Ordering::Relaxed);
+        failed
+    });
+    assert!(failed.is_empty(), "these values of SYNOD_TEST_SEED failed: {failed:?}");
+}
+
+/// Prints one line that begins with `RUN`. A failed run does not end the series.
+fn passes(seed: u64) -> bool {
+    println!("SYNOD_TEST_SEED={seed}");
+    let started = Instant::now();
+    let outcome = thread::spawn(move || {
+        let mut runtime = tokio::runtime::Builder::new_multi_thread();
+        runtime.worker_threads(1).enable_all().build().expect("a runtime").block_on(run(seed))
+    });
+    let outcome = outcome.join();
+    let summary = outcome.as_ref().map_or("FAILED", String::as_str);
+    println!("RUN seed {seed}, {} s: {summary}", started.elapsed().as_secs());
+    outcome.is_ok()
+}
+
+async fn run(seed: u64) -> String {
+    let mut cluster = TestCluster::start_with(3, &BROKER_ARGS).await;
+    cluster.create(&[(INPUT, PARTITIONS), (OUTPUT, PARTITIONS)], 3).await;
+    let compacted =
+        [("cleanup.policy", "compact"), ("segment.ms", "2000"), ("min.cleanable.dirty.ratio", "0")];
+    cluster.create_with(&[(COMPACTED, PARTITIONS)], 3, &compacted).await;
+    let running = NamedTempFile::new().expect("a temporary file");
+    let bootstrap = cluster.bootstrap().join(",");
+    let admin = cluster.admin().await;
+    let mut drivers = Vec::new();
+    // One after the other: on a busy machine, Java would otherwise take minutes to start.
+    for client in CLIENTS {
+        let mut driver = Driver::start(client, &bootstrap, running.path());
+        driver.wait_for_commit(&admin, &ends(admin.cluster(), INPUT).await).await;
+        drivers.push(driver);
+    }
+    let register = Register::start(&cluster, seed);
+
+    let changes = faults::inject(&mut cluster, &register, &mut Random::from_seed(seed));
+    let (version, ends) = (register.version(), ends(admin.cluster(), INPUT).await);
+    for driver in &mut drivers {
+        driver.wait_for_commit(&admin, &ends).await;
+    }
+    cluster.until("a swap succeeds", |_| register.version() > version);
+    assert!(was_compacted(&admin).await, "{COMPACTED} was never compacted");
+
+    drop(running);
+    let swaps = register.judge();
+    let results: Vec<_> = drivers.into_iter().map(Driver::finish).collect();
+    let records = judge::topics(admin.cluster(), &results).await;
+    let commits: Vec<_> = results.iter().map(|result| result.commits).collect();
+    let failures: Vec<_> = results.iter().map(|result| result.failures.len()).collect();
+    format!(
+        "no anomaly; {changes}; {records} records, {swaps} swaps, \
+         transactions committed {commits:?}, failed {failures:?}"
+    )
+}
+
+/// The high watermark of each partition.
+async fn ends(cluster: &synod_client::Cluster, topic: &str) -> Vec<(TopicPartition, i64)> {
+    let partitions = (0..PARTITIONS).map(|index| TopicPartition::new(topic, index));
+    let ends = cluster.list_offsets(partitions, OffsetSpec::End, Isolation::ReadUncommitted).await;
+    ends.into_iter().map(|(at, end)| (at, end.expect("a leader").expect("an end").offset)).collect()
+}
+
+async fn was_compacted(admin: &Admin) -> bool {
+    let topic = admin.cluster().refresh_topic(COMPACTED).await.expect("the topic");
+    let mut compactions = Vec::new();
+    for broker in topic.partitions[0].replicas.iter() {
+        compactions.extend(admin.compactions(*broker).await.expect("a response"));
+    }
+    compactions.iter().any(|(at, it)| &*at.topic == COMPACTED && it.end > 0)
+}
