@@ -221,7 +221,7 @@ const MODULES: [(&str, &[&str]); 4] = [
             "controller_handle net shard_handle",
             "security",
             "http peers producer_ids",
-            "calls",
+            "calls fuzz",
             "broker",
             "context kv_leader",
             "api",

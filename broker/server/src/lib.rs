@@ -16,6 +16,8 @@ mod context;
 mod controller_handle;
 mod enrolment;
 mod fetch_sessions;
+#[cfg(any(test, feature = "fuzzing"))]
+pub mod fuzz;
 mod hang_up;
 pub mod http;
 mod image_reader;

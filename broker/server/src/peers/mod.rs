@@ -23,6 +23,8 @@ mod dial;
 mod dialer;
 mod formation;
 mod frame;
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) mod fuzz;
 mod hello;
 mod link;
 mod links;

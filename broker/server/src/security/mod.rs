@@ -1,6 +1,8 @@
 //! How clients and brokers prove who they are: certificates, passwords and tokens.
 
 mod certificate;
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) mod fuzz;
 mod jwks;
 mod jwt;
 mod peers;
