@@ -264,7 +264,7 @@ pub(super) static SETTINGS: &[Setting] = &[
     setting!(
         groups.offsets_replication_factor,
         1..=7,
-        "Replicas of __consumer_offsets when it is created. Default: 3 with three voters."
+        "Replicas of __consumer_offsets and __synod_kv. Default: 3 from three brokers on."
     ),
     setting!(
         groups.min_session_timeout,
@@ -305,7 +305,7 @@ pub(super) static SETTINGS: &[Setting] = &[
     setting!(
         transactions.state_replication_factor,
         1..=7,
-        "Replicas of __transaction_state when it is created. Default: 3 with three voters."
+        "Replicas of __transaction_state. Default: 3 from three brokers on."
     ),
     setting!(
         transactions.max_timeout,

@@ -18,6 +18,7 @@ mod frames;
 mod full_disk;
 mod groups;
 mod growth;
+mod health;
 mod look;
 mod moves;
 mod operator;

@@ -8,8 +8,8 @@ use synod_wire::messages::api_versions::ApiVersionsRequest;
 
 use crate::Error;
 use crate::admin::{
-    Admin, ClusterDescription, MajorityLost, RegisteredBroker, ReplicaRole, ReplicaStanding,
-    ReplicaTrouble,
+    Admin, ClusterDescription, ClusterOperation, MajorityLost, RegisteredBroker, ReplicaRole,
+    ReplicaStanding, ReplicaTrouble,
 };
 use crate::cluster::{Topic, TopicPartition};
 
@@ -31,6 +31,8 @@ pub(super) struct Survey {
     brokers: BTreeMap<i32, Surveyed>,
     /// Those that vote on the metadata, if the cluster tells. In a new one some may not have come.
     voters: Vec<i32>,
+    /// Partitions that are gaining replicas, and cannot do without their old ones yet.
+    growing: BTreeSet<TopicPartition>,
 }
 
 /// What was seen of one broker.
@@ -114,7 +116,12 @@ impl Survey {
             true => admin.metadata_voters().await.unwrap_or_default(),
             false => Vec::new(),
         };
-        Ok(Self { cluster, topics, brokers, voters })
+        let mut survey = Self { cluster, topics, brokers, voters, growing: BTreeSet::new() };
+        // Only the controller knows its plan, and without a majority the request would wait.
+        if is_synod && survey.brokers.len() > 1 && survey.problems().is_empty() {
+            survey.growing = growing(admin).await?;
+        }
+        Ok(survey)
     }
 
     /// All that is wrong, the gravest first.
@@ -157,6 +164,11 @@ impl Survey {
                 some(&leaderless)
             );
             problems.push(Problem::of_cluster("partitions", detail));
+        }
+        if !self.growing.is_empty() {
+            let (count, names) = (partitions(self.growing.len()), some(&self.growing));
+            let detail = format!("{count} waiting for more replicas ({names})");
+            problems.push(Problem::of_cluster("replicas", detail));
         }
         problems.extend(self.impaired(true));
         problems
@@ -232,6 +244,16 @@ impl Survey {
     }
 }
 
+/// The partitions whose replication factor is being raised, or is planned to be.
+async fn growing(admin: &Admin) -> Result<BTreeSet<TopicPartition>, Error> {
+    let moves = match admin.operate(&ClusterOperation::Look, true).await {
+        Err(Error::Unsupported { .. }) => Vec::new(),
+        outlook => outlook?.moves,
+    };
+    let growing = moves.into_iter().filter(|it| it.to.len() > it.from.len());
+    Ok(growing.map(|it| TopicPartition::new(it.topic, it.partition)).collect())
+}
+
 /// What is wrong with a replica, if anything: the kind of problem, and the words for it.
 fn trouble(
     standing: Option<Option<&ReplicaStanding>>,
@@ -269,6 +291,15 @@ fn some(partitions: &BTreeSet<TopicPartition>) -> String {
 mod tests {
     use super::*;
 
+    fn survey(
+        cluster: ClusterDescription,
+        topics: Vec<Arc<Topic>>,
+        brokers: BTreeMap<i32, Surveyed>,
+        voters: Vec<i32>,
+    ) -> Survey {
+        Survey { cluster, topics, brokers, voters, growing: BTreeSet::new() }
+    }
+
     #[test]
     fn replicas_are_behind_only_where_there_is_a_majority_to_follow() {
         for (gone, is_told) in [(&[3][..], true), (&[2, 3], false)] {
@@ -295,7 +326,7 @@ mod tests {
                 brokers: Vec::new(),
             };
             let brokers = [1, 2, 3].map(broker).into();
-            let problems = Survey { cluster, topics, brokers, voters: Vec::new() }.problems();
+            let problems = survey(cluster, topics, brokers, Vec::new()).problems();
             assert_eq!(
                 problems.iter().any(|it| it.detail.contains("behind")),
                 is_told,
@@ -318,7 +349,7 @@ mod tests {
                 brokers: Vec::new(),
             };
             let (brokers, voters) = ((1..=9).map(broker).collect(), (1..=5).collect());
-            let problems = Survey { cluster, topics: Vec::new(), brokers, voters }.problems();
+            let problems = survey(cluster, Vec::new(), brokers, voters).problems();
             assert_eq!(problems[0].check == "majority", is_lost, "{problems:?}");
         }
     }
@@ -329,7 +360,7 @@ mod tests {
         let cluster =
             ClusterDescription { cluster_id: "c".into(), controller: Some(1), brokers: Vec::new() };
         let brokers = [1, 2].map(there).into();
-        let survey = Survey { cluster, topics: Vec::new(), brokers, voters: vec![1, 2, 3] };
+        let survey = survey(cluster, Vec::new(), brokers, vec![1, 2, 3]);
         let problems: Vec<String> = survey.problems().iter().map(Problem::text).collect();
         assert_eq!(problems, ["broker 3: it has not come yet"]);
     }

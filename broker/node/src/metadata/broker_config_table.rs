@@ -312,7 +312,7 @@ static FIXED: &[FixedKey] = &[
         "offsets.topic.replication.factor",
         Short,
         |c| Some(c.groups.offsets_replication_factor.to_string()),
-        "Replicas of __consumer_offsets when it is created (groups.offsets_replication_factor)."
+        "Replicas of __consumer_offsets (groups.offsets_replication_factor)."
     ),
     fixed!(
         "process.roles",
@@ -372,8 +372,7 @@ static FIXED: &[FixedKey] = &[
         "transaction.state.log.replication.factor",
         Short,
         |c| Some(c.transactions.state_replication_factor.to_string()),
-        "Replicas of __transaction_state when it is created \
-         (transactions.state_replication_factor)."
+        "Replicas of __transaction_state (transactions.state_replication_factor)."
     ),
     fixed!(
         "transactional.id.expiration.ms",

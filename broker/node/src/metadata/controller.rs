@@ -25,6 +25,7 @@ mod yielding;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::internal_topics::replication_factors;
 use super::record::LEVEL;
 use super::roster::Roster;
 use super::{
@@ -68,6 +69,8 @@ pub struct ControllerContext {
     pub replication_factor: u16,
     /// The least that this is among three brokers or more.
     pub grown_replication_factor: u16,
+    /// Replication factors of the internal topics among three brokers or more.
+    pub internal_replication_factors: [(&'static str, u16); 3],
     /// Partitions that the cluster may have in all.
     pub partition_limit: usize,
     /// After so long without a sign of life a broker's replicas are copied to others, if ever.
@@ -100,6 +103,7 @@ impl ControllerContext {
             rebalances: config.auto_rebalance,
             level: LEVEL,
             grown_replication_factor: config.grown_replicas("default_replication_factor"),
+            internal_replication_factors: replication_factors(config),
             roster: Arc::new(Roster::of([(config.node_id, String::new(), String::new())])),
             statics: StaticConfigs::new(config)?,
         })

@@ -14,11 +14,26 @@
 //!
 //! Kafka's clients may only describe and move [`KV_TOPIC`].
 
+use crate::config::Config;
+
 /// The log of the store of keys. It has one partition.
 pub const KV_TOPIC: &str = "__synod_kv";
 
 /// Their names.
 const NAMES: [&str; 3] = ["__consumer_offsets", "__transaction_state", KV_TOPIC];
+
+/// The replication factor of each, by name, in a cluster of three brokers or more.
+#[must_use]
+pub fn replication_factors(config: &Config) -> [(&'static str, u16); 3] {
+    let grown = |factor: u16, key| factor.max(config.grown_replicas(key));
+    let offsets =
+        grown(config.groups.offsets_replication_factor, "groups.offsets_replication_factor");
+    let transactions = grown(
+        config.transactions.state_replication_factor,
+        "transactions.state_replication_factor",
+    );
+    [(NAMES[0], offsets), (NAMES[1], transactions), (KV_TOPIC, offsets)]
+}
 
 /// Whether a topic is one of them.
 #[must_use]

@@ -1,4 +1,5 @@
 //! Which replicas are to move where: away from brokers that leave, to those that have too few.
+//! Internal topics also gain the replicas that they lack.
 //!
 //! A plan is a pure function of the metadata and the partitions' sizes. Nothing of it is stored:
 //! another controller makes the rest of it anew.
@@ -35,6 +36,8 @@ pub struct Survey {
     pub sizes: BTreeMap<PartitionKey, u64>,
     /// Brokers that have been silent for so long that others are to take their place.
     pub abandoned: BTreeSet<BrokerId>,
+    /// Topics that gain replicas up to this number once the cluster has three brokers.
+    pub replication_factors: BTreeMap<&'static str, u16>,
 }
 
 /// A partition that is to have other replicas than it has, or is on the way to.
@@ -60,16 +63,29 @@ pub fn plan(image: &MetadataImage, survey: &Survey) -> Vec<Move> {
     leavers.extend(ids().chain(members).filter(|id| image.is_drained(*id)));
     let hosts_any =
         || image.partitions().any(|(_, it)| it.target().iter().any(|id| leavers.contains(id)));
-    if takers.is_empty() && (leavers.is_empty() || !hosts_any()) {
+    let under_replicated = under_replicated(image, survey);
+    if takers.is_empty() && under_replicated.is_empty() && (leavers.is_empty() || !hosts_any()) {
         return Vec::new();
     }
     let mut layout = Layout::of(image, survey);
     layout.evacuate(&leavers);
+    layout.add_replicas(&under_replicated);
     if is_general {
         layout.spread_over_racks();
     }
     layout.balance(&takers, EVEN);
     layout.into_moves()
+}
+
+/// The partitions that have fewer replicas than the survey asks for, with that number.
+fn under_replicated(image: &MetadataImage, survey: &Survey) -> BTreeMap<PartitionKey, usize> {
+    let factors = survey.replication_factors.iter().filter(|_| image.brokers().len() >= 3);
+    let topics = factors.filter_map(|(name, it)| Some((image.topic(name)?, usize::from(*it))));
+    let partitions = topics.flat_map(|(topic, factor)| {
+        let short = (0..).zip(&topic.partitions).filter(move |(_, it)| it.target().len() < factor);
+        short.map(move |(index, _)| (topic.id.partition(index), factor))
+    });
+    partitions.collect()
 }
 
 /// Whether moves would even out far more than chance explains.

@@ -5,6 +5,7 @@ use crate::random::random_topic_id;
 use synod_node::groups::OFFSETS_TOPIC;
 use synod_node::kv::KV_TOPIC;
 use synod_node::limits::INTERNAL_SEGMENT_SIZE;
+use synod_node::metadata::internal_topics::replication_factors;
 use synod_node::metadata::request::{CreateTopics, NewTopic};
 use synod_node::metadata::{AdminError, AdminErrorKind};
 use synod_node::transactions::TRANSACTIONS_TOPIC;
@@ -48,14 +49,9 @@ pub(crate) async fn create(context: &Context, name: &'static str) -> Result<(), 
             (groups.offsets_partitions, groups.offsets_replication_factor, "producer")
         }
     };
-    let key = if name == TRANSACTIONS_TOPIC {
-        "transactions.state_replication_factor"
-    } else {
-        "groups.offsets_replication_factor"
-    };
     let is_grown = context.image().brokers().len() >= 3;
-    let replicas =
-        if is_grown { replicas.max(context.config().grown_replicas(key)) } else { replicas };
+    let grown = replication_factors(context.config()).into_iter().find(|it| it.0 == name);
+    let replicas = grown.filter(|_| is_grown).map_or(replicas, |(_, factor)| factor);
     let config = |name: &str, value: &str| (name.to_owned(), Some(value.to_owned()));
     let mut topic = NewTopic {
         partition_count: Some(i32::try_from(partitions).unwrap_or(i32::MAX)),

@@ -42,6 +42,9 @@ impl Setting {
         let producer_id_expiration =
             Duration::from_secs(if options.forgets_producers { 5 } else { 120 });
         let mut config = Config { producer_id_expiration, ..Config::default() };
+        // Internal topics keep the replication factor that the seed chose.
+        config.chosen =
+            vec!["groups.offsets_replication_factor", "transactions.state_replication_factor"];
         if options.moves {
             config.broker_replacement_delay = Duration::from_millis(500);
         }

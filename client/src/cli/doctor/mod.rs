@@ -156,6 +156,7 @@ async fn examine(
         findings.append(&mut one.findings);
     }
     findings.push(versions(&there, &examined));
+    findings.extend(singles(&survey.topics).filter(|_| registered.len().max(there.len()) > 1));
     findings.extend(pairs(&survey.topics));
     if !["majority", "partitions", "replicas", "damage"].into_iter().any(has) {
         let count: usize = survey.topics.iter().map(|topic| topic.partitions.len()).sum();
@@ -236,17 +237,32 @@ fn versions(brokers: &[Broker], examined: &[Examined]) -> Finding {
     cluster_finding("version", status, detail)
 }
 
+/// Topics with one replica, which survive no loss.
+fn singles(topics: &[Arc<Topic>]) -> Option<Finding> {
+    let detail = format!(
+        "with 1 replica a partition is offline while its broker is down, and lost with its disk; \
+         add replicas with synod topic move: {}",
+        with_replicas(topics, 1)?
+    );
+    Some(cluster_finding("singles", Status::Warning, detail))
+}
+
 /// Topics with two replicas, which survive the loss of one but of no second.
 fn pairs(topics: &[Arc<Topic>]) -> Option<Finding> {
-    let is_pair = |topic: &&Arc<Topic>| topic.partitions.iter().any(|it| it.replicas.len() == 2);
-    let pairs: Vec<&str> = topics.iter().filter(is_pair).map(|topic| &*topic.name).collect();
-    let (named, rest) = pairs.split_at(pairs.len().min(MOST_NAMED));
-    let more = if rest.is_empty() { String::new() } else { format!(" and {} more", rest.len()) };
     let detail = format!(
-        "with 2 replicas records are on one disk only, or refused, while either is away: {}{more}",
-        named.join(", ")
+        "with 2 replicas records are on one disk only, or refused, while either is away: {}",
+        with_replicas(topics, 2)?
     );
-    (!pairs.is_empty()).then(|| cluster_finding("pairs", Status::Warning, detail))
+    Some(cluster_finding("pairs", Status::Warning, detail))
+}
+
+/// Names the first few topics that have a partition with `count` replicas, if there are any.
+fn with_replicas(topics: &[Arc<Topic>], count: usize) -> Option<String> {
+    let has = |topic: &&Arc<Topic>| topic.partitions.iter().any(|it| it.replicas.len() == count);
+    let names: Vec<&str> = topics.iter().filter(has).map(|topic| &*topic.name).collect();
+    let (named, rest) = names.split_at(names.len().min(MOST_NAMED));
+    let more = if rest.is_empty() { String::new() } else { format!(" and {} more", rest.len()) };
+    (!names.is_empty()).then(|| named.join(", ") + &more)
 }
 
 fn print_diagnosis(diagnosis: &Diagnosis) -> Result<(), Failure> {

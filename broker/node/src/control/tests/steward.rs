@@ -35,3 +35,14 @@ fn a_skewed_cluster_begins_to_even_out_within_ten_minutes() {
     world.pass(1_200);
     assert!(moving(&world) > 0);
 }
+
+#[test]
+fn internal_topics_gain_replicas_and_other_topics_do_not() {
+    let mut world = World::running(3);
+    let names = ["__consumer_offsets", "__transaction_state", "__synod_kv", "orders"];
+    names.iter().for_each(|name| world.create(name, 1, 1));
+    world.pass(60);
+    let image = world.image(1);
+    let factor = |name| image.topic(name).unwrap().partitions[0].target().len();
+    assert_eq!(names.map(factor), [3, 3, 3, 1]);
+}

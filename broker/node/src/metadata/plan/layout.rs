@@ -98,12 +98,13 @@ impl<'a> Layout<'a> {
     }
 
     /// The best broker to take a replica: in another rack, with the data, with little load.
-    fn substitute(&self, slot: &Slot<'_>, from: BrokerId, mean: Load) -> Option<BrokerId> {
+    /// Without `from` it is an additional replica.
+    fn substitute(&self, slot: &Slot<'_>, from: Option<BrokerId>, mean: Load) -> Option<BrokerId> {
         let free = self.loads.iter().filter(|(id, _)| !slot.replicas.contains(id));
         let ranked = free.map(|(id, load)| {
             // Floats that are not negative are ordered as their bits are.
             (
-                self.neighbours(slot, from, *id),
+                self.neighbours(slot, from.unwrap_or(*id), *id),
                 !slot.known.is_hosted_by(*id),
                 load.weight(mean).to_bits(),
                 *id,
@@ -120,10 +121,26 @@ impl<'a> Layout<'a> {
                 let slot = &self.slots[index];
                 let heir = roster.and_then(|it| it.numbered(from.as_wire())).map(|it| it.id);
                 let heir = heir.filter(|it| !leavers.contains(it) && !slot.replicas.contains(it));
-                match heir.or_else(|| self.substitute(slot, *from, mean)) {
+                match heir.or_else(|| self.substitute(slot, Some(*from), mean)) {
                     Some(to) => self.shift(index, *from, to),
                     None => self.slots[index].is_stranded = true,
                 }
+            }
+        }
+    }
+
+    /// Brings partitions up to these replication factors, as far as brokers can take replicas.
+    pub(super) fn add_replicas(&mut self, factors: &BTreeMap<PartitionKey, usize>) {
+        let mean = self.mean();
+        for index in 0..self.slots.len() {
+            let Some(factor) = factors.get(&self.slots[index].key) else { continue };
+            while let slot = &self.slots[index]
+                && slot.replicas.len() < *factor
+                && self.is_at_rest(slot)
+                && let Some(to) = self.substitute(slot, None, mean)
+            {
+                self.count(to, 1.0, slot.size);
+                self.slots[index].replicas.push(to);
             }
         }
     }
@@ -138,7 +155,7 @@ impl<'a> Layout<'a> {
                 let crowd = self.neighbours(slot, from, from);
                 if crowd > 0
                     && self.is_at_rest(slot)
-                    && let Some(to) = self.substitute(slot, from, mean)
+                    && let Some(to) = self.substitute(slot, Some(from), mean)
                     && self.neighbours(slot, from, to) < crowd
                 {
                     self.shift(index, from, to);

@@ -185,3 +185,39 @@ fn a_million_partitions_on_a_thousand_brokers() {
         cluster.take(flag(ConfigScope::Broker(BrokerId(id)), name, false));
     }
 }
+
+/// The cluster's topic has one replica of each partition, on broker 1, and is to have three.
+fn under_replicated_on(brokers: u32, racks: u32) -> Cluster {
+    let mut cluster = Cluster::of(brokers, racks, 0);
+    for partition in 0..12 {
+        let (topic, leader, replicas) = (TOPIC, BrokerId(1), vec![BrokerId(1)]);
+        cluster.take(MetadataRecord::PartitionCreated {
+            topic,
+            partition,
+            replicas,
+            leader,
+            round: 1,
+        });
+    }
+    cluster.survey.replication_factors.insert("a", 3);
+    cluster
+}
+
+#[test]
+fn added_replicas_go_to_other_racks_and_spread_evenly() {
+    let cluster = under_replicated_on(6, 3);
+    let moves = plan(&cluster.image, &cluster.survey);
+    assert!(moves.iter().all(|it| it.stuck.is_none() && it.to[0] == BrokerId(1)));
+    let count = |id| moves.iter().filter(|it| it.to.contains(&BrokerId(id))).count();
+    assert_eq!([1, 2, 3, 4, 5, 6].map(count), [12, 6, 6, 0, 6, 6]);
+}
+
+#[test]
+fn replicas_are_added_from_three_brokers_on_and_not_to_drained_ones() {
+    let mut cluster = under_replicated_on(2, 0);
+    assert_eq!(plan(&cluster.image, &cluster.survey), []);
+    cluster.add(3);
+    cluster.take(flag(ConfigScope::Broker(BrokerId(2)), DRAINED, true));
+    let targets = plan(&cluster.image, &cluster.survey).into_iter().map(|it| it.to);
+    assert_eq!(Vec::from_iter(targets), vec![[BrokerId(1), BrokerId(3)]; 12]);
+}
