@@ -23,7 +23,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use crate::chaos::cluster::{PATIENCE, TestCluster};
-use crate::chaos::scrape::{has_said, says, until};
+use crate::chaos::scrape::{has_said, readiness, says, until};
 use crate::support::broker::Broker;
 use crate::support::cli::{command, printed};
 use crate::support::wire::{self, new_topic_request};
@@ -192,8 +192,17 @@ fn a_topic_for_which_there_is_no_space_is_refused_as_a_storage_error() {
     // The first ones fit into what is prepared of the metadata log.
     let mut codes = (0..TOPIC_LIMIT).map(|count| create(&format!("topic-{count}"), PARTITIONS));
     assert_eq!(codes.find(|code| *code != 0), Some(ErrorCode::KAFKA_STORAGE_ERROR.code()));
-    disk.empty();
     let deadline = Instant::now() + PATIENCE;
+    let wait_for = |words: &str| {
+        while !readiness(broker.http()).contains(words) {
+            assert!(Instant::now() < deadline, "{}", readiness(broker.http()));
+            std::thread::sleep(PAUSE);
+        }
+    };
+    wait_for("__cluster_metadata");
+    disk.empty();
+    // Before the next write to the metadata log.
+    wait_for("200 OK");
     while create("with-space", 1) != 0 {
         assert!(Instant::now() < deadline, "{}", broker.stderr());
     }

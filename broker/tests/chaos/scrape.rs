@@ -12,15 +12,25 @@ use crate::chaos::cluster::{PATIENCE, TestCluster};
 /// The pause between two looks.
 const LOOK_PAUSE: Duration = Duration::from_millis(10);
 
-/// The sum of all samples of a family whose labels contain `label`.
-pub(crate) fn metric(cluster: &TestCluster, node: u32, family: &str, label: &str) -> u64 {
-    let address = cluster.http(node).expect("a broker that is ready");
+/// The whole HTTP response, with its status line.
+fn get(address: &str, path: &str) -> String {
     let mut socket = TcpStream::connect(address).expect("a connection");
     socket.set_read_timeout(Some(PATIENCE)).expect("set");
-    let request = "GET /metrics HTTP/1.1\r\nHost: synod\r\nConnection: close\r\n\r\n";
+    let request = format!("GET {path} HTTP/1.1\r\nHost: synod\r\nConnection: close\r\n\r\n");
     socket.write_all(request.as_bytes()).expect("sent");
     let mut text = String::new();
     socket.read_to_string(&mut text).expect("an answer");
+    text
+}
+
+/// The response of `/readyz`.
+pub(crate) fn readiness(address: &str) -> String {
+    get(address, "/readyz")
+}
+
+/// The sum of all samples of a family whose labels contain `label`.
+pub(crate) fn metric(cluster: &TestCluster, node: u32, family: &str, label: &str) -> u64 {
+    let text = get(cluster.http(node).expect("a broker that is ready"), "/metrics");
     let samples = text.lines().filter_map(|line| line.strip_prefix(family)?.rsplit_once(' '));
     // Behind the name come labels or nothing, never more of a name.
     let own = samples.filter(|(labels, _)| labels.is_empty() || labels.starts_with('{'));

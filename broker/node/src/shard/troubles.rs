@@ -1,14 +1,17 @@
 //! What is wrong with a shard's replicas, for whoever looks after the broker.
 
 use super::Shard;
+use crate::control::Control;
 use crate::partition::Partition;
 use crate::partition::Troubles;
 
 impl Shard {
     /// The replicas of this shard that do not do their part.
     pub(super) fn troubles(&mut self) -> Troubles {
-        // Producers may not have tried again since there is space.
-        let mut short = self.partitions.values_mut().filter(|it| it.is_short()).peekable();
+        // Producers, or the controller, may not have tried again since there is space.
+        let metadata = self.control.as_mut().filter(|it| it.partition().is_short());
+        let short = self.partitions.values_mut().filter(|it| it.is_short());
+        let mut short = short.chain(metadata.map(Control::partition_mut)).peekable();
         if short.peek().is_some() && super::reopen::has_space(&self.data_dir) {
             short.for_each(Partition::note_space);
         }
