@@ -15,6 +15,7 @@ use synod_log::key::PartitionKey;
 use synod_paxos::{Ballot, NodeId, Replica, ReplicaSet};
 
 use super::{Shard, Work};
+use crate::control::METADATA_KEY;
 use crate::limits::{MOST_OPENED, SHARD_BLOCKING_THREADS};
 use crate::metadata::roster::nodes;
 use crate::metadata::{
@@ -31,6 +32,8 @@ pub(super) struct Reconciler {
     recovered: Arc<BTreeMap<PartitionKey, PartitionDurable>>,
     /// Directories found at the start that nobody has judged yet.
     leftovers: Vec<PartitionKey>,
+    /// Partitions that the journal had at startup, without a directory; not yet checked either.
+    missing: Vec<PartitionKey>,
     /// Topics as last reconciled.
     topics: BTreeMap<TopicId, Arc<TopicImage>>,
     /// Partitions whose files are being opened, and those of them that nobody works at yet.
@@ -62,7 +65,9 @@ impl Reconciler {
         recovered: Arc<BTreeMap<PartitionKey, PartitionDurable>>,
         leftovers: Vec<PartitionKey>,
     ) -> Reconciler {
+        let found: BTreeSet<&PartitionKey> = leftovers.iter().chain([&METADATA_KEY]).collect();
         Reconciler {
+            missing: recovered.keys().filter(|key| !found.contains(key)).copied().collect(),
             recovered,
             leftovers,
             topics: BTreeMap::new(),
@@ -169,6 +174,7 @@ impl Shard {
         for topic in gone {
             self.drop_topic(topic);
         }
+        self.forget_deleted(image);
         for topic in image.topics() {
             let known = self.reconciler.topics.get(&topic.id);
             if defaults_changed || known.is_none_or(|known| !Arc::ptr_eq(known, topic)) {
@@ -411,6 +417,28 @@ impl Shard {
                 self.release(key);
             } else if image.topic_by_id(topic).is_none() {
                 tracing::warn!(partition = %named(key), "a directory of an unknown partition is left alone");
+            }
+        }
+    }
+
+    /// Completes deletions that a restart interrupted between the directory and the journal. A
+    /// replica that came back would otherwise report its old records as corrupt.
+    fn forget_deleted(&mut self, image: &MetadataImage) {
+        let place = self.place;
+        for key in std::mem::take(&mut self.reconciler.missing) {
+            let vow = self.reconciler.recovered[&key].vow.unwrap_or_default();
+            // If it is being added again already, it has no vote and has promised nothing since.
+            let is_new = |it: &PartitionImage| {
+                matches!(it.change.as_deref(), Some(ReplicaChange::Copying(_)))
+                    && !it.origin().contains(&place.broker)
+                    && vow.promised.round < it.round
+            };
+            let is_deleted = match image.partition(TopicId::of(key), key.partition) {
+                Some(entry) => !entry.is_hosted_by(place.broker) || is_new(entry),
+                None => image.has_deleted(TopicId::of(key)),
+            };
+            if is_deleted && place.owns(key) {
+                self.release(key);
             }
         }
     }

@@ -188,3 +188,44 @@ fn a_replica_that_is_opened_anew_outlasts_metadata_older_than_its_promise() {
     shard.handle_image(&held_by(2, 7)).expect("followed");
     assert!(is_removed(&mut shard), "it left after its promise");
 }
+
+/// The durability mark that [`KEY`] is opened with after these images, on a broker that restarted
+/// with its journal entry and without its directory.
+fn mark_after_restart(images: &[Arc<MetadataImage>]) -> u64 {
+    let mut shard = shard();
+    let vow = Vow { promised: Ballot { round: 2, node: 2 }, ..Vow::default() };
+    let journaled = PartitionDurable { vow: Some(vow), mark: 9, start: 0 };
+    shard.reconciler = Reconciler::new(Arc::new([(KEY, journaled)].into()), Vec::new());
+    for image in images {
+        shard.handle_image(image).expect("followed");
+        for work in std::mem::take(&mut shard.outputs().work) {
+            let done = work.run(&shard.data_dir, &mut |_| Ok(()));
+            shard.handle_done(done).expect("done");
+        }
+    }
+    let opening = shard.reconciler.take_opening().next().expect("it is opened");
+    opening[0].past.journaled.mark
+}
+
+#[test]
+fn replica_deleted_just_before_a_restart_comes_back_as_a_new_one() {
+    assert_eq!(mark_after_restart(&[held_by(2, 3), held_by(1, 6)]), 0);
+
+    let mut added_again = MetadataImage::clone(&held_by(2, 3));
+    let record = MetadataRecord::ReplicasChanged {
+        topic: TopicId::of(KEY),
+        partition: KEY.partition,
+        leader: BrokerId(2),
+        round: 4,
+        replicas: vec![BrokerId(2)],
+        change: crate::metadata::ReplicaChange::Copying(vec![BrokerId(2), BrokerId(1)]),
+        absent: None,
+    };
+    added_again.apply(added_again.end(), &record).expect("it follows");
+    assert_eq!(mark_after_restart(&[Arc::new(added_again)]), 0, "while the broker was down");
+}
+
+#[test]
+fn voting_replica_without_its_directory_keeps_its_durability_mark() {
+    assert_eq!(mark_after_restart(&[held_by(1, 3)]), 9);
+}
