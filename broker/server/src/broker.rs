@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use synod_client::admin::MajorityLost;
+use synod_client::admin::{MajorityLost, MetadataFault};
 use synod_log::ProducerState;
 use synod_log::key::PartitionKey;
 use synod_paxos::NodeId;
@@ -29,8 +29,10 @@ use crate::shard_handle::ShardHandle;
 use crate::standings::Standings;
 use crate::throttles::Throttles;
 use synod_node::config::Config;
+use synod_node::control::METADATA_KEY;
 use synod_node::directory::Directory;
 use synod_node::groups::{GroupCounters, Overviews};
+use synod_node::metadata::controller::awaits_vote;
 use synod_node::metadata::{
     BrokerId, ConfigView, IncarnationId, MetadataImage, Roster, StaticConfigs, TopicConfig,
     TopicImage,
@@ -310,7 +312,25 @@ impl Broker {
             let behind = self.behind.look(Instant::now(), out_of_sync);
             troubles.extend(behind.into_iter().map(|key| (key, Trouble::Behind)));
         }
-        Condition { majority_lost, troubles }
+        // A metadata log that is stopped or corrupt is the cause, and is reported already.
+        let is_impaired = troubles.iter().any(|(key, _)| *key == METADATA_KEY);
+        let metadata_fault = self.metadata_fault().filter(|_| !is_impaired);
+        Condition { majority_lost, metadata_fault, troubles }
+    }
+
+    /// Why this broker does not take its part in the metadata, although it hears a majority.
+    pub(crate) fn metadata_fault(&self) -> Option<MetadataFault> {
+        let image = self.image();
+        let is_silent = |controller| self.parts.contacts.is_silent(controller);
+        // A broker that has missed an election may still hear the former controller.
+        let is_stale = image.controller_id().is_some_and(is_silent)
+            || self.standings.lags_metadata(self.id(), &image);
+        let fault = match is_stale {
+            true => MetadataFault::Stale,
+            false if awaits_vote(&image, &self.roster(), self.id()) => MetadataFault::NotVoting,
+            false => return None,
+        };
+        (self.is_registered(&image) && self.majority_lost().is_none()).then_some(fault)
     }
 
     /// The replicas here that clients are told are not in sync with a leader that is there.

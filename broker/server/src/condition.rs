@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use synod_client::admin::MajorityLost;
+use synod_client::admin::{MajorityLost, MetadataFault};
 use synod_log::key::PartitionKey;
 
 use synod_node::metadata::named_all;
@@ -13,6 +13,7 @@ use synod_node::partition::{Trouble, Troubles};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Condition {
     pub(crate) majority_lost: Option<MajorityLost>,
+    pub(crate) metadata_fault: Option<MetadataFault>,
     pub(crate) troubles: Troubles,
 }
 
@@ -23,7 +24,7 @@ impl Condition {
     }
 
     pub(crate) fn is_well(&self) -> bool {
-        self.majority_lost.is_none() && self.troubles.is_empty()
+        self.majority_lost.is_none() && self.metadata_fault.is_none() && self.troubles.is_empty()
     }
 }
 
@@ -39,7 +40,8 @@ impl fmt::Display for Condition {
             format!("{} {are} {} ({})", keys.len(), trouble.text(), named_all(keys))
         });
         let lost = self.majority_lost.iter().map(MajorityLost::to_string);
-        f.write_str(&lost.chain(troubles).collect::<Vec<_>>().join("; "))
+        let fault = self.metadata_fault.iter().map(MetadataFault::to_string);
+        f.write_str(&lost.chain(fault).chain(troubles).collect::<Vec<_>>().join("; "))
     }
 }
 

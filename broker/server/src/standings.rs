@@ -86,6 +86,15 @@ impl Standings {
         Some(Followed { end: told.end, heard, caught_up })
     }
 
+    /// Whether this broker's own `image` lacks records that other brokers have reported, and has
+    /// not caught up lately.
+    pub(crate) fn lags_metadata(&self, me: BrokerId, image: &MetadataImage) -> bool {
+        let max_age = STANDING_MAX_AGE * standing_factor(image.brokers().len());
+        self.0.load().get(&me).is_some_and(|own| {
+            image.end() < own.newest && own.caught_up.is_none_or(|at| at.elapsed() >= max_age)
+        })
+    }
+
     /// The replicas that are known to hold what is decided, in the set's order. Without a leader
     /// nobody knows.
     pub(crate) fn in_sync(
@@ -234,6 +243,25 @@ mod tests {
         assert_eq!(world.in_sync(), [3], "the next one has yet to look");
         world.tell(3, &[]);
         assert_eq!(world.in_sync(), [2, 3]);
+    }
+
+    #[test]
+    fn broker_that_lacks_reported_metadata_lags_until_it_has_it() {
+        let mut world = World::new();
+        let lags = |world: &World| world.standings.lags_metadata(BrokerId(3), &world.image);
+        let ahead = |world: &World| {
+            let end = world.image.end() + 1;
+            let standing = Standing { end, lagging: Vec::new(), crowded: Vec::new() };
+            world.standings.note(BrokerId(1), standing);
+            world.tell(3, &[]);
+        };
+        ahead(&world);
+        assert!(lags(&world));
+        world.register(2, 2);
+        assert!(!lags(&world));
+        world.tell(3, &[]);
+        ahead(&world);
+        assert!(!lags(&world), "it was up to date a moment ago");
     }
 
     #[test]

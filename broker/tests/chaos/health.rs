@@ -1,7 +1,10 @@
 //! Whether `cluster health`, `doctor` and `/readyz` describe a cluster as it is.
 
 use serde_json::Value;
+use synod_broker::demo::proxy::Link;
 
+use super::cluster::TestCluster;
+use super::scrape::readiness;
 use crate::support::broker::Broker;
 use crate::support::cli;
 
@@ -28,7 +31,7 @@ fn one_broker_grown_to_three_keeps_committed_offsets_after_a_kill() {
     );
     let join = [&settings[..], &["--join", first.peer()]].concat();
     let [second, _third] = [(); 2].map(|()| Broker::start_with(&join));
-    cli::run(&second, &["cluster", "health", "--wait=60"]);
+    assert!(cli::run(&second, &["cluster", "health", "--wait=60"]).status.success());
 
     let diagnosis = cli::run(&second, &["doctor", "--json"]).stdout;
     let diagnosis = cli::json(&String::from_utf8_lossy(&diagnosis));
@@ -39,4 +42,33 @@ fn one_broker_grown_to_three_keeps_committed_offsets_after_a_kill() {
     first.kill();
     let group = cli::json(&cli::printed(&second, &["group", "describe", "g", "--json"]));
     assert_eq!(group[0]["partitions"][0]["committed_offset"], 2, "{group:#}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn cluster_survives_the_next_loss_once_it_is_healthy_after_a_replace() {
+    let mut cluster = TestCluster::start(3).await;
+    cluster.run("cluster health --wait=60");
+    cluster.lose_disk(2);
+    cluster.wait_lost("2");
+    cluster.run("cluster replace 2");
+    cluster.refused("cluster health", "broker 2: it has not come yet");
+    cluster.restart(2);
+    cluster.run("cluster health --wait=60");
+    cluster.kill(1);
+    cluster.until("the other two decide", |it| it.attempt("topic create t --replicas 1").0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn broker_cut_off_from_the_controller_is_not_ready() {
+    let mut cluster = TestCluster::start(3).await;
+    let controller = cluster.wait_all_there(cluster.admin().await.cluster()).await;
+    cluster.run("cluster health --wait=60");
+    let cut_off = 1 + controller % 3;
+    cluster.links().set_both(controller, cut_off, Link::Cut);
+    let address = cluster.http(cut_off).expect("it is ready").to_owned();
+    let cause = "this broker is cut off from the controller";
+    cluster.until("/readyz fails", |_| readiness(&address).contains(cause));
+    cluster.refused("cluster health", &format!("broker {cut_off}: {cause}"));
+    cluster.links().heal();
+    cluster.until("it is ready again", |_| readiness(&address).contains("200 OK"));
 }

@@ -44,7 +44,8 @@ pub use groups::{GroupDescription, GroupMember, ListedGroup, ReachableGroups};
 pub use hanging::HangingTransaction;
 pub use operations::Remains;
 pub use quorum::{
-    Ballot, MajorityLost, RegisteredBroker, ReplicaRole, ReplicaStanding, ReplicaTrouble,
+    Ballot, MajorityLost, MetadataFault, RegisteredBroker, ReplicaRole, ReplicaStanding,
+    ReplicaTrouble,
 };
 pub use quotas::QuotaEntity;
 pub use reassignments::Reassignment;

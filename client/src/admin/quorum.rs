@@ -167,6 +167,40 @@ pub enum ReplicaTrouble {
     Other,
 }
 
+/// Why a running broker does not take its full part in the cluster's metadata.
+///
+/// ```
+/// use synod_client::admin::MetadataFault;
+/// assert!(MetadataFault::Stale.to_string().contains("controller"));
+/// ```
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum MetadataFault {
+    /// It has no connection to the controller, or lags behind the metadata log.
+    Stale,
+    /// The cluster needs its vote, and it is not a voter yet.
+    NotVoting,
+    /// Something that this version does not know.
+    #[serde(other)]
+    Other,
+}
+
+impl fmt::Display for MetadataFault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Stale => {
+                "this broker is cut off from the controller and serves stale metadata; check the \
+                 network between the brokers"
+            }
+            Self::NotVoting => {
+                "this broker does not vote on the metadata yet; stop no other broker until it does"
+            }
+            Self::Other => "this broker reports a metadata fault that this version does not know",
+        })
+    }
+}
+
 /// Where one replica stands. Ends are exclusive.
 ///
 /// ```no_run
@@ -202,6 +236,9 @@ pub struct ReplicaStanding {
     /// What keeps it from doing its part, if anything.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trouble: Option<ReplicaTrouble>,
+    /// Only for the replica of the metadata log: the fault of its broker, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub metadata_fault: Option<MetadataFault>,
 }
 
 impl Admin {
@@ -233,12 +270,13 @@ impl Admin {
         read(&String::from_utf8_lossy(&response.synod))
     }
 
-    /// The brokers that vote on the cluster's metadata. None are told while they have no majority.
+    /// The brokers that vote on the cluster's metadata, and the members that only follow it. The
+    /// latter are not listed while the voters have no majority.
     ///
     /// # Errors
     /// What kept the cluster from answering.
     #[cfg(feature = "cli")]
-    pub(crate) async fn metadata_voters(&self) -> Result<Vec<i32>, Error> {
+    pub(crate) async fn metadata_voters(&self) -> Result<(Vec<i32>, Vec<i32>), Error> {
         use synod_wire::messages::describe_quorum::{
             DescribeQuorumRequest, PartitionRequest, TopicRequest,
         };
@@ -246,13 +284,14 @@ impl Admin {
         let topic = TopicRequest { topic_name: "__cluster_metadata".into(), partitions };
         let response = self.cluster.ask_any(&DescribeQuorumRequest { topics: vec![topic] }).await?;
         let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
+        let observers = partitions.clone().flat_map(|partition| &partition.observers);
         let voters = partitions.flat_map(|partition| &partition.current_voters);
         // Without a leader only their addresses are told.
         let nodes = response.nodes.iter().map(|node| node.node_id);
         let mut ids: Vec<i32> = voters.map(|voter| voter.replica_id).chain(nodes).collect();
         ids.sort_unstable();
         ids.dedup();
-        Ok(ids)
+        Ok((ids, observers.map(|it| it.replica_id).collect()))
     }
 
     /// Where the replicas of one broker stand, those of the metadata group included.

@@ -31,6 +31,8 @@ pub(super) struct Survey {
     brokers: BTreeMap<i32, Surveyed>,
     /// Those that vote on the metadata, if the cluster tells. In a new one some may not have come.
     voters: Vec<i32>,
+    /// The other members of the cluster, whether or not they have registered.
+    observers: Vec<i32>,
     /// Partitions that are gaining replicas, and cannot do without their old ones yet.
     growing: BTreeSet<TopicPartition>,
 }
@@ -112,11 +114,12 @@ impl Survey {
         let brokers: BTreeMap<i32, Surveyed> = brokers.into_iter().collect();
         let is_synod = brokers.values().any(|broker| matches!(broker.answer, Ok(Some(_))));
         // Earlier versions do not tell.
-        let voters = match is_synod {
+        let (voters, observers) = match is_synod {
             true => admin.metadata_voters().await.unwrap_or_default(),
-            false => Vec::new(),
+            false => Default::default(),
         };
-        let mut survey = Self { cluster, topics, brokers, voters, growing: BTreeSet::new() };
+        let mut survey =
+            Self { cluster, topics, brokers, voters, observers, growing: BTreeSet::new() };
         // Only the controller knows its plan, and without a majority the request would wait.
         if is_synod && survey.brokers.len() > 1 && survey.problems().is_empty() {
             survey.growing = growing(admin).await?;
@@ -138,7 +141,7 @@ impl Survey {
             problems.extend(self.impaired(false));
             return problems;
         }
-        for id in gone {
+        for &id in &gone {
             let mut detail = "the controller hears nothing from it".to_owned();
             let count = self.partitions().filter(|(_, it)| it.replicas.contains(&id)).count();
             if count > 0 {
@@ -149,9 +152,11 @@ impl Survey {
             }
             problems.push(Problem::of(id, "state", detail));
         }
-        let missing = self.voters.iter().filter(|id| !self.brokers.contains_key(id));
+        let members = self.voters.iter().chain(&self.observers);
+        let missing = members.filter(|id| !self.brokers.contains_key(id) && !gone.contains(id));
         problems.extend(missing.map(|id| Problem::of(*id, "state", "it has not come yet".into())));
         problems.extend(self.silent_and_unheard());
+        problems.extend(self.metadata_faults());
         if self.cluster.controller.is_none() {
             problems.push(Problem::of_cluster("controller", "there is no controller".into()));
         }
@@ -202,6 +207,15 @@ impl Survey {
                 Some(Problem::of(*id, "state", detail))
             }
             _ => None,
+        })
+    }
+
+    /// Brokers that are there, and report that they serve stale metadata or do not vote yet.
+    fn metadata_faults(&self) -> impl Iterator<Item = Problem> {
+        let metadata = TopicPartition::new(METADATA_TOPIC, 0);
+        self.brokers.iter().filter(|(_, it)| !it.lost).filter_map(move |(id, broker)| {
+            let fault = broker.answer.as_ref().ok()?.as_ref()?.get(&metadata)?.metadata_fault?;
+            Some(Problem::of(*id, "metadata", fault.to_string()))
         })
     }
 
@@ -297,7 +311,7 @@ mod tests {
         brokers: BTreeMap<i32, Surveyed>,
         voters: Vec<i32>,
     ) -> Survey {
-        Survey { cluster, topics, brokers, voters, growing: BTreeSet::new() }
+        Survey { cluster, topics, brokers, voters, observers: Vec::new(), growing: BTreeSet::new() }
     }
 
     #[test]
@@ -363,5 +377,8 @@ mod tests {
         let survey = survey(cluster, Vec::new(), brokers, vec![1, 2, 3]);
         let problems: Vec<String> = survey.problems().iter().map(Problem::text).collect();
         assert_eq!(problems, ["broker 3: it has not come yet"]);
+        let survey = Survey { voters: vec![1], observers: vec![2, 4], ..survey };
+        let problems: Vec<String> = survey.problems().iter().map(Problem::text).collect();
+        assert_eq!(problems, ["broker 4: it has not come yet"], "admitted and not registered");
     }
 }

@@ -49,7 +49,7 @@ pub use minorities::{losses, unblock};
 pub use operations::operate;
 pub use replicas::{advance_replicas, begin_moves, change_replicas};
 pub use security::alter_security;
-pub use voters::choose_voters;
+pub use voters::{awaits_vote, choose_voters};
 pub use yielding::should_yield;
 
 /// Round of a partition's first appointment; 0 means "none yet" to the core.

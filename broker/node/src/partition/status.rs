@@ -42,6 +42,10 @@ pub(super) struct CompactionStatus {
 }
 
 impl ReplicaStatus {
+    pub fn trouble(&self) -> Option<Trouble> {
+        self.trouble
+    }
+
     /// Whether nobody needs this replica to take over from it: another leads, and this one has
     /// accepted what that one adopted; or it could not help.
     pub fn is_superseded(&self) -> bool {

@@ -4,6 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::Path;
 
+use serde::Serialize;
+use synod_client::admin::MetadataFault;
 use synod_log::key::PartitionKey;
 use synod_wire::messages::describe_log_dirs::{
     DescribableLogDirTopic, DescribeLogDirsPartition, DescribeLogDirsRequest,
@@ -15,6 +17,7 @@ use crate::context::Context;
 use crate::metrics::DiskSpace;
 use synod_node::control::METADATA_KEY;
 use synod_node::metadata::TopicImage;
+use synod_node::partition::ReplicaStatus;
 
 /// No number is known.
 const UNKNOWN_SIZE: i64 = -1;
@@ -30,7 +33,10 @@ pub(crate) async fn handle(
     let wanted = Wanted::of(request.topics);
     let standing = if request.synod { context.broker().standing().await } else { HashMap::new() };
     let told = |key: &PartitionKey| {
-        standing.get(key).and_then(|status| serde_json::to_string(status).ok()).map(Str::from)
+        let status = standing.get(key)?;
+        let is_metadata = *key == METADATA_KEY && status.trouble().is_none();
+        let metadata_fault = is_metadata.then(|| context.broker().metadata_fault()).flatten();
+        serde_json::to_string(&Reported { status, metadata_fault }).ok().map(Str::from)
     };
     let image = context.image();
     let mut topics = BTreeMap::<Str, Vec<DescribeLogDirsPartition>>::new();
@@ -72,6 +78,15 @@ pub(crate) async fn handle(
         ..DescribeLogDirsResult::default()
     };
     DescribeLogDirsResponse { results: vec![result], ..DescribeLogDirsResponse::default() }
+}
+
+/// One replica, for Synod's own tools.
+#[derive(Serialize)]
+struct Reported<'a> {
+    #[serde(flatten)]
+    status: &'a ReplicaStatus,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    metadata_fault: Option<MetadataFault>,
 }
 
 /// Which partitions a client wants to hear of.

@@ -97,12 +97,16 @@ impl Contacts {
         self.of(node).is_some_and(|contact| contact.heard.load(Relaxed) >= self.stamp(instant))
     }
 
+    /// Whether no heartbeat of another broker has arrived for [`GONE_AFTER`].
+    pub(crate) fn is_silent(&self, broker: BrokerId) -> bool {
+        let since = Instant::now().checked_sub(GONE_AFTER);
+        broker != self.me && since.is_some_and(|it| !self.heard_since(NodeId(broker.0), it))
+    }
+
     /// The cluster's majority is out of reach, as far as heartbeats tell.
     pub(crate) fn majority_lost(&self) -> Option<MajorityLost> {
-        let since = Instant::now().checked_sub(GONE_AFTER)?;
         let voters = &self.roster().voters;
-        let silent =
-            voters.iter().filter(|id| **id != self.me && !self.heard_since(NodeId(id.0), since));
+        let silent = voters.iter().filter(|id| self.is_silent(**id));
         MajorityLost::of(&silent.map(|id| id.as_wire()).collect::<Vec<_>>(), voters.len())
     }
 

@@ -22,13 +22,13 @@ impl Probe for Broker {
 /// Goes on until the broker begins to stop.
 pub(super) async fn report(broker: Arc<Broker>) {
     let mut stopping = broker.stopping();
-    let mut told = (None, BTreeSet::new());
+    let mut told = (None, None, BTreeSet::new());
     while tokio::time::timeout(INTERVAL, stopping.wait_for(|stopping| *stopping)).await.is_err() {
         let looking = broker.clone();
         // It fails only if it panics, which then has been told.
         let Ok(condition) = spawn_blocking(move || looking.condition()).await else { return };
         let kinds = condition.troubles.iter().map(|(_, trouble)| *trouble).collect();
-        let now = (condition.majority_lost.clone(), kinds);
+        let now = (condition.majority_lost.clone(), condition.metadata_fault, kinds);
         if now == told {
             continue;
         }

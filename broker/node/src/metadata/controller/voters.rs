@@ -23,11 +23,11 @@ pub fn choose_voters(
     }
     let is_ready = |id| image.broker(id).is_some_and(|it| !it.lost && connectivity.follows(it));
     let is_fit = |it: &&Member| {
-        let stays = !image.is_drained(it.id) && !survey.abandoned.contains(&it.id);
-        stays && it.votes != Some(false) && (roster.is_voter(it.id) || is_ready(it.id))
+        let stays = may_vote(image, it) && !survey.abandoned.contains(&it.id);
+        stays && (roster.is_voter(it.id) || is_ready(it.id))
     };
     let fit: Vec<&Member> = roster.members.iter().filter(is_fit).collect();
-    let count = [MOST_VOTERS, LEAST_VOTERS].into_iter().find(|count| fit.len() >= *count)?;
+    let count = seats(fit.len())?;
     let rack = |id| image.broker(id).and_then(|it| it.rack.as_deref());
     let mut voters: Vec<BrokerId> = Vec::new();
     for _ in 0..count {
@@ -48,4 +48,27 @@ pub fn choose_voters(
         old_voters: roster.voters.clone(),
         ..roster.next()
     })
+}
+
+/// Whether a broker does not vote yet although the cluster needs its vote: until it does, the
+/// cluster survives fewer losses than its size suggests.
+pub fn awaits_vote(image: &MetadataImage, roster: &Roster, id: BrokerId) -> bool {
+    if roster.voters.contains(&id) {
+        return !roster.old_voters.is_empty() && !roster.old_voters.contains(&id);
+    }
+    let is_fit =
+        |it: &Member| may_vote(image, it) && (roster.is_voter(it.id) || image.is_live(it.id));
+    let seats = seats(roster.members.iter().filter(|it| is_fit(it)).count());
+    let taken = roster.voters.iter().filter(|it| roster.member(**it).is_some()).count();
+    let replaces_voter = roster.voters.iter().any(|it| it.number() == id.number());
+    replaces_voter || roster.member(id).is_some_and(is_fit) && seats.is_some_and(|it| taken < it)
+}
+
+fn may_vote(image: &MetadataImage, member: &Member) -> bool {
+    member.votes != Some(false) && !image.is_drained(member.id)
+}
+
+/// How many voters a cluster chooses from so many candidates, if it chooses any.
+fn seats(candidates: usize) -> Option<usize> {
+    [MOST_VOTERS, LEAST_VOTERS].into_iter().find(|count| candidates >= *count)
 }

@@ -229,3 +229,27 @@ fn no_directory_gets_an_id_that_another_has_had() {
     let older = RegisterBroker { level: LEVEL - 1, ..registration(3, 1) };
     assert!(register_broker(&net.cluster.image, &older).1.is_err());
 }
+
+#[test]
+fn broker_awaits_its_vote_until_the_new_voters_decide_alone() {
+    let awaiting = |count, roster: &Roster| {
+        let image = Cluster::of(count).image;
+        let ids = roster.ids().filter(|id| awaits_vote(&image, roster, *id));
+        ids.map(BrokerId::number).collect::<Vec<_>>()
+    };
+    let members = |count| Roster::of((1..=count).map(|id| (id, String::new(), String::new())));
+    let with_voters = |count, voters: &[u32]| Roster { voters: ids(voters), ..members(count) };
+    assert_eq!(awaiting(2, &with_voters(2, &[1])), [0; 0], "two brokers keep one voter");
+    assert_eq!(awaiting(3, &with_voters(3, &[1])), [2, 3]);
+    assert_eq!(awaiting(4, &with_voters(4, &[1, 2, 3])), [0; 0]);
+    assert_eq!(awaiting(5, &with_voters(5, &[1, 2, 3])), [4, 5]);
+
+    let mut roster = members(3);
+    roster.replace(&roster.members[1].clone());
+    assert_eq!(awaiting(3, &roster), [2], "the lost disk still has the vote");
+    roster.old_voters = std::mem::replace(&mut roster.voters, ids(&[1, 3]));
+    roster.voters.extend(BrokerId(2).successor());
+    assert_eq!(awaiting(3, &roster), [2], "the old voters are still needed");
+    roster.old_voters.clear();
+    assert_eq!(awaiting(3, &roster), [0; 0]);
+}
