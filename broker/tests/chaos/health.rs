@@ -72,3 +72,19 @@ async fn broker_cut_off_from_the_controller_is_not_ready() {
     cluster.links().heal();
     cluster.until("it is ready again", |_| readiness(&address).contains("200 OK"));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn new_topic_is_not_a_problem_for_doctor_or_health() {
+    let cluster = TestCluster::start(3).await;
+    cluster.run("cluster health --wait=60");
+    for topic in ["a", "b", "c"] {
+        cluster.run(&format!("topic create {topic} -p 12"));
+        let diagnosis = cli::json(&cluster.attempt("doctor --json").1);
+        // This machine's disk may be nearly full.
+        let is_problem = |it: &Value| it["status"] == "problem" && it["check"] != "disk";
+        let all = diagnosis["findings"].as_array().expect("a list");
+        assert!(!all.iter().any(is_problem), "{diagnosis:#}");
+        cluster.run(&format!("topic add-partitions {topic} --to 24"));
+        cluster.run("cluster health");
+    }
+}

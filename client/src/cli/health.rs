@@ -8,7 +8,6 @@ use super::cluster::HealthArgs;
 use super::output::{Failure, complain, print};
 use super::patience::Patience;
 use super::survey::{Problem, Survey};
-use crate::admin::Admin;
 
 /// What is wrong, if anything.
 #[derive(Serialize)]
@@ -24,7 +23,7 @@ struct Health {
 /// every replica is there, sound, and in sync.
 pub(super) async fn run(args: HealthArgs) -> Result<(), Failure> {
     let health = match args.wait {
-        None => look(&args.admin.admin().await?).await?,
+        None => judge(&Survey::take_settled(&args.admin.admin().await?).await?),
         Some(patience) => wait(&args, patience).await?,
     };
     args.admin.show(&health, |health| match health.healthy {
@@ -44,15 +43,14 @@ pub(super) async fn run(args: HealthArgs) -> Result<(), Failure> {
     }
 }
 
-async fn look(admin: &Admin) -> Result<Health, Failure> {
-    let survey = Survey::take(admin).await?;
+fn judge(survey: &Survey) -> Health {
     let problems: Vec<String> = survey.problems().iter().map(Problem::text).collect();
-    Ok(Health {
+    Health {
         healthy: problems.is_empty(),
         brokers: survey.cluster.brokers.len(),
         partitions: survey.topics.iter().map(|topic| topic.partitions.len()).sum(),
         problems,
-    })
+    }
 }
 
 /// Looks again until all is well or time is up, and says on standard error what it waits for.
@@ -62,7 +60,7 @@ async fn wait(args: &HealthArgs, patience: Duration) -> Result<Health, Failure> 
     loop {
         // All brokers that were named may be down for a moment.
         let seen = match args.admin.admin().await {
-            Ok(admin) => look(&admin).await,
+            Ok(admin) => Survey::take(&admin).await.map(|it| judge(&it)).map_err(Failure::from),
             Err(failure) => Err(failure),
         };
         let missing = match &seen {

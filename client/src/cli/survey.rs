@@ -2,10 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::join_all;
 use synod_wire::messages::api_versions::ApiVersionsRequest;
 
+use super::patience::Patience;
 use crate::Error;
 use crate::admin::{
     Admin, ClusterDescription, ClusterOperation, MajorityLost, RegisteredBroker, ReplicaRole,
@@ -18,6 +20,10 @@ pub(super) const METADATA_TOPIC: &str = "__cluster_metadata";
 
 /// Partitions and topics that are named with a cause; the others are counted.
 pub(super) const MOST_NAMED: usize = 5;
+
+/// How long replicas may be closed, leaderless or out of sync before that is a problem. Brokers
+/// wait as long before they fail `/readyz`.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Why a broker is missing that was set back.
 const OLDER_COPY: &str =
@@ -125,6 +131,24 @@ impl Survey {
             survey.growing = growing(admin).await?;
         }
         Ok(survey)
+    }
+
+    /// As [`Survey::take`], but looks again for a few seconds while the only problems are those
+    /// that a new topic or a new leader has for a moment.
+    ///
+    /// # Errors
+    /// What kept the cluster as a whole from answering.
+    pub(super) async fn take_settled(admin: &Admin) -> Result<Self, Error> {
+        let patience = Patience::new(SETTLE_TIMEOUT);
+        loop {
+            let survey = Self::take(admin).await?;
+            let problems = survey.problems();
+            let may_pass = |it: &Problem| matches!(it.check, "replicas" | "partitions");
+            if problems.is_empty() || !problems.iter().all(may_pass) || patience.is_over() {
+                return Ok(survey);
+            }
+            patience.pause().await;
+        }
     }
 
     /// All that is wrong, the gravest first.

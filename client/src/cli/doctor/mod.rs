@@ -133,7 +133,7 @@ async fn examine(
     cluster_id: Option<&str>,
     findings: &mut Vec<Finding>,
 ) {
-    let survey = match Survey::take(admin).await {
+    let survey = match Survey::take_settled(admin).await {
         Ok(survey) => survey,
         Err(error) => return findings.push(failed("controller", &error)),
     };
