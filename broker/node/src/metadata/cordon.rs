@@ -15,6 +15,13 @@ pub const MAINTENANCE: &str = "synod.maintenance";
 /// A broker, or each, is to take its share. The controller removes it when that is so.
 pub const REBALANCING: &str = "synod.rebalancing";
 
+/// Whether a setting holds the state of a cluster operation. Changing one moves replicas or
+/// leaders.
+#[must_use]
+pub fn is_operation(name: &str) -> bool {
+    [DRAINED, MAINTENANCE, REBALANCING].contains(&name)
+}
+
 /// The record that sets one of these, or takes it away.
 pub fn flag(resource: ConfigScope, name: &str, is_set: bool) -> MetadataRecord {
     match is_set {

@@ -6,12 +6,14 @@ use super::{
     ControllerContext,
     create_topics::{unknown_topic_config, validate_topic_name},
     draft::Draft,
+    operations::check_sole_maintenance,
 };
 use crate::metadata::{
     MetadataImage, MetadataRecord,
     broker_config_table::BrokerKey,
     config_key::{ConfigKey, ConfigType, list_items, nearest},
     config_view::ConfigView,
+    cordon::{MAINTENANCE, is_operation},
     error::{AdminError, AdminErrorKind as Kind},
     image::ConfigMap,
     record::ConfigScope,
@@ -62,10 +64,18 @@ fn resource_records(
         return Err(invalid_request("Error due to duplicate config keys"));
     }
     let before = image.configs(scope);
-    let mut after = if change.replace { ConfigMap::new() } else { before.clone() };
+    let mut after = before.clone();
+    // A drain or a maintenance ends only by a request that names it.
+    after.retain(|name, _| !change.replace || is_operation(name));
     let view = context.configs(image);
     for change in &change.changes {
         apply(&mut after, scope, change, &view)?;
+    }
+    if let ConfigScope::Broker(id) = scope
+        && after.get(MAINTENANCE).is_some_and(|value| value == "true")
+        && !image.is_in_maintenance(id)
+    {
+        check_sole_maintenance(image, context.roster(image), id.as_wire())?;
     }
     check_together(|key| {
         let name = match scope {

@@ -63,11 +63,7 @@ fn records(image: &MetadataImage, request: &Operate, context: &ControllerContext
         Operation::Rebalance => vec![flag(ConfigScope::AllBrokers, REBALANCING, true)],
         Operation::EndMaintenance(id) => vec![set(id, MAINTENANCE, false)?],
         Operation::BeginMaintenance(id) => {
-            if let Some(other) =
-                roster.ids().find(|it| image.is_in_maintenance(*it) && it.as_wire() != id)
-            {
-                return Err(refused(format!("Broker {other} is in maintenance; end that first.")));
-            }
+            check_sole_maintenance(image, roster, id)?;
             vec![set(id, MAINTENANCE, true)?]
         }
         Operation::Replace(id) => replace(image, roster, member(id)?)?,
@@ -192,6 +188,18 @@ fn check_majority(image: &MetadataImage, roster: &Roster) -> Result<(), AdminErr
     match sets.all(|it| it.is_empty() || image.has_live_majority(it)) {
         true => Ok(()),
         false => Err(refused("Too few of the brokers that vote are running; start them first.")),
+    }
+}
+
+/// Only one broker is in maintenance at a time.
+pub(super) fn check_sole_maintenance(
+    image: &MetadataImage,
+    roster: &Roster,
+    number: i32,
+) -> Result<(), AdminError> {
+    match roster.ids().find(|it| image.is_in_maintenance(*it) && it.as_wire() != number) {
+        Some(other) => Err(refused(format!("Broker {other} is in maintenance; end that first."))),
+        None => Ok(()),
     }
 }
 

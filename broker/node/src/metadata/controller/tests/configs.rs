@@ -244,3 +244,31 @@ fn broker_settings_are_kept_per_scope_and_followed_by_topics() {
     cluster.alter(vec![on(topic("t"), vec![change("retention.ms", Set("7".into()))])]);
     assert_eq!(retention(&cluster), 7);
 }
+
+#[test]
+fn legacy_alter_configs_ends_a_drain_or_maintenance_only_by_name() {
+    let mut cluster = Cluster::of(1);
+    let set = |name: &str, value: &str| change(name, Set(value.into()));
+    let broker = || ConfigResource::Broker(BrokerId(1));
+    let own = |cluster: &Cluster| cluster.image.broker_configs(BrokerId(1)).cloned().unwrap();
+    let mut flags =
+        ["synod.drained", "synod.maintenance", "synod.rebalancing"].map(|it| (it, "true"));
+    let changes = flags.iter().chain(&[("max.connections", "9")]).map(|it| set(it.0, it.1));
+    assert_eq!(kinds(&cluster.alter(vec![on(broker(), changes.collect())])), [None]);
+    cluster.alter(vec![ResourceChange { replace: true, ..on(broker(), vec![]) }]);
+    assert_eq!(own(&cluster), map(&flags));
+    let changes = vec![set("synod.drained", "false")];
+    cluster.alter(vec![ResourceChange { replace: true, ..on(broker(), changes) }]);
+    flags[0].1 = "false";
+    assert_eq!(own(&cluster), map(&flags));
+}
+
+#[test]
+fn setting_puts_no_second_broker_into_maintenance() {
+    let mut cluster = Cluster::of(2);
+    let mut begin = |id| {
+        let changes = vec![change("synod.maintenance", Set("true".into()))];
+        kinds(&cluster.alter(vec![on(ConfigResource::Broker(BrokerId(id)), changes)]))
+    };
+    assert_eq!([begin(1), begin(2), begin(1)], [[None], [Some(Kind::InvalidRequest)], [None]]);
+}
