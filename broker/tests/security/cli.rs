@@ -3,7 +3,10 @@
 use std::net::TcpListener;
 
 use serde_json::json;
+use synod_client::Cluster;
+use synod_client::admin::{Admin, ConfigChange, ConfigResource};
 use synod_client::security::{pem, provider};
+use synod_wire::ErrorCode;
 
 use super::site::{PASSWORD, Site};
 use crate::support::broker::Broker;
@@ -93,6 +96,28 @@ fn a_token_gets_in_and_what_has_no_rule_is_open_if_that_is_asked_for() {
     let produce = "echo hi | synod produce open --token-file token";
     fails(&site, produce, 1, "TOPIC_AUTHORIZATION_FAILED");
     site.run(&format!("synod acl allow carol --producer -t open; {produce}"));
+}
+
+#[tokio::test]
+async fn draining_through_a_setting_needs_alter_on_the_cluster() {
+    let (site, broker) = closed("");
+    site.run("synod user create bob < password; synod acl allow bob --cluster -o alter_configs");
+    let config = site.user(broker.listener("SASL_SSL"), "bob");
+    let admin = Admin::new(Cluster::connect(config).await.expect("bob authenticates"));
+    let alter = async |change| {
+        let altered = admin.alter_config(&ConfigResource::Broker(1), &[change], false).await;
+        altered.err().map(|error| error.code())
+    };
+    let set = |name: &str, value: &str| ConfigChange::Set(name.into(), value.into());
+    assert_eq!(alter(set("max.connections", "99")).await, None);
+    for name in ["synod.drained", "synod.maintenance", "synod.rebalancing"] {
+        for change in [set(name, "true"), ConfigChange::Unset(name.into())] {
+            let denied = Some(Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED));
+            assert_eq!(alter(change).await, denied, "{name}");
+        }
+    }
+    site.run("synod acl allow bob --cluster -o alter");
+    assert_eq!(alter(set("synod.drained", "true")).await, None);
 }
 
 #[test]

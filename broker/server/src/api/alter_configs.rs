@@ -1,14 +1,15 @@
 //! AlterConfigs, which replaces all of a resource's settings, and IncrementalAlterConfigs.
 
 use synod_wire::messages::{alter_configs as replacing, incremental_alter_configs as incremental};
-use synod_wire::{ErrorCode, RequestHeader, Str};
+use synod_wire::{ApiKey, ErrorCode, RequestHeader, Str};
 
 use super::config_entries::{BROKER, TOPIC, check};
 use super::error_codes::of_admin_error;
 use super::internal_topics::check_open;
 use super::mutations::sift;
+use super::rights;
 use crate::context::Context;
-use synod_node::metadata::cordon::DRAINED;
+use synod_node::metadata::cordon::{DRAINED, is_operation};
 use synod_node::metadata::request::{
     AlterConfigs, ConfigChange, ConfigOperation, ConfigResource, ResourceChange,
 };
@@ -79,6 +80,14 @@ struct Resource {
     change: Result<ResourceChange, AdminError>,
 }
 
+impl Resource {
+    /// The first of its changed settings that begins or ends a cluster operation, such as a drain.
+    fn operation(&self) -> Option<&str> {
+        let changes = &self.change.as_ref().ok().filter(|_| self.kind == BROKER)?.changes;
+        changes.iter().map(|change| change.name.as_str()).find(|name| is_operation(name))
+    }
+}
+
 struct Altered {
     kind: i8,
     name: Str,
@@ -89,8 +98,13 @@ struct Altered {
 /// Hands the changes that can be to the controller; one answer per resource. By then
 /// this broker's partitions act on the new values.
 async fn alter(context: &Context, resources: Vec<Resource>, validate_only: bool) -> Vec<Altered> {
-    let (resources, denied) =
-        sift(resources, |it| check(context, it.kind, &it.name).and(check_open(&it.name)));
+    let (resources, denied) = sift(resources, |it| {
+        check(context, it.kind, &it.name).and(check_open(&it.name))?;
+        match it.operation() {
+            Some(_) => context.with_rights(rights(ApiKey::OPERATE_CLUSTER)).check_cluster(),
+            None => Ok(()),
+        }
+    });
     let changes = resources.iter().filter_map(|one| one.change.as_ref().ok()).cloned().collect();
     let request = AlterConfigs { resources: changes, validate_only };
     let altered = context.controller().alter_configs(request).await;
@@ -108,11 +122,10 @@ async fn alter(context: &Context, resources: Vec<Resource>, validate_only: bool)
         let error_message = outcome.err().map(|error| error.message.into());
         Altered { kind, name, error_code, error_message }
     });
-    let denied = denied.into_iter().map(|(Resource { kind, name, .. }, error_code)| Altered {
-        kind,
-        name,
-        error_code,
-        error_message: None,
+    let denied = denied.into_iter().map(|(resource, error_code)| {
+        let needs = |name| format!("Changing {name} needs Alter and AlterConfigs on the cluster.");
+        let error_message = resource.operation().map(|name| needs(name).into());
+        Altered { kind: resource.kind, name: resource.name, error_code, error_message }
     });
     altered.chain(denied).collect()
 }
