@@ -88,3 +88,27 @@ async fn new_topic_is_not_a_problem_for_doctor_or_health() {
         cluster.run("cluster health");
     }
 }
+
+#[test]
+fn drain_and_maintenance_show_in_brokers_health_and_doctor() {
+    let broker = Broker::start();
+    let run = |line: &str| {
+        let output = cli::run(&broker, &line.split(' ').collect::<Vec<_>>());
+        String::from_utf8(output.stdout).expect("text")
+    };
+    run("cluster drain 1");
+    run("cluster maintenance 1");
+    assert!(run("cluster brokers").ends_with("up, controller, drained, maintenance\n"));
+    let listed = &cli::json(&run("cluster brokers --json"))[0];
+    assert!(listed["drained"] == true && listed["maintenance"] == true, "{listed}");
+    let health = cli::printed(&broker, &["cluster", "health"]);
+    let diagnosis = cli::json(&run("doctor --json"));
+    for (check, remedy) in [("drain", "undrain 1"), ("maintenance", "maintenance 1 --end")] {
+        let [detail] = findings(&diagnosis, check)[..] else { panic!("{diagnosis:#}") };
+        assert!(detail.ends_with(remedy), "{detail}");
+        assert!(health.contains(&format!("warning: broker 1: {detail}\n")), "{health}");
+    }
+    run("cluster undrain 1");
+    run("cluster maintenance 1 --end");
+    assert_eq!(run("cluster health"), "healthy: 1 broker, 0 partitions\n");
+}

@@ -43,6 +43,12 @@ pub struct RegisteredBroker {
     /// It is lost because its data directory is an older copy, which other brokers refuse.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub older_copy: bool,
+    /// Its replicas are reassigned to other brokers, and it gets no new ones.
+    #[serde(default)]
+    pub drained: bool,
+    /// It leads nothing, and keeps its replicas however long it is down.
+    #[serde(default)]
+    pub maintenance: bool,
 }
 
 /// So many brokers of a cluster cannot be reached that it takes no records.

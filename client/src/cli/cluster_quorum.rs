@@ -81,6 +81,9 @@ pub(super) async fn brokers(args: BrokersArgs) -> Result<(), Failure> {
             None if line.controller => "up, controller",
             None => "up",
         };
+        let drain = if line.replicas > 0 { ", draining" } else { ", drained" };
+        let drain = if line.broker.drained { drain } else { "" };
+        let maintenance = if line.broker.maintenance { ", maintenance" } else { "" };
         [
             line.broker.id.to_string(),
             line.broker.kafka.clone(),
@@ -90,7 +93,7 @@ pub(super) async fn brokers(args: BrokersArgs) -> Result<(), Failure> {
             line.broker.start.to_string(),
             line.replicas.to_string(),
             line.leads.to_string(),
-            state.to_owned(),
+            format!("{state}{drain}{maintenance}"),
         ]
     });
     let heading =

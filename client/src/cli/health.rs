@@ -17,6 +17,8 @@ struct Health {
     partitions: usize,
     /// One sentence for each cause.
     problems: Vec<String>,
+    /// Brokers that are drained or in maintenance. They do not change the exit code.
+    warnings: Vec<String>,
 }
 
 /// Succeeds only when every broker answers where it says it is, every partition has a leader, and
@@ -26,21 +28,24 @@ pub(super) async fn run(args: HealthArgs) -> Result<(), Failure> {
         None => judge(&Survey::take_settled(&args.admin.admin().await?).await?),
         Some(patience) => wait(&args, patience).await?,
     };
-    args.admin.show(&health, |health| match health.healthy {
-        true => {
-            let count =
-                |count, one: &str| format!("{count} {one}{}", if count == 1 { "" } else { "s" });
-            let (brokers, partitions) =
-                (count(health.brokers, "broker"), count(health.partitions, "partition"));
-            print(&format!("healthy: {brokers}, {partitions}\n"))
-        }
-        false => print(&(health.problems.join("\n") + "\n")),
-    })?;
+    args.admin.show(&health, print_health)?;
     match health.problems.len() {
         0 => Ok(()),
         1 => Err(Failure::failed("unhealthy: 1 problem")),
         count => Err(Failure::failed(format!("unhealthy: {count} problems"))),
     }
+}
+
+fn print_health(health: &Health) -> Result<(), Failure> {
+    if health.healthy {
+        let count =
+            |count, one: &str| format!("{count} {one}{}", if count == 1 { "" } else { "s" });
+        let (brokers, partitions) =
+            (count(health.brokers, "broker"), count(health.partitions, "partition"));
+        print(&format!("healthy: {brokers}, {partitions}\n"))?;
+    }
+    health.problems.iter().try_for_each(|problem| print(&format!("{problem}\n")))?;
+    health.warnings.iter().try_for_each(|warning| print(&format!("warning: {warning}\n")))
 }
 
 fn judge(survey: &Survey) -> Health {
@@ -50,6 +55,7 @@ fn judge(survey: &Survey) -> Health {
         brokers: survey.cluster.brokers.len(),
         partitions: survey.topics.iter().map(|topic| topic.partitions.len()).sum(),
         problems,
+        warnings: survey.warnings.iter().map(Problem::text).collect(),
     }
 }
 

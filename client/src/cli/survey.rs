@@ -39,6 +39,8 @@ pub(super) struct Survey {
     voters: Vec<i32>,
     /// The other members of the cluster, whether or not they have registered.
     observers: Vec<i32>,
+    /// States that an operator has asked for and should not forget: drains and maintenance.
+    pub(super) warnings: Vec<Problem>,
     /// Partitions that are gaining replicas, and cannot do without their old ones yet.
     growing: BTreeSet<TopicPartition>,
 }
@@ -92,7 +94,9 @@ impl Survey {
     pub(super) async fn take(admin: &Admin) -> Result<Self, Error> {
         let cluster = admin.describe_cluster().await?;
         // Only Synod's brokers tell; one of others that is down shows by what it leaves behind.
-        let brokers = match admin.registered_brokers().await {
+        let registered = admin.registered_brokers().await;
+        let warnings = registered.iter().flatten().flat_map(warnings).collect();
+        let brokers = match registered {
             Ok(registered) => {
                 let looks = registered.into_iter().map(async |broker| {
                     let answer = admin.replicas(broker.id).await;
@@ -124,8 +128,15 @@ impl Survey {
             true => admin.metadata_voters().await.unwrap_or_default(),
             false => Default::default(),
         };
-        let mut survey =
-            Self { cluster, topics, brokers, voters, observers, growing: BTreeSet::new() };
+        let mut survey = Self {
+            cluster,
+            topics,
+            brokers,
+            voters,
+            observers,
+            warnings,
+            growing: BTreeSet::new(),
+        };
         // Only the controller knows its plan, and without a majority the request would wait.
         if is_synod && survey.brokers.len() > 1 && survey.problems().is_empty() {
             survey.growing = growing(admin).await?;
@@ -282,6 +293,20 @@ impl Survey {
     }
 }
 
+fn warnings(broker: &RegisteredBroker) -> impl Iterator<Item = Problem> {
+    let id = broker.id;
+    let drained = broker.drained.then(|| {
+        let detail =
+            format!("it is drained and takes no replicas until: synod cluster undrain {id}");
+        Problem::of(id, "drain", detail)
+    });
+    let maintenance = broker.maintenance.then(|| {
+        let detail = format!("it is in maintenance until: synod cluster maintenance {id} --end");
+        Problem::of(id, "maintenance", detail)
+    });
+    drained.into_iter().chain(maintenance)
+}
+
 /// The partitions whose replication factor is being raised, or is planned to be.
 async fn growing(admin: &Admin) -> Result<BTreeSet<TopicPartition>, Error> {
     let moves = match admin.operate(&ClusterOperation::Look, true).await {
@@ -335,7 +360,15 @@ mod tests {
         brokers: BTreeMap<i32, Surveyed>,
         voters: Vec<i32>,
     ) -> Survey {
-        Survey { cluster, topics, brokers, voters, observers: Vec::new(), growing: BTreeSet::new() }
+        Survey {
+            cluster,
+            topics,
+            brokers,
+            voters,
+            observers: Vec::new(),
+            warnings: Vec::new(),
+            growing: BTreeSet::new(),
+        }
     }
 
     #[test]

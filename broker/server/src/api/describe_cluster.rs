@@ -85,6 +85,8 @@ struct Registered<'a> {
     lost: bool,
     /// … and it was refused because its data directory is an older copy.
     older_copy: bool,
+    drained: bool,
+    maintenance: bool,
 }
 
 /// All registered brokers as JSON, those included that are lost. Of those that are gone no record
@@ -111,6 +113,8 @@ fn registered(context: &Context, image: &MetadataImage) -> bytes::Bytes {
             incarnation: broker.incarnation.to_string(),
             lost,
             older_copy: lost && context.broker().is_older_copy(broker.id),
+            drained: image.is_drained(broker.id),
+            maintenance: image.is_in_maintenance(broker.id),
         }
     });
     let brokers: Vec<Registered<'_>> = brokers.collect();

@@ -162,6 +162,7 @@ async fn examine(
         let count: usize = survey.topics.iter().map(|topic| topic.partitions.len()).sum();
         findings.push(cluster_finding("partitions", Status::Ok, format!("{count} whole")));
     }
+    findings.extend(survey.warnings.into_iter().map(|it| finding_of(it, Status::Warning)));
     put_causes_first(problems, findings);
 }
 
@@ -169,12 +170,7 @@ async fn examine(
 fn put_causes_first(problems: Vec<Problem>, findings: &mut Vec<Finding>) {
     // The look at each broker says more about its address.
     let causes = problems.into_iter().filter(|problem| problem.check != "address");
-    let causes: Vec<Finding> = causes
-        .map(|Problem { check, broker, detail }| {
-            let subject = broker.map_or_else(|| "cluster".into(), |id| format!("broker {id}"));
-            Finding { check, subject, status: Status::Problem, detail }
-        })
-        .collect();
+    let causes: Vec<Finding> = causes.map(|it| finding_of(it, Status::Problem)).collect();
     if !causes.is_empty() {
         // Brokers that are not ready say the same again.
         let repeats = findings.iter_mut().filter(|it| it.detail.starts_with("impaired: "));
@@ -183,6 +179,11 @@ fn put_causes_first(problems: Vec<Problem>, findings: &mut Vec<Finding>) {
         }
     }
     findings.splice(0..0, causes);
+}
+
+fn finding_of(Problem { check, broker, detail }: Problem, status: Status) -> Finding {
+    let subject = broker.map_or_else(|| "cluster".into(), |id| format!("broker {id}"));
+    Finding { check, subject, status, detail }
 }
 
 /// The port on which a broker has told the cluster that it serves HTTP.
