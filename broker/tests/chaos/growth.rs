@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use synod_broker::demo::clients::{Load, Partitions};
@@ -166,6 +166,42 @@ async fn a_broker_is_not_replaced_while_the_other_copies_are_damaged() {
     cluster.restart(3);
     cluster.run("cluster health --wait=60");
     assert_eq!(cluster.read("kept"), "a\nb\n");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn drain_or_remove_that_cannot_complete_changes_nothing() {
+    let cluster = TestCluster::start(4).await;
+    cluster.create_on("everywhere", &[1, 2, 3, 4]).await;
+    cluster.create_on("movable", &[4]).await;
+    for line in ["cluster drain 4", "cluster drain 4 --wait=60", "cluster remove 4"] {
+        cluster.refused(line, "the cluster needs another broker");
+        assert_eq!(cluster.ask("cluster moves"), serde_json::json!([]), "{line}");
+    }
+    let movable = cluster.admin().await.topic("movable").await.expect("the topic");
+    assert_eq!(movable.partitions[0].replicas, [4]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn waiting_drain_goes_on_after_a_timeout_and_ends_when_it_cannot_complete() {
+    let mut cluster = TestCluster::start(3).await;
+    cluster.create_on("offline", &[3]).await;
+    cluster.kill(3);
+    cluster.wait_lost("3");
+    let is_drained = |it: &mut TestCluster| it.ask("cluster brokers")[2]["drained"] == true;
+    cluster.refused("cluster drain 3 --wait=0.1", "goes on until: synod cluster undrain 3");
+    assert!(is_drained(&mut cluster));
+    cluster.run("cluster undrain 3");
+
+    let args = ["cluster", "drain", "3", "--wait=60"];
+    let mut command = cli::command_at(&cluster.bootstrap().join(","), &args);
+    let drain = command.stderr(Stdio::piped()).spawn().expect("it runs");
+    cluster.until("the drain has begun", is_drained);
+    cluster.run("cluster drain 1");
+    cluster.run("cluster drain 2");
+    let output = drain.wait_with_output().expect("it ends");
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success() && error.contains("no longer drained"), "{error}");
+    assert!(!is_drained(&mut cluster));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

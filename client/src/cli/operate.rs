@@ -77,6 +77,22 @@ struct Report {
     outlook: Outlook,
 }
 
+impl Report {
+    async fn of(
+        admin: &Admin,
+        dry_run: bool,
+        broker: Option<i32>,
+        stuck: usize,
+        outlook: Outlook,
+    ) -> Result<Report, Failure> {
+        let topics = admin.topics().await?;
+        let partitions = || topics.iter().flat_map(|it| &it.partitions);
+        let count = |id| partitions().filter(|it| it.replicas.contains(&id)).count();
+        let broker = broker.map(|broker| Held { broker, replicas: count(broker), stuck });
+        Ok(Report { dry_run, broker, outlook })
+    }
+}
+
 #[derive(Serialize)]
 struct Held {
     broker: i32,
@@ -98,55 +114,105 @@ pub(super) async fn run(
     broker: Option<i32>,
     operation: Operation,
 ) -> Result<(), Failure> {
-    let (admin, dry_run) = (args.admin.admin().await?, args.dry_run);
-    let (first, wait) = match operation {
-        Operation::Remove(id) => (&Operation::Drain(id), args.wait.or(Some(DAY))),
-        _ => (&operation, args.wait),
-    };
+    let admin = args.admin.admin().await?;
     match operation {
+        Operation::Drain(id) | Operation::Remove(id) => {
+            return drain(&admin, &args, id, &operation).await;
+        }
         Operation::Replace(id) => check_copies(&admin, id).await?,
-        // Nothing is drained for a removal that would be refused.
-        Operation::Remove(_) => drop(admin.operate(&operation, true).await?),
         _ => {}
     }
-    let mut outlook = admin.operate(first, dry_run).await?;
+    let mut outlook = admin.operate(&operation, args.dry_run).await?;
     let is_done = |it: &Outlook| match operation {
         Operation::BeginMaintenance(_) => it.leaderships == 0,
         Operation::Vote(id, votes) => it.voters.contains(&id) == votes,
         Operation::EndMaintenance(_) | Operation::Upgrade(_) => true,
-        _ => it.move_count == it.stranded_count,
+        _ => has_moved_all(it),
     };
-    if let Some(limit) = wait.filter(|_| !dry_run) {
+    if let Some(limit) = args.wait.filter(|_| !args.dry_run) {
         outlook = copying::follow(&admin, outlook, limit, !args.admin.json, is_done).await?;
     }
-    let is_kept = |it: &&crate::admin::PlannedMove| {
-        it.stuck.is_some() && broker.is_some_and(|id| it.to.contains(&id))
+    let report = Report::of(&admin, args.dry_run, broker, 0, outlook).await?;
+    args.admin.show(&report, |report| tell(&operation, report))
+}
+
+/// Drains a broker, and removes it if that is the operation. If the cluster cannot complete that,
+/// the drain is not begun, or is ended again.
+async fn drain(
+    admin: &Admin,
+    args: &OperateArgs,
+    id: i32,
+    operation: &Operation,
+) -> Result<(), Failure> {
+    let planned = admin.operate(operation, true).await?;
+    let stuck = stranded_on(&planned, id);
+    if args.dry_run || stuck > 0 {
+        let report = Report::of(admin, true, Some(id), stuck, planned).await?;
+        return args.admin.show(&report, |report| tell(operation, report)).and(match stuck {
+            0 => Ok(()),
+            _ => Err(Failure::failed(format!("{}; nothing was changed", no_room(stuck)))),
+        });
+    }
+    let was_drained = admin.registered_brokers().await?.iter().any(|it| it.id == id && it.drained);
+    let mut outlook = admin.operate(&Operation::Drain(id), false).await?;
+    let removes = matches!(operation, Operation::Remove(_));
+    if let Some(limit) = args.wait.or(removes.then_some(DAY)) {
+        let followed = copying::follow(admin, outlook, limit, !args.admin.json, has_moved_all);
+        outlook = followed.await.map_err(|failure| drain_goes_on(failure, id))?;
+    }
+    let completed = match stranded_on(&outlook, id) {
+        0 if removes => remove(admin, id).await.map_err(|error| drain_goes_on(error.into(), id))?,
+        0 => Ok(outlook),
+        stuck => Err(no_room(stuck)),
     };
-    let stuck = if matches!(first, Operation::Drain(_)) {
-        outlook.moves.iter().filter(is_kept).count()
-    } else {
-        0
-    };
-    if let (Operation::Remove(_), 0, false) = (&operation, stuck, dry_run) {
-        let patience = Patience::new(HAND_OVER);
-        outlook = loop {
-            match admin.operate(&operation, false).await {
-                Err(error) if is_refusal(&error) && !patience.is_over() => patience.pause().await,
-                removed => break removed?,
+    match completed {
+        Ok(outlook) => {
+            let report = Report::of(admin, false, Some(id), 0, outlook).await?;
+            args.admin.show(&report, |report| tell(operation, report))
+        }
+        Err(reason) if was_drained => Err(drain_goes_on(Failure::Failed(reason), id)),
+        Err(reason) => match admin.operate(&Operation::Undrain(id), false).await {
+            Ok(_) => Err(Failure::failed(format!("{reason}; broker {id} is no longer drained"))),
+            Err(_) => Err(drain_goes_on(Failure::Failed(reason), id)),
+        },
+    }
+}
+
+/// Removes a drained broker once another has its vote. The inner error is the controller's reason
+/// for rejecting that; after the outer one the outcome is unknown.
+async fn remove(admin: &Admin, id: i32) -> Result<Result<Outlook, String>, crate::Error> {
+    let patience = Patience::new(HAND_OVER);
+    loop {
+        match admin.operate(&Operation::Remove(id), false).await {
+            Err(error) if is_refusal(&error) && patience.is_over() => {
+                return Ok(Err(error.to_string()));
             }
-        };
+            Err(error) if is_refusal(&error) => patience.pause().await,
+            removed => return removed.map(Ok),
+        }
     }
-    let topics = admin.topics().await?;
-    let count = |id| {
-        topics.iter().flat_map(|it| &it.partitions).filter(|it| it.replicas.contains(&id)).count()
-    };
-    let broker = broker.map(|broker| Held { broker, replicas: count(broker), stuck });
-    let done = if stuck > 0 { first } else { &operation };
-    args.admin.show(&Report { dry_run, broker, outlook }, |report| tell(done, report))?;
-    match stuck {
-        0 => Ok(()),
-        _ => Err(Failure::failed("the cluster needs another broker, or topics fewer replicas")),
-    }
+}
+
+fn has_moved_all(outlook: &Outlook) -> bool {
+    outlook.move_count == outlook.stranded_count
+}
+
+/// How many replicas of a drained broker no other broker can take.
+fn stranded_on(outlook: &Outlook, id: i32) -> usize {
+    outlook.moves.iter().filter(|it| it.stuck.is_some() && it.to.contains(&id)).count()
+}
+
+fn no_room(stuck: usize) -> String {
+    format!(
+        "no other broker can take {stuck} of the replicas: the cluster needs another broker, or \
+         topics fewer replicas"
+    )
+}
+
+/// Adds to a failure that the drain stays in force, and how to end it.
+fn drain_goes_on(failure: Failure, id: i32) -> Failure {
+    let Failure::Failed(reason) = failure else { return failure };
+    Failure::failed(format!("{reason}; the drain goes on until: synod cluster undrain {id}"))
 }
 
 fn is_refusal(error: &crate::Error) -> bool {
@@ -173,8 +239,12 @@ async fn check_copies(admin: &Admin, lost: i32) -> Result<(), Failure> {
     Ok(())
 }
 
-fn tell(operation: &Operation, Report { dry_run, outlook, .. }: &Report) -> Result<(), Failure> {
+fn tell(
+    operation: &Operation,
+    Report { dry_run, broker, outlook }: &Report,
+) -> Result<(), Failure> {
     let is = match (dry_run, outlook.move_count) {
+        _ if broker.as_ref().is_some_and(|it| it.stuck > 0) => "cannot be",
         (true, _) => "would be",
         (false, 0) => "is",
         (false, _) => "is to be",
