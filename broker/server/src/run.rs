@@ -46,6 +46,7 @@ use crate::peers::{ControlLinks, Inbound, Peers, Received};
 use crate::shard_handle::ShardHandle;
 use entry::Entry;
 pub use error::ServeError;
+use error::report_removed;
 use kv_port::KvPort;
 use lags::{LagMonitor, Lags};
 use listeners::{Bound, endpoints};
@@ -60,12 +61,13 @@ use synod_node::control::{GroupParts, KeepRoster, METADATA_KEY, MetadataConfig, 
 use synod_node::messages::Incarnation;
 use synod_node::metadata::request::RegisterBroker;
 use synod_node::metadata::{
-    AdminError, ControllerContext, IncarnationId, LEVEL, MetadataImage, StaticConfigs, TopicImage,
+    ControllerContext, IncarnationId, LEVEL, MetadataImage, StaticConfigs, TopicImage,
 };
 use synod_node::shard::shard_of;
 use synod_node::transactions::Ended;
 
-/// Runs a broker until SIGTERM, SIGINT or SIGHUP. Prints a line on stdout when clients are served.
+/// Runs a broker until SIGTERM, SIGINT or SIGHUP, or until its cluster removes it. Prints a line on
+/// stdout when clients are served.
 ///
 /// # Errors
 /// See [`ServeError`]. A write or sync that fails while the broker runs ends the process at once
@@ -95,8 +97,12 @@ async fn serve(config: Config) -> Result<(), ServeError> {
     let served = tokio::select! {
         served = async { joined?; take_part(entry, new_users, stop).await } => served,
         () = peers.outdated() => Ok(()),
-        () = peers.released() => Err(ServeError::Cluster(AdminError::released(peers.id()).message)),
+        () = peers.released() => Ok(()),
     };
+    if peers.released().now_or_never().is_some() {
+        report_removed(peers.id());
+        return Ok(());
+    }
     let Some(known) = peers.newer_copy() else { return served };
     // Not another word in the name of a broker that has gone on elsewhere.
     peers.stop();

@@ -86,9 +86,9 @@ fn one_broker_becomes_three_and_is_not_needed_any_more() {
     let _fourth = Broker::start_with(&["--join", third.peer(), "--node-id", "17"]);
     run("cluster remove 1 --wait=60");
     let (status, _, said) = first.wait();
-    assert!(!status.success() && said.contains("was removed"), "{said}");
+    assert!(status.success() && said.contains("was removed"), "{status}: {said}");
     let again = Broker::try_start(first.data_dir(), &[]).expect_err("it is refused for ever");
-    assert!(again.stderr.contains("was removed"), "{}", again.stderr);
+    assert!(again.status.success() && again.stderr.contains("was removed"), "{again:?}");
     assert_eq!(run("consume early -o beginning -e"), "one\ntwo\n");
     run("topic create late");
     let held = cli::json(&run("cluster undrain 17 --dry-run --json"));

@@ -7,7 +7,13 @@ use synod_log::data_dir::DataDirError;
 use synod_log::journal::JournalOpenError;
 
 use crate::limits::START_TIMEOUT;
-use synod_node::metadata::AdminError;
+use synod_node::metadata::{AdminError, BrokerId};
+
+/// Says why a removed or replaced broker ends. That is not an error: a supervisor that restarts
+/// failed processes would start it again for ever.
+pub(super) fn report_removed(broker: BrokerId) {
+    eprintln!("synod: {}", AdminError::released(broker));
+}
 
 /// Why a broker did not start, or did not stop in order.
 #[derive(Debug, thiserror::Error)]

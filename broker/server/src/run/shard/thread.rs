@@ -17,8 +17,10 @@ use crate::broker::Broker;
 use crate::clients::{self, Accepted};
 use crate::limits::{LONG_TURN, SHARD_BLOCKING_THREADS};
 use crate::peers::Introduced;
+use crate::run::error::report_removed;
 use crate::run::runtime;
 use crate::run::storage::Storage;
+use synod_node::metadata::AdminError;
 use synod_node::partition::PartitionError;
 
 /// Sockets on their way to one shard.
@@ -59,13 +61,17 @@ impl ShardThread {
         let thread =
             std::thread::Builder::new().name(format!("shard-{index}")).spawn(move || {
                 let Ok(runtime) = given.recv() else { return };
-                let local = LocalSet::new();
+                let (local, id) = (LocalSet::new(), broker.id());
                 local.spawn_local(read_peers(introduced, broker.clone()));
                 local.spawn_local(serve_connections(accepted, broker.clone(), serving));
                 let shard = async move { EventLoop::new(parts()).run().await };
                 let shard = local.spawn_local(timed(broker, shard));
                 match runtime.block_on(local.run_until(shard)) {
                     Ok(Ok(())) => {}
+                    Ok(Err(PartitionError::Refused(it))) if it == AdminError::released(id) => {
+                        report_removed(id);
+                        std::process::exit(0)
+                    }
                     // Nothing has failed but the start.
                     Ok(Err(error @ PartitionError::Refused(_))) => end(&error.to_string()),
                     Ok(Err(error)) => die(&storage, &error.to_string()),
