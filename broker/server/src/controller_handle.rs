@@ -14,7 +14,7 @@ use synod_node::metadata::{
 };
 use synod_node::security::{Change, Secret};
 use synod_node::state_log::NotDone;
-use synod_wire::messages::operate_cluster::{ClusterOperation, Outlook};
+use synod_wire::messages::operate_cluster::Outlook;
 use tokio::sync::mpsc;
 
 use crate::answer::answer;
@@ -157,15 +157,8 @@ impl ControllerHandle {
     ///
     /// # Errors
     /// The request was not carried out, or nothing is known about it.
-    pub(crate) async fn operate(
-        &self,
-        operation: ClusterOperation,
-        dry_run: bool,
-    ) -> Result<Outlook, AdminError> {
-        match self
-            .ask(Ask::Operate(Operate { operation, dry_run, survey: Default::default() }))
-            .await?
-        {
+    pub(crate) async fn operate(&self, request: Operate) -> Result<Outlook, AdminError> {
+        match self.ask(Ask::Operate(request)).await? {
             Answer::Outlook(outcome) => outcome,
             _ => Err(mismatch()),
         }

@@ -12,10 +12,10 @@ use std::time::{Duration, Instant};
 use arc_swap::ArcSwap;
 use synod_log::key::PartitionKey;
 
-use crate::limits::{STANDING_MAX_AGE, standing_factor};
+use crate::limits::{LAGGING_TOLD, STANDING_MAX_AGE, standing_factor};
 use synod_node::messages::{LaggingReplica, Standing};
 use synod_node::metadata::controller::FIRST_ROUND;
-use synod_node::metadata::{BrokerId, MetadataImage, PartitionImage};
+use synod_node::metadata::{BrokerId, MetadataImage, PartitionImage, TopicId};
 
 /// What the brokers told last. Read without a lock.
 #[derive(Debug, Default)]
@@ -95,6 +95,27 @@ impl Standings {
         })
     }
 
+    /// The replicas on live brokers that share a partition with `lost`, and that their brokers
+    /// have not reported as intact: they are corrupt, stopped or not open.
+    pub(crate) fn unverified_beside(
+        &self,
+        image: &MetadataImage,
+        lost: BrokerId,
+    ) -> Vec<(TopicId, u32, BrokerId)> {
+        let told = self.0.load();
+        let is_unverified = |key, id: BrokerId| {
+            let known = image.broker(id).filter(|known| !known.lost);
+            known
+                .is_some_and(|it| told.get(&id).is_none_or(|told| !told.vouches(it.since, id, key)))
+        };
+        let shared = image.partitions().filter(|(_, it)| it.established().contains(&lost));
+        let replicas =
+            shared.flat_map(|(key, it)| it.established().iter().map(move |id| (key, *id)));
+        let unverified = replicas.filter(|(key, id)| *id != lost && is_unverified(*key, *id));
+        let named = unverified.map(|(key, id)| (TopicId::of(key), key.partition, id));
+        named.take(LAGGING_TOLD).collect()
+    }
+
     /// The replicas that are known to hold what is decided, in the set's order. Without a leader
     /// nobody knows.
     pub(crate) fn in_sync(
@@ -138,8 +159,8 @@ impl Standings {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use synod_node::metadata::IncarnationId;
     use synod_node::metadata::record::MetadataRecord as Record;
-    use synod_node::metadata::{IncarnationId, TopicId};
 
     const KEY: PartitionKey = PartitionKey { topic: [7; 16], partition: 0 };
     const TOPIC: TopicId = TopicId::of(KEY);

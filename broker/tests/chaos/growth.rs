@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use synod_broker::demo::clients::{Load, Partitions};
 use synod_broker::demo::workload::Workload;
-use synod_client::admin::{ConfigChange, ConfigResource, ReplicaTrouble};
+use synod_client::admin::{ClusterOperation, ConfigChange, ConfigResource, ReplicaTrouble};
 use synod_client::history::Guarantee;
 use synod_client::producer::ProducerConfig;
 
@@ -163,6 +163,9 @@ async fn a_broker_is_not_replaced_while_the_other_copies_are_damaged() {
     for line in ["cluster replace 3 --dry-run", "cluster replace 3"] {
         cluster.refused(line, "so broker 3 may have its last good copy");
     }
+    let replaced = admin.operate(&ClusterOperation::Replace(3), false).await;
+    let error = replaced.expect_err("the controller rejects it for every client").to_string();
+    assert!(error.contains("kept-0 is corrupt or out of service on broker"), "{error}");
     cluster.restart(3);
     cluster.run("cluster health --wait=60");
     assert_eq!(cluster.read("kept"), "a\nb\n");

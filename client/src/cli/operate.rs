@@ -219,7 +219,7 @@ fn is_refusal(error: &crate::Error) -> bool {
     error.code() == Some(synod_wire::ErrorCode::INVALID_REQUEST)
 }
 
-/// The controller knows which other copies are there. Only their brokers know if they are damaged.
+/// Rejects a `replace` while another copy is corrupt, since older controllers do not check that.
 async fn check_copies(admin: &Admin, lost: i32) -> Result<(), Failure> {
     let topics = admin.topics().await?;
     for broker in admin.describe_cluster().await?.brokers.iter().filter(|it| it.id != lost) {

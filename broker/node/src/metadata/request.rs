@@ -375,7 +375,18 @@ pub struct Admit {
 pub struct Operate {
     pub operation: ClusterOperation,
     pub dry_run: bool,
+    /// For a `replace`: replicas that their brokers have not reported as intact, by topic,
+    /// partition and broker. Older controllers ignore it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unverified: Vec<(TopicId, u32, BrokerId)>,
     /// The controller adds what it knows besides the metadata.
     #[serde(skip)]
     pub survey: Arc<Survey>,
+}
+
+impl Operate {
+    #[must_use]
+    pub fn new(operation: ClusterOperation, dry_run: bool) -> Operate {
+        Operate { operation, dry_run, unverified: Vec::new(), survey: Arc::default() }
+    }
 }

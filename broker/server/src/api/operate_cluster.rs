@@ -1,7 +1,8 @@
 //! Requests that change the cluster itself: Synod's own, and Kafka's UpdateFeatures (57),
 //! UnregisterBroker (64), AddRaftVoter (80) and RemoveRaftVoter (81).
 
-use synod_node::metadata::MetadataImage;
+use synod_node::metadata::request::Operate;
+use synod_node::metadata::{BrokerId, MetadataImage, TopicId};
 use synod_wire::messages::add_raft_voter::{AddRaftVoterRequest, AddRaftVoterResponse};
 use synod_wire::messages::operate_cluster::{
     ClusterOperation, OperateClusterRequest, OperateClusterResponse, Outlook, VERSION_FEATURE,
@@ -12,6 +13,7 @@ use synod_wire::messages::update_features::{
     UpdatableFeatureResult, UpdateFeaturesRequest, UpdateFeaturesResponse,
 };
 use synod_wire::{ApiKey, ErrorCode, RequestHeader, Str, Uuid};
+use tokio::time::{Instant, sleep};
 
 use super::alter_security::{Refusal, check_cluster, invalid};
 use super::api_versions::finalized;
@@ -19,7 +21,7 @@ use super::error_codes::of_admin_error;
 use super::rights;
 use crate::audit::{AUDIT, field};
 use crate::context::Context;
-use crate::limits::CARRY_OUT_TIMEOUT;
+use crate::limits::{CARRY_OUT_TIMEOUT, STANDING_INTERVAL, STANDING_MAX_AGE};
 
 pub(super) async fn handle(
     context: &Context,
@@ -49,8 +51,30 @@ async fn operate(
         let (principal, host) = (field(context.principal()), context.peer().ip());
         tracing::info!(target: AUDIT, principal, %host, ?operation, "asked of the cluster");
     }
-    let outcome = context.controller().operate(operation, dry_run).await;
+    let unverified = match operation {
+        ClusterOperation::Replace(number) => unverified_beside(context, number).await,
+        _ => Vec::new(),
+    };
+    let request = Operate { unverified, ..Operate::new(operation, dry_run) };
+    let outcome = context.controller().operate(request).await;
     outcome.map_err(|error| (of_admin_error(&error), Some(error.message.into())))
+}
+
+/// The replicas that cannot stand in for those of a lost broker. Brokers that have just started or
+/// opened a replica get a moment to report it.
+async fn unverified_beside(context: &Context, number: i32) -> Vec<(TopicId, u32, BrokerId)> {
+    let deadline = Instant::now() + STANDING_MAX_AGE;
+    loop {
+        let image = context.image();
+        let Some(member) = context.broker().roster().numbered(number).cloned() else {
+            return Vec::new();
+        };
+        let unverified = context.broker().standings().unverified_beside(&image, member.id);
+        if unverified.is_empty() || Instant::now() >= deadline {
+            return unverified;
+        }
+        sleep(STANDING_INTERVAL).await;
+    }
 }
 
 pub(super) async fn unregister(

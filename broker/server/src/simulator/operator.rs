@@ -43,7 +43,7 @@ impl World {
         };
         if let Some(operation) = operation {
             self.trace.say(self.now, format_args!("operator: {operation:?}"));
-            let ask = Ask::Operate(Operate { operation, dry_run: false, survey: Arc::default() });
+            let ask = Ask::Operate(Operate::new(operation, false));
             self.hand_in(ControllerRequest::new(ask).0);
         }
     }

@@ -16,7 +16,7 @@ use crate::metadata::request::Operate;
 use crate::metadata::roster::{MOST_VOTERS, Member};
 use crate::metadata::{
     AdminError, AdminErrorKind as Kind, BrokerId, GROWTH_LEVEL, MetadataImage, MetadataRecord,
-    Roster, named_all,
+    Roster, named, named_all,
 };
 use crate::planted::{PlantedBug, is_planted};
 
@@ -66,7 +66,7 @@ fn records(image: &MetadataImage, request: &Operate, context: &ControllerContext
             check_sole_maintenance(image, roster, id)?;
             vec![set(id, MAINTENANCE, true)?]
         }
-        Operation::Replace(id) => replace(image, roster, member(id)?)?,
+        Operation::Replace(id) => replace(image, roster, member(id)?, request)?,
         Operation::Remove(id) => remove(image, roster, member(id)?.id, request.dry_run)?,
         Operation::Vote(id, votes) => vote(image, roster, member(id)?, votes)?,
         Operation::Upgrade(version) => upgrade(image, roster, version.unwrap_or(context.level))?,
@@ -81,7 +81,7 @@ fn records(image: &MetadataImage, request: &Operate, context: &ControllerContext
     })
 }
 
-fn replace(image: &MetadataImage, roster: &Roster, member: &Member) -> Records {
+fn replace(image: &MetadataImage, roster: &Roster, member: &Member, request: &Operate) -> Records {
     let id = member.id;
     if member.directory.is_none() {
         return Ok(Vec::new());
@@ -96,6 +96,16 @@ fn replace(image: &MetadataImage, roster: &Roster, member: &Member) -> Records {
             "Broker {id} may have the last copy of records of {}. Start the other brokers that \
              have them; if their disks are lost as well, see synod cluster unsafe-recover.",
             named_all(needed)
+        )));
+    }
+    let is_shared = |(topic, index, _): &&_| {
+        image.partition(*topic, *index).is_some_and(|it| it.established().contains(&id))
+    };
+    if let Some((topic, index, other)) = request.unverified.iter().find(is_shared) {
+        return Err(refused(format!(
+            "{} is corrupt or out of service on broker {other}, so broker {id} may have its last \
+             good copy. Wait for the repair, or see synod cluster unsafe-recover.",
+            named(topic.partition(*index))
         )));
     }
     let mut next = roster.next();

@@ -81,7 +81,7 @@ fn a_change_can_be_taken_back_until_the_new_replicas_decide_alone() {
 }
 
 fn ask(net: &mut Net, operation: Operation) -> Result<Outlook, Kind> {
-    let request = Operate { operation, dry_run: false, survey: Default::default() };
+    let request = Operate::new(operation, false);
     let (records, outcome) = operate(&net.cluster.image, &request, &net.cluster.context);
     net.cluster.take(records);
     outcome.map_err(|it| it.kind)
@@ -152,7 +152,7 @@ fn a_broker_whose_new_disk_never_comes_can_be_drained() {
 fn a_dry_run_of_a_removal_tells_of_the_drain_and_of_a_vote_that_nobody_can_take() {
     let rehearse = |net: Net| {
         let operation = Operation::Remove(2);
-        let request = Operate { operation, dry_run: true, survey: Default::default() };
+        let request = Operate::new(operation, true);
         let (records, outlook) = operate(&net.cluster.image, &request, &net.cluster.context);
         assert_eq!(records, []);
         outlook.map(|it| it.move_count).map_err(|it| it.kind)
