@@ -81,6 +81,10 @@ impl TestCluster {
         let started = Instant::now();
         cluster.start_all(PATIENCE).unwrap_or_else(|error| panic!("{error}"));
         println!("{broker_count} brokers are ready after {:?}", started.elapsed());
+        if broker_count == 4 {
+            // One founder gives up its vote, and requests in flight then have an unknown outcome.
+            cluster.until("three brokers vote", |it| it.voters().len() == 3);
+        }
         cluster
     }
 

@@ -71,6 +71,7 @@ async fn another_replica_feeds_a_newcomer_whose_source_stays_dead() {
         "the senders' budgets hold"
     );
     cluster.kill(1);
+    cluster.wait_lost("1");
     change(2, ConfigChange::Unset(rate.into())).await;
     change(3, ConfigChange::Unset(rate.into())).await;
     cluster.run("cluster moves --wait=60");
