@@ -59,6 +59,16 @@ pub struct Loaded {
     pub sources: BTreeMap<String, Source>,
 }
 
+impl Loaded {
+    /// Where `listen` was set, if another setting has replaced it.
+    pub fn replaced_listen(&self) -> Option<&Source> {
+        let is_open = self.config.client_listeners().iter().any(|it| {
+            it.name == super::ListenerConfig::PLAINTEXT && it.address == self.config.listen
+        });
+        self.sources.get("listen").filter(|_| !is_open)
+    }
+}
+
 /// Variables that are not settings: the file's name, and what the client commands read.
 const OTHER_VARIABLES: [&str; 8] = [
     "SYNOD_PROFILE",

@@ -36,6 +36,17 @@ impl Written {
         let Written { key, value, at } = self.clone();
         Problem::BadValue { at, key, value, expected: expected.into() }
     }
+
+    /// `listeners` is the whole list: it replaces `listen`, unless that is given as a flag or in a
+    /// later layer.
+    fn replaces(&self, other: &Written) -> bool {
+        let wins = match other.at {
+            Source::Flag(_) => false,
+            Source::Env(_) => matches!(self.at, Source::Env(_) | Source::Flag(_)),
+            Source::File { .. } | Source::Default => true,
+        };
+        wins && self.key == LISTS[0].0 && other.key == "listen"
+    }
 }
 
 type Values = BTreeMap<&'static str, Written>;
@@ -60,6 +71,10 @@ impl Listeners {
         if let Some(own) =
             [("listen", ADDRESS), (ADVERTISE, ADVERTISE)].iter().find(|it| it.0 == key)
         {
+            let known = self.by_name.get(ListenerConfig::PLAINTEXT).and_then(|it| it.get(own.1));
+            if known.is_some_and(|known| known.replaces(&written)) {
+                return None;
+            }
             return self.note(ListenerConfig::PLAINTEXT, own.1, written).err().map(Err);
         }
         if let Some((_, own, separator)) = LISTS.iter().find(|list| list.0 == key) {
@@ -105,12 +120,23 @@ impl Listeners {
         Ok(())
     }
 
+    /// Forgets `listen`, and `advertise` with it, if `listeners` replaces it.
+    fn drop_replaced_listen(&mut self) {
+        let addresses = || self.by_name.values().filter_map(|values| values.get(ADDRESS));
+        if addresses().any(|list| addresses().any(|listen| list.replaces(listen)))
+            && let Some(values) = self.by_name.get_mut(ListenerConfig::PLAINTEXT)
+        {
+            values.retain(|_, it| it.key != "listen" && it.key != ADVERTISE);
+        }
+    }
+
     /// Gives the configuration its listeners, PLAINTEXT first.
     pub(super) fn finish(
-        self,
+        mut self,
         config: &mut Config,
         sources: &mut BTreeMap<String, Source>,
     ) -> Vec<Problem> {
+        self.drop_replaced_listen();
         let mut problems = Vec::new();
         for (name, values) in self.by_name.iter().filter(|_| self.are_named) {
             match listener(config, name, values) {

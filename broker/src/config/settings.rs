@@ -143,7 +143,7 @@ pub(super) static SETTINGS: &[Setting] = &[
     setting!(data_dir, "Directory of the logs and the journal; created when absent."),
     setting!(
         listen,
-        "Where Kafka clients connect in plain text; 0 picks a port. Beside named listeners only if set."
+        "Where Kafka clients connect in plain text; 0 picks a port. The list `listeners` replaces it."
     ),
     setting!(
         advertise,

@@ -1,7 +1,7 @@
 //! Shows configurations: the commented defaults, and the effective one with its sources.
 
 use super::settings::{SETTINGS, TOPIC_DEFAULTS};
-use super::{Config, Loaded, Source, listeners};
+use super::{Config, ListenerConfig, Loaded, Source, listeners};
 use std::fmt::Write;
 
 /// A configuration file with every setting at its default, each explained by a comment.
@@ -73,15 +73,19 @@ pub fn show_json(loaded: &Loaded) -> serde_json::Value {
 /// A key, the value in force, and where that comes from.
 type Row<'a> = (String, Option<toml::Value>, &'a Source);
 
-fn rows(Loaded { config, sources }: &Loaded) -> impl Iterator<Item = Row<'_>> {
-    // Beside named listeners, `listen` has no default.
-    let listens = config.listeners.is_empty() || sources.contains_key("listen");
-    // A broker that joins chooses `peer_listen` at startup.
-    let is_routed = config.join.is_some() && !sources.contains_key("peer_listen");
-    let is_known = move |key| (listens || key != "listen") && !(is_routed && key == "peer_listen");
+fn rows(loaded @ Loaded { config, sources }: &Loaded) -> impl Iterator<Item = Row<'_>> {
+    let is_in_force = move |key| match key {
+        // A broker that joins chooses `peer_listen` at startup.
+        "peer_listen" => config.join.is_none() || sources.contains_key(key),
+        _ if config.listeners.is_empty() => true,
+        // Beside named listeners, `listen` has no default.
+        "listen" => sources.contains_key(key) && loaded.replaced_listen().is_none(),
+        "advertise" => config.listeners.iter().any(|it| it.name == ListenerConfig::PLAINTEXT),
+        _ => true,
+    };
     let plain = SETTINGS
         .iter()
-        .map(move |it| (it.key.to_owned(), (it.show)(config).filter(|_| is_known(it.key))));
+        .map(move |it| (it.key.to_owned(), (it.show)(config).filter(|_| is_in_force(it.key))));
     let defaults = config.topic_defaults.iter();
     let defaults = defaults.map(|(name, value)| (format!("{TOPIC_DEFAULTS}{name}"), value.clone()));
     let named = listeners::shown(config).into_iter().chain(defaults);

@@ -473,3 +473,33 @@ fn a_listener_that_cannot_work_is_refused_with_what_it_lacks() {
         assert!(problems.iter().any(|it| it.contains(words)), "{text}: {problems:?}");
     }
 }
+
+fn addresses(loaded: &Loaded) -> Vec<String> {
+    let listeners = loaded.config.client_listeners();
+    listeners.iter().map(|it| format!("{}://{}", it.name, it.address)).collect()
+}
+
+#[test]
+fn listeners_replaces_listen_unless_that_is_a_flag_or_in_a_later_layer() {
+    let shipped = include_str!("../../../deploy/synod.toml");
+    let (secured, list) = ("SASL_PLAINTEXT://a:1", "listeners = 'SASL_PLAINTEXT://a:1'");
+    let flag = |key: &str, value: &str| vec![("--set".into(), key.into(), value.into())];
+    for layers in [
+        file(&format!("{list}\nadvertise = 'b:2'\n{shipped}")),
+        file(&format!("listen = 'b:2'\n{list}")),
+        Layers { env: strings([("SYNOD_LISTENERS", secured)]), ..file(shipped) },
+        Layers { flags: flag("listeners", secured), ..env([("SYNOD_LISTEN", "b:2")]) },
+    ] {
+        let found = loaded(&layers);
+        assert_eq!(addresses(&found), [secured]);
+        assert!(found.replaced_listen().is_some());
+        assert_eq!(addresses(&loaded(&file(&show_effective(&found)))), [secured]);
+    }
+    for layers in [
+        file(&format!("listeners = 'PLAINTEXT://b:2,{secured}'\n{shipped}")),
+        Layers { env: strings([("SYNOD_LISTEN", "b:2")]), ..file(list) },
+        Layers { flags: [flag("listen", "b:2"), flag("listeners", secured)].concat(), ..file("") },
+    ] {
+        assert_eq!(addresses(&loaded(&layers)), ["PLAINTEXT://b:2", secured]);
+    }
+}
