@@ -323,6 +323,10 @@ pub(super) static SETTINGS: &[Setting] = &[
         "What guards kv_listen. Needed where other clients are checked. Unset: PLAINTEXT."
     ),
     setting!(
+        kv.client_auth,
+        "Whether KV clients show a certificate. Unset: with SSL as on the strictest listener, else none."
+    ),
+    setting!(
         kv.store_size,
         ByteSize(KIB)..=ByteSize(1024 * GIB),
         "What present keys and leases may take. Each replica keeps them in memory."

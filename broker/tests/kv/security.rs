@@ -69,6 +69,24 @@ fn a_certificate_names_its_client() {
 }
 
 #[test]
+fn ssl_port_requires_a_certificate_if_a_listener_does() {
+    let mutual = "listeners=SSL://127.0.0.1:0 listener.ssl.tls.client_auth=required";
+    let settings = format!("kv_listen=127.0.0.1:0 kv.protocol=SSL {mutual}");
+    let put = "synod kv put a 1 --endpoints $ETCDCTL_ENDPOINTS --tls-authority tls/ca.pem";
+    let site = Site::new();
+    let broker =
+        site.start(&format!("{settings} tls.authority= listener.ssl.tls.authority=~tls/ca.pem"));
+    let script = format!(
+        "{put} --tls-certificate tls/alice.pem --tls-key tls/alice.key   # revision 2
+        fails {put} --timeout 1"
+    );
+    transcript(&site, &broker, &script);
+    drop(broker);
+    let broker = site.start(&format!("{settings} kv.client_auth=none"));
+    transcript(&site, &broker, &format!("{put}   # revision 3"));
+}
+
+#[test]
 fn each_method_needs_its_right_and_a_token_ends_with_its_password() {
     let site = Site::new();
     let broker = site.start(&format!("{RULES} kv.protocol=SASL_PLAINTEXT"));

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use synod_wire::security::{Mechanism, Protocol};
 
-use super::{ByteSize, ClientAuth, Config, HostPort, ListenerConfig};
+use super::{ByteSize, ClientAuth, Config, HostPort, ListenerConfig, TlsConfig};
 
 /// Sizes count on the broker that leads the store.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -12,6 +12,8 @@ pub struct KvConfig {
     pub advertise: Option<HostPort>,
     /// `None`: plain text, which a cluster that checks its clients has to ask for by name.
     pub protocol: Option<Protocol>,
+    /// `None`: as the strictest listener on an SSL port, and no certificates on a SASL_SSL port.
+    pub client_auth: Option<ClientAuth>,
     /// What the present keys and the leases may take.
     pub store_size: ByteSize,
     /// What earlier versions may take before the oldest revisions are compacted.
@@ -27,6 +29,7 @@ impl Default for KvConfig {
         KvConfig {
             advertise: None,
             protocol: None,
+            client_auth: None,
             store_size,
             history_size,
             watch_progress_interval,
@@ -39,9 +42,16 @@ impl Config {
     pub fn kv_listener(&self) -> Option<ListenerConfig> {
         let (address, advertise) = (self.kv_listen.clone()?, self.kv.advertise.clone());
         let mut listener = self.as_listener("KV", self.kv.protocol.unwrap_or(Protocol::Plaintext));
-        if listener.protocol.has_sasl() {
-            listener.tls.client_auth = ClientAuth::None;
+        // A listener that is stricter than `tls` also says who signs and names its clients.
+        for other in self.listeners.iter().filter(|it| it.protocol.has_tls()) {
+            if other.tls.client_auth > listener.tls.client_auth {
+                let TlsConfig { certificate, key, .. } = listener.tls;
+                listener.tls = TlsConfig { certificate, key, ..other.tls.clone() };
+            }
         }
+        let usual =
+            if listener.protocol.has_sasl() { ClientAuth::None } else { listener.tls.client_auth };
+        listener.tls.client_auth = self.kv.client_auth.unwrap_or(usual);
         // etcd's clients send the password itself.
         listener.sasl.mechanisms.retain(|it| *it == Mechanism::Plain);
         Some(ListenerConfig { address, advertise, ..listener })
