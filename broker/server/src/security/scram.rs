@@ -41,11 +41,15 @@ impl Account {
         let pick =
             usize::from(u16::from_be_bytes([pick[0], pick[1]])) % security.users.len().max(1);
         let names = security.users.keys();
+        // A salt may be longer than one hash. Its rest must not follow from its beginning.
+        let key = [&secret[..], b"salt"].concat();
+        let next = |block: &Vec<u8>| Some(hmac(ScramMechanism::Sha512, &key, block));
+        let random = std::iter::successors(Some(random), next).flatten();
         let made_up = match names.clone().skip(pick).chain(names).find_map(|name| of(name)) {
             Some(like) => {
-                credential(like.mechanism, &[], &salt_like(&like.salt, &random), like.iterations)
+                credential(like.mechanism, &[], &salt_like(&like.salt, random), like.iterations)
             }
-            None => credential(mechanisms[0], &[], &random[..16], 4096),
+            None => credential(mechanisms[0], &[], &Vec::from_iter(random.take(16)), 4096),
         };
         let real = of(user).map(|it| ScramCredential::clone(it));
         Account { user: user.into(), exists: real.is_some(), credential: real.unwrap_or(made_up) }
@@ -67,11 +71,20 @@ impl Account {
     }
 }
 
-/// Kafka's tools make salts of digits and letters, others of any bytes.
-fn salt_like(real: &[u8], random: &[u8]) -> Vec<u8> {
-    let is_text = real.iter().all(u8::is_ascii_alphanumeric);
-    let digit = |byte: u8| b"0123456789abcdefghijklmnopqrstuvwxyz"[usize::from(byte) % 36];
-    random.iter().take(real.len()).map(|it| if is_text { digit(*it) } else { *it }).collect()
+/// A salt of the same length and alphabet: Kafka's tools make numbers in base 36, other clients
+/// make other text, or any bytes.
+fn salt_like(real: &[u8], random: impl Iterator<Item = u8>) -> Vec<u8> {
+    const DIGITS: &[u8] = b"0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
+    let is_text = real.iter().all(u8::is_ascii_graphic);
+    let fits = |all: &&[u8]| real.iter().all(|it| it.is_ascii_punctuation() || all.contains(it));
+    let digits = [&DIGITS[..16], &DIGITS[..36]].into_iter().find(fits).unwrap_or(DIGITS);
+    let like = |(at, (real, random)): (usize, (&u8, u8))| match is_text {
+        // The first digit of a number is not uniform, and dashes or padding have their places.
+        true if at == 0 || real.is_ascii_punctuation() => *real,
+        true => digits[usize::from(random) % digits.len()],
+        false => random,
+    };
+    real.iter().zip(random).enumerate().map(like).collect()
 }
 
 /// An exchange after the first message of each side.
@@ -176,5 +189,30 @@ mod tests {
         assert_ne!(&find(&security, "other").credential.salt, salt);
         security.apply(&Change::SecretSet(Secret([1; 16])));
         assert_ne!(&find(&security, "nobody").credential.salt, salt);
+    }
+
+    #[test]
+    fn salt_of_an_unknown_user_has_the_length_and_alphabet_of_a_real_one() {
+        let made_up = |mechanism, real: &[u8]| {
+            let mut security = SecurityImage::default();
+            let credential = credential(mechanism, &[], real, 4096).into();
+            security.apply(&Change::CredentialSet { user: "user".into(), credential });
+            Account::find(&security, "nobody", &[mechanism]).credential.salt.to_vec()
+        };
+        for mechanism in ScramMechanism::ALL {
+            for length in [0, 24, 33, 64, 65, 1024] {
+                assert_eq!(made_up(mechanism, &vec![200; length]).len(), length);
+            }
+        }
+        let long = made_up(Sha256, &[200; 160]);
+        assert_ne!(long[32..96], long[96..]);
+        let kafkas = made_up(Sha256, b"1bq7zy0n3k5m8w2c4x6v9d1fgh");
+        assert!(
+            kafkas[0] == b'1' && kafkas.iter().all(|it| matches!(it, b'0'..=b'9' | b'a'..=b'z'))
+        );
+        let uuid = made_up(Sha256, b"6f1c0e5a-93b7-4d28-a1f4-0c5d7e9b3a62");
+        assert!(uuid.split(|it| *it == b'-').map(<[u8]>::len).eq([8, 4, 4, 4, 12]));
+        assert!(uuid.iter().all(|it| *it == b'-' || it.is_ascii_hexdigit()));
+        assert!(made_up(Sha256, b"W22ZaJ0SNY7soEsUEjb6gQ").iter().any(u8::is_ascii_uppercase));
     }
 }
