@@ -1,7 +1,7 @@
 //! What all threads of a broker share.
 
 use std::collections::{BTreeSet, HashMap};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -35,10 +35,11 @@ use synod_node::groups::{GroupCounters, Overviews};
 use synod_node::metadata::controller::awaits_vote;
 use synod_node::metadata::{
     BrokerId, ConfigView, IncarnationId, MetadataImage, Roster, StaticConfigs, TopicConfig,
-    TopicImage,
+    TopicImage, address_limits,
 };
 use synod_node::partition::ReplicaStatus;
 use synod_node::partition::{Trouble, Troubles};
+use synod_node::security::Quota;
 use synod_node::shard::{ShardRequest, shard_of};
 use synod_node::transactions::Ended;
 
@@ -249,6 +250,22 @@ impl Broker {
         let view = ConfigView { image: &image, statics: &self.parts.statics, broker: self.id() };
         let limit = |name| usize::try_from(view.changeable_number(name)).unwrap_or(usize::MAX);
         (limit("max.connections"), limit("max.connections.per.ip"))
+    }
+
+    /// The addresses that have a connection limit of their own.
+    pub(crate) fn address_limits(&self) -> HashMap<IpAddr, usize> {
+        let image = self.image();
+        let view = ConfigView { image: &image, statics: &self.parts.statics, broker: self.id() };
+        let list = view.changeable_text("max.connections.per.ip.overrides");
+        address_limits::parse(&list).flatten().collect()
+    }
+
+    /// New connections per second from all addresses, if that is limited.
+    pub(crate) fn connection_rate(&self) -> Option<Quota> {
+        let image = self.image();
+        let view = ConfigView { image: &image, statics: &self.parts.statics, broker: self.id() };
+        let rate = view.changeable_share("max.connection.creation.rate");
+        Quota::new(rate).filter(|_| rate < i32::MAX.into())
     }
 
     /// Waits until every shard has carried out the metadata up to `end`: partitions are open, led

@@ -342,6 +342,7 @@ impl Server {
     fn accept(&self, kafka: &[Bound]) -> Result<ConnectionSlots, ServeError> {
         let (total, from_address) = self.broker.connection_limits();
         let slots = ConnectionSlots::new(total, from_address);
+        slots.set_address_limits(self.broker.address_limits());
         tokio::spawn(follow_limits(self.broker.clone(), slots.clone()));
         for bound in kafka {
             let (listener, broker) = (bound.listener.clone(), self.broker.clone());
@@ -412,6 +413,7 @@ async fn follow_limits(broker: Arc<Broker>, slots: ConnectionSlots) {
     let mut image = broker.image_reader().clone();
     while image.changed().await.is_some() {
         slots.set_limits(broker.connection_limits());
+        slots.set_address_limits(broker.address_limits());
     }
 }
 

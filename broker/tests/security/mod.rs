@@ -6,5 +6,6 @@ mod cli;
 mod logins;
 mod manual;
 mod peers;
+mod ports;
 mod quotas;
 pub(crate) mod site;

@@ -43,6 +43,21 @@ pub(super) static CHANGEABLE: &[ConfigKey] = &[
         "Client connections at once from one address; limits.connections_per_address, until it is \
          changed here.",
     ),
+    ConfigKey {
+        effect: Effect::Acts,
+        ..kept(
+            "max.connections.per.ip.overrides",
+            String,
+            "",
+            Rule::AddressLimits,
+            "IP addresses with their own max.connections.per.ip, such as 10.0.0.7:100,10.0.0.8:0.",
+        )
+    },
+    acts(
+        "max.connection.creation.rate",
+        "2147483647",
+        "New Kafka client connections per second, from all addresses together.",
+    ),
     acts(
         "producer.id.expiration.ms",
         "86400000",
@@ -140,8 +155,6 @@ pub(super) static CHANGEABLE: &[ConfigKey] = &[
     kept("remote.log.manager.follower.thread.pool.size", Int, "2", COUNT, TIERS),
     kept("remote.log.reader.threads", Int, "10", COUNT, TIERS),
     guards("listener.security.protocol.map", String, "PLAINTEXT:PLAINTEXT"),
-    kept("max.connection.creation.rate", Int, "2147483647", SIZE, LISTENERS),
-    kept("max.connections.per.ip.overrides", String, "", Rule::Any, LISTENERS),
     guards("sasl.enabled.mechanisms", List, ""),
     kept("sasl.kerberos.kinit.cmd", String, "/usr/bin/kinit", Rule::Any, LISTENERS),
     kept("sasl.kerberos.min.time.before.relogin", Long, "60000", SIZE, LISTENERS),

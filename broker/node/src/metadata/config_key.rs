@@ -64,6 +64,8 @@ pub enum Rule {
     Only(&'static str, &'static str),
     /// `*` or a list of `partition:broker` pairs.
     ReplicaList,
+    /// A list of `address:count` pairs.
+    AddressLimits,
 }
 
 /// What this broker does about a setting.
@@ -158,6 +160,11 @@ impl ConfigKey {
                 }
             }
             Rule::Only(only, reason) if value != only => return Err(reason.to_owned()),
+            Rule::AddressLimits if super::address_limits::parse(value).any(|it| it.is_none()) => {
+                return Err("Must be a list of address:count pairs separated by commas, with IP \
+                            addresses instead of host names"
+                    .into());
+            }
             Rule::ReplicaList if value != "*" && !items().all(is_replica) => {
                 return Err("Must be the literal '*' or a list of \
                             partition:broker pairs separated by commas"

@@ -145,6 +145,12 @@ impl ConfigView<'_> {
         self.changeable_value(name).unwrap_or_default()
     }
 
+    /// The same of a setting that is text.
+    #[must_use]
+    pub fn changeable_text(&self, name: &str) -> String {
+        self.changeable_value(name).unwrap_or_default()
+    }
+
     fn changeable_value<T: std::str::FromStr>(&self, name: &str) -> Option<T> {
         let key = CHANGEABLE.iter().find(|key| key.name == name);
         let Some(key) = key else { unreachable!("{name} is not in the table") };

@@ -1,5 +1,6 @@
 //! Cluster metadata: a replicated log of decided facts, its fold, and the controller's handlers.
 
+pub mod address_limits;
 pub mod ask;
 pub mod broker_config_table;
 mod broker_image;

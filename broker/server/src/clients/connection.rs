@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::{FutureExt, LocalBoxFuture};
 use futures_util::stream::{FuturesOrdered, StreamExt};
-use synod_node::security::QuotaKey;
+use synod_node::security::{Entity, QuotaKey};
 use synod_wire::security::Protocol;
 use synod_wire::{ApiKey, LENGTH_SIZE};
 use tokio::net::TcpStream;
@@ -53,9 +53,13 @@ pub(crate) async fn serve(accepted: Accepted, broker: Arc<Broker>) {
 }
 
 async fn wait_for_quota(context: &Context) -> Result<(), ConnectionError> {
-    let quota = context.image().security().quotas.of_address(context.peer().ip());
-    let (Some(quota), broker) = (quota, context.broker()) else { return Ok(()) };
-    let take = |count| broker.throttles().take(QuotaKey::ConnectionCreationRate, &quota, count);
+    let broker = context.broker();
+    let of_address = context.image().security().quotas.of_address(context.peer().ip());
+    let of_all = broker.connection_rate().map(|quota| (quota, Entity::default()));
+    let take = |count| {
+        let take = |quota| broker.throttles().take(QuotaKey::ConnectionCreationRate, quota, count);
+        of_address.iter().chain(&of_all).map(take).max().unwrap_or_default()
+    };
     let wait = take(1.0);
     let is_refused = wait > CONNECTION_WAIT;
     if is_refused {

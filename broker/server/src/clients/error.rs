@@ -18,7 +18,7 @@ pub(super) enum ConnectionError {
     Io(#[from] io::Error),
     #[error("{0}")]
     Dismissed(#[from] Dismissed),
-    #[error("its address is over connection_creation_rate")]
+    #[error("over connection_creation_rate or max.connection.creation.rate")]
     OverQuota,
     /// With the mechanism.
     #[error("login failed")]

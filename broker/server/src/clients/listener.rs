@@ -34,6 +34,8 @@ pub(crate) struct ConnectionSlots {
 struct Taken {
     total_limit: usize,
     address_limit: usize,
+    /// These addresses are not bound by `address_limit`.
+    own_limits: HashMap<IpAddr, usize>,
     total: usize,
     by_address: HashMap<IpAddr, usize>,
 }
@@ -57,13 +59,18 @@ impl ConnectionSlots {
         (taken.total_limit, taken.address_limit) = (total_limit, address_limit);
     }
 
+    /// Gives some addresses limits of their own, for the connections that are still to come.
+    pub(crate) fn set_address_limits(&self, limits: HashMap<IpAddr, usize>) {
+        self.taken.lock().unwrap_or_else(PoisonError::into_inner).own_limits = limits;
+    }
+
     /// A place for one more connection from `address`, unless a bound is reached. Its socket tells
     /// whether there are descriptors left.
     pub(crate) fn take(&self, address: IpAddr, socket: impl AsFd) -> Option<ConnectionSlot> {
         let mut taken = self.taken.lock().unwrap_or_else(PoisonError::into_inner);
         let from_address = taken.by_address.get(&address).copied().unwrap_or(0);
         if taken.total >= taken.total_limit
-            || from_address >= taken.address_limit
+            || from_address >= *taken.own_limits.get(&address).unwrap_or(&taken.address_limit)
             || !may_keep_connection(socket, taken.total)
         {
             return None;
@@ -152,5 +159,8 @@ mod tests {
         assert!(take(b).is_some());
         slots.set_limits((2, 2));
         assert!(take(b).is_none(), "two in all from now on");
+        slots.set_limits((9, 1));
+        slots.set_address_limits([(a, 2)].into());
+        assert!(take(a).is_some() && take(b).is_none(), "each has one, and only a may have two");
     }
 }
