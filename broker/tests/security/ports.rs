@@ -1,9 +1,9 @@
-//! Connection limits of the ports.
+//! Connection limits of the ports, and ports that are less protected than others.
 
 use synod_client::admin::{Admin, ConfigChange, ConfigResource};
 use synod_client::{ClientConfig, Cluster};
 
-use super::site::{connect, until};
+use super::site::{Site, connect, until};
 use crate::support::broker::Broker;
 
 #[tokio::test]
@@ -31,4 +31,26 @@ async fn connection_limits_that_are_accepted_take_effect() {
         attempts.spawn(async move { connect(&address, &config).await.is_ok() });
     }
     assert!(attempts.join_all().await.contains(&false));
+}
+
+#[test]
+fn startup_log_and_doctor_name_every_less_protected_port() {
+    let site = Site::new();
+    let broker = site.start(
+        "listeners=SASL_SSL://127.0.0.1:0 kv_listen=127.0.0.1:0 kv.protocol=SSL http.token_file=~password",
+    );
+    let findings = site.run(&format!("synod doctor -b {}", broker.kafka()));
+    for (text, level) in [(broker.stderr(), "WARN"), (findings, "warning")] {
+        let named = text.lines().filter(|line| line.contains("unlike other ports"));
+        assert_eq!(named.filter(|line| line.contains(level)).count(), 4, "{text}");
+        for (port, lacking) in [
+            ("listener PLAINTEXT", "TLS or authentication"),
+            ("the KV port", "authentication"),
+            ("the peer port", "TLS or authentication"),
+            ("the HTTP port", "TLS"),
+        ] {
+            let sentence = format!("{port} on 127.0.0.1:0 does not require {lacking},");
+            assert!(text.contains(&sentence), "{sentence}\n{text}");
+        }
+    }
 }

@@ -2,6 +2,7 @@
 
 mod groups;
 mod kv;
+mod protection;
 mod security;
 mod transactions;
 mod units;

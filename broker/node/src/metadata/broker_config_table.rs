@@ -357,6 +357,12 @@ static FIXED: &[FixedKey] = &[
         "The largest request (limits.frame_size)."
     ),
     fixed!(
+        "synod.less.protected.ports",
+        String,
+        |c| Some(c.less_protected_ports().join("; ")),
+        "The ports that lack TLS or authentication although another port has it."
+    ),
+    fixed!(
         "transaction.max.timeout.ms",
         Int,
         |c| Some(c.transactions.max_timeout.as_millis().to_string()),

@@ -57,6 +57,7 @@ impl Security {
             PeerSecurity::load(config, &mut watcher).map_err(|it| format!("peers: {it}"))?;
         let http = HttpSecurity::load(config, &mut watcher).map_err(|it| format!("HTTP: {it}"))?;
         warn_of_gaps(config);
+        config.less_protected_ports().iter().for_each(|port| tracing::warn!("{port}"));
         Ok(Security { listeners, kv, peers, http, watcher })
     }
 }

@@ -1,6 +1,7 @@
 //! `synod doctor`
 
 mod http;
+mod ports;
 mod probe;
 
 use std::collections::{BTreeMap, BTreeSet};

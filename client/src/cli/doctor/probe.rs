@@ -141,6 +141,7 @@ pub(super) async fn examine(
         }
         examined.version = version(&page.body).map(str::to_owned);
     }
+    examined.findings.extend(super::ports::examine(admin, broker.id).await);
     examined.apis = Some(reached.connection.versions().clone());
     examined
 }

@@ -1,0 +1,109 @@
+//! Finds the ports that lack a protection which another port of the broker has.
+
+use super::{ClientAuth, Config, HostPort, ListenerConfig, PeerTls};
+
+const PROTECTIONS: [&str; 2] = ["TLS", "authentication"];
+
+struct Port {
+    name: String,
+    address: HostPort,
+    /// Which of [`PROTECTIONS`] every connection must pass.
+    enforces: [bool; 2],
+    /// The settings that add them.
+    settings: &'static str,
+}
+
+impl Port {
+    fn of_clients(name: String, listener: ListenerConfig, settings: &'static str) -> Port {
+        let ListenerConfig { address, protocol, tls, .. } = listener;
+        let is_mutual = protocol.has_tls() && tls.client_auth == ClientAuth::Required;
+        let enforces = [protocol.has_tls(), protocol.has_sasl() || is_mutual];
+        Port { name, address, enforces, settings }
+    }
+}
+
+impl Config {
+    /// One sentence, without a semicolon, for each port that is less protected than another.
+    pub fn less_protected_ports(&self) -> Vec<String> {
+        let ports = self.ports();
+        let is_usual = |index: usize| ports.iter().any(|port| port.enforces[index]);
+        let describe = |Port { name, address, enforces, settings }: &Port| {
+            let lacking = (0..PROTECTIONS.len()).filter(|&it| is_usual(it) && !enforces[it]);
+            let lacking: Vec<_> = lacking.map(|index| PROTECTIONS[index]).collect();
+            let what = lacking.join(" or ");
+            (!lacking.is_empty()).then(|| {
+                format!(
+                    "{name} on {address} does not require {what}, unlike other ports: \
+                     see {settings}"
+                )
+            })
+        };
+        ports.iter().filter_map(describe).collect()
+    }
+
+    fn ports(&self) -> Vec<Port> {
+        let kafka = self.client_listeners().into_iter().map(|it| {
+            Port::of_clients(
+                format!("listener {}", it.name),
+                it,
+                "listen, listeners and tls.client_auth",
+            )
+        });
+        let kv = self
+            .kv_listener()
+            .map(|it| Port::of_clients("the KV port".into(), it, "kv.protocol and kv.client_auth"));
+        let peer = Port {
+            name: "the peer port".into(),
+            address: self.peer_listen.clone(),
+            enforces: [self.peers.tls == PeerTls::Require; 2],
+            settings: "peers.tls",
+        };
+        let http = Port {
+            name: "the HTTP port".into(),
+            address: self.http_listen.clone(),
+            enforces: [self.http.tls, self.http.token_file.is_some()],
+            settings: "http.tls and http.token_file",
+        };
+        kafka.chain(kv).chain([peer, http]).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_wire::security::Protocol;
+
+    use super::*;
+
+    #[test]
+    fn a_port_is_named_with_each_protection_that_only_others_have() {
+        let named = |config: &Config| {
+            let sentences = config.less_protected_ports();
+            let parts = sentences.iter().map(|it| {
+                let lacking = it.split_once("require ").unwrap().1.split_once(',').unwrap().0;
+                format!("{}: {lacking}", it.split_once(" on ").unwrap().0)
+            });
+            parts.collect::<Vec<_>>()
+        };
+        let mut config = Config::default();
+        assert!(named(&config).is_empty(), "all are open alike");
+        config.listeners = vec![config.as_listener("IN", Protocol::SaslPlaintext)];
+        assert_eq!(
+            named(&config),
+            ["the peer port: authentication", "the HTTP port: authentication"]
+        );
+
+        (config.http.tls, config.http.token_file) = (true, Some("tokens".into()));
+        (config.peers.tls, config.tls.client_auth) = (PeerTls::Dial, ClientAuth::Requested);
+        (config.kv_listen, config.kv.protocol) = (Some(HostPort::loopback(1)), Some(Protocol::Ssl));
+        let wanted = [
+            "listener IN: TLS",
+            "the KV port: authentication",
+            "the peer port: TLS or authentication",
+        ];
+        assert_eq!(named(&config), wanted);
+
+        (config.peers.tls, config.tls.client_auth) = (PeerTls::Require, ClientAuth::Required);
+        config.listeners[0].protocol = Protocol::SaslSsl;
+        assert!(named(&config).is_empty(), "all are secured alike");
+    }
+}
