@@ -503,3 +503,9 @@ fn listeners_replaces_listen_unless_that_is_a_flag_or_in_a_later_layer() {
         assert_eq!(addresses(&loaded(&layers)), ["PLAINTEXT://b:2", secured]);
     }
 }
+
+#[test]
+fn super_users_may_be_spelled_as_keytool_prints_them() {
+    let config = loaded(&file("super.users = 'User:CN=till, O=shop;User:Doe, Jane'")).config;
+    assert_eq!(config.acl.super_users, ["User:CN=till,O=shop", "User:Doe, Jane"]);
+}

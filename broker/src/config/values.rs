@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use synod_client::security::subject;
 use synod_wire::security::{Mechanism, Protocol};
 
 use super::{
@@ -92,7 +93,8 @@ impl Value for Vec<String> {
     fn read(text: &str) -> Result<Vec<String>, NotAValue> {
         let text = text.replace(", User:", ";User:").replace(",User:", ";User:");
         let principals = text.split(';').map(str::trim).filter(|it| !it.is_empty());
-        principals.map(|it| it.starts_with("User:").then(|| it.into()).ok_or(NotAValue)).collect()
+        let names = principals.map(|it| it.strip_prefix("User:").ok_or(NotAValue));
+        names.map(|name| Ok(format!("User:{}", subject::normalized(name?)))).collect()
     }
 
     fn show(&self) -> Option<toml::Value> {

@@ -164,6 +164,31 @@ fn users_rules_and_quotas_come_and_go() {
 }
 
 #[test]
+fn a_subject_as_keytool_prints_it_matches_its_certificate() {
+    let (site, broker) = closed("");
+    site.run(
+        "openssl req -new -key tls/alice.key -subj /O=shop/CN=till |
+         openssl x509 -req -CA tls/ca.pem -CAkey tls/ca.key -out till.pem \\
+           -extfile <(echo extendedKeyUsage=clientAuth)
+         synod acl allow '*' --producer -t orders",
+    );
+    let produce = format!(
+        "echo hi | synod produce orders -b {} --tls-authority tls/ca.pem \
+         --tls-certificate till.pem --tls-key tls/alice.key",
+        broker.listener("SSL")
+    );
+    site.run("synod acl deny 'CN=till, O=shop' -o write -t orders");
+    fails(&site, &produce, 1, "AUTHORIZATION_FAILED");
+    site.run(&format!("synod acl delete 'CN=till, O=shop'; {produce}"));
+    let warning = site.run("synod acl deny 'O = shop, CN = till' -o write -t orders 2>&1");
+    assert!(warning.contains("may match no client"), "{warning}");
+    for command in ["set producer_byte_rate=1MB", "list", "delete"] {
+        let quotas = site.run(&format!("synod quota {command} --for-user 'CN=till, O=shop' -J"));
+        assert_eq!(json(&quotas)[0]["entity"]["user"], "CN=till,O=shop");
+    }
+}
+
+#[test]
 fn the_doctor_explains_failed_handshakes_and_gets_into_a_closed_http_port() {
     let (site, broker) = closed("http.tls=true http.token_file=~password");
     assert!(site.run("synod doctor").contains("--http-token-file"));

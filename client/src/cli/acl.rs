@@ -8,7 +8,7 @@ use synod_wire::security::{Acl, CLUSTER_NAME, Operation, PatternType, Permission
 
 use super::connect::AdminArgs;
 use super::output::{Failure, print_table};
-use super::{ask, complete};
+use super::{ask, complete, principal};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -106,9 +106,10 @@ pub(super) async fn run(command: AclCommand) -> Result<(), Failure> {
     let (rules, args) = match command {
         AclCommand::Allow(args) => (args.add(Permission::Allow).await?, args.admin),
         AclCommand::Deny(args) => (args.add(Permission::Deny).await?, args.admin),
-        AclCommand::Delete(args) => (args.delete().await?, args.admin),
-        AclCommand::List(args) => {
+        AclCommand::Delete(mut args) => (args.delete().await?, args.admin),
+        AclCommand::List(mut args) => {
             let mut rules = args.admin.admin().await?.acls().await?;
+            args.named.respell(&rules);
             rules.retain(|rule| args.named.fits(rule, true));
             (rules, args.admin)
         }
@@ -131,6 +132,8 @@ impl AddArgs {
 
     fn rules(&self, permission: Permission) -> Result<Vec<Acl>, String> {
         let principal = self.named.principal.as_ref().ok_or("say whom the rules are for")?;
+        let user = principal.strip_prefix("User:").map(principal::to_store);
+        let principal = user.map_or_else(|| principal.clone(), |name| format!("User:{name}"));
         let mut rules = Vec::new();
         for (resource_type, pattern_type, name) in self.named.resources() {
             // Such a rule would be taken, and never fit anything.
@@ -176,13 +179,14 @@ impl AddArgs {
 }
 
 impl DeleteArgs {
-    async fn delete(&self) -> Result<Vec<Acl>, Failure> {
+    async fn delete(&mut self) -> Result<Vec<Acl>, Failure> {
         let Self { named, permission, .. } = self;
         if named.principal.is_none() && named.host.is_none() && named.resources().is_empty() {
             return Err(Failure::usage("name a principal, a host or what the rules are about"));
         }
         let admin = self.admin.admin().await?;
         let mut rules = admin.acls().await?;
+        named.respell(&rules);
         rules.retain(|it| named.fits(it, false) && permission.is_none_or(|p| p == it.permission));
         if rules.is_empty() {
             return Err(Failure::failed("no rule says exactly that; see synod acl list"));
@@ -197,6 +201,14 @@ impl DeleteArgs {
 }
 
 impl Named {
+    /// Spells the principal as it is to be found among these ACLs.
+    fn respell(&mut self, acls: &[Acl]) {
+        let exists = acls.iter().any(|acl| Some(&acl.principal) == self.principal.as_ref());
+        if let Some(name) = self.principal.as_ref().and_then(|it| it.strip_prefix("User:")) {
+            self.principal = Some(format!("User:{}", principal::to_find(name, exists)));
+        }
+    }
+
     fn resources(&self) -> Vec<(ResourceType, PatternType, &str)> {
         let pattern = if self.prefixed { PatternType::Prefixed } else { PatternType::Literal };
         let named = [

@@ -28,6 +28,7 @@ mod operate;
 mod output;
 mod patience;
 mod place;
+mod principal;
 mod produce;
 mod profile;
 mod progress;

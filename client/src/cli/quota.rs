@@ -7,6 +7,7 @@ use serde::Serialize;
 
 use super::connect::AdminArgs;
 use super::output::{Failure, print_table};
+use super::principal;
 use super::size::split_unit;
 use crate::admin::{Admin, QuotaEntity};
 
@@ -97,7 +98,8 @@ struct Quota {
 
 pub(super) async fn run(command: QuotaCommand) -> Result<(), Failure> {
     let (quotas, whose) = match command {
-        QuotaCommand::Set(SetArgs { quotas, whose }) => {
+        QuotaCommand::Set(SetArgs { quotas, mut whose }) => {
+            whose.for_user = whose.for_user.as_deref().map(principal::to_store);
             let entity = whose.entity()?;
             let changes: Vec<_> = quotas.iter().map(|&(key, value)| (key, Some(value))).collect();
             whose.admin.admin().await?.alter_quotas(&entity, &changes).await?;
@@ -105,15 +107,20 @@ pub(super) async fn run(command: QuotaCommand) -> Result<(), Failure> {
                 |(key, value)| Quota { entity: entity.clone(), key: String::from(key), value };
             (quotas.into_iter().map(quota).collect(), whose)
         }
-        QuotaCommand::List(whose) => {
-            let named = whose.entity().unwrap_or_default();
+        QuotaCommand::List(mut whose) => {
             let mut quotas = all(&whose.admin.admin().await?).await?;
+            whose.respell(&quotas);
+            let named = whose.entity().unwrap_or_default();
             quotas.retain(|it| named.parts().all(|part| it.entity.parts().any(|own| own == part)));
             (quotas, whose)
         }
-        QuotaCommand::Delete(DeleteArgs { keys, whose }) => {
-            let (entity, admin) = (whose.entity()?, whose.admin.admin().await?);
+        QuotaCommand::Delete(DeleteArgs { keys, mut whose }) => {
+            // A usage error needs no broker.
+            whose.entity()?;
+            let admin = whose.admin.admin().await?;
             let mut quotas = all(&admin).await?;
+            whose.respell(&quotas);
+            let entity = whose.entity()?;
             quotas
                 .retain(|it| it.entity == entity && (keys.is_empty() || keys.contains(&&*it.key)));
             if quotas.is_empty() {
@@ -137,6 +144,13 @@ async fn all(admin: &Admin) -> Result<Vec<Quota>, Failure> {
 }
 
 impl Whose {
+    /// Spells the user as it is to be found among these quotas.
+    fn respell(&mut self, quotas: &[Quota]) {
+        let user = ("user", self.for_user.as_deref());
+        let exists = quotas.iter().any(|quota| quota.entity.parts().any(|part| part == user));
+        self.for_user = user.1.map(|name| principal::to_find(name, exists));
+    }
+
     fn entity(&self) -> Result<QuotaEntity, Failure> {
         let mut entity = QuotaEntity::default();
         if self.each_user || self.for_user.is_some() {

@@ -18,6 +18,7 @@ pub mod pem;
 mod proof;
 mod sasl;
 pub mod scram;
+pub mod subject;
 mod tls;
 
 pub(crate) use proof::Proof;

@@ -1,24 +1,12 @@
 //! What a certificate says of itself. Whether to believe it is for rustls.
 
+use synod_client::security::subject::{KEYWORDS, escaped};
 use yasna::models::{ObjectIdentifier, TaggedDerValue};
 use yasna::tags::{
     TAG_BMPSTRING, TAG_IA5STRING, TAG_PRINTABLESTRING, TAG_TELETEXSTRING, TAG_UTCTIME,
     TAG_UTF8STRING,
 };
 use yasna::{ASN1Result, BERReader, BERReaderSeq, Tag};
-
-/// The attributes that RFC 2253 has a word for.
-const KEYWORDS: [(&str, &str); 9] = [
-    ("2.5.4.3", "CN"),
-    ("2.5.4.6", "C"),
-    ("2.5.4.7", "L"),
-    ("2.5.4.8", "ST"),
-    ("2.5.4.9", "STREET"),
-    ("2.5.4.10", "O"),
-    ("2.5.4.11", "OU"),
-    ("0.9.2342.19200300.100.1.1", "UID"),
-    ("0.9.2342.19200300.100.1.25", "DC"),
-];
 
 #[derive(Debug)]
 pub(super) struct Certificate {
@@ -102,18 +90,6 @@ fn text(value: &TaggedDerValue) -> Option<String> {
         }
         _ => None,
     }
-}
-
-/// So that no value passes for several attributes.
-fn escaped(value: &str) -> String {
-    let inner =
-        value.len() - value.trim_start_matches(' ').len()..value.trim_end_matches(' ').len();
-    let escape = |(at, c): (usize, char)| match c {
-        '\0' => "\\00".to_owned(),
-        c if ",=+<>#;\"\\".contains(c) || !inner.contains(&at) => format!("\\{c}"),
-        c => c.into(),
-    };
-    value.char_indices().map(escape).collect()
 }
 
 #[cfg(test)]
