@@ -188,6 +188,35 @@ fn a_subject_as_keytool_prints_it_matches_its_certificate() {
     }
 }
 
+/// What a command prints on a terminal on which `typed` is typed.
+fn on_terminal(site: &Site, typed: &str, command: &str) -> String {
+    site.write("command", command);
+    site.run(&format!("echo {typed} | script -qc 'bash command' /dev/null"))
+}
+
+#[test]
+fn replacing_a_password_or_deleting_the_last_super_user_warns_and_asks() {
+    let (site, _broker) = closed("acl.super_users=User:admin;User:root;User:CN=alice");
+    site.write("other", "another");
+    assert!(!site.run("synod user create root < password 2>&1").contains("warning"));
+    let replace = "synod user create root --new-password-file other";
+    assert!(on_terminal(&site, "n", replace).contains("nothing is changed"));
+    assert_eq!(json(&site.run(&format!("{replace} --if-not-exists -J")))["outcome"], "exists");
+    site.run("synod user list --user root --password-file password");
+    let said = site.run(&format!("{replace} -J 2>&1"));
+    assert!(
+        said.contains("replaces its password") && said.contains(r#""replaced": true"#),
+        "{said}"
+    );
+    site.run("synod user list --user root --password-file other; synod user create bob < other");
+
+    let said = on_terminal(&site, "n", "synod user delete admin root");
+    assert!(said.contains("last super user") && said.contains("nothing is changed"), "{said}");
+    assert_eq!(site.run("synod user delete root 2>&1"), "deleted user root\n");
+    let said = site.run("synod user delete admin 2>&1");
+    assert!(said.contains("last super user") && said.contains("deleted user admin"), "{said}");
+}
+
 #[test]
 fn the_doctor_explains_failed_handshakes_and_gets_into_a_closed_http_port() {
     let (site, broker) = closed("http.tls=true http.token_file=~password");

@@ -13,13 +13,15 @@ use synod_wire::security::{Escaped, ScramCredential, ScramMechanism};
 use super::access::settings::{Source, secret};
 use super::connect::AdminArgs;
 use super::each::{Outcome, for_each};
-use super::output::{Failure, print, print_table};
+use super::output::{Failure, complain, print, print_table};
 use super::{ask, replace_file};
-use crate::admin::User;
+use crate::admin::{Admin, ConfigResource, User};
 use crate::security::scram;
 
 /// The file in a data directory from which a broker takes users when it starts.
 const NEW_USERS: &str = "new-users";
+
+const DENIED: ErrorCode = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -53,6 +55,12 @@ pub struct CreateArgs {
     #[arg(long, value_name = "N", default_value = "4096",
         value_parser = clap::value_parser!(u16).range(4096..=16384))]
     iterations: u16,
+    /// Succeed and keep the password if the user already exists
+    #[arg(long, conflicts_with = "data_dir")]
+    if_not_exists: bool,
+    /// Replace the password of an existing user without asking, even on a terminal
+    #[arg(short, long)]
+    yes: bool,
     /// Ask no broker: leave the user in this data directory, for its broker's next start
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
@@ -69,6 +77,9 @@ pub struct DeleteArgs {
     /// It is no mistake if one does not exist
     #[arg(long)]
     if_exists: bool,
+    /// Delete the last super user without asking, even on a terminal
+    #[arg(short, long)]
+    yes: bool,
     #[command(flatten)]
     admin: AdminArgs,
 }
@@ -82,17 +93,43 @@ pub(super) async fn run(command: UserCommand) -> Result<(), Failure> {
 }
 
 async fn create(args: CreateArgs) -> Result<(), Failure> {
+    let name = &args.name;
     let password = new_password(&args).map_err(Failure::Usage)?;
-    let (outcome, when) = if let Some(dir) = &args.data_dir {
+    let (result, text) = if let Some(dir) = &args.data_dir {
         let failed = |error| Failure::failed(format!("{}: {error}", dir.join(NEW_USERS).display()));
-        leave(dir, &args.name, &password, args.iterations.into()).map_err(failed)?;
-        ("pending", "from the broker's next start")
+        leave(dir, name, &password, args.iterations.into()).map_err(failed)?;
+        let text = "has this password from the broker's next start, replacing any earlier one";
+        (json!({ "name": name, "outcome": "pending" }), text)
     } else {
-        args.admin.admin().await?.set_password(&args.name, &password, args.iterations).await?;
-        ("set", "now")
+        let admin = args.admin.admin().await?;
+        // `None`: this client may change users but not list them.
+        let exists = match admin.users().await {
+            Err(error) if args.if_not_exists || error.code() != Some(DENIED) => Err(error)?,
+            users => users.ok().map(|users| users.iter().any(|user| user.name == *name)),
+        };
+        if exists == Some(true) && args.if_not_exists {
+            (json!({ "name": name, "outcome": "exists" }), "already exists and keeps its password")
+        } else {
+            if exists == Some(true) {
+                confirm(
+                    &format!("user {name} already exists; this replaces its password"),
+                    args.yes,
+                )?;
+            }
+            admin.set_password(name, &password, args.iterations).await?;
+            (json!({ "name": name, "outcome": "set", "replaced": exists }), "has this password now")
+        }
     };
-    let result = json!({ "name": args.name, "outcome": outcome });
-    args.admin.show(&result, |_| print(&format!("user {} has this password {when}\n", args.name)))
+    args.admin.show(&result, |_| print(&format!("user {name} {text}\n")))
+}
+
+/// Warns, and on a terminal asks whether to go on.
+fn confirm(warning: &str, is_agreed: bool) -> Result<(), Failure> {
+    complain(&format!("warning: {warning}"));
+    match is_agreed || !ask::is_possible() || ask::is_agreed("Continue?")? {
+        true => Ok(()),
+        false => Err(Failure::failed("nothing is changed")),
+    }
 }
 
 fn new_password(args: &CreateArgs) -> Result<String, String> {
@@ -148,6 +185,11 @@ async fn list(args: AdminArgs) -> Result<(), Failure> {
 
 async fn delete(args: DeleteArgs) -> Result<(), Failure> {
     let admin = &args.admin.admin().await?;
+    if let Some(last) = last_deleted(admin, &args.names).await {
+        let remedy =
+            "to get back in, run synod user create NAME --data-dir DIR and restart that broker";
+        confirm(&format!("this deletes the last {last} with a password; {remedy}"), args.yes)?;
+    }
     let delete = |name: String| async move {
         match admin.delete_user(&name).await {
             Err(error) if args.if_exists && error.code() == Some(ErrorCode::RESOURCE_NOT_FOUND) => {
@@ -157,6 +199,26 @@ async fn delete(args: DeleteArgs) -> Result<(), Failure> {
         }
     };
     for_each(args.admin.json, "user", &args.names, delete).await
+}
+
+/// The kind of user that no longer exists once these are deleted, as far as this client may know.
+async fn last_deleted(admin: &Admin, names: &[String]) -> Option<&'static str> {
+    let users = admin.users().await.ok()?;
+    let (deleted, left): (Vec<_>, Vec<_>) = users.iter().partition(|it| names.contains(&it.name));
+    let super_users = super_users(admin).await.unwrap_or_default();
+    let is_super =
+        |user: &&User| super_users.split(';').any(|it| it == format!("User:{}", user.name));
+    if deleted.iter().any(is_super) && !left.iter().any(is_super) {
+        return Some("super user");
+    }
+    (!deleted.is_empty() && left.is_empty()).then_some("user")
+}
+
+/// The setting `super.users` of the controller, which is alive if users can be deleted.
+async fn super_users(admin: &Admin) -> Option<String> {
+    let broker = ConfigResource::Broker(admin.describe_cluster().await.ok()?.controller?);
+    let entries = admin.describe_config(&broker).await.ok()?;
+    entries.into_iter().find(|entry| entry.name == "super.users")?.value
 }
 
 /// The name of a user, also where it is written as a principal.

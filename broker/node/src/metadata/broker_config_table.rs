@@ -357,6 +357,12 @@ static FIXED: &[FixedKey] = &[
         "The largest request (limits.frame_size)."
     ),
     fixed!(
+        "super.users",
+        String,
+        |c| Some(c.acl.super_users.join(";")),
+        "The principals that ACLs do not restrict (acl.super_users)."
+    ),
+    fixed!(
         "synod.less.protected.ports",
         String,
         |c| Some(c.less_protected_ports().join("; ")),
