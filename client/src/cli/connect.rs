@@ -11,7 +11,7 @@ use crate::ClientConfig;
 use crate::admin::Admin;
 
 /// Who is asked first if nobody is named.
-const BROKERS: &str = "127.0.0.1:9092";
+pub(super) const BROKERS: &str = "127.0.0.1:9092";
 
 /// The variable with a client id other than the usual one.
 pub(super) const CLIENT_ID: &str = "SYNOD_CLIENT_ID";

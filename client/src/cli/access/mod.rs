@@ -4,14 +4,14 @@ pub(super) mod profiles;
 mod properties;
 pub(super) mod settings;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 
-use super::connect::{Connect, with_port};
-use super::output::Failure;
+use super::connect::{BROKERS, Connect, with_port};
+use super::output::{Failure, complain};
 use crate::{ClientConfig, Cluster, Error};
 use profiles::Profiles;
 use settings::{Settings, Source, variable};
@@ -71,11 +71,15 @@ impl Access {
         let flags = Settings { brokers: brokers(ValueSource::CommandLine), ..*self.flags.clone() };
         let variables =
             Settings { brokers: brokers(ValueSource::EnvVariable), ..Settings::of_variables()? };
-        if let Some(files) = files(self.command_config.clone(), self.profile.clone())? {
+        let path = self.command_config.as_deref();
+        if let Some(files) = files(path, self.profile.clone())? {
+            self.check_brokers(path, &files, [&flags, &variables])?;
             return Ok(flags.over(files).over(variables));
         }
         let given = flags.over(variables);
-        if let Some(files) = files(variable("SYNOD_CLIENT_CONFIG")?, variable("SYNOD_PROFILE")?)? {
+        let path = variable::<PathBuf>("SYNOD_CLIENT_CONFIG")?;
+        if let Some(files) = files(path.as_deref(), variable("SYNOD_PROFILE")?)? {
+            self.check_brokers(path.as_deref(), &files, [&given])?;
             return Ok(given.over(files));
         }
         // A profile that nobody has named does not carry its password to another cluster.
@@ -86,12 +90,32 @@ impl Access {
         });
         Ok(given.over(in_use.unwrap_or_default()))
     }
+
+    /// A properties file must not lead to the default broker unnoticed.
+    fn check_brokers<const N: usize>(
+        &self,
+        path: Option<&Path>,
+        files: &Settings,
+        others: [&Settings; N],
+    ) -> Result<(), String> {
+        let is_default = others.iter().chain([&files]).all(|it| it.brokers.is_none());
+        let Some(path) = path.filter(|_| is_default).map(Path::display) else { return Ok(()) };
+        if *files == Settings::default() {
+            return Err(format!(
+                "{path} has neither bootstrap.servers nor security.protocol; add them, or give --brokers"
+            ));
+        }
+        if !self.is_unattended {
+            complain(&format!("warning: {path} has no bootstrap.servers; using {BROKERS}"));
+        }
+        Ok(())
+    }
 }
 
 /// What a file of properties and a profile say, if either is named.
-fn files(path: Option<PathBuf>, profile: Option<String>) -> Result<Option<Settings>, String> {
+fn files(path: Option<&Path>, profile: Option<String>) -> Result<Option<Settings>, String> {
     let properties = path.map(|path| {
-        let file = Source::File(path);
+        let file = Source::File(path.into());
         properties::settings(&file.read()?).map_err(|reason| format!("{file}: {reason}"))
     });
     let profile = profile.map(|name| Profiles::load()?.settings(&name));
@@ -119,5 +143,23 @@ impl Args for BrokersFrom {
 
     fn augment_args_for_update(command: Command) -> Command {
         command
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_empty_properties_file_is_an_error_unless_brokers_are_given() {
+        let settings = |from| {
+            let (command_config, brokers) = (Some("/dev/null".into()), BrokersFrom(Some(from)));
+            Access { command_config, brokers, ..Access::default() }.settings(&["a:1".into()])
+        };
+        let error = settings(ValueSource::DefaultValue).unwrap_err();
+        assert!(error.starts_with("/dev/null has neither bootstrap.servers"), "{error}");
+        for from in [ValueSource::CommandLine, ValueSource::EnvVariable] {
+            assert_eq!(settings(from).unwrap().brokers, Some(vec!["a:1".into()]));
+        }
     }
 }
