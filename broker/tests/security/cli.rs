@@ -218,6 +218,22 @@ fn replacing_a_password_or_deleting_the_last_super_user_warns_and_asks() {
 }
 
 #[test]
+fn consume_escapes_control_characters_on_a_terminal_only() {
+    let (site, broker) = (Site::new(), Broker::start());
+    let topic = format!("t -b {}", broker.kafka());
+    site.run(&format!(
+        r"printf '\e[1m:\e]0;x\a\xc2\x9b\tü\n\x9b:\x9b\n' > records
+          synod produce {topic} -K : -H $'\e=\e' < records
+          synod consume {topic} -e -K : | cmp - records"
+    ));
+    let shown = on_terminal(&site, "", &format!(r"synod consume {topic} -e -f '%h %k %s\n'"));
+    let wanted = [r"\u{1b}=\u{1b} \u{1b}[1m \u{1b}]0;x\u{7}\u{9b}", "\tü"].concat();
+    assert!(shown.contains(&wanted) && shown.contains(r" \x9b \x9b"), "{shown:?}");
+    let shown = on_terminal(&site, "", &format!("synod consume {topic} -e -J"));
+    assert!(shown.contains(r"\u009b") && !shown.contains(['\x1b', '\u{9b}']), "{shown:?}");
+}
+
+#[test]
 fn the_doctor_explains_failed_handshakes_and_gets_into_a_closed_http_port() {
     let (site, broker) = closed("http.tls=true http.token_file=~password");
     assert!(site.run("synod doctor").contains("--http-token-file"));

@@ -1,7 +1,7 @@
 //! `synod consume`
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, BufWriter, Write};
+use std::io::{self, BufWriter, IsTerminal, Write};
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
@@ -10,7 +10,7 @@ use super::access::Access;
 use super::connect::Connect;
 use super::format::Format;
 use super::json;
-use super::output::Failure;
+use super::output::{Failure, escaped_json};
 use super::progress::Progress;
 use super::{complete, place, stop};
 use crate::cluster::{self, TopicPartition};
@@ -320,13 +320,14 @@ async fn ends(
 /// How records are printed.
 enum Printer {
     Format(Format),
-    Json,
+    Json { is_for_terminal: bool },
 }
 
 impl Printer {
     fn new(args: &ConsumeArgs) -> Result<Self, Failure> {
+        let is_for_terminal = io::stdout().is_terminal();
         if args.json {
-            return Ok(Self::Json);
+            return Ok(Self::Json { is_for_terminal });
         }
         let format = match &args.format {
             Some(format) => Format::parse(format, args.null),
@@ -335,14 +336,19 @@ impl Printer {
                 Format::plain(args.key_delimiter.as_deref(), delimiter, args.null)
             }
         };
-        format.map(Self::Format).map_err(Failure::usage)
+        format.map(|it| Self::Format(it.for_terminal(is_for_terminal))).map_err(Failure::usage)
     }
 
     fn write_all(&self, out: &mut impl Write, records: &[ConsumerRecord]) -> io::Result<()> {
         for record in records {
             match self {
                 Self::Format(format) => format.write(out, record)?,
-                Self::Json => json::write_record(out, record)?,
+                Self::Json { is_for_terminal: false } => json::write_record(out, record)?,
+                Self::Json { is_for_terminal: true } => {
+                    let mut line = Vec::new();
+                    json::write_record(&mut line, record)?;
+                    out.write_all(escaped_json(&String::from_utf8_lossy(&line)).as_bytes())?;
+                }
             }
         }
         out.flush()

@@ -2,6 +2,8 @@
 
 use std::io::{self, Write};
 
+use synod_wire::security::Escaped;
+
 use crate::consumer::ConsumerRecord;
 
 /// A piece of a format string.
@@ -27,6 +29,8 @@ pub(super) struct Format {
     pieces: Vec<Piece>,
     /// What stands for a null key or value.
     null: &'static [u8],
+    /// Whether control characters in records are escaped.
+    is_for_terminal: bool,
 }
 
 impl Format {
@@ -74,7 +78,7 @@ impl Format {
         if !plain.is_empty() {
             pieces.push(Piece::Text(unescape(&plain)?));
         }
-        Ok(Self { pieces, null: if null_as_word { b"NULL" } else { b"" } })
+        Ok(Self { pieces, null: if null_as_word { b"NULL" } else { b"" }, is_for_terminal: false })
     }
 
     /// The value and a delimiter, with the key and another delimiter in front if there is one.
@@ -88,7 +92,12 @@ impl Format {
             pieces.extend([Piece::Key, Piece::Text(unescape(key_delimiter)?)]);
         }
         pieces.extend([Piece::Value, Piece::Text(unescape(delimiter)?)]);
-        Ok(Self { pieces, null: if null_as_word { b"NULL" } else { b"" } })
+        Ok(Self { pieces, null: if null_as_word { b"NULL" } else { b"" }, is_for_terminal: false })
+    }
+
+    /// A program gets the bytes of records as they are, a terminal no control characters.
+    pub(super) fn for_terminal(self, is_for_terminal: bool) -> Self {
+        Self { is_for_terminal, ..self }
     }
 
     /// Prints one record.
@@ -99,33 +108,53 @@ impl Format {
         for piece in &self.pieces {
             match piece {
                 Piece::Text(text) => out.write_all(text)?,
-                Piece::Topic => out.write_all(record.topic.as_bytes())?,
+                Piece::Topic => self.write_data(out, record.topic.as_bytes())?,
                 Piece::Partition => write!(out, "{}", record.partition)?,
                 Piece::Offset => write!(out, "{}", record.offset)?,
                 Piece::Timestamp => write!(out, "{}", record.timestamp)?,
-                Piece::Key => out.write_all(record.key.as_deref().unwrap_or(self.null))?,
+                Piece::Key => self.write_data(out, record.key.as_deref().unwrap_or(self.null))?,
                 Piece::KeySize => write!(out, "{}", size(&record.key))?,
-                Piece::Value => out.write_all(record.value.as_deref().unwrap_or(self.null))?,
+                Piece::Value => {
+                    self.write_data(out, record.value.as_deref().unwrap_or(self.null))?
+                }
                 Piece::ValueSize => write!(out, "{}", size(&record.value))?,
                 Piece::ValueSizeBinary => {
                     let size = i32::try_from(size(&record.value)).unwrap_or(i32::MAX);
-                    out.write_all(&size.to_be_bytes())?;
+                    self.write_data(out, &size.to_be_bytes())?;
                 }
-                Piece::Headers => write_headers(out, record)?,
+                Piece::Headers => self.write_headers(out, record)?,
             }
         }
         Ok(())
     }
-}
 
-/// `name=value,name=NULL`
-fn write_headers(out: &mut impl Write, record: &ConsumerRecord) -> io::Result<()> {
-    for (index, (name, value)) in record.headers.iter().enumerate() {
-        let comma = if index == 0 { "" } else { "," };
-        write!(out, "{comma}{name}=")?;
-        out.write_all(value.as_deref().unwrap_or(b"NULL"))?;
+    /// `name=value,name=NULL`
+    fn write_headers(&self, out: &mut impl Write, record: &ConsumerRecord) -> io::Result<()> {
+        for (index, (name, value)) in record.headers.iter().enumerate() {
+            out.write_all(if index == 0 { b"" } else { b"," })?;
+            self.write_data(out, name.as_bytes())?;
+            out.write_all(b"=")?;
+            self.write_data(out, value.as_deref().unwrap_or(b"NULL"))?;
+        }
+        Ok(())
     }
-    Ok(())
+
+    /// Prints bytes that a producer has chosen.
+    fn write_data(&self, out: &mut impl Write, data: &[u8]) -> io::Result<()> {
+        if !self.is_for_terminal {
+            return out.write_all(data);
+        }
+        for chunk in data.utf8_chunks() {
+            for c in chunk.valid().chars() {
+                match Escaped::is_needed(c) && !matches!(c, '\n' | '\t') {
+                    true => write!(out, "{}", c.escape_default())?,
+                    false => write!(out, "{c}")?,
+                }
+            }
+            write!(out, "{}", chunk.invalid().escape_ascii())?;
+        }
+        Ok(())
+    }
 }
 
 /// The bytes that a text with `\n`, `\r`, `\t`, `\0`, `\\`, `\%` and `\xNN` stands for.

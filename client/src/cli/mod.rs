@@ -58,6 +58,7 @@ pub use consume::{ConsumeArgs, Isolation};
 pub use doctor::DoctorArgs;
 pub use group::GroupCommand;
 pub use kv::{KvCommand, LeaseCommand, LockArgs, StoreArgs, StoreCommand};
+pub use output::escaped_json;
 pub use produce::ProduceArgs;
 pub use profile::ProfileArgs;
 pub use quota::QuotaCommand;

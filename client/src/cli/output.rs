@@ -91,15 +91,19 @@ pub(super) fn warn(created: &CreatedTopic) {
 
 /// Prints a value as JSON, readable for people.
 pub(super) fn print_json(value: &impl Serialize) -> Result<(), Failure> {
-    let mut text = String::new();
-    for c in serde_json::to_string_pretty(value).map_err(io::Error::from)?.chars() {
-        // JSON lets some characters stand in its strings that steer a terminal.
+    print(&escaped_json(&(serde_json::to_string_pretty(value).map_err(io::Error::from)? + "\n")))
+}
+
+/// The same JSON value, without the control characters that JSON allows in its strings.
+pub fn escaped_json(json: &str) -> String {
+    let mut text = String::with_capacity(json.len());
+    for c in json.chars() {
         match c != '\n' && Escaped::is_needed(c) {
             true => text.push_str(&format!("\\u{:04x}", u32::from(c))),
             false => text.push(c),
         }
     }
-    print(&(text + "\n"))
+    text
 }
 
 /// Prints rows in aligned columns under a heading. Cells are escaped: clients choose many of them.

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use serde_json::{Value, json};
 use std::fmt::Write as _;
 use std::io::{self, Write};
+use synod_client::cli::escaped_json;
 use synod_wire::Str;
 use synod_wire::batch::{Batch, BatchHeader, Record};
 
@@ -35,7 +36,7 @@ pub(super) fn batch(
         if style.records {
             object["records"] = records.iter().map(json_record).collect();
         }
-        writeln!(out, "{object}")?;
+        writeln!(out, "{}", escaped_json(&object.to_string()))?;
     } else {
         writeln!(out, "{}", text_batch(position, batch, is_intact))?;
         for record in &records {

@@ -19,7 +19,7 @@ use super::connection::Responses;
 use super::lease::{parse_id, shown_id};
 use super::store::{Store, StoreArgs};
 use crate::cli::cluster::bytes;
-use crate::cli::output::{Failure, print, print_table};
+use crate::cli::output::{Failure, escaped_json, print, print_table};
 use crate::cli::size::parse_size;
 use crate::cli::stop;
 
@@ -279,7 +279,7 @@ fn print_change(version: &KeyValue, is_json: bool) -> Result<(), Failure> {
     if is_json {
         let mut change = as_json(version);
         change["type"] = kind.into();
-        return print(&format!("{change}\n"));
+        return print(&escaped_json(&format!("{change}\n")));
     }
     let KeyValue { mod_revision, key, value, .. } = version;
     print(&format!("{mod_revision}\t{kind}\t{}\t{}\n", text(key), text(value)))
