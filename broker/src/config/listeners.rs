@@ -191,7 +191,7 @@ fn listener(all: &Config, name: &str, values: &Values) -> Result<Option<Listener
         ),
         ("oauth.jwks", has_oauth && oauth.jwks.is_none()),
         ("oauth.issuer", has_oauth && oauth.issuer.is_none()),
-        ("oauth.audience", has_oauth && oauth.audience.is_none()),
+        ("oauth.audience", has_oauth && oauth.audience.is_none() && !oauth.allow_missing_audience),
     ];
     let missing: Vec<&str> = missing.iter().filter(|it| it.1).map(|it| it.0).collect();
     match missing.is_empty() {
@@ -235,7 +235,8 @@ pub(super) fn shown(all: &Config) -> Vec<(String, String)> {
         for (key, setting) in keys().filter_map(|key| Some((key, setting_of(key)?))) {
             let value = (setting.show)(&own);
             let is_own = !key.contains('.') || value != (setting.show)(all);
-            if is_own && let Some(toml::Value::String(text)) = value {
+            if is_own && let Some(value) = value {
+                let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
                 shown.push((key_of(&name, key), text));
             }
         }

@@ -368,6 +368,10 @@ pub(super) static SETTINGS: &[Setting] = &[
     ),
     setting!(oauth.issuer, "Whom a token has to name as its issuer."),
     setting!(oauth.audience, "Audiences, separated by commas; a token has to be for one of them."),
+    setting!(
+        oauth.allow_missing_audience,
+        "Whether tokens without aud are accepted. Any service that receives one can use it here."
+    ),
     setting!(oauth.subject_claim, "The claim of a token that has the user's name."),
     setting!(acl.enabled, "Whether clients may do only what an access rule allows."),
     setting!(acl.super_users, "Who may do everything, whatever the rules say."),

@@ -509,3 +509,14 @@ fn super_users_may_be_spelled_as_keytool_prints_them() {
     let config = loaded(&file("super.users = 'User:CN=till, O=shop;User:Doe, Jane'")).config;
     assert_eq!(config.acl.super_users, ["User:CN=till,O=shop", "User:Doe, Jane"]);
 }
+
+#[test]
+fn a_listener_that_allows_tokens_without_audience_needs_no_audience() {
+    let found = loaded(&file(
+        "listeners = 'SASL_PLAINTEXT://a:1'\nsasl.mechanisms = 'OAUTHBEARER'
+         oauth = { jwks = 'keys', issuer = 'idp' }
+         listener.sasl_plaintext.oauth.allow_missing_audience = true",
+    ));
+    assert!(found.config.listeners[0].oauth.allow_missing_audience);
+    assert_eq!(loaded(&file(&show_effective(&found))).config.listeners, found.config.listeners);
+}

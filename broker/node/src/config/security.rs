@@ -58,6 +58,8 @@ pub struct OAuthConfig {
     pub issuer: Option<Box<str>>,
     /// Separated by commas; a token has to be for one of them.
     pub audience: Option<Box<str>>,
+    /// Whether a token without any `aud` claim is accepted.
+    pub allow_missing_audience: bool,
     pub subject_claim: Box<str>,
 }
 
@@ -114,6 +116,13 @@ impl Default for SaslConfig {
 impl Default for OAuthConfig {
     fn default() -> OAuthConfig {
         let subject_claim = "sub".into();
-        OAuthConfig { jwks: None, authority: None, issuer: None, audience: None, subject_claim }
+        OAuthConfig {
+            jwks: None,
+            authority: None,
+            issuer: None,
+            audience: None,
+            allow_missing_audience: false,
+            subject_claim,
+        }
     }
 }

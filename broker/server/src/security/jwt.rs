@@ -90,12 +90,7 @@ impl Token<'_> {
         ensure(begins <= CLOCK_SKEW, "by this machine's clock the token is not valid yet")?;
         let is_issuer = config.issuer.as_deref().is_some_and(|it| claims["iss"] == it);
         ensure(is_issuer, "the token is not from oauth.issuer")?;
-        let named = claims["aud"].as_array().map_or(std::slice::from_ref(&claims["aud"]), |it| it);
-        let mut ours = config.audience.iter().flat_map(|all| all.split(',')).map(str::trim);
-        ensure(
-            ours.any(|ours| named.iter().any(|it| it == ours)),
-            "the token is not for oauth.audience",
-        )?;
+        check_audience(&claims["aud"], config)?;
         let user = claims[&*config.subject_claim].as_str().filter(|user| !user.is_empty());
         // A token that only the skew lets pass is good for a moment, not for no time at all.
         let left = Duration::from_secs_f64(left.clamp(2.0, u32::MAX.into()));
@@ -128,6 +123,18 @@ impl Token<'_> {
             ("EdDSA", "OKP") => curve(&signature::ED25519, part("x")?),
             _ => None,
         }
+    }
+}
+
+/// A token that names audiences is never for others, even if tokens without any are allowed.
+fn check_audience(claim: &Value, config: &OAuthConfig) -> Result<(), &'static str> {
+    let mut ours = config.audience.iter().flat_map(|all| all.split(',')).map(str::trim);
+    let named = claim.as_array().map_or(std::slice::from_ref(claim), |it| it);
+    match claim {
+        Value::Null if config.allow_missing_audience => Ok(()),
+        Value::Null => Err("the token has no aud claim; see oauth.allow_missing_audience"),
+        _ if ours.any(|ours| named.iter().any(|it| it == ours)) => Ok(()),
+        _ => Err("the token is not for oauth.audience"),
     }
 }
 
@@ -183,5 +190,19 @@ mod tests {
             assert!(with(name, json!(value)).is_err(), "{name}");
         }
         assert!(with("nbf", json!(31)).is_err());
+    }
+
+    #[test]
+    fn allowing_a_missing_audience_admits_no_token_for_another_one() {
+        for audience in [Some("synod".into()), None] {
+            let is_named = audience.is_some();
+            let config =
+                OAuthConfig { audience, allow_missing_audience: true, ..OAuthConfig::default() };
+            let claims = [Value::Null, json!("synod"), json!("other"), json!([])];
+            assert_eq!(
+                claims.map(|it| check_audience(&it, &config).is_ok()),
+                [true, is_named, false, false]
+            );
+        }
     }
 }
