@@ -234,6 +234,17 @@ fn consume_escapes_control_characters_on_a_terminal_only() {
 }
 
 #[test]
+fn cas_in_ssl_cert_dir_are_trusted() {
+    let site = Site::new();
+    let broker = site.start("listeners=SSL://127.0.0.1:0");
+    site.run("synod cert other; mkdir -p cas/folder; cd cas; ln -s ../tls/ca.pem 1.0; mkfifo pipe; echo > x");
+    let list =
+        format!("SSL_CERT_FILE=other/ca.pem synod topic list --tls -b {}", broker.listener("SSL"));
+    fails(&site, &list, 1, "unknown authority");
+    site.run(&format!("SSL_CERT_DIR=absent:cas {list}"));
+}
+
+#[test]
 fn the_doctor_explains_failed_handshakes_and_gets_into_a_closed_http_port() {
     let (site, broker) = closed("http.tls=true http.token_file=~password");
     assert!(site.run("synod doctor").contains("--http-token-file"));

@@ -3,6 +3,10 @@
 //!
 //! Errors are half a sentence, to follow the name of the file, and never quote it.
 
+use std::ffi::OsStr;
+use std::path::PathBuf;
+use std::{env, fs};
+
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use rustls::RootCertStore;
@@ -61,20 +65,38 @@ pub fn authorities(file: &[u8]) -> Result<RootCertStore, String> {
     Ok(store)
 }
 
-/// The authorities that this system trusts, or those in the file that `SSL_CERT_FILE` names.
+/// The CAs that this system trusts, or those in the file that `SSL_CERT_FILE` names, and also
+/// those in the directories that `SSL_CERT_DIR` lists.
 ///
 /// # Errors
-/// There is no such file, or no certificate in it.
+/// The file cannot be used, or there is no certificate at all.
 pub fn system_authorities() -> Result<RootCertStore, String> {
-    let named = std::env::var("SSL_CERT_FILE").ok().filter(|path| !path.is_empty());
-    let usual = SYSTEM_FILES.into_iter().find(|path| std::path::Path::new(path).exists());
-    let path = named.as_deref().or(usual);
-    let path = path.ok_or("this system has no list of authorities; name the one to trust")?;
-    let file = std::fs::read(path).map_err(|error| format!("{path}: {error}"))?;
+    let named = env::var_os("SSL_CERT_FILE").filter(|path| !path.is_empty()).map(PathBuf::from);
+    let usual = SYSTEM_FILES.into_iter().map(PathBuf::from).find(|path| path.exists());
+    authorities_in(named.or(usual), &env::var_os("SSL_CERT_DIR").unwrap_or_default())
+}
+
+/// `directories` are separated by colons. Files in them that hold no certificate are skipped.
+fn authorities_in(file: Option<PathBuf>, directories: &OsStr) -> Result<RootCertStore, String> {
+    let read = |path: PathBuf| {
+        let bytes = fs::read(&path).map_err(|error| error.to_string());
+        bytes.and_then(|it| certificates(&it)).map_err(|why| format!("{}: {why}", path.display()))
+    };
     let mut store = RootCertStore::empty();
     // One odd certificate among a system's hundreds is no reason to trust none.
-    store.add_parsable_certificates(certificates(&file).map_err(|why| format!("{path}: {why}"))?);
-    Ok(store)
+    store.add_parsable_certificates(file.map(read).transpose()?.unwrap_or_default());
+    let entries = env::split_paths(directories).flat_map(fs::read_dir).flatten().flatten();
+    let is_small =
+        |path: &PathBuf| path.metadata().is_ok_and(|it| it.is_file() && it.len() < 4 << 20);
+    let files = entries.map(|entry| entry.path()).filter(is_small);
+    store.add_parsable_certificates(files.flat_map(read).flatten());
+    match store.is_empty() {
+        true => {
+            Err("this system has no CA certificates, nor has SSL_CERT_DIR; name the CA to trust"
+                .into())
+        }
+        false => Ok(store),
+    }
 }
 
 /// What stands between the sections may be in any encoding.
