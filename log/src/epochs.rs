@@ -13,8 +13,13 @@
 //! | 4..12 | start offset | base offset of the first batch of this leader epoch |
 //! | 12..16 | checksum | crc32 of the previous entry's checksum (0 for the first) and bytes 0..12 |
 
-use crate::batch::BatchHeader;
+use std::ops::Range;
+
+use crate::batch::{BatchHeader, LENGTH_PREFIX_SIZE};
 use crate::log_error::Damage;
+
+/// Where a batch has its leader epoch.
+pub(crate) const LEADER_EPOCH: Range<usize> = LENGTH_PREFIX_SIZE..LENGTH_PREFIX_SIZE + 4;
 
 /// Bytes of one encoded entry.
 pub(crate) const ENTRY_SIZE: usize = 16;

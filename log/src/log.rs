@@ -30,6 +30,7 @@ mod append;
 mod compact;
 mod cut;
 pub mod recovery;
+mod repair;
 mod retention;
 mod staging;
 #[cfg(test)]
@@ -108,6 +109,8 @@ pub struct Log {
     pub(crate) is_compacting: bool,
     /// What it has put in the place of other segments, and the log has yet to take in.
     pub(crate) rewritten: Arc<Mutex<Vec<Rewritten>>>,
+    /// Its files were [repaired](Log::repair): what memory holds of them is outdated.
+    pub(crate) is_repaired: bool,
     pub(crate) poisoned: bool,
 }
 
@@ -376,7 +379,9 @@ impl Log {
     pub fn close(mut self) -> LogResult<u64> {
         self.refuse_if_poisoned()?;
         self.sync_all()?;
-        self.store_hints();
+        if !self.is_repaired {
+            self.store_hints();
+        }
         Ok(self.durable_end)
     }
 

@@ -416,6 +416,13 @@ impl Segment {
         self.size.store(size, Ordering::Release);
     }
 
+    /// Writes over corrupt bytes, and makes that durable.
+    pub(crate) fn overwrite(&self, position: u64, bytes: &[u8]) -> io::Result<()> {
+        let opened = self.open(Access::ReadWrite)?;
+        opened.file.write_at(&[IoSlice::new(bytes)], position)?;
+        self.sync_file(&*opened.file)
+    }
+
     /// Zeroes the range, as far as the file goes, and makes that durable.
     pub(crate) fn wipe(&self, range: Range<u64>) -> io::Result<()> {
         self.wipe_in(&self.open(Access::ReadWrite)?, range)

@@ -22,6 +22,9 @@ pub const CHECK_QUORUM_TICKS: u32 = 15;
 /// Ticks of a replica after which an unanswered message is repeated.
 pub const RESEND_TICKS: u32 = 2;
 
+/// Ticks of a replica between its requests for copies of a corrupt batch.
+pub const REPAIR_TICKS: u64 = 5;
+
 /// Ticks of a data partition's replica between two probes of a follower that seems to lack nothing:
 /// 10 s.
 pub const PROBE_TICKS: u32 = 100;

@@ -137,7 +137,8 @@
 //! * A [`Promise`] carries the round history of the undecided tail: as long as the number of rounds
 //!   with data in it. A replica that kept no decided end sends that of its whole log.
 //! * What lies behind the first unreadable batch counts as faulty although it may be readable.
-//!   If several replicas rot at different places, that costs availability, never data.
+//!   If several replicas are corrupt at different places, a candidate waits until the runtime has
+//!   restored enough of their logs and begun new incarnations with them.
 //! * A candidate takes the missing suffix from one promiser; if that one dies in the middle, the
 //!   candidate gives up and another round has to be appointed.
 //!

@@ -86,8 +86,9 @@ impl Log {
         self.storage.sync_dir(&self.dir).map_err(LogError::io(&self.dir))?;
         let file = last.file().map_err(io(last))?;
         last.set_sealed(false);
-        // Behind a faulty tail nobody knows how far old batches reach.
-        let old_size = if self.faulty.is_some() { file.size() } else { last.size() };
+        // Behind a faulty tail nobody knows how far old batches reach. After any corruption the
+        // mark may stay, and a repair must not find an old header below it to go by.
+        let old_size = if self.corrupt.is_empty() { last.size() } else { file.size() };
         last.set_extent(extent, file.size());
         last.wipe(extent.size..old_size.max(extent.size)).map_err(io(last))?;
         for segment in std::mem::take(&mut self.rolled) {
@@ -97,7 +98,9 @@ impl Log {
             }
         }
         let cut_epochs = self.epochs.truncate(extent.end);
-        if cut_epochs || self.stored_epoch_count != self.epochs.entries().len() {
+        let is_stored = self.stored_epoch_count == self.epochs.entries().len();
+        // The file still has the epochs of a faulty tail.
+        if cut_epochs || !is_stored || self.faulty.is_some() {
             let path = self.epochs_file.path().to_owned();
             self.epochs_file.replace(&self.epochs).map_err(LogError::io(&path))?;
         }
@@ -278,7 +281,7 @@ impl Log {
 }
 
 /// What the segment is when it ends at `end`.
-fn extent_until(segment: &Segment, end: u64) -> LogResult<SegmentExtent> {
+pub(super) fn extent_until(segment: &Segment, end: u64) -> LogResult<SegmentExtent> {
     let io = |error| LogError::Io { path: segment.path().to_owned(), source: error };
     let first_timestamp = segment.first_timestamp().filter(|_| end > segment.base());
     // An index is a hint: where the last batch ends that stays, its own header tells.

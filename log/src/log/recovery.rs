@@ -132,8 +132,7 @@ pub(crate) fn open(
     let Some(active) = segments.last().cloned() else { unreachable!("a log has a segment") };
     let end = active.end();
     let durable_end = mark.clamp(start, end.max(start));
-    report.unsealed_count = unsealed.len();
-    (report.start, report.end) = (start, end);
+    (report.start, report.end, report.unsealed_count) = (start, end, unsealed.len());
     // Without the progress they may tell of aborted transactions whose markers are removed.
     let snapshots_end = if is_progress_lost { segments[0].base() } else { end };
     let snapshots = open_snapshots(&storage, dir, found.snapshots, snapshots_end)?;
@@ -167,6 +166,7 @@ pub(crate) fn open(
         progress: Arc::new(progress),
         is_compacting: false,
         rewritten: Arc::default(),
+        is_repaired: false,
         poisoned: false,
     };
     log.rolled = log.undurable_segments();

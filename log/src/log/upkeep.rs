@@ -275,8 +275,20 @@ impl Log {
     /// Whether all that the log holds of a range can be read, and is what was written. Blocks;
     /// reads by copy, so that a bad sector is an answer and not a signal.
     pub fn is_intact(&self, range: &Range<u64>) -> bool {
+        self.first_corrupt(range).is_none()
+    }
+
+    /// Checks a range as [`Log::is_intact`] does. From its first corrupt batch on it is
+    /// [corrupt](Log::corrupt).
+    pub fn verify(&mut self, range: &Range<u64>) {
+        if let Some(first) = self.first_corrupt(range) {
+            self.note_corrupt(first..range.end);
+        }
+    }
+
+    fn first_corrupt(&self, range: &Range<u64>) -> Option<u64> {
         let segments = self.shared.segments();
-        segments.iter().all(|segment| seal::is_intact(segment, range, &self.epochs))
+        segments.iter().find_map(|segment| seal::first_corrupt(segment, range, &self.epochs))
     }
 
     /// Asks for a check of the next segment, from the oldest to the newest and again from the
@@ -370,6 +382,10 @@ impl Log {
     }
 
     fn next_preparation(&mut self) -> Option<Work> {
+        if self.faulty.is_some() {
+            // Acknowledged batches lie behind the end, not free space.
+            return None;
+        }
         let size = self.active.size();
         let upkeep = &mut self.upkeep;
         let bulk = upkeep.sync_size >= BULK_SYNC_SIZE;

@@ -86,28 +86,32 @@ pub(crate) fn verify(segment: &Segment) -> LogResult<()> {
     check(segment, segment.size(), u64::MAX, None)
 }
 
-/// Whether the batches that overlap `range` can be read and are what was written.
-pub(crate) fn is_intact(segment: &Segment, range: &Range<u64>, epochs: &EpochHistory) -> bool {
+/// Base offset of the first corrupt batch that overlaps `range`, or hides those that do.
+pub(crate) fn first_corrupt(
+    segment: &Segment,
+    range: &Range<u64>,
+    epochs: &EpochHistory,
+) -> Option<u64> {
     let (from, end) = (range.start.max(segment.base()), range.end.min(segment.end()));
     if from >= end {
-        return true;
+        return None;
     }
-    let Ok(file) = segment.file() else { return false };
+    let Ok(file) = segment.file() else { return Some(from) };
     let (offset, position) = segment.index.find_offset(from).map_or((segment.base(), 0), |entry| {
         (segment.base() + u64::from(entry.offset_delta), u64::from(entry.position))
     });
     let mut walker = Walker::new(&*file, position, offset, segment.size());
     while walker.offset() < end {
-        let Ok(Frame::Batch(header)) = walker.peek() else { return false };
+        let Ok(Frame::Batch(header)) = walker.peek() else { return Some(walker.offset()) };
         let sound = |walker: &mut Walker<'_>| {
             walker.check(&header).is_ok() && epochs.check(&header).is_ok()
         };
         if header.end_offset() > from && !sound(&mut walker) {
-            return false;
+            return Some(walker.offset());
         }
         walker.advance(&header);
     }
-    true
+    None
 }
 
 /// What is known of the batches before a position in a segment.

@@ -17,5 +17,6 @@ mod journal;
 mod memory;
 mod model;
 mod os;
+mod repair;
 mod scrub;
 mod transactions;

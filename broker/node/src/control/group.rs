@@ -122,6 +122,9 @@ impl Group {
         self.election.handle_tick();
         // The core's own heartbeats measure contact: they go both ways.
         self.partition.tick(&|_| false, effects)?;
+        let Roster { voters, old_voters, .. } = &*self.rosters.kept;
+        let voters = || voters.iter().chain(old_voters).map(|it| NodeId(it.0)).collect();
+        self.partition.request_repair(voters, effects);
         let controller = self.controller();
         self.host.service_mut().handle_tick(controller);
         self.tell_unheard();

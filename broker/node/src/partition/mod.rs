@@ -27,6 +27,7 @@ mod produce;
 mod producer_snapshots;
 mod readers;
 mod rejections;
+mod repair;
 mod sequences;
 mod status;
 mod storing;
@@ -273,7 +274,9 @@ impl Partition {
                 return Ok(());
             }
         }
-        if let Err(error) = self.replica.handle_message(from, message) {
+        if !self.handle_repair(from, &message, effects)?
+            && let Err(error) = self.replica.handle_message(from, message)
+        {
             self.warn_of(from, &error.to_string());
         }
         let result = self.step(effects);

@@ -189,11 +189,13 @@ fn open_log(
     let path = data_dir.partition_path(key);
     let mut lost_end = mark;
     if device.exists(&path)? {
-        let (log, report) = Log::open(device.clone(), &path, config.clone(), mark)?;
+        let (mut log, report) = Log::open(device.clone(), &path, config.clone(), mark)?;
+        // They may have been repaired since, or out of reach for that moment only.
+        past.corrupt.iter().for_each(|range| log.verify(range));
         if !report.is_clean() {
             tracing::info!(partition = %named(key), ?report, "recovered");
         }
-        if past.copies == Copies::One || !is_head_lost(&log, past) {
+        if past.copies == Copies::One || !is_head_lost(&log) {
             return Ok((log, None));
         }
         tracing::error!(partition = %named(key), corrupt = ?log.corrupt(), "its head is lost: set aside");
@@ -209,25 +211,23 @@ fn open_log(
     Ok((log, (lost_end > 0).then_some(0..lost_end)))
 }
 
-/// The first range that cannot be read, as far as known. One that could not be read once may have
-/// been out of reach for that moment only.
-fn first_corrupt<'a>(log: &'a Log, past: &'a Past) -> Option<&'a Range<u64>> {
-    let known = past.corrupt.iter().filter(|range| !log.is_intact(range));
-    log.corrupt().iter().chain(known).min_by_key(|range| range.start)
+/// The first range that cannot be read, as far as known.
+fn first_corrupt(log: &Log) -> Option<&Range<u64>> {
+    log.corrupt().iter().min_by_key(|range| range.start)
 }
 
 /// Whether the batch at the log's start cannot be read: then there is no boundary to cut at, and
 /// nothing that could be kept. A start that was trimmed to may lie in the middle of that batch, and
 /// no peer could go on from there.
-fn is_head_lost(log: &Log, past: &Past) -> bool {
+fn is_head_lost(log: &Log) -> bool {
     let start = log.start();
-    first_corrupt(log, past).is_some_and(|range| range.start <= start && start > 0)
+    first_corrupt(log).is_some_and(|range| range.start <= start && start > 0)
 }
 
 /// From the first unreadable offset to the end of what may have been accepted. What lies behind the
-/// first damage is given up even where it can be read: the log has to be unbroken.
+/// first damage is withheld until that is repaired: the core's log has to be unbroken.
 fn faulty_from(log: &Log, past: &Past) -> Option<Range<u64>> {
-    let first = first_corrupt(log, past)?;
+    let first = first_corrupt(log)?;
     let corrupt_end = log.corrupt().iter().map(|range| range.end).max().unwrap_or(first.end);
     let end = first.end.max(corrupt_end).max(log.durable_end()).max(past.journaled.mark);
     Some(first.start..end)

@@ -26,6 +26,11 @@ impl Partition {
                     promised: journal_ballot(promised),
                     accepted: journal_ballot(accepted_ballot),
                 };
+                if vow.accepted != self.durability.vow.unwrap_or_default().accepted {
+                    // What lies behind the corruption was not accepted under this ballot. It goes
+                    // first, or a repair could bring it back after a crash.
+                    self.cut_unreadable()?;
+                }
                 self.durability.writes.push(write, Write::Vow(vow));
             }
             Output::Append { write, batches } => self.take_append(write, &batches),
@@ -85,7 +90,7 @@ impl Partition {
 
     /// Keeps a message until `write` is durable.
     fn hold(&mut self, write: WriteId, to: NodeId, message: Message) {
-        if self.held.len() < HELD_MESSAGES {
+        if self.held.len() < HELD_MESSAGES && self.ended.is_none() {
             self.held.push_back((write, to, message));
         }
     }
@@ -101,7 +106,7 @@ impl Partition {
 
     /// Sends a message with the batches that it describes: those in hand, else as they stand in the
     /// own log. If the log holds them no longer, nobody needs the message.
-    fn send(&mut self, to: NodeId, message: Message, effects: &mut Effects) {
+    pub(super) fn send(&mut self, to: NodeId, message: Message, effects: &mut Effects) {
         let payload = match self.transit.in_hand.payload(message.batches()) {
             Some(payload) => payload,
             None if message.batches().last().is_some_and(|it| it.end > self.readable_end()) => {
@@ -129,28 +134,42 @@ impl Partition {
         effects.messages.push(Outgoing { to, message });
     }
 
-    /// Tells the core what its log holds. While a cut is under way, or due, that is not what stands
-    /// on the disk; the core asks again.
+    /// Tells the core what its log holds.
     fn answer_read(&mut self, read: ReadId, from: u64, end: u64, max_size: u64) {
+        let batches = self.describe(from, end, max_size);
+        if let Err(error) = self.replica.handle_read(read, batches) {
+            tracing::error!(partition = %named(self.key), %error, from, "the log and the core disagree");
+        }
+    }
+
+    /// The readable batches from an offset on. None while a cut is under way, or due: the disk does
+    /// not hold the core's log then, and the request is repeated.
+    pub(super) fn describe(
+        &mut self,
+        from: u64,
+        end: u64,
+        max_size: u64,
+    ) -> Vec<synod_paxos::Batch> {
         let end = end.min(self.readable_end());
         let held = if self.durability.writes.has_cut() || from >= end {
             Ok(Vec::new())
         } else {
             payload::describe_range(self.view.log(), from, end, max_size)
         };
-        let batches = held.unwrap_or_else(|error| {
+        held.unwrap_or_else(|error| {
             self.note_unreadable(error);
             Vec::new()
-        });
-        if let Err(error) = self.replica.handle_read(read, batches) {
-            tracing::error!(partition = %named(self.key), %error, from, "the log and the core disagree");
-        }
+        })
     }
 
     /// Notes that something in the log cannot be read. Where peers have it, this incarnation ends,
     /// and the next one says that it is faulty.
     pub(super) fn note_unreadable(&mut self, error: LogError) {
-        tracing::error!(partition = %named(self.key), %error, "cannot read the log for a peer");
+        // An adding replica requests the only copy of a corrupt batch again and again.
+        let known = self.log.corrupt();
+        if !matches!(&error, LogError::Corrupt { offsets, .. } if known.contains(offsets)) {
+            tracing::error!(partition = %named(self.key), %error, "cannot read the log for a peer");
+        }
         if let LogError::Corrupt { offsets, .. } = error
             && !offsets.is_empty()
             && self.has_peers()

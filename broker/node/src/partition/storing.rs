@@ -346,7 +346,7 @@ impl Partition {
     ///
     /// False where even more turns out to be unreadable, which ends this incarnation: the next one
     /// gives up that, too.
-    fn cut_unreadable(&mut self) -> Result<bool, PartitionError> {
+    pub(super) fn cut_unreadable(&mut self) -> Result<bool, PartitionError> {
         let Some(end) = self.unreadable_from.take() else { return Ok(true) };
         tracing::warn!(partition = %named(self.key), end, "records that cannot be read are given up");
         match self.log.truncate(end) {

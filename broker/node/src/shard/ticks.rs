@@ -6,7 +6,7 @@ use synod_paxos::NodeId;
 use super::Shard;
 use crate::control::METADATA_KEY;
 use crate::limits::{DATA_TICKS, SCRUB_INTERVAL, UPKEEP_TICKS};
-use crate::metadata::BrokerId;
+use crate::metadata::{BrokerId, TopicId};
 use crate::partition::{Partition, PartitionError};
 use crate::state_log::Now;
 
@@ -51,6 +51,12 @@ impl Shard {
                     });
                 }
                 partition.tick(&|node| heard(node, since), &mut self.effects)?;
+                let key = partition.key();
+                let hosts = || {
+                    let entry = image.partition(TopicId::of(key), key.partition);
+                    entry.iter().flat_map(|it| it.hosts()).map(|it| NodeId(it.0)).collect()
+                };
+                partition.request_repair(hosts, &mut self.effects);
             }
             self.resign_unopened();
             self.advance_replicas();

@@ -81,9 +81,12 @@ impl Phase1 {
         self.promises.keys().copied()
     }
 
+    /// Asks those that have not promised, and until the best log is chosen also those whose log was
+    /// faulty: it may have been repaired since.
     fn prepare_silent(&mut self, core: &mut Core, after: Option<WriteId>) {
+        let may_improve = |it: &Promise| it.faulty_end.is_some() && self.source.is_none();
         for node in self.set.members() {
-            if node != core.node() && !self.promises.contains_key(&node) {
+            if node != core.node() && self.promises.get(&node).is_none_or(may_improve) {
                 let prepare = prepare(core, self.ballot);
                 core.send_after(node, Message::Prepare(prepare), after);
             }

@@ -297,12 +297,25 @@ impl Recovery<'_> {
             let found = header.end_offset();
             return Ok(Frame::Bad(Damage::BaseOffset { found, expected }));
         }
-        if header.end_offset() > self.mark
+        if (header.end_offset() > self.mark || self.hides_acked(walker, &header)?)
             && let Err(damage) = walker.check(&header)
         {
             return Ok(Frame::Bad(damage));
         }
         Ok(frame)
+    }
+
+    /// Whether a batch claims to end at the mark although one of an earlier offset follows. If its
+    /// count is corrupt, those that follow were acknowledged and must not be wiped.
+    fn hides_acked(&self, walker: &mut Walker<'_>, header: &BatchHeader) -> io::Result<bool> {
+        if header.end_offset() != self.mark {
+            return Ok(false);
+        }
+        let position = walker.position();
+        walker.advance(header);
+        let next = walker.peek()?;
+        walker.seek(position, header.base_offset());
+        Ok(matches!(next, Frame::Bad(Damage::BaseOffset { found, .. }) if found < self.mark))
     }
 
     /// Checks the batches just below the mark in full. Their headers are in order, so a damaged one
@@ -412,7 +425,8 @@ impl Recovery<'_> {
         }
         // Batches before the start, in the first segment, are still walked over.
         changed |= self.epochs.trim(self.segments.first().map_or(start, |s| s.base()));
-        if changed {
+        // A repair of a faulty tail needs its epochs. Nothing is appended before a cut drops them.
+        if changed && !(self.epochs_sound && self.tail_faulty.is_some()) {
             file.replace(&self.epochs).map_err(LogError::io(file.path()))?;
         }
         Ok(())

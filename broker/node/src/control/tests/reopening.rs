@@ -75,8 +75,11 @@ fn damage_that_a_leader_finds_is_repaired_by_the_others() {
     assert!(
         world.image(behind).topic("victim").is_some() && world.image(next).topic("t").is_some()
     );
-    assert_eq!(world.reopen(damaged), Some(EndReason::Corrupt));
-    world.pass(40);
+    // Once to withhold the corrupt batch, and once after its repair.
+    for _ in 0..2 {
+        assert_eq!(world.reopen(damaged), Some(EndReason::Corrupt));
+        world.pass(40);
+    }
     world.check_agreement();
     let repaired = world.storage(damaged).content(Path::new(SEGMENT)).unwrap();
     let used = 1 + content.iter().rposition(|byte| *byte != 0).unwrap();

@@ -264,7 +264,10 @@ impl Cluster {
         for node in &mut self.nodes {
             let alone = cut.contains(&node.id);
             let heard = |peer: NodeId| !alone && !cut.contains(&peer);
-            node.with(|partition, effects| partition.tick(&heard, effects).expect("log"));
+            node.with(|partition, effects| {
+                partition.tick(&heard, effects).expect("log");
+                partition.request_repair(|| [1, 2, 3].map(NodeId).into(), effects);
+            });
         }
     }
 

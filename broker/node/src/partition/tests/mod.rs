@@ -4,6 +4,7 @@ pub(crate) mod cluster;
 mod compaction;
 pub(crate) mod lone;
 mod producers;
+mod repair;
 mod replication;
 pub(crate) mod schedules;
 

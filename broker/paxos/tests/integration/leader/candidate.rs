@@ -243,14 +243,19 @@ fn a_higher_round_ends_the_candidacy_and_an_equal_one_does_not() {
 }
 
 #[test]
-fn prepares_are_repeated_to_the_silent_only() {
+fn prepares_are_repeated_to_the_silent_and_the_faulty_only() {
     let mut replica = candidate(3);
+    let prepared = |replica: &mut Replica| {
+        settle(replica);
+        replica.handle_tick();
+        replica.handle_tick();
+        let is_prepare = |(_, message): &(_, Message)| matches!(message, Message::Prepare(_));
+        messages(replica).into_iter().filter(is_prepare).map(|(to, _)| to).collect::<Vec<_>>()
+    };
     take(&mut replica, B, faulty(ballot(1, 9), 3, 8));
-    settle(&mut replica);
-    replica.handle_tick();
-    replica.handle_tick();
-    let silent: Vec<_> = messages(&mut replica).into_iter().map(|(to, _)| to).collect();
-    assert_eq!(silent, vec![C]);
+    assert_eq!(prepared(&mut replica), vec![B, C]);
+    take(&mut replica, B, Message::Promise(promise(ballot(1, 9), 8)));
+    assert_eq!(prepared(&mut replica), vec![C], "its log is repaired");
 }
 
 #[test]
