@@ -31,7 +31,7 @@ use crate::metadata::{
     AdminError, Ask, BrokerId, ControllerContext, ControllerRequest, IncarnationId, MetadataImage,
     RegisterBroker, Roster, TopicId, named,
 };
-use crate::partition::{Effects, Marks, Partition, PartitionError};
+use crate::partition::{Copies, Effects, Marks, Partition, PartitionError};
 use crate::planted::{PlantedBug, is_planted};
 use crate::state_log::{Now, Service};
 
@@ -327,6 +327,13 @@ impl Group {
     /// The metadata group's replica, for looking at.
     pub fn replica(&self) -> &Partition {
         &self.partition
+    }
+
+    /// Whether other voters could repair this replica.
+    pub(super) fn copies(&self) -> Copies {
+        let Roster { voters, old_voters, .. } = &*self.rosters.kept;
+        let is_only = voters.iter().chain(old_voters).all(|it| it.0 == self.me.0);
+        if is_only { Copies::One } else { Copies::Several }
     }
 
     /// What is to be sent to other brokers.

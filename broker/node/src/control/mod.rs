@@ -29,9 +29,7 @@ use synod_paxos::NodeId;
 use crate::host::{Load, Loaded};
 use crate::messages::{ControlMessage, Incarnation};
 use crate::metadata::ControllerRequest;
-use crate::partition::{
-    Copies, Effects, EndReason, Ended, OpenError, Partition, PartitionError, Past,
-};
+use crate::partition::{Effects, EndReason, Ended, OpenError, Partition, PartitionError, Past};
 use crate::state_log::Now;
 
 #[cfg(any(test, feature = "simulator"))]
@@ -168,8 +166,7 @@ impl Control {
             return None;
         }
         self.reopening.begin();
-        // Only whoever has peers to go on with stops.
-        Some((self.config.clone(), Past { journaled, corrupt, copies: Copies::Several }))
+        Some((self.config.clone(), Past { journaled, corrupt, copies: self.group.copies() }))
     }
 
     /// The replica's files were opened anew, or could not be.

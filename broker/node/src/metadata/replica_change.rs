@@ -83,6 +83,13 @@ impl PartitionImage {
         self.hosts().any(|host| host == broker)
     }
 
+    /// Whether this broker has the only complete copy. An adding replica that still copies has
+    /// none.
+    #[must_use]
+    pub fn is_only_on(&self, broker: BrokerId) -> bool {
+        *self.replicas == [broker] && self.established() == [broker] && self.absent.is_none()
+    }
+
     /// The replicas that are on their way in.
     #[must_use]
     pub fn adding(&self) -> Vec<BrokerId> {

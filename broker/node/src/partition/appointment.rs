@@ -190,8 +190,11 @@ impl Partition {
     /// Whether other brokers hold what this replica holds, as far as it knows.
     pub fn has_peers(&self) -> bool {
         let others_led = self.replica.promised().node != self.replica.node();
-        let set = self.replica.replica_set();
-        let shares = set.is_some_and(|set| set.members().nth(1).is_some());
+        // An adding replica has only what it could copy from this one.
+        let has_copy = |set: &ReplicaSet, node| set.is_voter(node) || self.in_sync.has_absent;
+        let shares = self.replica.replica_set().is_some_and(|set| {
+            set.members().any(|node| node != self.replica.node() && has_copy(set, node))
+        });
         shares || (others_led && self.replica.promised() != Ballot::ZERO)
     }
 }

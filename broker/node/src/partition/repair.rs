@@ -80,4 +80,12 @@ impl Partition {
         let is_untouched = self.ended.is_none() && !self.durability.writes.has_cut();
         self.unreadable_from.filter(|_| is_untouched).zip(self.replica.faulty_end())
     }
+
+    /// No other broker has a copy any more. A replica that withholds intact records until a peer
+    /// repairs it is opened again, to serve them.
+    pub fn handle_last_copy(&mut self) {
+        if self.unreadable_from.is_some_and(|from| from < self.log.end()) {
+            self.end(EndReason::Corrupt);
+        }
+    }
 }

@@ -98,7 +98,7 @@ impl Reconciler {
             return;
         }
         let past = self.pasts.get(&key).filter(|_| !is_planted(PlantedBug::ReopenedWithOldJournal));
-        let past = past.cloned().unwrap_or_else(|| {
+        let past = past.map(|past| Past { copies, ..past.clone() }).unwrap_or_else(|| {
             let journaled = self.recovered.get(&key).filter(|_| !self.released.contains(&key));
             let journaled = journaled.copied().unwrap_or_default();
             Past { journaled, corrupt: Vec::new(), copies }
@@ -214,7 +214,7 @@ impl Shard {
                 self.follow_copying(key, image, partition);
             } else if is_hosted && self.reconciler.may_open(key) {
                 let config = log_config(&config, &self.configs.broker);
-                self.reconciler.open(key, config, copies(partition));
+                self.reconciler.open(key, config, copies(partition, self.place.broker));
             } else if !self.reconciler.may_open(key)
                 && !self.reconciler.keeps(key, partition, self.place.broker)
             {
@@ -238,7 +238,7 @@ impl Shard {
         let entry = topic.partition(key.partition);
         let Some(entry) = entry.filter(|_| self.is_kept(key)) else { return };
         let config = log_config(&(self.configs.topic)(&image, topic), &self.configs.broker);
-        self.reconciler.open(key, config, copies(entry));
+        self.reconciler.open(key, config, copies(entry, self.place.broker));
     }
 
     /// Takes partitions into service.
@@ -322,6 +322,9 @@ impl Shard {
         let me = self.place.broker;
         let Some(partition) = self.partitions.get_mut(&key) else { return Ok(()) };
         partition.set_has_absent(image.absent.is_some());
+        if image.is_only_on(me) {
+            partition.handle_last_copy();
+        }
         match image.leader == me && image.change.is_some() {
             true => self.reconciler.changing.insert(key),
             false => self.reconciler.changing.remove(&key),
@@ -460,9 +463,9 @@ fn hosts(partition: &PartitionImage, broker: BrokerId) -> bool {
     partition.is_hosted_by(broker) && !is_hasty
 }
 
-/// Whether a partition has other replicas.
-fn copies(partition: &PartitionImage) -> Copies {
-    if partition.hosts().nth(1).is_some() { Copies::Several } else { Copies::One }
+/// Whether other brokers could repair this broker's replica.
+fn copies(partition: &PartitionImage, broker: BrokerId) -> Copies {
+    if partition.is_only_on(broker) { Copies::One } else { Copies::Several }
 }
 
 /// When a write counts as durable: nobody repairs what the only replica loses.

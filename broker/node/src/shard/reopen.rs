@@ -23,7 +23,7 @@ impl Shard {
                 drop(partition.close());
             }
             self.directory.update([], [(TopicId::of(key), key.partition)]);
-            // Whoever stops because of its disk has peers to go on with, or a reason to ask them.
+            // The metadata decides on `copies` when it is opened.
             let past = Past { journaled, corrupt, copies: Copies::Several };
             self.reconciler.pasts.insert(key, past);
             match reason {
