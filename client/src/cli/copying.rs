@@ -10,6 +10,7 @@ use super::cluster::bytes;
 use super::output::{Failure, complain};
 use super::patience::Patience;
 use super::progress::Progress;
+use super::stuck::explain;
 use crate::admin::{Admin, ClusterOperation, Outlook, PlannedMove};
 use crate::cluster::TopicPartition;
 
@@ -53,6 +54,7 @@ pub(super) async fn follow(
     let (mut looks, mut all, mut reasons) = (VecDeque::new(), 0, BTreeSet::new());
     while !is_done(&outlook) {
         let copied = Copied::ask(admin, &outlook).await;
+        explain(admin, &mut outlook).await;
         let left = outlook.bytes.saturating_sub(outlook.moves.iter().map(|it| copied.of(it)).sum());
         looks.push_front((Instant::now(), left));
         looks.truncate(LOOKS);

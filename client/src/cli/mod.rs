@@ -37,6 +37,7 @@ mod recover;
 mod replace;
 mod size;
 mod stop;
+mod stuck;
 mod survey;
 mod time;
 mod toml_text;

@@ -10,8 +10,9 @@ use super::cluster::bytes;
 use super::complete;
 use super::connect::{AdminArgs, parse_timeout};
 use super::copying::{Copied, follow, ids};
-use super::output::{Failure, print, print_table};
+use super::output::{Failure, complain, print, print_table};
 use super::patience::Patience;
+use super::stuck::explain;
 use crate::admin::{Admin, ClusterOperation, Outlook, PlannedMove, Reassignment};
 use crate::cluster::TopicPartition;
 
@@ -88,8 +89,13 @@ pub(super) async fn change(args: MoveArgs) -> Result<(), Failure> {
         result?;
     }
     if let Some(limit) = args.wait {
-        let patience = Patience::new(limit);
+        let (patience, mut reasons) = (Patience::new(limit), BTreeSet::new());
         while admin.reassignments().await?.iter().any(|it| named.contains(&it.partition)) {
+            for reason in why_stuck(&admin, &named).await {
+                if reasons.insert(reason.clone()) {
+                    complain(&reason);
+                }
+            }
             if patience.is_over() {
                 let message = "the replicas are still on the move: see synod cluster moves";
                 return Err(Failure::failed(message));
@@ -106,6 +112,16 @@ pub(super) async fn change(args: MoveArgs) -> Result<(), Failure> {
         };
         print(&format!("topic {} {what}\n", moved.topic))
     })
+}
+
+/// One line for each of these partitions that is stuck. Apache Kafka does not report that.
+async fn why_stuck(admin: &Admin, named: &[TopicPartition]) -> Vec<String> {
+    let mut outlook = admin.operate(&ClusterOperation::Look, true).await.unwrap_or_default();
+    outlook.moves.retain(|it| named.contains(&TopicPartition::new(&*it.topic, it.partition)));
+    explain(admin, &mut outlook).await;
+    let line =
+        |it: PlannedMove| Some(format!("{}-{} waits: {}", it.topic, it.partition, it.stuck?));
+    outlook.moves.into_iter().filter_map(line).collect()
 }
 
 #[derive(Serialize)]
@@ -166,8 +182,9 @@ pub(super) async fn list(args: MovesArgs) -> Result<(), Failure> {
     })
 }
 
-async fn planned(admin: &Admin, outlook: Outlook) -> Vec<Move> {
+async fn planned(admin: &Admin, mut outlook: Outlook) -> Vec<Move> {
     let copied = Copied::ask(admin, &outlook).await;
+    explain(admin, &mut outlook).await;
     let moves = outlook.moves.into_iter().map(|it| {
         let bytes_left = Some(it.bytes - copied.of(&it));
         let PlannedMove {
