@@ -194,7 +194,7 @@ const MODULES: [(&str, &[&str]); 4] = [
             "descriptors epochs index journal memory producers start walk",
             "snapshots",
             "data_dir epochs_file os segment",
-            "check jobs reader",
+            "bit_flip check jobs reader",
             "compaction view",
             "log",
             "carrier",

@@ -22,6 +22,7 @@
 //!    appends, keep serving.
 //! 3. What may block runs on the threads of `sync`, and so do reads that are not resident.
 
+pub mod bit_flip;
 pub mod carrier;
 pub mod check;
 pub mod compaction;

@@ -32,6 +32,7 @@ mod cut;
 pub mod recovery;
 mod repair;
 mod retention;
+mod salvage;
 mod staging;
 #[cfg(test)]
 mod tests;
@@ -39,6 +40,7 @@ mod unsynced;
 mod upkeep;
 
 pub use compact::Dirt;
+pub use salvage::Salvaged;
 
 use std::io;
 use std::ops::{Deref, Range};

@@ -41,4 +41,4 @@ mod throttles;
 
 pub use audit::AUDIT;
 pub use peers::{Dialer, dialer_of};
-pub use run::{Recovery, ServeError, run};
+pub use run::{Recovery, Repair, RepairPlan, ServeError, run};

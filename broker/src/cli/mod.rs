@@ -61,7 +61,7 @@ enum Command {
     /// Measure a cluster
     #[command(subcommand)]
     Bench(Box<BenchCommand>),
-    /// Look at log files of a broker that is not running
+    /// Inspect and repair log files of a broker that is not running
     #[command(subcommand)]
     Log(log::LogCommand),
     /// Print what makes a shell complete commands, and the names of topics and groups

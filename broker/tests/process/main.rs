@@ -3,6 +3,7 @@
 #[path = "../support/mod.rs"]
 mod support;
 
+mod corruption;
 mod descriptors;
 mod kill;
 mod load;

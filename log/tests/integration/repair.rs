@@ -5,9 +5,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use synod_log::batch::{Batch, HEADER_SIZE};
+use synod_log::log::Salvaged;
 use synod_log::memory::MemoryStorage;
 use synod_log::storage::Storage;
-use synod_log::{Log, LogConfig};
+use synod_log::{Log, LogConfig, bit_flip};
 
 use crate::support::{BatchSpec, open, read_all, run_background, small_config, sync};
 
@@ -136,4 +137,59 @@ fn what_was_cut_is_not_brought_back() {
     let mut log = disk.open();
     assert_eq!(log.faulty(), Some(14..END));
     assert!(!log.repair(&batches(7..COUNT), END).expect("ok"));
+}
+
+#[test]
+fn one_flipped_bit_is_corrected_and_two_are_left_alone() {
+    let disk = Disk::new();
+    let correct = || bit_flip::correct(&disk.storage(), DIR.as_ref(), END).expect("ok");
+    assert!(!correct());
+    for index in [0, 4, 5, 9] {
+        for bit in 0..8 * BATCH_SIZE {
+            let flip = || disk.flip(index, bit / 8, (bit % 8) as u8);
+            flip();
+            let is_last_epoch = index == 9 && (12..16).contains(&(bit / 8));
+            assert_eq!(correct(), !is_last_epoch, "batch {index}, bit {bit}");
+            if is_last_epoch {
+                flip();
+            }
+        }
+    }
+    disk.assert_intact("corrected");
+    disk.flip(2, 70, 0);
+    for (index, byte) in [(2, 71), (8, 70)] {
+        disk.flip(index, byte, 3);
+        assert!(!correct(), "a second flip in batch {index}");
+        disk.flip(index, byte, 3);
+    }
+    assert!(correct());
+}
+
+#[test]
+fn only_the_corrupt_batch_becomes_a_gap() {
+    for index in 0..COUNT {
+        for byte in 0..BATCH_SIZE {
+            let (disk, what) = (Disk::new(), format!("batch {index}, byte {byte}"));
+            disk.flip(index, byte, 2);
+            let (log, mut lost) = (disk.open(), None);
+            let note = |found| match found {
+                Salvaged::Lost(offsets) => assert_eq!(lost.replace(offsets), None, "{what}"),
+                Salvaged::Intact(_) => {}
+            };
+            log.salvage(note).expect("read");
+            // A wrong leader epoch costs no records.
+            let offsets = (!(12..16).contains(&byte)).then_some(2 * index..2 * index + 2);
+            assert_eq!(lost, offsets, "{what}");
+            log.replace_lost_with_gaps().expect("rewritten");
+            disk.0.crash();
+            let mut expected = batches(0..COUNT);
+            if let Some(offsets) = offsets {
+                expected[index as usize] = Batch::gap(&offsets, spec(index).leader_epoch);
+            }
+            let mut log = disk.open();
+            let expected: Vec<_> = expected.iter().map(Batch::to_bytes).collect();
+            assert_eq!(read_all(&log.view(), 0, END), expected, "{what}");
+            log.append(&batches(COUNT..COUNT + 1)).expect("it goes on");
+        }
+    }
 }

@@ -36,7 +36,7 @@ use crate::state_log::Now;
 pub use crate::state_log::batches::decode;
 pub use group::{Group, GroupParts, METADATA_KEY};
 pub use known::{fold_all, known_starts};
-pub use open::{MetadataConfig, OpenedMetadata, open_metadata};
+pub use open::{MetadataConfig, OpenedMetadata, correct_metadata, open_metadata};
 pub use publish::Publish;
 use reopening::Reopening;
 pub use rosters::KeepRoster;

@@ -1,10 +1,12 @@
 //! Opening the metadata group's replica: when the broker starts, and anew when it had to stop.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use synod_log::data_dir::DataDir;
-use synod_log::journal::{JournalError, JournalRecord};
-use synod_log::{Log, LogConfig};
+use synod_log::journal::{JournalError, JournalRecord, PartitionDurable};
+use synod_log::key::PartitionKey;
+use synod_log::{Log, LogConfig, LogError, bit_flip};
 use synod_paxos::{Durable, NodeId, ReplicaConfig};
 
 use super::METADATA_KEY;
@@ -42,6 +44,19 @@ pub struct OpenedMetadata {
     pub log: Log,
     pub durable: Durable,
     pub view: Arc<PartitionView>,
+}
+
+/// Corrects a single flipped bit in the metadata log, without which no partition can be served. To
+/// be done before the shared WAL is replayed, which cannot append to a log with a corrupt tail.
+///
+/// # Errors
+/// The correction could not be written.
+pub fn correct_metadata(
+    data_dir: &DataDir,
+    journaled: &BTreeMap<PartitionKey, PartitionDurable>,
+) -> Result<(), LogError> {
+    let mark = journaled.get(&METADATA_KEY).map_or(0, |it| it.mark);
+    bit_flip::correct(data_dir.storage(), &data_dir.partition_path(METADATA_KEY), mark).map(drop)
 }
 
 /// Opens the metadata log. Blocks, as `journal` does until a record is durable.

@@ -6,6 +6,7 @@
 //! happens once per decided batch, however many records the batch has.
 
 mod brokers;
+mod salvage;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -13,6 +14,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use synod_log::key::PartitionKey;
 
+pub use self::salvage::Salvage;
 pub use super::broker_image::BrokerImage;
 use super::roster::Roster;
 use super::{

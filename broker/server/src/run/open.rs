@@ -19,7 +19,7 @@ use crate::peers::Peers;
 use crate::random::random_id;
 use synod_node::config::Config;
 use synod_node::control::{self, METADATA_KEY, MetadataConfig, OpenedMetadata, known_starts};
-use synod_node::partition::{Copies, Past};
+use synod_node::partition::{Copies, OpenError, Past};
 use synod_node::shard::{CompactionTurn, CopyBudgets, purge_deleted};
 
 /// Opens the directory and everything in it that is not one partition's.
@@ -44,6 +44,9 @@ pub(super) fn open_storage(
     let mut opened = data_dir
         .open_journal(JournalConfig { on_sync: Some(counted), ..JournalConfig::default() })
         .map_err(|source| ServeError::Journal { path: config.data_dir.clone(), source })?;
+    control::correct_metadata(&data_dir, &opened.partitions).map_err(|error| {
+        ServeError::MetadataLog { path: config.data_dir.clone(), reason: error.to_string() }
+    })?;
     let journal = |records| opened.journal.submit_and_wait(records);
     let report = carrier::replay(
         &data_dir,
@@ -118,14 +121,24 @@ pub(super) fn open_metadata(
     let past = Past { journaled, corrupt: Vec::new(), copies };
     let mut journal = |record| storage.journal.submit_and_wait(vec![record]);
     let opened = control::open_metadata(&storage.data_dir, metadata, &past, &mut journal);
-    let opened = opened.map_err(|error| fail(error.to_string()))?;
+    let corrupt = |what: String| {
+        let path = config.data_dir.display();
+        fail(format!(
+            "{what}, and there is no other replica; restore a backup, or see what can be saved \
+             with: synod log repair {path} --dry-run"
+        ))
+    };
+    let mut opened = opened.map_err(|error| match error {
+        OpenError::Lost { .. } => corrupt(error.to_string()),
+        error => fail(error.to_string()),
+    })?;
+    if is_alone {
+        opened.log.verify(&(opened.log.start()..opened.log.end()));
+        if let Some(first) = opened.log.corrupt().iter().map(|offsets| offsets.start).min() {
+            return Err(corrupt(format!("it is corrupt at offset {first}")));
+        }
+    }
     peers.keep(storage.journal.clone());
     peers.learn(known_starts(&opened.log).map_err(|error| fail(error.to_string()))?);
-    match opened.log.faulty() {
-        Some(faulty) if is_alone => Err(fail(format!(
-            "its records {}..{} are corrupt and there is no other replica",
-            faulty.start, faulty.end
-        ))),
-        _ => Ok(opened),
-    }
+    Ok(opened)
 }

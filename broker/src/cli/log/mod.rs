@@ -3,6 +3,7 @@
 mod check;
 mod dump;
 mod names;
+mod repair;
 mod show;
 
 use super::output;
@@ -24,6 +25,8 @@ pub(super) enum LogCommand {
     /// Check every byte of a data directory's logs, or of one partition's; changes nothing
     #[command(after_help = CHECK_EXAMPLES)]
     Check(CheckArgs),
+    /// Give up corrupt records that no other broker has, so that the rest can be used again
+    Repair(repair::RepairArgs),
 }
 
 const CHECK_EXAMPLES: &str = "\
@@ -78,6 +81,7 @@ impl LogCommand {
             LogCommand::Dump(args) => args.run(),
             LogCommand::List(args) => args.run(),
             LogCommand::Check(args) => args.run(),
+            LogCommand::Repair(args) => args.run(),
         }
     }
 }
