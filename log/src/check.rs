@@ -11,6 +11,7 @@ use crate::epochs::EpochHistory;
 use crate::epochs_file::EpochsFile;
 use crate::file_names::{INDEX_SUFFIX, LOG_SUFFIX, file_name, parse_file_name};
 use crate::index::Index;
+use crate::jobs::DELETED_EXTENSION;
 use crate::log_error::{Damage, LogError, LogResult};
 use crate::producers::ProducerStates;
 use crate::snapshots::SNAPSHOT_SUFFIX;
@@ -241,7 +242,9 @@ pub fn check_dir(
     if let (Some(first), Some(last)) = (report.segments.first(), report.segments.last()) {
         let (first, path, end) = (first.base_offset, first.path.clone(), last.end_offset);
         report.end = end;
-        if first > report.start && report.start > 0 {
+        // Segments are renamed for deletion before the start is stored, if the disk is full.
+        let is_trimming = entries.iter().any(|entry| entry.name.ends_with(DELETED_EXTENSION));
+        if first > report.start && !is_trimming && (report.start > 0 || mark.is_some()) {
             report.note(&path, 0, format!("segments from {} on are missing", report.start), true);
         }
         report.start = report.start.max(first);

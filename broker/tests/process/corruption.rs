@@ -54,6 +54,40 @@ fn read(broker: &Broker, topic: &str, from: &str) -> String {
 }
 
 #[test]
+fn check_fails_for_each_missing_or_cut_file() {
+    let broker = stopped_broker();
+    let (dir, away) = (broker.data_dir(), broker.data_dir().with_extension("away"));
+    let orders = directory_of(dir, "orders-0");
+    let fails = |what: &Path, words: &str| {
+        let (code, text) = log("check", dir, &[]);
+        assert!(code == Some(1) && text.contains(words), "{what:?}: {text}");
+    };
+    for (path, words) in [
+        (orders.clone(), "the directory is missing, acknowledged up to 3"),
+        (orders.join(SEGMENT), "acknowledged up to 3"),
+        (dir.join(METADATA), "the directory is missing"),
+        (dir.join("partitions"), "has lost its partitions"),
+        (dir.join("journal"), "has lost its journal"),
+        (dir.join("meta"), "has lost its meta"),
+    ] {
+        fs::rename(&path, &away).expect("moved away");
+        fails(&path, words);
+        fs::rename(&away, &path).expect("moved back");
+    }
+    for (path, size, words) in [
+        (dir.join("journal"), 1100, "the file was cut"),
+        (dir.join("journal"), 0, "not a journal"),
+        (dir.join(METADATA).join(SEGMENT), 0, "acknowledged up to"),
+    ] {
+        let whole = fs::read(&path).expect("read");
+        fs::write(&path, &whole[..size]).expect("cut");
+        fails(&path, words);
+        fs::write(&path, whole).expect("restored");
+    }
+    assert_eq!(log("check", dir, &[]).0, Some(0));
+}
+
+#[test]
 fn a_flipped_bit_in_the_only_metadata_log_is_corrected_at_startup() {
     let mut broker = stopped_broker();
     corrupt(&broker.data_dir().join(METADATA), "orders", 0x10);

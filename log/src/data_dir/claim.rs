@@ -12,8 +12,8 @@ use super::enrolment::Enrolment;
 use super::meta::{Meta, MetaError};
 use super::starts::Starts;
 use super::{
-    ClusterClaim, DataDir, DataDirError, ENROLMENT, META, STARTS, check_owner, check_unformatted,
-    create_dirs, format, io_error, read_meta, sync_parents, take_lock,
+    ClusterClaim, DataDir, DataDirError, ENROLMENT, JOURNAL, META, PARTITIONS, STARTS, check_owner,
+    check_unformatted, create_dirs, format, io_error, read_meta, sync_parents, take_lock,
 };
 use crate::identity::{ClusterId, DirectoryId, Identity, Membership};
 use crate::storage::{Lock, Storage, read_file, replace_file};
@@ -45,6 +45,25 @@ impl DataDir {
             found.map_err(|_| io::Error::other(format!("{} is damaged", path.display())))?;
         let enrolment = Enrolment { roster: Some(roster.to_owned()), ..found };
         replace_file(&*self.storage, &path, enrolment.encode().as_bytes())
+    }
+
+    /// Checks from outside that a directory has all of its own files, and tells whose it is. Takes
+    /// no lock and changes nothing.
+    ///
+    /// # Errors
+    /// The first file that is missing or corrupt. The journal's content is not read.
+    pub fn inspect(storage: &dyn Storage, path: &Path) -> Result<Identity, DataDirError> {
+        let incomplete = |missing| DataDirError::Incomplete { path: path.to_owned(), missing };
+        for name in [META, JOURNAL, PARTITIONS] {
+            if !storage.exists(&path.join(name)).map_err(|source| io_error(path, source))? {
+                return Err(incomplete(name));
+            }
+        }
+        let meta = read_meta(storage, path)?;
+        match read_enrolment(storage, path)? {
+            None if meta.has_enrolment() => Err(incomplete(ENROLMENT)),
+            _ => Ok(meta.identity),
+        }
     }
 
     /// Takes the directory for one start of a node: created with its parents when missing, locked,

@@ -2,13 +2,15 @@
 
 use super::names;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use synod_log::check::{DirReport, Problem, check_dir};
 use synod_log::journal::JournalStore;
-use synod_log::{OsStorage, PartitionKey, Storage};
+use synod_log::{DataDir, OsStorage, PartitionDurable, PartitionKey, Storage};
+use synod_node::metadata::TopicId;
 
 /// Name of the directory, in a data directory, that holds one directory per partition.
 const PARTITIONS: &str = "partitions";
@@ -16,13 +18,18 @@ const PARTITIONS: &str = "partitions";
 /// Name of the file, in a data directory, that tells how far each partition was acknowledged.
 const JOURNAL: &str = "journal";
 
-/// Suffixes of partitions that are being deleted, and of what was damaged and set aside.
-const NOT_LIVE: [&str; 2] = [".deleted", ".corrupt"];
+/// Either of these files makes a directory a broker's data directory.
+const IDENTITY_FILES: [&str; 2] = ["meta", "enrolment"];
+
+/// Suffixes of partitions that are being deleted or rebuilt, or were corrupt and set aside.
+const NOT_LIVE: [&str; 3] = [".deleted", ".rebuilt", ".corrupt"];
 
 /// What was found in all partitions that were asked for.
 #[derive(Debug, Default)]
 pub(super) struct Checked {
     partitions: Vec<(PathBuf, Result<DirReport, String>)>,
+    /// What is wrong with the data directory's own files.
+    problems: Vec<String>,
 }
 
 /// Why nothing could be checked.
@@ -48,10 +55,23 @@ pub(super) enum CheckError {
 pub(super) fn check(directory: &Path) -> Result<Checked, CheckError> {
     let storage: Arc<dyn Storage> = Arc::new(OsStorage);
     let mut checked = Checked::default();
-    let partitions = partition_directories(directory)?;
+    let is_whole = is_data_directory(directory) || directory.join(PARTITIONS).exists();
+    let absolute = std::path::absolute(directory).unwrap_or_else(|_| directory.to_owned());
+    let root = if is_whole { directory } else { absolute.ancestors().nth(2).unwrap_or(directory) };
     // Read before the logs: of a running broker's, these then hold at least what the marks say.
-    let journal = partitions.first().and_then(|partition| partition.parent()?.parent());
-    let journal = journal.and_then(|path| JournalStore::read(&*storage, &path.join(JOURNAL)).ok());
+    let journal = JournalStore::read(&*storage, &root.join(JOURNAL));
+    let partitions = partition_directories(directory)?;
+    let mut node = None;
+    if is_data_directory(root) {
+        match DataDir::inspect(&*storage, root) {
+            Ok(identity) => node = Some(identity.node_id),
+            Err(error) => checked.problems.push(error.to_string()),
+        }
+        if let Some(error) = journal.as_ref().err().filter(|_| root.join(JOURNAL).exists()) {
+            checked.problems.push(format!("{}: {error}", root.join(JOURNAL).display()));
+        }
+    }
+    let journal = journal.ok();
     let mark = |partition: &Path| {
         let key: PartitionKey = partition.file_name()?.to_str()?.parse().ok()?;
         Some(journal.as_ref()?.get(&key)?.mark)
@@ -61,7 +81,35 @@ pub(super) fn check(directory: &Path) -> Result<Checked, CheckError> {
         let report = report.map_err(|error| error.to_string());
         checked.partitions.push((partition, report));
     }
+    if let Some(journal) = journal.filter(|_| is_whole) {
+        checked.partitions.extend(missing(&root.join(PARTITIONS), &journal, node));
+    }
     Ok(checked)
+}
+
+fn is_data_directory(path: &Path) -> bool {
+    IDENTITY_FILES.iter().any(|name| path.join(name).exists())
+}
+
+/// Partitions with acknowledged records and no directory. The journal forgets a partition only
+/// after its directory is removed, so those that the metadata deleted or reassigned do not count.
+fn missing(
+    partitions: &Path,
+    journal: &BTreeMap<PartitionKey, PartitionDurable>,
+    node: Option<u32>,
+) -> Vec<(PathBuf, Result<DirReport, String>)> {
+    let metadata = names::learn(partitions);
+    let was_removed = |key: PartitionKey| {
+        let entry = metadata.partition(TopicId::of(key), key.partition).zip(node);
+        metadata.has_deleted(TopicId::of(key))
+            || entry.is_some_and(|(it, node)| it.hosts().all(|host| host.number() != node))
+    };
+    let missing = journal.iter().filter_map(|(key, PartitionDurable { mark, .. })| {
+        let path = partitions.join(key.to_string());
+        let error = format!("the directory is missing, acknowledged up to {mark}");
+        (*mark > 0 && !path.is_dir() && !was_removed(*key)).then_some((path, Err(error)))
+    });
+    missing.collect()
 }
 
 /// The directories of a data directory's partitions, or the one that was given; their names are
@@ -87,8 +135,11 @@ pub(super) fn partition_directories(directory: &Path) -> Result<Vec<PathBuf>, Ch
         names::learn(&partitions);
         return Ok(list(&partitions)?.into_iter().filter(is_live).collect());
     }
+    if is_data_directory(directory) {
+        return Ok(Vec::new());
+    }
     if entries.iter().any(|path| path.extension().is_some_and(|extension| extension == "log")) {
-        directory.parent().into_iter().for_each(names::learn);
+        directory.parent().map(names::learn);
         return Ok(vec![directory.to_owned()]);
     }
     Err(CheckError::NoLog(directory.to_owned()))
@@ -100,6 +151,11 @@ impl Checked {
         let is_damaged =
             |report: &Result<DirReport, String>| !report.as_ref().is_ok_and(DirReport::is_sound);
         self.partitions.iter().filter(|(_, report)| is_damaged(report)).count()
+    }
+
+    /// What is wrong with the data directory's own files.
+    pub(super) fn problems(&self) -> &[String] {
+        &self.problems
     }
 
     /// How many partitions were looked at.
@@ -135,7 +191,7 @@ impl Checked {
                 let _ = writeln!(text, "  {file}:{position}: {kind}: {}", problem.what);
             }
         }
-        text
+        self.problems.iter().fold(text, |text, problem| text + problem + "\n")
     }
 
     /// The same as one JSON object.
@@ -151,7 +207,8 @@ impl Checked {
                 Ok(report) => json_report(path, report),
             })
             .collect();
-        json!({ "damaged_count": self.damaged_count(), "partitions": partitions })
+        let count = self.damaged_count();
+        json!({ "damaged_count": count, "partitions": partitions, "problems": self.problems })
     }
 }
 

@@ -33,9 +33,10 @@ const CHECK_EXAMPLES: &str = "\
 Example:
   synod log check ./synod-data
 
-Exit code 1 when a record is lost, wrong or unreadable. The journal beside the logs tells how far
-they were acknowledged. What is wrong at the very end of a log, behind all that it tells of, is told
-but does not count: it may never have been acknowledged, or be a running broker's append.";
+Exit code 1 when a record is lost, wrong or unreadable, or the journal or a partition's directory is
+missing or corrupt. The journal beside the logs tells how far they were acknowledged. What is wrong
+at the very end of a log, behind all that it tells of, is told but does not count: it may never have
+been acknowledged, or be a running broker's append.";
 
 const DUMP_EXAMPLES: &str = "\
 Examples:
@@ -144,7 +145,9 @@ impl CheckArgs {
         let text = if self.json { format!("{:#}\n", checked.to_json()) } else { checked.to_text() };
         let printed = output::print(text.as_bytes());
         match checked.damaged_count() {
-            0 => printed,
+            0 => {
+                checked.problems().first().map_or(printed, |it| output::fail(format_args!("{it}")))
+            }
             damaged => {
                 let count = checked.partition_count();
                 output::fail(format_args!("{damaged} of {count} partitions are damaged"))

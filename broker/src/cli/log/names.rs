@@ -7,12 +7,14 @@ use synod_log::key::PartitionKey;
 use synod_wire::batch::Batch;
 
 use synod_node::control::METADATA_KEY;
-use synod_node::metadata::{MetadataRecord, named, note_name};
+use synod_node::metadata::image::Salvage;
+use synod_node::metadata::{MetadataImage, MetadataRecord, named, note_name};
 use synod_node::state_log::batches;
 
 /// Learns the names of the partitions whose directories stand in `partitions`. What cannot be read
-/// is left out: those partitions are shown by their ids.
-pub(super) fn learn(partitions: &Path) {
+/// is left out: those partitions are shown by their ids. Returns the metadata that could be read.
+pub(super) fn learn(partitions: &Path) -> MetadataImage {
+    let mut salvage = Salvage::new("");
     let entries = std::fs::read_dir(partitions.join(METADATA_KEY.to_string()));
     let paths = entries.into_iter().flatten().flatten().map(|entry| entry.path());
     let is_segment = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "log");
@@ -25,9 +27,13 @@ pub(super) fn learn(partitions: &Path) {
             let values = intact.into_iter().flat_map(|(_, records)| records);
             let values = values.filter_map(|record| record.value);
             let records = values.filter_map(|value| MetadataRecord::decode(&value).ok());
-            records.for_each(|record| note_name(&record));
+            for record in records {
+                note_name(&record);
+                salvage.apply(0, &record);
+            }
         }
     }
+    salvage.image().clone()
 }
 
 /// What people call the partition in a directory, once [`learn`] has read the names.
