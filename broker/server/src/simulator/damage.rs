@@ -7,19 +7,41 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use synod_log::MemoryStorage;
+use synod_log::batch::{BatchHeader, HEADER_SIZE};
 use synod_log::carrier::inspect;
 use synod_log::check::{Found, SegmentDump};
 use synod_log::key::PartitionKey;
 use synod_log::storage::Storage;
 
+use super::agenda::Micros;
+use super::compaction::is_compacted;
+use super::controller::Assignment;
 use super::fault::Damage;
 use super::invariants::s03_vows::ballot;
-use super::process::node;
+use super::process::{machine_of, node};
 use super::world::World;
 use synod_node::control::METADATA_KEY;
 
 /// What a device damages at once.
 const SECTOR_SIZE: u64 = 512;
+
+/// What a fault corrupts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Target {
+    Metadata,
+    AllReplicas,
+    OneReplica,
+}
+
+impl Target {
+    pub(crate) fn of(place: u64) -> Target {
+        match place >> 62 {
+            0 => Target::Metadata,
+            1 => Target::AllReplicas,
+            _ => Target::OneReplica,
+        }
+    }
+}
 
 /// A batch on some disk, by its file and place.
 #[derive(Clone, Debug)]
@@ -28,6 +50,7 @@ struct Stored {
     position: u64,
     size: u64,
     base: u64,
+    header: BatchHeader,
 }
 
 /// A carrier's file as it was before it was damaged, and its disk.
@@ -69,6 +92,96 @@ impl World {
         if done.is_ok() {
             self.trace.say(self.now, format_args!("{id} damaged {key}: {stored:?} at {at}"));
             self.invariants.corruption.note(id, key, stored.base, mark, accepted);
+        }
+    }
+
+    /// Corrupts another batch on every replica of one of the broker's partitions, so that only
+    /// repair by range brings it back. Their machines lose power. False if none is suitable.
+    pub(crate) fn damage_all_replicas(
+        &mut self,
+        broker: usize,
+        damage: Damage,
+        place: u64,
+        down: Micros,
+    ) -> bool {
+        // Copies of compacted batches may not fit, and adding replicas hold nothing yet.
+        let is_suitable = |key: &PartitionKey| {
+            let is_settled = |it: &Assignment| it.least >= 3 && it.hosts.len() == it.least;
+            !is_compacted(*key)
+                && self.invariants.corruption.count(*key) == 0
+                && self.controller.get(*key).is_some_and(is_settled)
+        };
+        let hosted = self.controller.hosted(self.machines[broker].id);
+        let suitable: Vec<_> = hosted.into_iter().filter(is_suitable).collect();
+        let Some(&key) = suitable.get(place as usize % suitable.len().max(1)) else { return false };
+        let voters = self.controller.get(key).map(|it| it.voters.clone()).unwrap_or_default();
+        let mut replicas = Vec::new();
+        for voter in voters {
+            let broker = machine_of(voter.0);
+            self.end(broker, true, Some(down));
+            let machine = &self.machines[broker];
+            let is_own_disk = machine.id == voter && machine.put_aside.is_none();
+            let journaled = machine.journaled(key).filter(|_| is_own_disk);
+            let Some((mark, accepted)) = journaled else { return false };
+            replicas.push((broker, mark, accepted, stored(&machine.storage, key, mark)));
+        }
+        // Only the batches at the very end, which no log begins with, and which all of them hold.
+        let is_shared = |it: &&Stored| {
+            let mut all = replicas.iter().map(|(.., stored)| stored.iter().skip(1));
+            all.all(|mut stored| stored.any(|other| other.header == it.header))
+        };
+        let shared = replicas[0].3.iter().rev().filter(is_shared).take(2 * replicas.len());
+        let mut bases: Vec<u64> = shared.map(|it| it.base).collect();
+        if bases.len() < replicas.len() {
+            return false;
+        }
+        for (index, (broker, mark, accepted, stored)) in replicas.into_iter().enumerate() {
+            let base = bases.swap_remove(self.random.index(bases.len()));
+            let Some(stored) = stored.into_iter().find(|it| it.base == base) else { continue };
+            // One of them may lose more than a repair in place can bring back: the others' batches
+            // behind a corrupt header are still there. An unreadable sector hides its neighbours.
+            let (damage, skipped) = match (index, damage) {
+                (0, Damage::BitFlip | Damage::Zeros | Damage::Stale) => (damage, 0),
+                _ => (Damage::BitFlip, HEADER_SIZE as u64),
+            };
+            let range = stored.position + skipped..stored.position + stored.size;
+            let at = range.start + self.random.below(range.end - range.start);
+            let disk = &self.machines[broker].storage;
+            if strike(disk, &stored.path, at, range, damage, place).is_ok() {
+                let id = node(broker);
+                self.trace
+                    .say(self.now, format_args!("{id} damaged {key} too: {stored:?} at {at}"));
+                self.invariants.corruption.note(id, key, base, mark, accepted);
+            }
+        }
+        self.invariants.corruption.struck.push(Target::AllReplicas);
+        true
+    }
+
+    /// Corrupts the metadata log of a broker that is down, once in a run. Any broker survives a
+    /// flipped bit; anything else needs a majority of intact voters that stay voters.
+    pub(crate) fn damage_metadata(&mut self, broker: usize, damage: Damage, place: u64) {
+        let (machine, id) = (&self.machines[broker], node(broker));
+        let is_first = self.invariants.corruption.count(METADATA_KEY) == 0;
+        if machine.is_up() || machine.put_aside.is_some() || !is_first {
+            return;
+        }
+        let Some((mark, accepted)) = machine.journaled(METADATA_KEY) else { return };
+        let Some(stored) = pick_stored(&machine.storage, METADATA_KEY, mark, place >> 8) else {
+            return;
+        };
+        let has_peers = !self.options.moves && self.machines.len() >= 3;
+        let damage = if has_peers { damage } else { Damage::BitFlip };
+        let within = (place >> 24) % stored.size;
+        // The leader epoch of the last batch is corrected only by `synod log repair`.
+        if !has_peers && (12..16).contains(&within) && stored.header.end_offset() >= mark {
+            return;
+        }
+        let (at, all) = (stored.position + within, stored.position..stored.position + stored.size);
+        if strike(&machine.storage, &stored.path, at, all, damage, place).is_ok() {
+            self.trace.say(self.now, format_args!("{id} damaged its metadata: {stored:?} at {at}"));
+            self.invariants.corruption.note(id, METADATA_KEY, stored.base, mark, accepted);
+            self.invariants.corruption.struck.push(Target::Metadata);
         }
     }
 
@@ -132,7 +245,8 @@ impl World {
         let corruption = &self.invariants.corruption;
         let voters = self.controller.get(key).map(|assignment| assignment.least);
         let most = (voters.unwrap_or(self.options.replica_count) - 1) / 2;
-        corruption.is_damaged(node(broker), key) || corruption.count(key) < most
+        let others = corruption.count(key) - usize::from(corruption.is_damaged(node(broker), key));
+        others < most
     }
 
     /// A broker that does not start without its carrier gets it back as it was.
@@ -183,9 +297,16 @@ fn pick_stored(
     mark: u64,
     place: u64,
 ) -> Option<Stored> {
+    let mut all = stored(storage, key, mark);
+    let count = all.len();
+    (count > 0).then(|| all.swap_remove(place as usize % count))
+}
+
+/// The batches below `mark` on a disk, in order.
+fn stored(storage: &Arc<MemoryStorage>, key: PartitionKey, mark: u64) -> Vec<Stored> {
     let dir = Path::new("/data/partitions").join(key.to_string());
     let mut all = Vec::new();
-    for entry in storage.list(&dir).ok()? {
+    for entry in storage.list(&dir).unwrap_or_default() {
         let path = dir.join(&entry.name);
         let Ok(mut dump) = SegmentDump::open(&**storage, &path) else { continue };
         while let Ok(Some(Found::Batch { position, header, damage: None })) = dump.step() {
@@ -193,11 +314,10 @@ fn pick_stored(
                 break;
             }
             let (size, base) = (header.size() as u64, header.base_offset());
-            all.push(Stored { path: path.clone(), position, size, base });
+            all.push(Stored { path: path.clone(), position, size, base, header });
         }
     }
-    let count = all.len();
-    (count > 0).then(|| all.swap_remove(place as usize % count))
+    all
 }
 
 impl super::machine::Machine {

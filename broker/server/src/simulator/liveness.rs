@@ -92,7 +92,8 @@ impl World {
         let since = self.now - self.healed_at.unwrap_or(self.now);
         let acked = self.clients.probes.values().all(Option::is_some);
         if !acked {
-            let damaged = self.partition_keys().any(|key| self.is_damaged(key));
+            let damaged =
+                self.partition_keys().chain([METADATA_KEY]).any(|key| self.is_damaged(key));
             let enough = match self.options.replica_count as u32 {
                 // One of two goes on alone; the other may have to be copied anew.
                 2 if self.options.moves => 1,
@@ -132,7 +133,8 @@ impl World {
     /// How long it takes until the scrub has seen every segment of what is damaged, one after
     /// the other: a replica knows no earlier that it has to be repaired.
     fn scrub_time(&self) -> Micros {
-        let damaged = self.partition_keys().filter(|key| self.is_damaged(*key));
+        let damaged =
+            self.partition_keys().chain([METADATA_KEY]).filter(|key| self.is_damaged(*key));
         let replicas = damaged.flat_map(|key| {
             let processes = self.machines.iter().filter_map(|machine| machine.process.as_ref());
             processes.filter_map(move |process| Some((process, process.replica(key)?)))
@@ -303,10 +305,12 @@ impl World {
         let is_fair = self.options.weather.loss_percent <= 1;
         for (key, round) in self.undisturbed_rounds() {
             let healed = self.rounds_at_heal.get(&key).copied().unwrap_or(FIRST_ROUND);
-            demand(NAME_ROUNDS, round - healed <= MOST_ROUNDS, || {
+            // Each corrupt replica is a fault, which may be found only after the heal.
+            let corrupt_count = self.invariants.corruption.count(key) as u32;
+            demand(NAME_ROUNDS, round - healed <= MOST_ROUNDS * corrupt_count.max(1), || {
                 format!("{key} was in round {healed} when all healed, and is in {round}")
             })?;
-            let most = FIRST_ROUND + MOST_ROUNDS * (1 + self.fault_count);
+            let most = FIRST_ROUND + MOST_ROUNDS * (corrupt_count.max(1) + self.fault_count);
             demand(NAME_ROUNDS, !is_fair || round <= most, || {
                 format!("{key} is in round {round} after {} faults", self.fault_count)
             })?;

@@ -169,6 +169,7 @@ impl Machine {
         let device = data_dir.storage().clone();
         let mut journal = Journal::open(device, &path, data_dir.identity())?;
         let mut known = journal.partitions();
+        synod_node::control::correct_metadata(&data_dir, &known)?;
         let config = |key| setting.log_config(key);
         let write = |records: Vec<_>| journal.write_all_now(&records);
         carrier::replay(&data_dir, &mut known, config, 1, write)?;

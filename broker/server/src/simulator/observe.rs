@@ -125,7 +125,8 @@ impl World {
         let failed = failed || !machine.storage.is_powered();
         for partition in process.shard.replicas() {
             let key = partition.key();
-            let end = partition.log().end();
+            // A repair may bring a faulty tail back.
+            let end = partition.log().faulty().map_or(partition.log().end(), |faulty| faulty.end);
             let (id, corruption) = (node(broker), &mut self.invariants.corruption);
             corruption.note_end(id, key, end, failed);
             if !failed {

@@ -7,6 +7,7 @@ use std::sync::Once;
 
 use super::agenda::{Micros, SECOND};
 use super::bug::{Bug, Plant};
+use super::damage::Target;
 use super::fault::{Planned, plan};
 use super::options::{Options, Scale};
 use super::violation::Violation;
@@ -51,6 +52,8 @@ pub(crate) struct Outcome {
     pub(crate) acked_count: usize,
     /// Replicas moved, and voters where there are brokers for that.
     pub(crate) has_moved: bool,
+    /// The rarer kinds of corruption that took place.
+    pub(crate) struck: Vec<Target>,
     /// Simulated time at the end.
     pub(crate) ended_at: Micros,
     pub(crate) violation: Option<Violation>,
@@ -115,6 +118,7 @@ impl Run {
             outcome.trace_hash = world.trace_hash();
             outcome.acked_count = world.history.acked_count();
             outcome.has_moved = world.controller.has_moved(world.machines.len());
+            outcome.struck.append(&mut world.invariants.corruption.struck);
             result
         }));
         CATCHING.set(false);

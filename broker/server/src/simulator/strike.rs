@@ -7,6 +7,7 @@ use synod_log::memory::Fault as DeviceFault;
 
 use super::agenda::{MS, Micros, SECOND};
 use super::controller::Controller;
+use super::damage::Target;
 use super::fault::{Fault, StorageFault, around};
 use super::machine::Machine;
 use super::process::machine_of;
@@ -85,7 +86,14 @@ impl World {
             }
             Fault::Damage { broker, damage, place, down } => {
                 self.end(broker, true, Some(down));
-                self.damage(broker, damage, place);
+                match Target::of(place) {
+                    Target::Metadata if !self.options.scripted => {
+                        self.damage_metadata(broker, damage, place);
+                    }
+                    Target::AllReplicas
+                        if self.damage_all_replicas(broker, damage, place, down) => {}
+                    _ => self.damage(broker, damage, place),
+                }
             }
             Fault::EmptyDisk { broker, lasts } => self.empty_disk(broker, lasts),
             Fault::OlderCopy { broker, lasts } => self.copy_disk(broker, lasts),

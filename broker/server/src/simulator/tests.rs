@@ -4,7 +4,8 @@ use clap::Parser as _;
 
 use super::bug::Bug;
 use super::cli::{Arguments, find, run_of};
-use super::fault::FaultKind;
+use super::damage::Target;
+use super::fault::{Fault, FaultKind};
 use super::options::{Options, Scale};
 use super::run::{Outcome, Run};
 use super::schedule::{Schedule, Shape, calm_hour};
@@ -128,6 +129,28 @@ fn compaction_keeps_the_last_values_whatever_fails() {
         moves: true,
         ..Run::new(seed, Scale::Small)
     }));
+}
+
+#[test]
+fn corruption_of_every_replica_or_of_the_metadata_log_is_repaired() {
+    // A single broker corrects its metadata log itself; others have it repaired.
+    for (target, brokers) in
+        [(Target::AllReplicas, 3), (Target::Metadata, 1), (Target::Metadata, 3)]
+    {
+        let runs = (0..).map(|seed| Run {
+            governed: true,
+            carries: seed % 2 == 0,
+            ..Run::new(seed, Scale::Small)
+        });
+        let is_aimed =
+            |fault| matches!(fault, Fault::Damage { place, .. } if Target::of(place) == target);
+        let aimed = runs.filter(|run| {
+            run.options().broker_count == brokers
+                && run.faults().into_iter().any(|it| is_aimed(it.fault))
+        });
+        let struck = aimed.take(20).filter(|run| holds(run).struck.contains(&target));
+        assert_eq!(struck.take(2).count(), 2, "{target:?} on {brokers} brokers");
+    }
 }
 
 #[test]

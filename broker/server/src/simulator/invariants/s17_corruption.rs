@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use synod_log::key::PartitionKey;
 use synod_paxos::{Ballot, Durable, NodeId};
 
+use crate::simulator::damage::Target;
 use crate::simulator::violation::{Checked, demand};
 
 pub(crate) const NAME: &str = "S17 faulty never denies";
@@ -32,6 +33,8 @@ pub(crate) struct Corruption {
     refused: BTreeSet<NodeId>,
     /// Replicas that stopped for want of space, perhaps between two steps of a cut.
     unfinished: BTreeSet<(NodeId, PartitionKey)>,
+    /// The rarer faults that found something to corrupt.
+    pub(crate) struck: Vec<Target>,
 }
 
 impl Corruption {
