@@ -4,7 +4,8 @@ use std::fs;
 use std::path::PathBuf;
 
 use super::gateway::{Gateway, number};
-use super::{start, until};
+use super::{start, transcript, until};
+use crate::security::site::Site;
 use crate::support::broker::Broker;
 
 const TRANSACTIONS: usize = 100;
@@ -54,4 +55,28 @@ fn keys_outlast_a_kill_and_a_damaged_checkpoint_and_reading_all_holds_up_nobody(
     broker.restart();
     assert_whole(&Gateway::ready(broker.kv()));
     assert!(broker.stderr().contains("its whole log is folded again"), "{}", broker.stderr());
+}
+
+#[test]
+fn a_range_above_64_mib_is_streamed_and_other_large_responses_are_logged() {
+    let (broker, gateway) = start(&[]);
+    let script = r#"
+        unset ETCDCTL_COMMAND_TIMEOUT; etcdctl() { command etcdctl --command-timeout 90s "$@"; }
+        head -c 1000000 /dev/zero | tr '\0' v >value
+        for key in $(seq 10 79); do etcdctl put k/$key <value; done
+        etcdctl get --prefix k/ --limit 69 --print-value-only | uniq -c | cut -c1-11   # 69 vvv
+        fails etcdctl get --prefix k/ --order DESCEND   # ask for fewer keys at a time"#;
+    transcript(&Site::new(), &broker, script);
+    assert!(broker.stderr().contains("ask for fewer keys at a time"), "{}", broker.stderr());
+
+    let mut unread = gateway.send("kv/range", "{key:'k/',range_end:'k0'}");
+    assert_eq!(unread.status(), 200);
+    gateway.call("kv/deleterange", "{key:'k/70',range_end:'k0'}");
+    let read = unread.next();
+    let keys = read["kvs"].as_array().expect("keys");
+    assert_eq!((number(&read["count"]), keys.len(), read["more"].is_null()), (70, 70, true));
+    let value = "v".repeat(1_000_000);
+    assert!(
+        keys.iter().zip(10..).all(|(it, n)| it["key"] == format!("k/{n}") && it["value"] == value)
+    );
 }

@@ -8,6 +8,9 @@ use crate::protobuf::Message;
 /// Before each message of gRPC: whether it is compressed, and its size.
 const PREFIX_SIZE: usize = 5;
 
+/// Largest message that gRPC's libraries accept, and so the largest response of etcd.
+pub const MESSAGE_SIZE: usize = i32::MAX as usize;
+
 /// A message as gRPC sends it.
 pub fn grpc(message: &impl Message) -> Vec<u8> {
     let mut out = Vec::with_capacity(64);
@@ -16,6 +19,11 @@ pub fn grpc(message: &impl Message) -> Vec<u8> {
     let size = u32::try_from(out.len() - PREFIX_SIZE).unwrap_or(u32::MAX);
     out[1..PREFIX_SIZE].copy_from_slice(&size.to_be_bytes());
     out
+}
+
+/// The prefix of a gRPC message of `size` bytes, for one that is sent in pieces.
+pub fn grpc_prefix(size: u32) -> Vec<u8> {
+    [&[0][..], &size.to_be_bytes()].concat()
 }
 
 /// What has arrived of a stream and is no whole message yet.

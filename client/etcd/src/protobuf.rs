@@ -219,6 +219,11 @@ impl<T: Field> Field for Vec<T> {
     }
 }
 
+/// Bytes of a field with a number below 16 that holds `size` bytes.
+pub fn delimited_size(size: usize) -> usize {
+    2 + size.max(1).ilog2() as usize / 7 + size
+}
+
 fn put_delimited(number: u64, bytes: &[u8], out: &mut Vec<u8>) {
     put_varint(number << 3 | DELIMITED, out);
     put_varint(bytes.len() as u64, out);

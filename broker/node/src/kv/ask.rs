@@ -14,6 +14,7 @@ use synod_etcd::messages::{
 use super::changes::{Changes, ChangesRequest, event_size};
 use super::effort::told_size;
 use super::leases::LISTED_SIZE;
+use super::pages::{Outline, OutlineRequest, Page, PageRequest};
 use super::record::Record;
 use crate::reply::Reply;
 use crate::state_log::{NotDone, Request, Unserved};
@@ -33,6 +34,8 @@ synod_etcd::one_of! {
         11 changes: Changes(ChangesRequest),
         12 quota: Quota(QuotaRequest),
         13 status: Status(Empty),
+        14 outline: Outline(OutlineRequest),
+        15 page: Page(PageRequest),
     }
     Answer {
         1 refused: Refused(Error),
@@ -46,6 +49,8 @@ synod_etcd::one_of! {
         9 changes: Changes(Changes),
         10 quota: Quota(QuotaResponse),
         11 status: Status(StatusResponse),
+        12 outline: Outline(Outline),
+        13 page: Page(Page),
     }
 }
 
@@ -58,7 +63,7 @@ impl Ask {
             Ask::Txn(request) => request.is_read_only(),
             Ask::Quota(request) => request.set.is_none(),
             Ask::Range(_) | Ask::TimeToLive(_) | Ask::Leases(_) => true,
-            Ask::Changes(_) | Ask::Status(_) => true,
+            Ask::Changes(_) | Ask::Status(_) | Ask::Outline(_) | Ask::Page(_) => true,
             _ => false,
         }
     }
@@ -87,6 +92,7 @@ impl Answer {
     pub fn size(&self) -> usize {
         match self {
             Answer::Range(response) => size_of_all(&response.kvs),
+            Answer::Page(page) => size_of_all(&page.kvs),
             Answer::DeleteRange(response) => size_of_all(&response.prev_kvs),
             Answer::Txn(response) => size_of_txn(response),
             Answer::Lease(response) => response.keys.iter().map(|key| key.len()).sum(),

@@ -39,6 +39,9 @@ pub const SEEK_KEYS: usize = 16;
 /// A page of changes ends with the revision that makes it this large.
 pub const PAGE_SIZE: usize = 256 << 10;
 
+/// A page of a large range ends when its unchanged or its changed keys count for this much.
+pub const RANGE_PAGE_SIZE: u64 = 1 << 20;
+
 /// How long the question for changes waits for one.
 pub const POLL_MS: u64 = 500;
 

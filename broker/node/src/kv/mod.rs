@@ -19,6 +19,7 @@ mod keys;
 mod leases;
 pub mod limits;
 pub mod lock;
+mod pages;
 mod range;
 mod record;
 mod service;
@@ -33,6 +34,7 @@ pub mod watch;
 
 pub use ask::{Answer, Ask, KvRequest, Outcome};
 pub use changes::{Changes, ChangesRequest};
+pub use pages::{Outline, OutlineRequest, Page, PageRequest};
 pub use service::{KvService, Usage};
 pub use store::Store;
 

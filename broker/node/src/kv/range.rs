@@ -15,12 +15,7 @@ pub(super) fn range(
     request: &RangeRequest,
     effort: &mut Effort,
 ) -> Result<RangeResponse, Error> {
-    let revision = match request.revision {
-        ..=0 => store.revision(),
-        revision if revision > store.revision() => return Err(Error::FUTURE_REVISION),
-        revision if revision < store.totals.compacted => return Err(Error::COMPACTED),
-        revision => revision,
-    };
+    let revision = revision_of(store, request)?;
     let limit = usize::try_from(request.limit).ok().filter(|limit| *limit > 0);
     // No answer holds as many, so that is as good as no limit.
     let limit = limit.unwrap_or(usize::MAX).min(ANSWER_SIZE / NUMBERS_SIZE);
@@ -63,7 +58,17 @@ pub(super) fn range(
     Ok(response)
 }
 
-fn is_wanted(request: &RangeRequest, version: &Version) -> bool {
+/// The revision that a request reads.
+pub(super) fn revision_of(store: &Store, request: &RangeRequest) -> Result<i64, Error> {
+    match request.revision {
+        ..=0 => Ok(store.revision()),
+        revision if revision > store.revision() => Err(Error::FUTURE_REVISION),
+        revision if revision < store.totals.compacted => Err(Error::COMPACTED),
+        revision => Ok(revision),
+    }
+}
+
+pub(super) fn is_wanted(request: &RangeRequest, version: &Version) -> bool {
     let within = |revision, min, max| revision >= min && (max == 0 || revision <= max);
     !request.count_only
         && within(version.mod_revision(), request.min_mod_revision, request.max_mod_revision)

@@ -16,7 +16,7 @@ use super::limits::{LONG_READ_KEYS, POLL_MS, TXN_READ_KEYS};
 use super::range::range;
 use super::record::{Place, Record};
 use super::txn::Draft;
-use super::{Store, leases, space};
+use super::{Store, leases, pages, space};
 use crate::config::KvConfig;
 use crate::planted::{PlantedBug, is_planted};
 use crate::reply::Reply;
@@ -269,6 +269,11 @@ impl TopicService for KvService {
             Ask::Range(it) => {
                 self.read(reply, move |store, mut effort| range(store, &it, &mut effort))
             }
+            Ask::Outline(it) => self.read(reply, move |store, mut effort| {
+                pages::outline(store, &it.range, &mut effort)
+            }),
+            Ask::Page(it) => self
+                .read(reply, move |store, mut effort| pages::page(store, &it.range, &mut effort)),
             Ask::Txn(it) if it.is_read_only() => {
                 self.read(reply, move |store, effort| Draft::new(store, effort).txn(&it));
             }

@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt, stream};
@@ -31,6 +31,9 @@ const JSON_SIZE: usize = REQUEST_SIZE / 3 * 4;
 
 /// Time between two looks whether a stream that demands a leader still has one.
 const LEADER_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Least time between two log lines about failed requests.
+const FAILURE_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(super) type HttpResponse = hyper::Response<UnsyncBoxBody<Bytes, Infallible>>;
 
@@ -115,6 +118,17 @@ impl Exchange {
         let mut response = respond(self.encoding, Empty::new().boxed_unsync());
         response.headers_mut().extend(grpc_status(error));
         response
+    }
+
+    /// Logs a failure that the operator can remedy. Many clients retry without reporting it.
+    pub(super) fn log_failure(&self, method: &str, error: &Error) {
+        let (mut last, now) = (self.port().failure_logged.lock().ok(), Instant::now());
+        let Some(last) = last.as_deref_mut() else { return };
+        if last.is_none_or(|last| now >= last + FAILURE_LOG_INTERVAL) {
+            *last = Some(now);
+            let peer = self.caller.client.peer;
+            tracing::warn!(method, %peer, %error, "KV request failed; see the KV store's limits");
+        }
     }
 
     /// Answers with all that `serve` sends. That is dropped when the client goes.
@@ -239,6 +253,14 @@ impl Responses {
     /// Sends a message that needs no authentication.
     pub(super) async fn send_public(&self, response: impl Response) -> Result<(), Error> {
         let bytes = self.exchange.encode(response, ["{\"result\":", "}\n"])?;
+        self.frames.send(Frame::data(bytes)).await.or(Err(Error::STOPPED))
+    }
+
+    /// Sends the next bytes of a message that the caller encodes.
+    pub(super) async fn send_piece(&self, bytes: Vec<u8>) -> Result<(), Error> {
+        let caller = &self.exchange.caller;
+        caller.check(READ)?;
+        let bytes = caller.client.memory.hold_bytes(bytes).ok_or(Error::ANSWER_DROPPED)?;
         self.frames.send(Frame::data(bytes)).await.or(Err(Error::STOPPED))
     }
 }

@@ -6,6 +6,7 @@
 mod access;
 mod connection;
 mod exchange;
+mod large_range;
 mod locks;
 mod members;
 mod memory;
@@ -13,8 +14,8 @@ mod probes;
 mod routes;
 mod watching;
 
-use std::sync::Arc;
-use std::time::Duration;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
 
 use synod_etcd::Error;
 use synod_node::kv::{Answer, Ask, KV_TOPIC};
@@ -44,6 +45,8 @@ pub(crate) struct Port {
     listener: Arc<Listener>,
     feed: Feed,
     memory: Memory,
+    /// When a failed request was last logged.
+    failure_logged: Mutex<Option<Instant>>,
     stop: CancellationToken,
 }
 
@@ -53,7 +56,8 @@ impl Port {
         listener: Arc<Listener>,
         stop: CancellationToken,
     ) -> Port {
-        Port { broker, listener, feed: Feed::default(), memory: Memory::default(), stop }
+        let (feed, memory, failure_logged) = Default::default();
+        Port { broker, listener, feed, memory, failure_logged, stop }
     }
 
     /// Serves until it is stopped.

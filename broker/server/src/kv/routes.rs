@@ -17,7 +17,7 @@ use super::access::{self, READ, SET_QUOTAS, WRITE};
 use super::connection::Client;
 use super::exchange::{Encoding, Exchange, HttpResponse, Requests, Responses, json, json_error};
 use super::probes::Probe;
-use super::{locks, members, watching};
+use super::{large_range, locks, members, watching};
 use crate::kv_leader::{answer_to, by_size};
 
 /// Renewals of one stream that are under way at once.
@@ -56,7 +56,12 @@ pub(super) async fn handle(client: Arc<Client>, request: Request<Incoming>) -> H
     };
     metrics.latencies[method as usize].record(began.elapsed());
     metrics.errors[method as usize].add(result.is_err().into());
-    result.unwrap_or_else(|error| exchange.refuse(&error))
+    result.unwrap_or_else(|error| {
+        if error.code == Code::ResourceExhausted || error == Error::ANSWER_DROPPED {
+            exchange.log_failure(method.name(), &error);
+        }
+        exchange.refuse(&error)
+    })
 }
 
 /// What is checked before a message is read. [`call`] checks the writes that it passes on.
@@ -93,7 +98,14 @@ async fn call(
     if !ask.is_read_only() {
         exchange.caller.check(if method == Method::Quota { SET_QUOTAS } else { WRITE })?;
     }
+    let pageable = match &ask {
+        Ask::Range(request) if large_range::is_pageable(request) => Some(request.clone()),
+        _ => None,
+    };
     let (answer, exchange) = (answer_to(&exchange.port().broker, ask).await, exchange.clone());
+    if let Some(request) = pageable.filter(|_| answer == Error::ANSWER_TOO_LARGE.into()) {
+        return Box::pin(large_range::respond(&exchange, request)).await;
+    }
     by_size(answer.size(), move || match answer {
         Answer::Done(response) => exchange.answer(response),
         Answer::Range(response) => exchange.answer(response),
@@ -104,7 +116,8 @@ async fn call(
         Answer::Leases(response) => exchange.answer(response),
         Answer::Quota(response) => exchange.answer(response),
         Answer::Refused(error) => Err(error),
-        Answer::Changes(_) | Answer::Status(_) | Answer::Unknown => Err(Error::UNKNOWN_METHOD),
+        Answer::Changes(_) | Answer::Outline(_) | Answer::Page(_) => Err(Error::UNKNOWN_METHOD),
+        Answer::Status(_) | Answer::Unknown => Err(Error::UNKNOWN_METHOD),
     })
     .await?
 }

@@ -18,9 +18,6 @@ use tokio_util::either::Either;
 use crate::ClientConfig;
 use crate::security::{Method as Login, Tls};
 
-/// Largest response that is taken.
-const RESPONSE_SIZE: usize = 256 << 20;
-
 #[derive(Clone, Debug)]
 pub(super) struct Connection {
     url: String,
@@ -114,7 +111,7 @@ impl Responses {
     /// The end of the stream is an error, too.
     pub(super) async fn next<R: Message>(&mut self) -> Result<R, Error> {
         loop {
-            if let Some(bytes) = self.frames.next_grpc(RESPONSE_SIZE)? {
+            if let Some(bytes) = self.frames.next_grpc(frame::MESSAGE_SIZE)? {
                 return R::decode(&bytes, Budget::ANSWER);
             }
             let frame = self.body.frame().await.ok_or(Error::STOPPED)?;

@@ -2,6 +2,7 @@
 
 mod checkpoints;
 mod leases;
+mod pages;
 mod space;
 mod watches;
 
