@@ -200,6 +200,23 @@ pub(crate) fn etcd() -> PathBuf {
     dir.join("etcd")
 }
 
+/// Installs conda-forge's build of the Kubernetes API server. Returns its path.
+pub(crate) fn kube_apiserver() -> PathBuf {
+    const PACKAGE: &str = "kubernetes-server=1.34.3";
+    let dir = once("kube-apiserver", PACKAGE, |dir| {
+        let hint = "micromamba cannot install kube-apiserver (is micromamba on the PATH, and \
+            conda-forge reachable?)";
+        let work = dir.join("micromamba");
+        let mut micromamba = Command::new("micromamba");
+        micromamba.args(["create", "--yes", "--quiet", "--no-deps", "--override-channels"]);
+        micromamba.args(["--channel", "conda-forge", "--prefix"]).arg(work.join("env"));
+        run(micromamba.arg("--root-prefix").arg(work.join("root")).arg(PACKAGE), hint);
+        fs::copy(work.join("env/bin/kube-apiserver"), dir.join("kube-apiserver")).expect(PACKAGE);
+        fs::remove_dir_all(work).expect("the rest can be removed");
+    });
+    dir.join("kube-apiserver")
+}
+
 fn debian(name: &str, packages: &[&str]) -> PathBuf {
     once(name, &packages.join(" "), |dir| {
         let hint = "apt-get cannot download (is this Debian 12, and its archive reachable?)";

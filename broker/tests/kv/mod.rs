@@ -5,6 +5,7 @@ mod commands;
 mod differential;
 mod fencing;
 mod gateway;
+mod kubernetes;
 mod large;
 mod limits;
 mod probes;
