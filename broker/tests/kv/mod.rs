@@ -10,6 +10,7 @@ mod large;
 mod limits;
 mod probes;
 mod security;
+mod snapshots;
 mod trouble;
 
 use std::time::{Duration, Instant};

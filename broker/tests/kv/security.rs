@@ -96,9 +96,9 @@ fn each_method_needs_its_right_and_a_token_ends_with_its_password() {
     let stranger = Gateway::ready(broker.kv());
     let [bob, eve] = ["bob", "eve"].map(|user| log_in(&stranger, user));
     let reads = "kv/range watch lease/timetolive lease/leases election/leader election/observe \
-        cluster/member/list maintenance/status synod/quota";
+        cluster/member/list maintenance/status synod/quota synod/snapshot";
     let writes = "kv/put kv/deleterange kv/txn kv/compaction lease/grant lease/revoke lease/keepalive \
-        lock/lock lock/unlock election/campaign election/proclaim election/resign";
+        lock/lock lock/unlock election/campaign election/proclaim election/resign synod/restore";
     for path in reads.split(' ').chain(writes.split(' ')) {
         assert_eq!(stranger.refusal(path, "{}"), "etcdserver: user name is empty");
     }

@@ -76,6 +76,15 @@ errors! {
     UNREADABLE = Unavailable "synod: keys cannot be read from the leader's disk at the moment";
     /// The request was carried out.
     ANSWER_DROPPED = Unavailable "synod: the answer was dropped, since too many wait to be read";
+    /// Nothing was done.
+    RESTORING = Unavailable
+        "synod: a snapshot is being restored; if that was interrupted, run synod kv snapshot restore again";
+    NOT_EMPTY = FailedPrecondition "synod: the store has keys or leases; pass --replace to discard them";
+    RESTORE_SUPERSEDED = FailedPrecondition "synod: another restore has begun meanwhile";
+    SNAPSHOT_TOO_LARGE = ResourceExhausted "synod: the snapshot does not fit: raise kv.store_size";
+    INVALID_SNAPSHOT = InvalidArgument "synod: the snapshot's contents are inconsistent";
+    RESTORE_NEEDS_UPGRADE = FailedPrecondition
+        "synod: a restore needs cluster version 6: run synod cluster upgrade";
 }
 
 impl Error {

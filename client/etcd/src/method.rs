@@ -57,4 +57,6 @@ methods! {
     Defragment "/etcdserverpb.Maintenance/Defragment" "maintenance/defragment",
     Authenticate "/etcdserverpb.Auth/Authenticate" "auth/authenticate",
     Quota "/synodpb.Keys/Quota" "synod/quota",
+    Snapshot "/synodpb.Keys/Snapshot" "synod/snapshot",
+    Restore "/synodpb.Keys/Restore" "synod/restore",
 }

@@ -7,8 +7,8 @@ use synod_etcd::messages::{
     CompactionRequest, DeleteRangeRequest, DeleteRangeResponse, Done, Empty, KeyValue,
     LeaseGrantRequest, LeaseKeepAliveRequest, LeaseLeasesRequest, LeaseLeasesResponse,
     LeaseResponse, LeaseRevokeRequest, LeaseTimeToLiveRequest, PutRequest, PutResponse,
-    QuotaRequest, QuotaResponse, RangeRequest, RangeResponse, ResponseOp, StatusResponse,
-    TxnRequest, TxnResponse,
+    QuotaRequest, QuotaResponse, RangeRequest, RangeResponse, ResponseOp, RestoreRequest,
+    RestoreResponse, SnapshotPart, SnapshotRequest, StatusResponse, TxnRequest, TxnResponse,
 };
 
 use super::changes::{Changes, ChangesRequest, event_size};
@@ -36,6 +36,8 @@ synod_etcd::one_of! {
         13 status: Status(Empty),
         14 outline: Outline(OutlineRequest),
         15 page: Page(PageRequest),
+        16 snapshot: Snapshot(SnapshotRequest),
+        17 restore: Restore(RestoreRequest),
     }
     Answer {
         1 refused: Refused(Error),
@@ -51,6 +53,8 @@ synod_etcd::one_of! {
         11 status: Status(StatusResponse),
         12 outline: Outline(Outline),
         13 page: Page(Page),
+        14 snapshot: Snapshot(SnapshotPart),
+        15 restore: Restore(RestoreResponse),
     }
 }
 
@@ -62,7 +66,7 @@ impl Ask {
         match self {
             Ask::Txn(request) => request.is_read_only(),
             Ask::Quota(request) => request.set.is_none(),
-            Ask::Range(_) | Ask::TimeToLive(_) | Ask::Leases(_) => true,
+            Ask::Range(_) | Ask::TimeToLive(_) | Ask::Leases(_) | Ask::Snapshot(_) => true,
             Ask::Changes(_) | Ask::Status(_) | Ask::Outline(_) | Ask::Page(_) => true,
             _ => false,
         }
@@ -70,7 +74,8 @@ impl Ask {
 
     /// Whether it may be asked again after this error without being done twice.
     pub fn may_repeat(&self, error: &Error) -> bool {
-        let is_harmless = self.is_read_only() || matches!(self, Ask::KeepAlive(_));
+        let is_harmless =
+            self.is_read_only() || matches!(self, Ask::KeepAlive(_) | Ask::Restore(_));
         [Error::NO_LEADER, Error::TOO_MANY_REQUESTS].contains(error)
             || (is_harmless && [Error::LEADER_CHANGED, Error::TIMED_OUT].contains(error))
     }
@@ -92,6 +97,7 @@ impl Answer {
     pub fn size(&self) -> usize {
         match self {
             Answer::Range(response) => size_of_all(&response.kvs),
+            Answer::Snapshot(part) => size_of_all(&part.kvs),
             Answer::Page(page) => size_of_all(&page.kvs),
             Answer::DeleteRange(response) => size_of_all(&response.prev_kvs),
             Answer::Txn(response) => size_of_txn(response),

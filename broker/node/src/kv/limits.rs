@@ -57,6 +57,15 @@ pub const ADOPTED_LEASES: usize = 20_000;
 /// Time without renewal after which what is left of a lease is logged for the next leader.
 pub const CHECKPOINT_MS: u64 = 60_000;
 
+/// Leases in one part of a snapshot.
+pub const SNAPSHOT_LEASES: usize = 4_096;
+
+/// Highest revision that a restore accepts. It leaves room for any number of writes.
+pub const MAX_REVISION: i64 = 1 << 62;
+
+/// Largest request of a restore: the largest key and value that could be put, with their numbers.
+pub const RESTORE_REQUEST_SIZE: usize = REQUEST_SIZE + 1024;
+
 /// Most quotas: each write is held against all.
 pub const QUOTAS: usize = 256;
 

@@ -22,7 +22,9 @@ pub mod lock;
 mod pages;
 mod range;
 mod record;
+mod restore;
 mod service;
+mod snapshot;
 mod space;
 mod store;
 #[cfg(test)]

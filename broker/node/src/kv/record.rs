@@ -8,6 +8,7 @@
 //! | `l`, id (8) | [`Lease`] |
 //! | `q`, prefix | [`Number`]: its quota in bytes |
 //! | `c` | [`Number`]: the revision up to which history is compacted |
+//! | `r` | [`Restore`]; from cluster version 6 on |
 
 use std::sync::Arc;
 
@@ -24,6 +25,21 @@ pub struct Place {
     pub index: u32,
 }
 
+impl Place {
+    /// Set in the index of a restored version, which may follow later revisions in the log.
+    const RESTORED: u32 = 1 << 31;
+
+    /// The offset makes it differ from the places that the restore has removed. With the same
+    /// record key, compaction could drop the tombstone of a version that a replay has applied.
+    pub(super) fn restored(revision: i64, offset: u64) -> Place {
+        Place { revision, index: Place::RESTORED | offset as u32 }
+    }
+
+    pub(super) fn is_restored(self) -> bool {
+        self.index & Place::RESTORED != 0
+    }
+}
+
 synod_etcd::messages! {
     /// Times are in seconds.
     Lease {
@@ -35,6 +51,17 @@ synod_etcd::messages! {
     }
 
     Number { 1 value: u64 }
+
+    /// The progress of the last restore.
+    Restore {
+        1 id: u64,
+        /// Where the removal of old versions continues.
+        2 next_revision: i64,
+        /// The same for old leases.
+        3 next_lease: i64,
+        4 is_cleared: bool,
+        5 is_finished: bool,
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,6 +70,7 @@ pub enum Record {
     Lease(i64, Option<Lease>),
     Quota(Bytes, Option<u64>),
     Compacted(i64),
+    Restore(Restore),
 }
 
 impl Record {
@@ -58,6 +86,7 @@ impl Record {
             }
             Record::Quota(prefix, limit) => ([&b"q"[..], prefix].concat(), limit.map(number)),
             Record::Compacted(revision) => (b"c".to_vec(), Some(number(revision.cast_unsigned()))),
+            Record::Restore(restore) => (b"r".to_vec(), Some(restore.encode())),
         };
         EncodedRecord { key: Some(key.into()), value: value.map(Bytes::from) }
     }
@@ -73,6 +102,7 @@ impl Record {
             b'l' => Record::Lease(key.try_get_i64()?, value(record)?),
             b'q' => Record::Quota(Bytes::copy_from_slice(key), number()?),
             b'c' => Record::Compacted(number()?.ok_or("no revision")?.cast_signed()),
+            b'r' => Record::Restore(value(record)?.ok_or("a restore without its progress")?),
             kind => return Err(format!("a record of the unknown kind {kind}").into()),
         })
     }

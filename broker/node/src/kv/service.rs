@@ -14,9 +14,9 @@ use super::expiry::Expiry;
 use super::keys::Garbage;
 use super::limits::{LONG_READ_KEYS, POLL_MS, TXN_READ_KEYS};
 use super::range::range;
-use super::record::{Place, Record};
+use super::record::{Place, Record, Restore};
 use super::txn::Draft;
-use super::{Store, leases, pages, space};
+use super::{Store, leases, pages, restore, snapshot, space};
 use crate::config::KvConfig;
 use crate::planted::{PlantedBug, is_planted};
 use crate::reply::Reply;
@@ -79,7 +79,16 @@ impl KvService {
         }
     }
 
+    /// Runs `write`, unless a restore begins while it waits.
     fn write(
+        &mut self,
+        reply: Reply<Outcome>,
+        write: impl FnOnce(&Store) -> Written + Send + 'static,
+    ) {
+        self.submit(reply, |it| if it.is_restoring() { Err(Error::RESTORING) } else { write(it) });
+    }
+
+    fn submit(
         &mut self,
         reply: Reply<Outcome>,
         write: impl FnOnce(&Store) -> Written + Send + 'static,
@@ -180,9 +189,31 @@ impl KvService {
         done: impl FnOnce(bool) + Send + 'static,
     ) {
         self.log.submit(
-            |store| store.vouch(Ok(write(store))).map_or((Vec::new(), false), |it| (it, true)),
+            |store| {
+                let records =
+                    if store.is_restoring() { Err(Error::RESTORING) } else { Ok(write(store)) };
+                store.vouch(records).map_or((Vec::new(), false), |it| (it, true))
+            },
             |outcome| done(outcome == Ok(true)),
         );
+    }
+
+    /// Starts the timers of all leases, and ends the watches of compacted revisions at once.
+    fn take_over(&mut self) {
+        let store = self.log.state();
+        self.expiry = Expiry::new(self.now_ms);
+        (self.swept, self.next_swept) = (store.totals.compacted, store.totals.compacted);
+    }
+
+    fn handle_restore(&mut self, restore: &Restore) {
+        self.take_over();
+        let Store { totals, .. } = self.log.state();
+        if restore.is_finished {
+            let (keys, revision) = (totals.key_count, totals.last_revision);
+            tracing::info!(keys, revision, "restored the KV store from a snapshot");
+        } else if restore.is_cleared {
+            tracing::warn!("cleared the KV store; it rejects requests until the restore finishes");
+        }
     }
 
     fn show_usage(&self) {
@@ -217,10 +248,8 @@ impl Service for KvService {
 
     fn begin(&mut self, _: u32, now: Now) {
         self.now_ms = now.mono_ms;
-        self.expiry = Expiry::new(now.mono_ms);
-        self.swept = self.log.state().totals.compacted;
-        self.next_swept = self.swept;
         self.first_garbage = Garbage::default();
+        self.take_over();
     }
 
     fn end(&mut self) {
@@ -233,8 +262,12 @@ impl Service for KvService {
         let Some(records) = records.filter(|_| self.log.is_leading()) else { return };
         for record in records {
             self.added += usize::from(matches!(record, Record::Version(_, Some(_))));
-            if let Record::Lease(id, lease) = record {
-                self.expiry.handle_record(*id, lease.as_ref(), self.now_ms);
+            match record {
+                Record::Lease(id, lease) => {
+                    self.expiry.handle_record(*id, lease.as_ref(), self.now_ms)
+                }
+                Record::Restore(restore) => self.handle_restore(restore),
+                _ => {}
             }
         }
         self.answer_polls();
@@ -263,6 +296,14 @@ impl TopicService for KvService {
         self.now_ms = now.mono_ms;
         let (store, store_size) = (self.log.state(), self.store_size);
         match ask {
+            Ask::Restore(it) => {
+                self.submit(reply, move |store| restore::step(store, it, store_size, now.wall_ms));
+            }
+            Ask::Changes(it) if it.from > store.revision() => {
+                self.polls.push((now.mono_ms + POLL_MS, it, reply));
+            }
+            Ask::Changes(it) => self.tell_changes(it, reply),
+            _ if store.is_restoring() => reply.send(Error::RESTORING.into()),
             Ask::Range(it) if it.serializable => {
                 reply.send(self.look(move |store, mut effort| range(store, &it, &mut effort)));
             }
@@ -296,10 +337,9 @@ impl TopicService for KvService {
             Ask::Leases(_) => {
                 self.read(reply, |store, mut effort| leases::list(store, &mut effort))
             }
-            Ask::Changes(it) if it.from > store.revision() => {
-                self.polls.push((now.mono_ms + POLL_MS, it, reply));
+            Ask::Snapshot(it) => {
+                self.read(reply, move |store, mut effort| snapshot::part(store, &it, &mut effort))
             }
-            Ask::Changes(it) => self.tell_changes(it, reply),
             Ask::Quota(QuotaRequest { set: Some(quota) }) => {
                 self.write(reply, |store| space::set_quota(store, quota));
             }

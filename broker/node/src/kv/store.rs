@@ -18,7 +18,7 @@ use synod_log::LogView;
 use super::checkpoint::CHECKPOINTING;
 use super::keys::{self, Garbage};
 use super::limits::ENTRY_SIZE;
-use super::record::{Lease, Place, Record};
+use super::record::{Lease, Place, Record, Restore};
 use super::tree::Tree;
 use super::version::Version;
 use crate::planted::{PlantedBug, is_planted};
@@ -41,7 +41,7 @@ synod_etcd::messages! {
     Totals {
         /// First offset that is not folded in.
         1 end: u64,
-        /// Of the last version. Compaction leaves that one, so no record says it.
+        /// The highest of any version, or `compacted` where a restore has raised that above it.
         2 last_revision: i64,
         /// Reads and watches cannot begin before this revision.
         3 compacted: i64,
@@ -50,6 +50,7 @@ synod_etcd::messages! {
         6 present_size: u64,
         /// Of all garbage.
         7 history_size: u64,
+        8 restore: Option<Restore>,
     }
 }
 
@@ -75,6 +76,10 @@ impl Store {
     /// What the present keys and the leases count for.
     pub(super) fn size(&self) -> u64 {
         self.totals.present_size + self.totals.lease_count * ENTRY_SIZE
+    }
+
+    pub(super) fn is_restoring(&self) -> bool {
+        self.totals.restore.as_ref().is_some_and(|it| !it.is_finished)
     }
 
     /// What was made of reads of this store, unless one of them has failed.
@@ -153,7 +158,7 @@ impl Store {
 
     pub(super) fn add_version(&mut self, version: &Version) {
         let (key, place, encoded) = (&version.key, version.place, version.encode());
-        self.totals.last_revision = place.revision;
+        self.totals.last_revision = self.totals.last_revision.max(place.revision);
         self.tree.insert(keys::version(place), encoded.clone());
         if let Some(old) = self.key(key) {
             self.discharge(&old);
@@ -278,7 +283,7 @@ impl StateMachine for Store {
             // It only waits to be folded anew.
             _ if self.tree.is_damaged() => {}
             Record::Version(place, Some(version)) => {
-                let is_late = place.revision < self.totals.last_revision;
+                let is_late = place.revision < self.totals.last_revision && !place.is_restored();
                 if is_late || place.revision != version.mod_revision {
                     return Err(format!("a version at {place:?} is out of order").into());
                 }
@@ -287,7 +292,11 @@ impl StateMachine for Store {
             Record::Version(place, None) => self.remove_version(*place),
             Record::Lease(id, lease) => self.set_lease(*id, lease.as_ref()),
             Record::Quota(prefix, limit) => self.set_quota(prefix, *limit),
-            Record::Compacted(revision) => self.totals.compacted = *revision,
+            Record::Compacted(revision) => {
+                self.totals.compacted = *revision;
+                self.totals.last_revision = self.totals.last_revision.max(*revision);
+            }
+            Record::Restore(restore) => self.totals.restore = Some(restore.clone()),
         }
         self.totals.end = offset + 1;
         Ok(())

@@ -26,9 +26,6 @@ use super::memory::{Held, Memory};
 use super::{Port, members};
 use crate::limits::{FRAME_READ_TIMEOUT, STALL_TIMEOUT};
 
-/// Largest request in JSON, where bytes are a third longer.
-const JSON_SIZE: usize = REQUEST_SIZE / 3 * 4;
-
 /// Time between two looks whether a stream that demands a leader still has one.
 const LEADER_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -55,6 +52,8 @@ pub(super) struct Exchange {
 /// What a client sends.
 #[derive(Debug)]
 pub(super) struct Requests {
+    /// Of a message in protobuf. In JSON bytes are a third longer.
+    pub(super) max_size: usize,
     body: Incoming,
     encoding: Encoding,
     frames: Frames,
@@ -85,7 +84,7 @@ impl Exchange {
         let (body, frames) = (request.into_body(), Frames::default());
         (
             Exchange { caller, encoding, demands_leader },
-            Requests { body, encoding, frames, memory, held: None },
+            Requests { max_size: REQUEST_SIZE, body, encoding, frames, memory, held: None },
         )
     }
 
@@ -234,10 +233,10 @@ impl Requests {
     }
 
     fn decode<M: Message + Json>(&mut self) -> Result<Option<M>, Error> {
-        let (frames, budget) = (&mut self.frames, Budget::REQUEST);
+        let (frames, size, budget) = (&mut self.frames, self.max_size, Budget::REQUEST);
         match self.encoding {
-            Encoding::Grpc => frames.next_grpc(REQUEST_SIZE)?.map(|it| M::decode(&it, budget)),
-            Encoding::Json => frames.next_json(JSON_SIZE)?.map(|it| M::from_json(&it, budget)),
+            Encoding::Grpc => frames.next_grpc(size)?.map(|it| M::decode(&it, budget)),
+            Encoding::Json => frames.next_json(size / 3 * 4)?.map(|it| M::from_json(&it, budget)),
         }
         .transpose()
     }

@@ -8,16 +8,18 @@ use hyper::Request;
 use hyper::body::Incoming;
 use synod_etcd::messages::{
     AlarmAction, AlarmRequest, AlarmType, Done, Empty, LeaseGrantRequest, LeaseKeepAliveRequest,
-    LeaseResponse,
+    LeaseResponse, RestoreRequest, RestoreResponse, RestoreStep,
 };
 use synod_etcd::{Code, Error, Method};
+use synod_node::kv::limits::RESTORE_REQUEST_SIZE;
 use synod_node::kv::{Answer, Ask};
+use synod_node::metadata::record::RECOVERY_LEVEL;
 
 use super::access::{self, READ, SET_QUOTAS, WRITE};
 use super::connection::Client;
 use super::exchange::{Encoding, Exchange, HttpResponse, Requests, Responses, json, json_error};
 use super::probes::Probe;
-use super::{large_range, locks, members, watching};
+use super::{Port, large_range, locks, members, watching};
 use crate::kv_leader::{answer_to, by_size};
 
 /// Renewals of one stream that are under way at once.
@@ -73,6 +75,9 @@ fn admit(exchange: &Exchange, method: Method) -> Result<(), Error> {
     if matches!(method, LeaseKeepAlive | Lock | Unlock | Campaign | Proclaim | Resign) {
         exchange.caller.check(WRITE)?;
     }
+    if method == Method::Restore {
+        [WRITE, SET_QUOTAS].into_iter().try_for_each(|rights| exchange.caller.check(rights))?;
+    }
     exchange.check_leader()
 }
 
@@ -93,6 +98,7 @@ async fn call(
         Method::LeaseTimeToLive => Ask::TimeToLive(requests.one().await?),
         Method::LeaseLeases => Ask::Leases(requests.one().await?),
         Method::Quota => Ask::Quota(requests.one().await?),
+        Method::Snapshot => Ask::Snapshot(requests.one().await?),
         _ => return Box::pin(call_here(exchange, method, requests)).await,
     };
     if !ask.is_read_only() {
@@ -115,9 +121,10 @@ async fn call(
         Answer::Lease(response) => exchange.answer(response),
         Answer::Leases(response) => exchange.answer(response),
         Answer::Quota(response) => exchange.answer(response),
+        Answer::Snapshot(response) => exchange.answer(response),
         Answer::Refused(error) => Err(error),
         Answer::Changes(_) | Answer::Outline(_) | Answer::Page(_) => Err(Error::UNKNOWN_METHOD),
-        Answer::Status(_) | Answer::Unknown => Err(Error::UNKNOWN_METHOD),
+        Answer::Status(_) | Answer::Restore(_) | Answer::Unknown => Err(Error::UNKNOWN_METHOD),
     })
     .await?
 }
@@ -140,6 +147,10 @@ async fn call_here(
         Method::Resign => exchange.answer(locks::resign(port, requests.one().await?).await?),
         Method::MemberList => exchange.answer(members::list(client, requests.one().await?)),
         Method::Status => exchange.answer(members::status(port, requests.one().await?).await?),
+        Method::Restore => {
+            requests.max_size = RESTORE_REQUEST_SIZE;
+            exchange.answer(restore(port, requests.one().await?).await?)
+        }
         Method::Authenticate => {
             let _held = client.memory.hold_waiting().ok_or(Error::TOO_MANY_REQUESTS)?;
             exchange.answer(access::authenticate(client, requests.one().await?).await?)
@@ -153,6 +164,18 @@ async fn call_here(
         }
         _ => Err(Error::UNKNOWN_METHOD),
     }
+}
+
+/// Passes one step of a restore to the leader, if every broker can replay its records.
+async fn restore(port: &Port, request: RestoreRequest) -> Result<RestoreResponse, Error> {
+    let image = port.broker.image();
+    if !image.has_level(RECOVERY_LEVEL) {
+        return Err(Error::RESTORE_NEEDS_UPGRADE);
+    }
+    let topics = image.topics().take_while(|_| matches!(request.step, RestoreStep::Inspect(_)));
+    let locks = topics.filter_map(|topic| port.broker.topic_config(&image, topic).fence_lock);
+    let fenced_locks = locks.map(|name| name.to_string().into()).collect();
+    Ok(RestoreResponse { fenced_locks, ..port.ask(request).await? })
 }
 
 fn other_page(exchange: &Exchange, path: &str, needs_post: bool) -> HttpResponse {

@@ -4,12 +4,14 @@ mod cluster;
 mod keys;
 mod leases;
 mod locks;
+mod snapshots;
 mod watches;
 
 pub use cluster::*;
 pub use keys::*;
 pub use leases::*;
 pub use locks::*;
+pub use snapshots::*;
 pub use watches::*;
 
 use crate::json::Json;
@@ -58,5 +60,5 @@ macro_rules! responses {
 responses! {
     Done RangeResponse PutResponse DeleteRangeResponse TxnResponse QuotaResponse WatchResponse
     LeaseResponse LeaseLeasesResponse LockResponse CampaignResponse LeaderResponse
-    MemberListResponse StatusResponse AuthenticateResponse
+    MemberListResponse StatusResponse AuthenticateResponse SnapshotPart RestoreResponse
 }

@@ -17,6 +17,7 @@ use synod_wire::security::Escaped;
 
 use super::connection::Responses;
 use super::lease::{parse_id, shown_id};
+use super::snapshot::{self, SnapshotCommand};
 use super::store::{Store, StoreArgs};
 use crate::cli::cluster::bytes;
 use crate::cli::output::{Failure, escaped_json, print, print_table};
@@ -42,6 +43,9 @@ pub enum KvCommand {
     Compact(CompactArgs),
     /// List the quotas of prefixes, or set one
     Quota(QuotaArgs),
+    /// Save the store to a file, or restore it from one
+    #[command(subcommand)]
+    Snapshot(SnapshotCommand),
 }
 
 #[derive(Debug, Args)]
@@ -144,6 +148,7 @@ pub(super) async fn run(command: KvCommand) -> Result<(), Failure> {
             })
         }
         KvCommand::Quota(args) => quota(args).await,
+        KvCommand::Snapshot(command) => snapshot::run(command).await,
     }
 }
 

@@ -5,6 +5,8 @@ mod family;
 mod keys;
 mod lease;
 mod lock;
+mod snapshot;
+mod snapshot_file;
 mod store;
 
 use std::process::ExitCode;

@@ -3,6 +3,7 @@
 mod checkpoints;
 mod leases;
 mod pages;
+mod restore;
 mod space;
 mod watches;
 

@@ -45,7 +45,7 @@ fn records_keep_their_bytes() {
     assert_eq!(written.collect::<Vec<_>>(), golden);
 }
 
-fn content(store: &Store) -> (Vec<Entry>, &Totals, &[Quota]) {
+pub(super) fn content(store: &Store) -> (Vec<Entry>, &Totals, &[Quota]) {
     let entries: Vec<_> = store.tree.scan(vec![b'a'].into()..vec![b'z'].into()).collect();
     (entries, &store.totals, &store.quotas)
 }
