@@ -169,8 +169,8 @@ fn open_streams_and_lock_waits_outlive_their_token_but_not_the_password() {
     call("lock/lock", "{name:'l',lease:1}");
     let (mut observer, _) = open("election/observe", "{name:'l'}");
     let script = r#"
-        etcdctl --user bob:$(cat password) lock l -- echo granted >etcdctl.out &
-        synod lock l --user bob --password-file password --mechanism PLAIN \
+        timeout 90 etcdctl --user bob:$(cat password) lock l -- echo granted >etcdctl.out &
+        synod lock l --wait 90 --user bob --password-file password --mechanism PLAIN \
             --endpoints $ETCDCTL_ENDPOINTS -- echo granted >synod.out
         wait $!; cat etcdctl.out synod.out"#;
     thread::scope(|scope| {
