@@ -54,8 +54,8 @@ pub struct Coordinator {
     outbox: Outbox,
     round: u32,
     now: Now,
-    /// Open transactions, and since when this coordinator knows of them by its own clock: no jump
-    /// of the wall clock aborts any.
+    /// Open transactions with their deadlines in monotonic time, so that no jump of the wall clock
+    /// aborts any while this coordinator lasts.
     open: BTreeMap<Str, u64>,
     /// Transactions whose outcome is decided, and not yet that all partitions know.
     ended: BTreeMap<Str, Unmarked>,
@@ -96,7 +96,14 @@ impl Service for Coordinator {
         };
         let all: Vec<_> =
             all.filter(|(_, it)| unfinished(it)).map(|(id, it)| (id.clone(), it.clone())).collect();
-        all.into_iter().for_each(|(id, transaction)| self.follow(&id, &transaction));
+        for (id, transaction) in all {
+            self.follow(&id, &transaction);
+            // Only the wall clock knows how long it was open under earlier coordinators.
+            if let Some(deadline_ms) = self.open.get_mut(&id) {
+                let age_ms = transaction.started_ms.map_or(0, |it| now.wall_ms.saturating_sub(it));
+                *deadline_ms = deadline_ms.saturating_sub(u64::try_from(age_ms).unwrap_or(0));
+            }
+        }
         self.inherited = self.open.keys().cloned().collect();
     }
 
@@ -151,12 +158,9 @@ impl TopicService for Coordinator {
     /// that nobody uses.
     fn handle_upkeep(&mut self, now: Now) {
         self.now = now;
-        let open = self.open.iter().filter_map(|(id, since_ms)| {
-            let transaction = self.log.state().get(id)?;
-            let limit_ms = u64::try_from(transaction.timeout_ms).unwrap_or(0);
-            let is_over = now.mono_ms.saturating_sub(*since_ms) >= limit_ms;
-            is_over.then(|| (id.clone(), transaction.producer))
-        });
+        let open = self.open.iter().filter(|(_, deadline_ms)| now.mono_ms >= **deadline_ms);
+        let open =
+            open.filter_map(|(id, _)| Some((id.clone(), self.log.state().get(id)?.producer)));
         for (id, who) in open.collect::<Vec<_>>() {
             let ignored = Reply::new(drop);
             self.step(id, ignored, move |known| rules::expire(known, who, now.wall_ms));
@@ -313,7 +317,8 @@ impl Coordinator {
     /// Goes on with a transaction that was just decided to stand so.
     fn follow(&mut self, id: &Str, transaction: &Transaction) {
         if transaction.phase == Phase::Ongoing {
-            self.open.entry(id.clone()).or_insert(self.now.mono_ms);
+            let timeout_ms = u64::try_from(transaction.timeout_ms).unwrap_or(0);
+            self.open.entry(id.clone()).or_insert(self.now.mono_ms + timeout_ms);
         } else {
             self.open.remove(id);
             self.inherited.remove(id);

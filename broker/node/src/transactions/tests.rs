@@ -3,6 +3,8 @@
 //!
 //! `SYNOD_SEEDS=n` runs more schedules, `SYNOD_SEED=n` one.
 
+mod limits;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, mpsc};
 
