@@ -7,6 +7,7 @@ use std::sync::Arc;
 use synod_wire::Str;
 
 use super::error::TransactionError;
+use super::expiry::Expiry;
 use super::record::TransactionRecord;
 use super::request::{End, Ended, Next, TransactionRequest};
 use super::rules::{self, Step};
@@ -17,14 +18,8 @@ use crate::planted::{PlantedBug, is_planted};
 use crate::reply::Reply;
 use crate::state_log::{Now, Request, Service, StateLog, TopicService, Unserved};
 
-/// Milliseconds between two looks for transactional ids that nobody uses.
-const IDLE_LOOK_MS: u64 = 60 * 60 * 1000;
-
 /// How long whoever begins too early waits for the last transaction to be over.
 pub(super) const EARLY_MS: u64 = 1000;
-
-/// Most ids that one look forgets.
-const IDLE_COUNT: usize = 1000;
 
 /// Takes transactions whose partitions are to be marked. Whoever does it repeats it until each
 /// partition has its marker, is deleted, or another broker coordinates the id; and reports by
@@ -61,7 +56,7 @@ pub struct Coordinator {
     ended: BTreeMap<Str, Unmarked>,
     /// How many there were in this round.
     ended_count: u64,
-    next_idle_look_ms: u64,
+    expiry: Expiry,
     /// Who begins the next transaction while partitions are still told of the last one, and when
     /// that was: each is served as soon as they know.
     early: BTreeMap<Str, Vec<(u64, TransactionRequest)>>,
@@ -168,10 +163,7 @@ impl TopicService for Coordinator {
         let marked = self.ended.iter().filter(|(_, unmarked)| unmarked.partitions.is_empty());
         let marked: Vec<_> = marked.map(|(id, it)| (id.clone(), it.producer)).collect();
         marked.into_iter().for_each(|(id, who)| self.complete(id, who));
-        if now.mono_ms >= self.next_idle_look_ms {
-            self.next_idle_look_ms = now.mono_ms + IDLE_LOOK_MS;
-            self.forget_idle(now.wall_ms);
-        }
+        self.expiry.step(&mut self.log, self.config.id_expiration, now);
     }
 
     /// Whoever waits for the log is answered by the log.
@@ -198,7 +190,7 @@ impl Coordinator {
             open: BTreeMap::new(),
             ended: BTreeMap::new(),
             ended_count: 0,
-            next_idle_look_ms: 0,
+            expiry: Expiry::default(),
             early: BTreeMap::new(),
             connections: BTreeMap::new(),
             unopened: BTreeMap::new(),
@@ -373,16 +365,5 @@ impl Coordinator {
     fn complete(&mut self, id: Str, who: Producer) {
         let now_ms = self.now.wall_ms;
         self.step(id, Reply::new(drop), move |known| rules::complete(known, who, now_ms));
-    }
-
-    fn forget_idle(&mut self, now_ms: i64) {
-        let expiration_ms = i64::try_from(self.config.id_expiration.as_millis());
-        let expiration_ms = expiration_ms.unwrap_or(i64::MAX);
-        let handler = move |state: &TransactionsState| {
-            let idle = state.iter().filter(|(_, it)| rules::is_idle(it, now_ms, expiration_ms));
-            let idle = idle.take(IDLE_COUNT);
-            (idle.map(|(id, _)| TransactionRecord::Forgotten { id: id.clone() }).collect(), ())
-        };
-        self.log.submit(handler, drop);
     }
 }

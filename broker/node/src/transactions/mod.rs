@@ -22,6 +22,7 @@
 
 mod coordinator;
 mod error;
+mod expiry;
 mod marking;
 mod record;
 mod request;

@@ -43,3 +43,37 @@ fn coordinator_with_a_slow_clock_waits_one_timeout_at_most() {
     lab.pass(1);
     assert_eq!(lab.phase("a"), Phase::Prepared(Outcome::Abort));
 }
+
+const EIGHT_DAYS_MS: u64 = 8 * 24 * 60 * 60 * 1000;
+
+#[test]
+fn all_idle_ids_expire_within_seconds_except_those_used_again() {
+    let mut lab = Lab::new();
+    for number in 0..10_000 {
+        lab.init(&format!("flink-{number}"), None);
+        if number % 1000 == 999 {
+            lab.step();
+        }
+    }
+    let ids = |lab: &Lab| -> Vec<Str> {
+        lab.coordinator.log().state().iter().map(|(id, _)| id.clone()).collect()
+    };
+    assert_eq!(ids(&lab).len(), 10_000);
+    lab.pass(EIGHT_DAYS_MS);
+    let used_again = ids(&lab).swap_remove(0);
+    lab.initialized(&used_again).unwrap();
+    (0..3).for_each(|_| lab.pass(1000));
+    assert_eq!(ids(&lab), [used_again]);
+}
+
+#[test]
+fn tombstones_of_long_ids_fit_into_a_batch() {
+    let mut lab = Lab::new();
+    for number in 0..100 {
+        lab.initialized(&format!("{number:030000}")).unwrap();
+    }
+    let before = lab.log.len();
+    lab.pass(EIGHT_DAYS_MS);
+    let size: usize = lab.log[before..].iter().map(EncodedRecord::size).sum();
+    assert!((1..1 << 20).contains(&size), "{size} bytes");
+}
