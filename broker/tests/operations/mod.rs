@@ -6,4 +6,5 @@ mod cli;
 mod cluster_identity;
 mod deploy;
 pub(crate) mod http;
+mod lag;
 mod machines;

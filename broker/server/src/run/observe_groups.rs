@@ -1,5 +1,7 @@
 //! What a scrape of the metrics sees of consumer groups.
 
+use synod_log::batch::BatchHeader;
+
 use super::lags::Lags;
 use crate::broker::Broker;
 use crate::clock::unix_time_ms;
@@ -10,6 +12,12 @@ use synod_node::partition::PartitionView;
 
 /// Committed offsets whose lag in seconds one scrape looks up: each may read from the disk.
 const LAGS_IN_SECONDS: usize = 10_000;
+
+/// Batches without a record to consume that one lookup skips before it gives up.
+const SKIPPED_BATCHES: usize = 256;
+
+/// A timestamp whose age is always zero, also on a broker of an older release that receives it.
+const CAUGHT_UP_MS: i64 = i64::MAX;
 
 /// The groups that this broker coordinates, as of the last second; lag in partitions without a
 /// replica here as their leaders have told it lately.
@@ -86,11 +94,27 @@ impl Look<'_> {
     }
 }
 
-/// The time of the first record at or behind an offset: that of its batch's first record, if it has
-/// one.
+/// Timestamp of the first batch from an offset on that a consumer has to read. Transaction markers,
+/// aborted batches and empty batches do not count: consumers need not commit an offset past them.
+/// If there is no other, the timestamp is [`CAUGHT_UP_MS`]. `None`: unknown.
 pub(super) fn first_time_ms(view: &PartitionView, offset: u64) -> Option<i64> {
-    let from = offset.max(view.log().start());
-    let slice = view.log().read(from, 0, true, view.high_watermark()).ok()?;
-    let header = synod_wire::batch::BatchHeader::parse(slice.batches.first()?).ok()?;
-    Some(header.base_timestamp).filter(|time_ms| *time_ms >= 0)
+    let (log, end) = (view.log(), view.high_watermark());
+    let mut from = offset.max(log.start());
+    for _ in 0..SKIPPED_BATCHES {
+        if from >= end {
+            return Some(CAUGHT_UP_MS);
+        }
+        let slice = log.read(from, 0, true, end).ok()?;
+        let header = BatchHeader::parse(slice.batches.first()?).ok()?;
+        let is_aborted = || {
+            let aborted = log.aborted_transactions(header.base_offset(), header.end_offset());
+            aborted.iter().any(|it| Some(it.producer_id) == header.producer_id())
+        };
+        let is_hidden = header.is_control() || (header.is_transactional() && is_aborted());
+        if !is_hidden && header.record_count() > 0 {
+            return Some(header.base_timestamp()).filter(|time_ms| *time_ms >= 0);
+        }
+        from = header.end_offset();
+    }
+    None
 }
