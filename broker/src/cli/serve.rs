@@ -141,7 +141,8 @@ impl ConfigArgs {
         if !problems.is_empty() {
             return Err(problems);
         }
-        Layers { file, env, flags: self.settings() }.load().map_err(|error| error.problems)
+        let layers = Layers { file, env, flags: self.settings() };
+        layers.load_with_memory(crate::config::available_memory()).map_err(|error| error.problems)
     }
 
     /// What the flags set: flag, key, value. `--set` comes first so that a plain flag wins.

@@ -3,7 +3,7 @@
 use super::error::nearest;
 use super::listeners::{self, LISTS, Listeners};
 use super::settings::{self, KAFKA_KEYS, SETTINGS, TOPIC_DEFAULTS};
-use super::{Config, ConfigError, Problem};
+use super::{ByteSize, Config, ConfigError, Problem};
 use std::collections::BTreeMap;
 use std::fmt;
 use synod_client::cli::{mistake_in_toml, text_of_toml};
@@ -93,7 +93,16 @@ impl Layers {
     /// # Errors
     /// Every unknown key, bad value and broken relation between values, not only the first.
     pub fn load(&self) -> Result<Loaded, ConfigError> {
+        self.load_with_memory(None)
+    }
+
+    /// As [`Layers::load`], with `total` as the default of `memory.total`.
+    ///
+    /// # Errors
+    /// As [`Layers::load`].
+    pub fn load_with_memory(&self, total: Option<ByteSize>) -> Result<Loaded, ConfigError> {
         let mut merge = Merge::default();
+        merge.config.memory.total = total;
         if let Some((path, text)) = &self.file {
             merge.file(path, text);
         }

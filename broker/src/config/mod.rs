@@ -7,12 +7,14 @@
 mod error;
 mod layers;
 mod listeners;
+mod memory;
 mod settings;
 mod show;
 mod values;
 
 pub use error::{ConfigError, Problem};
 pub use layers::{Layers, Loaded, Source};
+pub(crate) use memory::available_memory;
 pub use show::{show_default, show_effective, show_json};
 
 pub use synod_node::config::*;

@@ -130,6 +130,7 @@ fn expected_of<T: Value>(_: fn(&Config) -> &T, range: Option<RangeInclusive<T>>)
 
 const KIB: u64 = 1 << 10;
 const GIB: u64 = 1 << 30;
+const MEMORY_RANGE: RangeInclusive<ByteSize> = ByteSize(KIB)..=ByteSize(1024 * 1024 * GIB);
 const SECOND: Duration = Duration::from_secs(1);
 const DAY: Duration = Duration::from_secs(86_400);
 
@@ -182,7 +183,11 @@ pub(super) static SETTINGS: &[Setting] = &[
         replica_selector_class,
         "What sends consumers to other replicas than the leader, as with Kafka. Unset: nothing does."
     ),
-    setting!(shards, 1..=256, "Event loops that own partitions. Default: one per core."),
+    setting!(
+        shards,
+        1..=256,
+        "Event loops that own partitions. Default: one per core, and per 128MiB of memory.total."
+    ),
     setting!(
         auto_create_topics,
         "Whether asking for a topic that does not exist creates it, as with Kafka."
@@ -244,6 +249,46 @@ pub(super) static SETTINGS: &[Setting] = &[
         limits.fetch_size,
         ByteSize(KIB)..=ByteSize(GIB),
         "Bytes of records in one Fetch response, whatever the client asks for."
+    ),
+    setting!(
+        memory.total,
+        Some(ByteSize(GIB / 16))..=Some(ByteSize(1024 * 1024 * GIB)),
+        "Memory that the defaults of limits are fitted to. Default: the cgroup's limit, or the RAM."
+    ),
+    setting!(
+        memory.producers,
+        MEMORY_RANGE,
+        "Memory for the state of idempotent producers. Default: 1/8 of memory.total."
+    ),
+    setting!(
+        memory.offsets,
+        MEMORY_RANGE,
+        "Memory for consumer groups and their offsets. Default: 1/8 of memory.total."
+    ),
+    setting!(
+        memory.members,
+        MEMORY_RANGE,
+        "Memory for group members and their assignments. Default: 1/16 of memory.total."
+    ),
+    setting!(
+        memory.transactional_ids,
+        MEMORY_RANGE,
+        "Memory for transactional ids. Default: 1/8 of memory.total."
+    ),
+    setting!(
+        memory.open_transactions,
+        MEMORY_RANGE,
+        "Memory for the partition lists of open transactions. Default: 1/32 of memory.total."
+    ),
+    setting!(
+        memory.acls,
+        MEMORY_RANGE,
+        "Memory for ACLs, SCRAM users and quotas. Default: 1/32 of memory.total."
+    ),
+    setting!(
+        memory.metrics,
+        MEMORY_RANGE,
+        "Bytes of topic and group series in /metrics. Default: 1/32 of memory.total, 32MiB at most."
     ),
     setting!(
         storage.retention_check_interval,

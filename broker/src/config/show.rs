@@ -1,7 +1,7 @@
 //! Shows configurations: the commented defaults, and the effective one with its sources.
 
 use super::settings::{SETTINGS, TOPIC_DEFAULTS};
-use super::{Config, ListenerConfig, Loaded, Source, listeners};
+use super::{ByteSize, Config, ListenerConfig, Loaded, Source, listeners};
 use std::fmt::Write;
 
 /// A configuration file with every setting at its default, each explained by a comment.
@@ -10,6 +10,9 @@ use std::fmt::Write;
 /// that pinned it would give a cluster what is right for one broker.
 pub fn show_default() -> String {
     let (config, clustered) = (Config::default(), Config::of_a_cluster());
+    let mut small = Config::default();
+    small.memory.total = Some(ByteSize(64 << 20));
+    small.derive_defaults(|_| false);
     let mut text = String::from(
         "# Synod's configuration, every setting at its default.\n\
          # Flags win over SYNOD_... environment variables, which win over this file.\n",
@@ -26,7 +29,9 @@ pub fn show_default() -> String {
         let _ = match (setting.show)(&config) {
             Some(value)
                 if ["node_id", "shards", "listen"].contains(&setting.key)
-                    || (setting.show)(&clustered) != Some(value.clone()) =>
+                    || [&clustered, &small]
+                        .iter()
+                        .any(|it| (setting.show)(it) != Some(value.clone())) =>
             {
                 writeln!(text, "# {name} = {value}")
             }

@@ -2,6 +2,7 @@
 
 mod groups;
 mod kv;
+mod memory;
 mod protection;
 mod security;
 mod transactions;
@@ -9,6 +10,7 @@ mod units;
 
 pub use groups::GroupConfig;
 pub use kv::KvConfig;
+pub use memory::MemoryConfig;
 pub use security::{
     AclConfig, AuditConfig, HttpConfig, ListenerConfig, OAuthConfig, PeersConfig, SaslConfig,
     TlsConfig,
@@ -80,6 +82,8 @@ pub struct Config {
     pub chosen: Vec<&'static str>,
     /// Bounds that keep memory and descriptors in check.
     pub limits: Limits,
+    /// Limits on state that clients create.
+    pub memory: MemoryConfig,
     /// The durable log.
     pub storage: Storage,
     /// The coordinators of consumer groups.
@@ -177,6 +181,7 @@ impl Default for Config {
             producer_id_expiration: DAY,
             broker_replacement_delay: Duration::from_secs(10 * 60),
             limits: Limits::default(),
+            memory: MemoryConfig::default(),
             storage: Storage::default(),
             groups: GroupConfig::default(),
             transactions: TransactionConfig::default(),
@@ -301,6 +306,7 @@ impl Config {
             "transactions.state_replication_factor",
         ];
         self.chosen = open.into_iter().filter(|key| is_set(key)).collect();
+        self.fit_memory(&is_set);
         if !is_set("default_replication_factor") {
             self.default_replication_factor = if self.voter_count() >= 3 { 3 } else { 1 };
         }

@@ -182,7 +182,7 @@ pub(super) static CHANGEABLE: &[ConfigKey] = &[
 ];
 
 /// What the broker's own configuration says of these settings.
-pub(super) fn configured(config: &Config) -> [(&'static str, std::string::String); 8] {
+pub(super) fn configured(config: &Config) -> [(&'static str, std::string::String); 9] {
     let (limits, expiration) = (&config.limits, config.producer_id_expiration);
     let listeners = config.client_listeners();
     let protocols: Vec<_> =
@@ -193,6 +193,7 @@ pub(super) fn configured(config: &Config) -> [(&'static str, std::string::String
         ("listener.security.protocol.map", protocols.join(",")),
         ("sasl.enabled.mechanisms", mechanisms.collect::<Vec<_>>().join(",")),
         ("ssl.client.auth", config.tls.client_auth.to_string()),
+        ("log.cleaner.dedupe.buffer.size", config.memory.compaction_size().to_string()),
         ("max.connections", limits.connections.to_string()),
         ("max.connections.per.ip", limits.connections_per_address.to_string()),
         ("num.io.threads", config.storage.sync_threads.to_string()),
