@@ -205,7 +205,7 @@ const MODULES: [(&str, &[&str]); 4] = [
         &[
             "limits planted reply text topic_metrics",
             "config security state_log",
-            "messages metadata",
+            "memory messages metadata",
             "compaction",
             "partition",
             "directory groups host kv",

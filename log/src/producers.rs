@@ -293,6 +293,9 @@ impl ProducerStates {
         self.states.retain(|id, state| {
             now_ms.saturating_sub(state.seen.0) < expiration_ms || is_open(*id)
         });
+        if self.states.len() < self.states.capacity() / 4 {
+            self.states.shrink_to_fit();
+        }
     }
 
     /// What these states remember of batches before `offset`.

@@ -19,6 +19,7 @@
 //! | [`security`] | users, access rules and quotas |
 //! | [`state_log`] | turns requests into records, and answers when they are decided |
 //! | [`messages`] | what brokers say to each other |
+//! | [`memory`] | memory budgets for state that clients create |
 //! | [`config`] | what an operator can set |
 
 #![allow(missing_docs, reason = "an internal package: what names and types say is not repeated")]
@@ -31,6 +32,7 @@ pub mod groups;
 pub mod host;
 pub mod kv;
 pub mod limits;
+pub mod memory;
 pub mod messages;
 pub mod metadata;
 pub mod partition;

@@ -32,6 +32,7 @@ use synod_node::config::Config;
 use synod_node::control::METADATA_KEY;
 use synod_node::directory::Directory;
 use synod_node::groups::{GroupCounters, Overviews};
+use synod_node::memory::Budgets;
 use synod_node::metadata::controller::awaits_vote;
 use synod_node::metadata::{
     BrokerId, ConfigView, IncarnationId, MetadataImage, Roster, StaticConfigs, TopicConfig,
@@ -48,6 +49,7 @@ use synod_node::transactions::Ended;
 pub(crate) struct Broker {
     parts: BrokerParts,
     budget: Arc<Budget>,
+    state_budgets: Budgets,
     directory: Arc<Directory>,
     sessions: Sessions,
     strangers: Strangers,
@@ -100,6 +102,7 @@ impl Broker {
                 limits.authentication_timeout,
             ),
             throttles: Throttles::new(),
+            state_budgets: Budgets::new(&parts.config.memory),
             parts,
             budget,
             directory: Arc::default(),
@@ -136,6 +139,11 @@ impl Broker {
 
     pub(crate) fn budget(&self) -> &Arc<Budget> {
         &self.budget
+    }
+
+    /// Memory for the state that clients create.
+    pub(crate) fn state_budgets(&self) -> &Budgets {
+        &self.state_budgets
     }
 
     pub(crate) fn directory(&self) -> &Arc<Directory> {

@@ -140,6 +140,8 @@ pub enum AppendError {
     Fenced,
     #[error("there is no space, or no file can be opened")]
     Shortage,
+    #[error("the broker has no memory for another producer on this partition (memory.producers)")]
+    TooManyProducers,
     #[error("acknowledged records of the partition cannot be read")]
     Faulty,
     /// The batch may or may not be decided later.
@@ -159,6 +161,7 @@ impl AppendError {
             | Self::NotEnoughReplicasAfterAppend
             | Self::Busy
             | Self::Shortage
+            | Self::TooManyProducers
             | Self::Faulty
             | Self::Unknown => Some(self),
             // Its response may be lost, and the success of the next batch would then stand for it.

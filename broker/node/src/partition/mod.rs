@@ -24,6 +24,7 @@ pub mod open;
 mod outputs;
 mod payload;
 mod produce;
+mod producer_limit;
 mod producer_snapshots;
 mod readers;
 mod rejections;
@@ -50,6 +51,7 @@ use synod_log::sync::JobPanicked;
 use synod_log::{Log, LogError, ProducerState};
 use synod_paxos::{Ballot, Message, NodeId, Replica, Role, WriteId};
 
+use crate::memory::Charge;
 use crate::messages::PartitionMessage;
 use crate::metadata::{AdminError, named};
 use crate::planted::{PlantedBug, is_planted};
@@ -124,6 +126,7 @@ pub struct Partition {
     answers: Answers,
     appointment: Option<Appointment>,
     in_sync: InSync,
+    producer_charge: Option<Charge>,
     /// The last append found a shortage.
     is_short: bool,
     /// Syncs and upkeep that other threads have not reported back.
@@ -170,6 +173,7 @@ impl Partition {
             answers: Answers::default(),
             appointment: None,
             in_sync: InSync::new(view.config().min_in_sync_replicas),
+            producer_charge: None,
             is_short: false,
             jobs_out: 0,
             ended: None,

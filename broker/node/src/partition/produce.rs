@@ -121,6 +121,9 @@ impl Partition {
         now_ms: i64,
         written: &mut Vec<Batch>,
     ) -> Result<Result<Stored, AppendError>, PartitionError> {
+        if !self.admit_producer(item.batch.header()) {
+            return Ok(Err(AppendError::TooManyProducers));
+        }
         let (mut batch, log_append_time) = (item.batch, item.log_append_time.then_some(now_ms));
         if item.log_append_time {
             batch.set_log_append_time(now_ms);

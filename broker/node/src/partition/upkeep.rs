@@ -64,6 +64,7 @@ impl Partition {
         let expiration = self.view.config().producer_expiration.as_millis();
         let expiration_ms = u64::try_from(expiration).unwrap_or(u64::MAX);
         self.view.rejections().expire(self.ticks * TICK_MS, expiration_ms, self.log.end());
+        self.charge_producers();
         self.view.set_damaged_count(self.log.corrupt().len());
         if self.is_damaged_anew() && self.has_peers() {
             self.end(EndReason::Corrupt);

@@ -54,6 +54,7 @@ use crate::config::Config;
 use crate::control::{Control, METADATA_KEY};
 use crate::directory::Directory;
 use crate::host::{Hosts, Kind};
+use crate::memory::Budget;
 use crate::metadata::{BrokerId, IncarnationId, MetadataImage, TopicConfig, TopicImage, named};
 use crate::partition::{Effects, Partition, PartitionError, Produced};
 use crate::state_log::Now;
@@ -82,6 +83,7 @@ pub struct ShardParts {
     /// Shared by all shards of a broker.
     pub compaction_turn: CompactionTurn,
     pub copy_budgets: CopyBudgets,
+    pub producer_budget: Arc<Budget>,
     /// Directories of this shard's partitions that the broker found when it started.
     pub leftovers: Vec<PartitionKey>,
     /// Every kind of state that has a topic for its logs.
@@ -134,6 +136,7 @@ pub struct Shard {
     directory: Arc<Directory>,
     metrics: Arc<TopicsMetrics>,
     partitions: Partitions,
+    producer_budget: Arc<Budget>,
     control: Option<Control>,
     hosts: Hosts,
     reconciler: Reconciler,
@@ -160,6 +163,7 @@ impl Shard {
             directory: parts.directory,
             metrics: parts.metrics,
             partitions: Partitions::default(),
+            producer_budget: parts.producer_budget,
             control: parts.control,
             hosts: Hosts::new(parts.kinds),
             reconciler: Reconciler::new(parts.recovered, parts.leftovers),

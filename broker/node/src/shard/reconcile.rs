@@ -312,6 +312,7 @@ impl Shard {
         let marks = topic.partition(key.partition).map_or(Marks::BeforeAnswers, marks);
         let mut partition = Partition::new(key, log, replica, view.clone(), marks);
         partition.configure(&config, &self.configs.broker);
+        partition.limit_producers(&self.producer_budget);
         partition.set_may_be_carried(self.carrier.holds(key));
         self.partitions.insert(key, partition);
         Ok(Some(view))

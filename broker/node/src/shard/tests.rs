@@ -64,6 +64,7 @@ fn shard() -> Shard {
     let data_dir = DataDir::open(device.clone(), Path::new("/data"), claim, 1).expect("a new one");
     Shard::new(ShardParts {
         copy_budgets: Default::default(),
+        producer_budget: crate::memory::Budgets::default().producers,
         place: Place {
             broker: BrokerId(1),
             incarnation: IncarnationId([1; 16]),

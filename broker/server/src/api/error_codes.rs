@@ -105,10 +105,14 @@ pub(crate) fn of_append_error(error: AppendError, version: i16) -> ErrorCode {
         AppendError::InvalidProducerEpoch => ErrorCode::INVALID_PRODUCER_EPOCH,
         AppendError::Fenced => ErrorCode::PRODUCER_FENCED,
         AppendError::NoTransaction | AppendError::OpenTransaction => ErrorCode::INVALID_TXN_STATE,
-        AppendError::Shortage | AppendError::Faulty if version < STORAGE_ERROR_FROM => {
+        AppendError::Shortage | AppendError::TooManyProducers | AppendError::Faulty
+            if version < STORAGE_ERROR_FROM =>
+        {
             ErrorCode::NOT_LEADER_OR_FOLLOWER
         }
-        AppendError::Shortage | AppendError::Faulty => ErrorCode::KAFKA_STORAGE_ERROR,
+        AppendError::Shortage | AppendError::TooManyProducers | AppendError::Faulty => {
+            ErrorCode::KAFKA_STORAGE_ERROR
+        }
     }
 }
 

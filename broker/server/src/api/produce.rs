@@ -33,7 +33,7 @@ use fenced::Claims;
 use rejected::note_rejection;
 use synod_node::metadata::is_internal;
 use synod_node::partition::{
-    Acks, AppendItem, AppendOutcome, AppendReply, AppendRequest, PartitionView,
+    Acks, AppendError, AppendItem, AppendOutcome, AppendReply, AppendRequest, PartitionView,
 };
 use synod_node::security::QuotaKey;
 use synod_node::shard::ShardRequest;
@@ -292,7 +292,8 @@ async fn collect(
                 answer.log_start_offset = wire_offset(appended.log_start_offset);
             }
             Some(Err(error)) => {
-                let refusal = of_append_error(error, version).into();
+                let message = (error == AppendError::TooManyProducers).then(|| error.to_string());
+                let refusal = Refusal { message, ..of_append_error(error, version).into() };
                 *answer = refused(answer.index, refusal, log_start_offset);
             }
             None => *answer = refused(answer.index, ErrorCode::REQUEST_TIMED_OUT.into(), -1),

@@ -3,6 +3,7 @@
 //! Names that begin with `synod_` are ours; `kafka_…` are kafka_exporter's, so that dashboards and
 //! alerts made for it go on working; `process_…` are what Prometheus clients call them everywhere.
 
+use super::budgets::budgets;
 use super::encode::{CONTENT_TYPE, Encoder, Kind, label};
 use super::groups::groups;
 use super::names::{api_name, error_name};
@@ -39,6 +40,7 @@ impl Metrics {
         if let Some(source) = self.source.get() {
             let snapshot = source.snapshot();
             memory(&mut out, &snapshot);
+            budgets(&mut out, &snapshot.budgets);
             device::disk(&mut out, snapshot.disk);
             health(&mut out, &snapshot);
             partitions(&mut out, &snapshot.partitions);

@@ -4,6 +4,7 @@
 //! [`TopicsMetrics`] take a lock, so partitions keep the `Arc` of their topic. What partitions and
 //! budgets know already is not counted twice: a scrape pulls it through [`Source`].
 
+mod budgets;
 mod device;
 mod encode;
 mod exposition;
@@ -16,6 +17,7 @@ mod security;
 mod source;
 mod values;
 
+pub use budgets::BudgetSnapshot;
 pub use device::DiskSpace;
 pub use groups::{GroupOffsetSnapshot, GroupSnapshot, GroupsSnapshot, RebalanceSnapshot};
 pub use peer_links::LinkMetrics;

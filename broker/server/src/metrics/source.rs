@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::budgets::BudgetSnapshot;
 use super::device::DiskSpace;
 use super::groups::GroupsSnapshot;
 
@@ -27,6 +28,8 @@ pub struct Snapshot {
     pub memory_used: u64,
     /// Bytes of requests that may be in memory at once.
     pub memory_limit: u64,
+    /// Memory for state that clients create.
+    pub budgets: Vec<BudgetSnapshot>,
     /// Where the records are.
     pub disk: Option<DiskSpace>,
     /// Consumer groups that this broker coordinates.

@@ -109,6 +109,7 @@ fn snapshot() -> Snapshot {
         ],
         memory_used: 512,
         memory_limit: 1024,
+        budgets: vec![BudgetSnapshot { name: "producers", used: 400, limit: 800, rejections: 3 }],
         disk: Some(DiskSpace { total_size: 1 << 40, free_size: 1 << 30 }),
         groups: groups(),
         partitions: vec![

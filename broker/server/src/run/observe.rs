@@ -101,6 +101,7 @@ impl Source for Observer {
                 .collect(),
             disk: DiskSpace::of(&self.broker.config().data_dir),
             memory_used: self.broker.budget().used() as u64,
+            budgets: self.broker.state_budgets().all().map(Into::into).into(),
             groups: observe_groups::groups(&self.broker, &image, &self.lags),
             memory_limit: self.broker.budget().total() as u64,
             partitions: image

@@ -202,6 +202,7 @@ impl Machine {
             carrier: Carrier::new(device, &data_dir.carrier_path(), 0, random.next(), size),
             compaction_turn: CompactionTurn::default(),
             copy_budgets: Default::default(),
+            producer_budget: synod_node::memory::Budgets::default().producers,
             leftovers,
             kinds: setting.kinds(ended),
             control,

@@ -44,6 +44,7 @@ pub(crate) fn is_definite(error: AppendError) -> bool {
         | AppendError::OpenTransaction
         | AppendError::Fenced
         | AppendError::Shortage
+        | AppendError::TooManyProducers
         | AppendError::Faulty => true,
     }
 }

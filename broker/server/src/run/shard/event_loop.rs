@@ -100,6 +100,7 @@ impl EventLoop {
             carrier: storage.new_carrier(index, broker.config()),
             compaction_turn: storage.compaction_turn.clone(),
             copy_budgets: storage.copy_budgets.clone(),
+            producer_budget: broker.state_budgets().producers.clone(),
             leftovers: parts.leftovers,
             kinds: kinds(&broker),
             control,
