@@ -5,9 +5,6 @@ use std::time::Duration;
 /// Ids that may be given out in one group before their members have come back with them.
 pub(super) const PENDING_MEMBERS: usize = 10_000;
 
-/// Groups that one partition of the offsets topic may have.
-pub(super) const GROUPS: usize = 1_000_000;
-
 /// Bytes of protocols that a joining member may bring.
 pub(super) const PROTOCOLS_SIZE: usize = 4 << 20;
 

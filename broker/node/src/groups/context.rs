@@ -11,6 +11,7 @@ use super::config::RECORDS_SIZE;
 use super::counters::GroupCounters;
 use super::error::GroupError;
 use super::member::Member;
+use super::memory::GroupMemory;
 use super::record::{GroupRecord, StoredGroup};
 use super::request::Reply;
 use super::state::GroupsState;
@@ -28,6 +29,7 @@ pub(super) struct GroupContext {
     pub(super) stamp_ms: i64,
     pub(super) config: Arc<GroupConfig>,
     pub(super) counters: Arc<GroupCounters>,
+    pub(super) memory: Arc<GroupMemory>,
     pub(super) done: Done,
     /// Groups of which the log would not take that they are empty.
     pub(super) unsaved: BTreeSet<Str>,
@@ -88,10 +90,15 @@ impl GroupContext {
             return done.push(Stored { group, purpose, outcome: Err(GroupError::TooLarge) });
         }
         let record = GroupRecord::Group { group: group.clone(), stored: Arc::new(stored) };
+        let (memory, id) = (self.memory.clone(), group.clone());
         self.log.submit(
-            move |_| (vec![record], ()),
+            move |state| {
+                let records = vec![record];
+                let admitted = memory.admit_records(state, (&id, true), &records);
+                (if admitted.is_ok() { records } else { Vec::new() }, admitted)
+            },
             move |outcome| {
-                let outcome = outcome.map_err(GroupError::from);
+                let outcome = outcome.map_err(GroupError::from).flatten();
                 done.push(Stored { group, purpose, outcome });
             },
         );

@@ -9,13 +9,16 @@ use super::config::STEP_MS;
 use super::context::{Done, GroupContext, Purpose, Stored};
 use super::counters::GroupCounters;
 use super::group::{Group, Phase};
+use super::memory::GroupMemory;
 use super::overview::Shown;
 use super::rebalance::Cause;
+use super::record::GroupRecord;
 use super::request::GroupRequest;
 use super::retention::Retention;
 use super::state::GroupsState;
 use super::timers::{Timer, Timers};
 use crate::config::GroupConfig;
+use crate::memory::Budgets;
 use crate::state_log::{Now, Service, StateLog, TopicService, Unserved};
 
 /// Coordinates groups. It is made for one leadership of its log and given up with it; its owner is
@@ -62,13 +65,19 @@ impl Service for Coordinator {
             if group.members.len() > self.context.config.max_size {
                 group.prepare(Cause::TooLarge, &mut self.context);
             }
+            self.context.memory.charge_live(&mut group);
             self.groups.insert(group.id.clone(), group);
         }
+        self.context.memory.charge(self.state().size());
         self.handle_answered();
     }
 
     /// It is given up with its leadership, by [`TopicService::stop`].
     fn end(&mut self) {}
+
+    fn handle_folded(&mut self, _: Option<&[GroupRecord]>) {
+        self.context.memory.charge(self.state().size());
+    }
 
     fn handle_answered(&mut self) -> bool {
         let mut any = false;
@@ -137,6 +146,8 @@ impl TopicService for Coordinator {
             }
         }
         self.expire_offsets();
+        // The log may have rejected records that were charged for.
+        self.context.memory.charge(self.state().size());
         self.handle_answered();
         self.shown.set(Some(self.overview()));
     }
@@ -172,6 +183,7 @@ impl Coordinator {
                 stamp_ms: 0,
                 config,
                 counters,
+                memory: Arc::new(GroupMemory::new(&Budgets::default())),
                 done: Done::default(),
                 unsaved: std::collections::BTreeSet::new(),
             },
@@ -179,6 +191,13 @@ impl Coordinator {
             shown,
             seen_mono_ms: 0,
         }
+    }
+
+    /// Shares the broker's memory budgets instead of having its own.
+    #[must_use]
+    pub fn with_budgets(mut self, budgets: &Budgets) -> Self {
+        self.context.memory = Arc::new(GroupMemory::new(budgets));
+        self
     }
 
     /// The fold of all that is decided.
@@ -254,7 +273,8 @@ impl Coordinator {
 
     /// Lets go of a group of which the log knows everything; checks it in debug builds.
     pub(super) fn put_to_rest(&mut self, id: &Str) {
-        let Some(group) = self.groups.get(id) else { return };
+        let Some(group) = self.groups.get_mut(id) else { return };
+        self.context.memory.charge_live(group);
         if cfg!(debug_assertions) {
             group.check();
         }

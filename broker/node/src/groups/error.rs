@@ -15,6 +15,9 @@ pub enum GroupError {
     /// Too many requests wait, or a bound on what is kept is reached.
     #[error("the coordinator is busy")]
     Busy,
+    /// The group is new, and the memory for groups is used up.
+    #[error("the broker has no memory for another group (memory.offsets)")]
+    TooManyGroups,
     /// The group's name is not one.
     #[error("invalid group id")]
     InvalidGroup,

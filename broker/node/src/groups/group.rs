@@ -74,6 +74,10 @@ pub(super) struct Group {
     pub(super) in_flight: usize,
     /// The log would not take a record that says it is empty.
     pub(super) unsaved: bool,
+    /// Bytes of its members.
+    pub(super) members_size: u64,
+    /// Bytes that the coordinator's budget was last charged for it.
+    pub(super) charged_size: u64,
 }
 
 impl Group {
@@ -99,6 +103,8 @@ impl Group {
             rebalance: None,
             in_flight: 0,
             unsaved: false,
+            members_size: 0,
+            charged_size: 0,
         };
         for member in stored.iter().flat_map(|stored| &stored.members) {
             let protocol = group.protocol.clone();
@@ -329,6 +335,8 @@ impl Group {
     }
 
     fn count_protocols(&mut self, member: &Member, more: bool) {
+        let (all, own) = (self.members_size, member.size());
+        self.members_size = if more { all + own } else { all - own };
         for protocol in &member.protocols {
             let count = self.known.entry(protocol.name.clone()).or_default();
             *count = if more { *count + 1 } else { *count - 1 };
@@ -341,6 +349,11 @@ impl Group {
     /// Asserts what holds between any two steps.
     pub(super) fn check(&self) {
         let is_member = |id: &Str| self.members.contains_key(id);
+        assert_eq!(
+            self.members_size,
+            self.members.values().map(Member::size).sum::<u64>(),
+            "sizes add up"
+        );
         match self.phase {
             Phase::Empty => assert!(self.members.is_empty(), "an empty group has no members"),
             Phase::Preparing => {}

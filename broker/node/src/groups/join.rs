@@ -2,7 +2,7 @@
 
 use synod_wire::Str;
 
-use super::config::{GROUPS, PENDING_MEMBERS, PROTOCOLS, PROTOCOLS_SIZE, ms, timeout_ms};
+use super::config::{PENDING_MEMBERS, PROTOCOLS, PROTOCOLS_SIZE, ms, timeout_ms};
 use super::context::{GroupContext, Purpose};
 use super::coordinator::Coordinator;
 use super::error::GroupError;
@@ -55,13 +55,10 @@ impl Coordinator {
         if join.protocols.len() > PROTOCOLS || size.sum::<usize>() > PROTOCOLS_SIZE {
             return Err(GroupError::TooLarge);
         }
-        if !self.groups.contains_key(&join.group) && self.groups.len() >= GROUPS {
-            return Err(GroupError::Busy);
-        }
         // Of a protocol that is named twice, the first counts.
         let mut seen = std::collections::BTreeSet::new();
         join.protocols.retain(|protocol| seen.insert(protocol.name.clone()));
-        Ok(())
+        self.context.memory.admit_join(self.state(), self.groups.get(&join.group), join)
     }
 
     pub(super) fn heartbeat(&mut self, claim: &Claim) -> Result<(), GroupError> {

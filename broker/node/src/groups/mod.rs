@@ -20,6 +20,7 @@ mod error;
 mod group;
 mod join;
 mod member;
+mod memory;
 mod offsets;
 mod overview;
 mod rebalance;

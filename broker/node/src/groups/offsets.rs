@@ -42,6 +42,7 @@ impl Coordinator {
             reply.send(Err(GroupError::CommitTooLarge));
             return;
         }
+        let (memory, is_live) = (self.context.memory.clone(), self.groups.contains_key(&group));
         self.context.submit(reply, move |state| {
             let facts = state.group(&group).cloned().unwrap_or_default();
             let mut records = Vec::with_capacity(committed.len());
@@ -59,7 +60,10 @@ impl Coordinator {
                 }));
                 records.push(GroupRecord::Committed { group, partition, offset });
             }
-            (records, outcomes)
+            match memory.admit_records(state, (&group, is_live), &records) {
+                Ok(()) => (records, outcomes),
+                Err(error) => (Vec::new(), outcomes.iter().map(|it| it.and(Err(error))).collect()),
+            }
         });
     }
 

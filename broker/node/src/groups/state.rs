@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use synod_wire::Str;
 
+use super::memory::Size;
 use super::record::{CommittedOffset, GroupRecord, StoredGroup, TopicPartition};
 use super::shared_map::SharedMap;
 use crate::state_log::{EncodedRecord, StateError, StateMachine};
@@ -14,6 +15,7 @@ use crate::state_log::{EncodedRecord, StateError, StateMachine};
 pub struct GroupsState {
     groups: SharedMap<Str, Arc<GroupFacts>>,
     newest_ms: i64,
+    size: Size,
     /// Groups with offsets that wait for the transaction of a producer, by its id.
     waiting: SharedMap<i64, BTreeSet<Str>>,
 }
@@ -27,6 +29,7 @@ pub struct GroupFacts {
     pub offsets: SharedMap<TopicPartition, Arc<CommittedOffset>>,
     /// Offsets that are committed if the transaction of a producer is.
     pub pending: SharedMap<(TopicPartition, i64), Arc<CommittedOffset>>,
+    pub(super) size: Size,
 }
 
 impl GroupFacts {
@@ -53,6 +56,11 @@ impl GroupsState {
     #[must_use]
     pub fn group_count(&self) -> usize {
         self.groups.len()
+    }
+
+    /// The memory of all groups.
+    pub(super) fn size(&self) -> Size {
+        self.size
     }
 
     /// The latest time that any record tells of, in milliseconds since 1970.
@@ -84,13 +92,48 @@ impl GroupsState {
         }
     }
 
-    /// Changes what is known of a group; of one with nothing left, nothing is kept.
-    fn change(&mut self, group: &Str, change: impl FnOnce(&mut GroupFacts)) {
+    fn set_offset(
+        &mut self,
+        group: &Str,
+        at: &TopicPartition,
+        offset: Option<&Arc<CommittedOffset>>,
+    ) {
+        let size_of = |offset: &_| Size::of_offset(at, offset);
+        self.change(group, offset, size_of, |facts, offset| match offset {
+            Some(offset) => facts.offsets.insert(at.clone(), offset),
+            None => facts.offsets.remove(at),
+        });
+    }
+
+    fn set_stored(&mut self, group: &Str, stored: Option<&Arc<StoredGroup>>) {
+        self.change(group, stored, Size::of_stored, |facts, stored| {
+            std::mem::replace(&mut facts.stored, stored)
+        });
+    }
+
+    /// Replaces one part of a group, such as an offset. `replace` returns the old part, and
+    /// `size_of` measures parts. Of a group with nothing left, nothing is kept.
+    fn change<T>(
+        &mut self,
+        group: &Str,
+        part: Option<&Arc<T>>,
+        size_of: impl Fn(&T) -> Size,
+        replace: impl FnOnce(&mut GroupFacts, Option<Arc<T>>) -> Option<Arc<T>>,
+    ) {
         let mut facts = self.groups.get(group).cloned().unwrap_or_default();
-        change(Arc::make_mut(&mut facts));
+        self.size = self.size - facts.size;
+        let changed = Arc::make_mut(&mut facts);
+        if changed.size == Size::default() {
+            changed.size = Size::of_group(group);
+        }
+        let old = replace(changed, part.cloned());
+        let [new, old] =
+            [part, old.as_ref()].map(|it| it.map(|it| size_of(it)).unwrap_or_default());
+        changed.size = changed.size + new - old;
         if facts.stored.is_none() && facts.offsets.is_empty() && facts.pending.is_empty() {
             self.groups.remove(group);
         } else {
+            self.size = self.size + facts.size;
             self.groups.insert(group.clone(), facts);
         }
     }
@@ -103,30 +146,23 @@ impl StateMachine for GroupsState {
         match record {
             GroupRecord::Committed { group, partition, offset } => {
                 self.newest_ms = self.newest_ms.max(offset.commit_ms);
-                self.change(group, |facts| {
-                    facts.offsets.insert(partition.clone(), offset.clone());
-                });
+                self.set_offset(group, partition, Some(offset));
             }
             GroupRecord::Pending { group, partition, producer_id, offset } => {
                 let key = (partition.clone(), *producer_id);
-                self.change(group, |facts| {
-                    match offset {
-                        Some(offset) => facts.pending.insert(key, offset.clone()),
-                        None => facts.pending.remove(&key),
-                    };
+                let size_of = |offset: &_| Size::of_pending(partition, offset);
+                self.change(group, offset.as_ref(), size_of, |facts, offset| match offset {
+                    Some(offset) => facts.pending.insert(key, offset),
+                    None => facts.pending.remove(&key),
                 });
                 self.note_waiting(*producer_id, group);
             }
-            GroupRecord::Forgotten { group, partition } => {
-                self.change(group, |facts| {
-                    facts.offsets.remove(partition);
-                });
-            }
+            GroupRecord::Forgotten { group, partition } => self.set_offset(group, partition, None),
             GroupRecord::Group { group, stored } => {
                 self.newest_ms = self.newest_ms.max(stored.since_ms.unwrap_or_default());
-                self.change(group, |facts| facts.stored = Some(stored.clone()));
+                self.set_stored(group, Some(stored));
             }
-            GroupRecord::GroupGone { group } => self.change(group, |facts| facts.stored = None),
+            GroupRecord::GroupGone { group } => self.set_stored(group, None),
             GroupRecord::Unknown => {}
         }
         Ok(())

@@ -2,6 +2,7 @@
 //! each step the live state is compared with a replay.
 
 mod joining;
+mod memory;
 mod moves;
 mod offsets;
 mod schedules;

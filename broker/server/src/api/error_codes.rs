@@ -47,6 +47,7 @@ pub(crate) fn of_group_error(error: GroupError) -> ErrorCode {
         GroupError::NotCoordinator => ErrorCode::NOT_COORDINATOR,
         GroupError::Loading | GroupError::Busy => ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
         GroupError::NotAvailable => ErrorCode::COORDINATOR_NOT_AVAILABLE,
+        GroupError::TooManyGroups => ErrorCode::POLICY_VIOLATION,
         GroupError::InvalidGroup => ErrorCode::INVALID_GROUP_ID,
         GroupError::InvalidSessionTimeout => ErrorCode::INVALID_SESSION_TIMEOUT,
         GroupError::UnknownMember => ErrorCode::UNKNOWN_MEMBER_ID,

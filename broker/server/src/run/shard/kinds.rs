@@ -14,8 +14,10 @@ use synod_node::transactions::{self, Outbox, TRANSACTIONS_TOPIC};
 pub(super) fn kinds(broker: &Broker) -> Vec<Kind> {
     let config = Arc::new(broker.config().groups.clone());
     let (counters, shown) = (broker.group_counters().clone(), broker.group_overviews().clone());
+    let budgets = broker.state_budgets().clone();
     let coordinate = move |key: PartitionKey, log| {
         Coordinator::new(log, config.clone(), counters.clone(), shown.of(key.partition))
+            .with_budgets(&budgets)
     };
     let config = Arc::new(broker.config().transactions.clone());
     let ended = broker.ended_transactions().clone();
