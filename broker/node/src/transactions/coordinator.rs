@@ -8,12 +8,14 @@ use synod_wire::Str;
 
 use super::error::TransactionError;
 use super::expiry::Expiry;
+use super::memory::TransactionMemory;
 use super::record::TransactionRecord;
 use super::request::{End, Ended, Next, TransactionRequest};
 use super::rules::{self, Step};
 use super::state::{Outcome, Phase, Producer, Transaction, TransactionsState};
 use crate::config::TransactionConfig;
 use crate::groups::TopicPartition;
+use crate::memory::Budgets;
 use crate::planted::{PlantedBug, is_planted};
 use crate::reply::Reply;
 use crate::state_log::{Now, Request, Service, StateLog, TopicService, Unserved};
@@ -57,6 +59,7 @@ pub struct Coordinator {
     /// How many there were in this round.
     ended_count: u64,
     expiry: Expiry,
+    memory: Arc<TransactionMemory>,
     /// Who begins the next transaction while partitions are still told of the last one, and when
     /// that was: each is served as soon as they know.
     early: BTreeMap<Str, Vec<(u64, TransactionRequest)>>,
@@ -106,6 +109,7 @@ impl Service for Coordinator {
     fn end(&mut self) {}
 
     fn handle_folded(&mut self, records: Option<&[TransactionRecord]>) {
+        self.memory.charge(self.log.state());
         if !self.log.is_leading() {
             return;
         }
@@ -163,6 +167,8 @@ impl TopicService for Coordinator {
         let marked = self.ended.iter().filter(|(_, unmarked)| unmarked.partitions.is_empty());
         let marked: Vec<_> = marked.map(|(id, it)| (id.clone(), it.producer)).collect();
         marked.into_iter().for_each(|(id, who)| self.complete(id, who));
+        // The log may have rejected records that were charged for.
+        self.memory.charge(self.log.state());
         self.expiry.step(&mut self.log, self.config.id_expiration, now);
     }
 
@@ -191,11 +197,18 @@ impl Coordinator {
             ended: BTreeMap::new(),
             ended_count: 0,
             expiry: Expiry::default(),
+            memory: Arc::new(TransactionMemory::new(&Budgets::default())),
             early: BTreeMap::new(),
             connections: BTreeMap::new(),
             unopened: BTreeMap::new(),
             inherited: BTreeSet::new(),
         }
+    }
+
+    /// Shares the broker's memory budgets instead of having its own.
+    #[must_use]
+    pub fn with_budgets(self, budgets: &Budgets) -> Self {
+        Self { memory: Arc::new(TransactionMemory::new(budgets)), ..self }
     }
 
     fn serve(&mut self, request: TransactionRequest) {
@@ -293,8 +306,12 @@ impl Coordinator {
         reply: Reply<Result<T, TransactionError>>,
         rule: impl FnOnce(Option<&Transaction>) -> Step<T> + Send + 'static,
     ) {
+        let memory = self.memory.clone();
         let handler = move |state: &TransactionsState| {
             let (next, answer) = rule(state.get(&id).map(|known| &**known));
+            if let Some(Err(error)) = next.as_ref().map(|next| memory.admit(state, &id, next)) {
+                return (Vec::new(), Err(error));
+            }
             let record = next.map(|transaction| {
                 let transaction = Arc::new(transaction);
                 TransactionRecord::Known { id, transaction }

@@ -17,6 +17,9 @@ pub enum TransactionError {
     /// Too many requests wait.
     #[error("too many requests wait")]
     Busy,
+    /// The transactional id is new, and the memory for ids is used up.
+    #[error("the broker has no memory for another transactional id (memory.transactional_ids)")]
+    TooManyIds,
     /// The producer id is not the one that goes with the transactional id.
     #[error("the producer's id is not the one of this transactional id")]
     UnknownProducer,

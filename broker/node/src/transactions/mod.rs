@@ -24,6 +24,7 @@ mod coordinator;
 mod error;
 mod expiry;
 mod marking;
+mod memory;
 mod record;
 mod request;
 mod rules;

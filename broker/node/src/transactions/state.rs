@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use synod_wire::Str;
 
+use super::memory::{id_size, partitions_size};
 use super::record::TransactionRecord;
 use crate::groups::{SharedMap, TopicPartition};
 use crate::state_log::{EncodedRecord, StateError, StateMachine};
@@ -84,6 +85,9 @@ pub struct Transaction {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct TransactionsState {
     transactions: SharedMap<Str, Arc<Transaction>>,
+    /// Memory of all ids, and of the partitions of all transactions, in bytes.
+    pub(super) ids_size: u64,
+    pub(super) partitions_size: u64,
 }
 
 impl TransactionsState {
@@ -103,14 +107,18 @@ impl StateMachine for TransactionsState {
     type Record = TransactionRecord;
 
     fn apply(&mut self, _: u64, record: &TransactionRecord) -> Result<(), StateError> {
-        match record {
+        let (id, old) = match record {
             TransactionRecord::Known { id, transaction } => {
-                self.transactions.insert(id.clone(), transaction.clone());
+                self.ids_size += id_size(id);
+                self.partitions_size += partitions_size(transaction);
+                (id, self.transactions.insert(id.clone(), transaction.clone()))
             }
-            TransactionRecord::Forgotten { id } => {
-                self.transactions.remove(id);
-            }
-            TransactionRecord::Unknown => {}
+            TransactionRecord::Forgotten { id } => (id, self.transactions.remove(id)),
+            TransactionRecord::Unknown => return Ok(()),
+        };
+        if let Some(old) = old {
+            self.ids_size -= id_size(id);
+            self.partitions_size -= partitions_size(&old);
         }
         Ok(())
     }

@@ -76,6 +76,7 @@ pub(crate) fn of_transaction_error(error: TransactionError, knows_fenced: bool) 
             ErrorCode::COORDINATOR_LOAD_IN_PROGRESS
         }
         TransactionError::NotAvailable => ErrorCode::COORDINATOR_NOT_AVAILABLE,
+        TransactionError::TooManyIds => ErrorCode::POLICY_VIOLATION,
         TransactionError::UnknownProducer => ErrorCode::INVALID_PRODUCER_ID_MAPPING,
         TransactionError::Fenced if knows_fenced => ErrorCode::PRODUCER_FENCED,
         TransactionError::Fenced => ErrorCode::INVALID_PRODUCER_EPOCH,

@@ -1,6 +1,8 @@
 //! Timeouts, expiry of idle ids, and memory limits.
 
 use super::*;
+use crate::config::{ByteSize, MemoryConfig};
+use crate::memory::Budgets;
 
 impl Lab {
     fn initialized(&mut self, id: &str) -> Result<Producer, TransactionError> {
@@ -74,6 +76,43 @@ fn tombstones_of_long_ids_fit_into_a_batch() {
     }
     let before = lab.log.len();
     lab.pass(EIGHT_DAYS_MS);
-    let size: usize = lab.log[before..].iter().map(EncodedRecord::size).sum();
+    let size: usize = lab.log[before..].iter().map(|it| it.key.as_ref().unwrap().len()).sum();
     assert!((1..1 << 20).contains(&size), "{size} bytes");
+}
+
+fn limited() -> (Lab, Budgets) {
+    let (transactional_ids, open_transactions) = (ByteSize(10_000), ByteSize(10_000));
+    let config = MemoryConfig { transactional_ids, open_transactions, ..MemoryConfig::default() };
+    let (mut lab, budgets) = (Lab::new(), Budgets::new(&config));
+    lab.coordinator = lab.coordinator.with_budgets(&budgets);
+    (lab, budgets)
+}
+
+#[test]
+fn new_ids_are_rejected_at_the_limit_until_idle_ones_expire() {
+    let (mut lab, budgets) = limited();
+    lab.initialized("old").unwrap();
+    let mut flood: Vec<_> = (0..100).map(|it| lab.init(&format!("flood-{it}"), None)).collect();
+    assert_eq!(lab.now(flood.pop().unwrap()), Err(TransactionError::TooManyIds));
+    assert!((8_000..=10_000).contains(&budgets.transactional_ids.used()));
+    let who = lab.initialized("old").unwrap();
+    lab.added("old", who, &[1]).unwrap();
+    let answer = lab.end("old", who, Outcome::Commit);
+    assert_eq!(lab.now(answer), Ok(who));
+    lab.mark_all();
+    lab.pass(EIGHT_DAYS_MS);
+    assert_eq!(budgets.all().map(|it| it.used()), [0; 5]);
+    lab.initialized("new").unwrap();
+}
+
+#[test]
+fn one_transaction_gets_half_of_the_budget_and_can_still_end() {
+    let (mut lab, budgets) = limited();
+    let [large, small] = ["large", "small"].map(|id| lab.initialized(id).unwrap());
+    let added = (0..100).map(|partition| lab.added("large", large, &[partition]));
+    assert_eq!(added.collect::<Result<Vec<_>, _>>(), Err(TransactionError::Busy));
+    assert!((4_500..=5_000).contains(&budgets.open_transactions.used()));
+    lab.added("small", small, &[1]).unwrap();
+    let answer = lab.end("large", large, Outcome::Abort);
+    assert_eq!(lab.now(answer), Ok(large));
 }

@@ -21,11 +21,12 @@ pub(super) fn kinds(broker: &Broker) -> Vec<Kind> {
     };
     let config = Arc::new(broker.config().transactions.clone());
     let ended = broker.ended_transactions().clone();
+    let budgets = broker.state_budgets().clone();
     let coordinate_transactions = move |_: PartitionKey, log| {
         let ended = ended.clone();
         // Nobody takes them once the broker stops.
         let outbox = Outbox(Box::new(move |it| drop(ended.send(it))));
-        transactions::Coordinator::new(log, config.clone(), outbox)
+        transactions::Coordinator::new(log, config.clone(), outbox).with_budgets(&budgets)
     };
     let (config, usage) = (broker.config().kv.clone(), broker.metrics().kv.usage.clone());
     let serve_keys = move |_: PartitionKey, log| KvService::new(log, &config, usage.clone());
