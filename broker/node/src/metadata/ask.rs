@@ -139,7 +139,7 @@ impl Ask {
                 with(controller::shut_down(image, it, connectivity), Answer::Done)
             }
             Self::AlterSecurity(it) => {
-                with(controller::alter_security(image, it), Answer::Security)
+                with(controller::alter_security(image, it, context), Answer::Security)
             }
             Self::Admit(it) => with(controller::admit(image, it, context), Answer::Admitted),
             Self::Operate(it) => with(controller::operate(image, it, context), Answer::Outlook),

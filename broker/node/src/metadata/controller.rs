@@ -48,7 +48,7 @@ pub use lifecycle::{allocate_producer_ids, begin_control, register_broker};
 pub use minorities::{losses, unblock};
 pub use operations::operate;
 pub use replicas::{advance_replicas, begin_moves, change_replicas};
-pub use security::alter_security;
+pub use security::{ACL_LIMIT_MESSAGE, alter_security};
 pub use voters::{awaits_vote, choose_voters};
 pub use yielding::should_yield;
 
@@ -73,6 +73,8 @@ pub struct ControllerContext {
     pub internal_replication_factors: [(&'static str, u16); 3],
     /// Partitions that the cluster may have in all.
     pub partition_limit: usize,
+    /// Bytes that ACLs, users and quotas may take.
+    pub acls_limit: u64,
     /// After so long without a sign of life a broker's replicas are copied to others, if ever.
     pub replacement_delay: Option<Duration>,
     /// After so long with newer brokers only the cluster's version is raised, if ever.
@@ -98,6 +100,7 @@ impl ControllerContext {
             partition_count: config.num_partitions,
             replication_factor: config.default_replication_factor,
             partition_limit: config.limits.partitions,
+            acls_limit: config.memory.acls.0,
             replacement_delay: Some(config.broker_replacement_delay).filter(|it| !it.is_zero()),
             upgrade_delay: Some(config.upgrade_delay).filter(|it| !it.is_zero()),
             rebalances: config.auto_rebalance,

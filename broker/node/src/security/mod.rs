@@ -23,7 +23,12 @@ pub struct SecurityImage {
     pub quotas: Arc<Quotas>,
     /// From this all brokers make up the same salt for a user who does not exist.
     pub secret: Option<Secret>,
+    /// Estimated memory of the ACLs, users and quotas, in bytes.
+    size: u64,
 }
+
+/// Memory of one ACL, credential or quota besides its strings, with the maps that only it needs.
+const ENTRY_SIZE: usize = 1024;
 
 /// What checks one user's password; never empty.
 pub type Credentials = BTreeMap<ScramMechanism, Arc<ScramCredential>>;
@@ -75,10 +80,47 @@ impl SecurityImage {
         }
     }
 
+    /// Estimated memory in bytes.
+    pub fn size(&self) -> u64 {
+        self.size
+    }
+
+    /// By how many bytes a change would grow [`SecurityImage::size`].
+    pub fn growth(&self, change: &Change) -> i64 {
+        let entry = |strings: usize| (ENTRY_SIZE + strings) as i64;
+        let of_credential = |user: &str, it: Option<&Arc<ScramCredential>>| {
+            it.map_or(0, |it| entry(user.len() + it.salt.len()))
+        };
+        match change {
+            Change::AclAdded(acl) | Change::AclRemoved(acl) => {
+                let count = i64::from(matches!(change, Change::AclAdded(_)));
+                let size = entry(2 * (acl.name.len() + acl.principal.len()) + acl.host.len());
+                (count - i64::from(self.acls.contains(acl))) * size
+            }
+            Change::CredentialSet { user, credential } => {
+                let old = self.credential(user, credential.mechanism);
+                of_credential(user, Some(credential)) - of_credential(user, old)
+            }
+            Change::CredentialRemoved { user, mechanism } => {
+                -of_credential(user, self.credential(user, *mechanism))
+            }
+            Change::QuotaSet { entity, key, quota } => {
+                let names = entity.parts().map(|(_, named)| match named {
+                    Named::Name(name) => name.len(),
+                    Named::Default => 0,
+                });
+                let old = self.quotas.of(entity, *key);
+                (i64::from(quota.is_some()) - i64::from(old.is_some())) * entry(names.sum())
+            }
+            Change::SecretSet(_) => 0,
+        }
+    }
+
     pub fn apply(&mut self, change: &Change) {
         if self.holds(change) {
             return;
         }
+        self.size = self.size.saturating_add_signed(self.growth(change));
         match change {
             Change::AclAdded(acl) => Arc::make_mut(&mut self.acls).add(acl),
             Change::AclRemoved(acl) => Arc::make_mut(&mut self.acls).remove(acl),

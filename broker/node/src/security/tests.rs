@@ -137,3 +137,38 @@ fn the_text_of_every_change_stays_as_it_is_and_a_snapshot_has_them_all() {
     live.changes().iter().for_each(|change| restored.apply(change));
     assert_eq!((live.changes().len(), restored), (4, live));
 }
+
+#[test]
+fn size_depends_on_the_entries_and_not_on_their_history() {
+    let (user, mechanism) = (Arc::<str>::from("alice"), ScramMechanism::Sha256);
+    let password = |salt_size| {
+        let (salt, stored_key, server_key) = (vec![0; salt_size], Vec::new(), Vec::new());
+        let credential =
+            ScramCredential { mechanism, iterations: 4096, salt, stored_key, server_key };
+        Change::CredentialSet { user: user.clone(), credential: Arc::new(credential) }
+    };
+    let quota = |quota| {
+        let entity = Entity { user: Some(Named::Name(user.clone())), ..Entity::default() };
+        Change::QuotaSet { entity, key: QuotaKey::ProducerByteRate, quota }
+    };
+    let read = acl(Allow, Read, Literal, "a");
+    let mut image = SecurityImage::default();
+    for (change, growth) in [
+        (Change::AclAdded(read.clone()), 1),
+        (Change::AclAdded(read.clone()), 0),
+        (password(16), 1),
+        (password(32), 1),
+        (quota(Quota::new(1.0)), 1),
+        (quota(Quota::new(2.0)), 0),
+        (quota(None), -1),
+        (Change::CredentialRemoved { user: user.clone(), mechanism }, -1),
+        (Change::AclRemoved(read), -1),
+    ] {
+        assert_eq!(image.growth(&change).signum(), growth, "{change}");
+        image.apply(&change);
+        let mut replayed = SecurityImage::default();
+        image.changes().iter().for_each(|it| replayed.apply(it));
+        assert_eq!(replayed.size(), image.size(), "{change}");
+    }
+    assert_eq!(image.size(), 0);
+}

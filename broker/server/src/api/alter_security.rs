@@ -1,5 +1,6 @@
 //! What the APIs share that change users, access rules and quotas.
 
+use synod_node::metadata::controller::ACL_LIMIT_MESSAGE;
 use synod_node::metadata::request::SecurityItem;
 use synod_node::security::Change;
 use synod_wire::{ErrorCode, Str};
@@ -51,6 +52,9 @@ async fn decide(context: Context, items: Vec<SecurityItem>) -> Vec<Result<Vec<Ch
     let outcomes = context.controller().alter_security(items).await.into_iter();
     let outcomes = outcomes.map(|outcome| {
         let changes = outcome.map_err(|error| {
+            if error.message == ACL_LIMIT_MESSAGE {
+                context.broker().metrics().security.limit_rejections.add(1);
+            }
             tracing::info!(target: AUDIT, principal, %host, reason = error.message, "change not confirmed");
             (of_admin_error(&error), Some(error.message.into()))
         })?;

@@ -9,6 +9,8 @@ pub(crate) struct SecurityMetrics {
     pub(crate) failed_logins: Counter,
     pub(crate) denials: Counter,
     pub(crate) throttled: Counter,
+    /// Changes that the controller rejected because of `memory.acls`.
+    pub(crate) limit_rejections: Counter,
     pub(crate) files_refused: Gauge,
     pub(crate) certificate_expiry: Gauge,
 }

@@ -8,7 +8,9 @@ use synod_client::admin::MajorityLost;
 use super::lags::Lags;
 use super::observe_groups;
 use crate::broker::Broker;
-use crate::metrics::{BrokerSnapshot, DiskSpace, LogSnapshot, PartitionSnapshot, Snapshot, Source};
+use crate::metrics::{
+    BrokerSnapshot, BudgetSnapshot, DiskSpace, LogSnapshot, PartitionSnapshot, Snapshot, Source,
+};
 use synod_node::metadata::record::Listener;
 use synod_node::metadata::{BrokerId, MetadataImage, PartitionImage, TopicImage};
 use synod_node::partition::Trouble;
@@ -60,6 +62,16 @@ impl Observer {
         }
     }
 
+    fn budgets(&self, image: &MetadataImage) -> Vec<BudgetSnapshot> {
+        let acls = BudgetSnapshot {
+            name: "acls",
+            used: image.security().size(),
+            limit: self.broker.config().memory.acls.0,
+            rejections: self.broker.metrics().security.limit_rejections.value(),
+        };
+        self.broker.state_budgets().all().into_iter().map(Into::into).chain([acls]).collect()
+    }
+
     /// The brokers that are there. Without a majority nobody decides who is lost, and this broker
     /// counts those that it hears.
     fn live(&self, image: &MetadataImage, lost: Option<&MajorityLost>) -> BTreeSet<BrokerId> {
@@ -101,7 +113,7 @@ impl Source for Observer {
                 .collect(),
             disk: DiskSpace::of(&self.broker.config().data_dir),
             memory_used: self.broker.budget().used() as u64,
-            budgets: self.broker.state_budgets().all().map(Into::into).into(),
+            budgets: self.budgets(&image),
             groups: observe_groups::groups(&self.broker, &image, &self.lags),
             memory_limit: self.broker.budget().total() as u64,
             partitions: image

@@ -1,5 +1,6 @@
 //! Changes of users, access rules and quotas.
 
+use super::ControllerContext;
 use crate::metadata::error::{AdminError, AdminErrorKind};
 use crate::metadata::record::SECURITY_LEVEL;
 use crate::metadata::request::{AlterSecurity, Outcomes, SecurityItem};
@@ -9,12 +10,17 @@ use crate::security::{Change, SecurityImage};
 /// Changes that one request may make, as in Kafka.
 const CHANGES_PER_REQUEST: usize = 10_000;
 
+/// The error message for a change that would exceed `memory.acls`.
+pub const ACL_LIMIT_MESSAGE: &str = "ACLs, users and quotas have reached their memory limit. \
+    Delete some, use prefixed ACLs, or raise memory.acls on every broker.";
+
 /// Tells of each item what it changes. All look at the image as it was before the request.
 pub fn alter_security(
     image: &MetadataImage,
     request: &AlterSecurity,
+    context: &ControllerContext,
 ) -> (Vec<MetadataRecord>, Outcomes<Vec<Change>>) {
-    let mut all = Vec::new();
+    let (mut all, mut size) = (Vec::new(), image.security().size());
     let outcomes = request.items.iter().map(|item| {
         if !image.has_level(SECURITY_LEVEL) {
             let message = "Not all registered brokers run a version with users, rules and quotas.";
@@ -25,6 +31,13 @@ pub fn alter_security(
             let message = format!("One request makes at most {CHANGES_PER_REQUEST} changes.");
             return Err(AdminError::new(AdminErrorKind::LimitExceeded, message));
         }
+        // Removals do not count: two items may remove the same thing.
+        let growths = changes.iter().map(|it| image.security().growth(it).max(0).unsigned_abs());
+        let growth: u64 = growths.sum();
+        if growth > 0 && size + growth > context.acls_limit {
+            return Err(AdminError::new(AdminErrorKind::LimitExceeded, ACL_LIMIT_MESSAGE));
+        }
+        size += growth;
         all.extend(changes.iter().cloned());
         Ok(changes)
     });
