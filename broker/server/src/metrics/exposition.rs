@@ -8,6 +8,7 @@ use super::encode::{CONTENT_TYPE, Encoder, Kind, label};
 use super::groups::groups;
 use super::names::{api_name, error_name};
 use super::process::Process;
+use super::selection::{Omitted, select};
 use super::source::{LogSnapshot, PartitionSnapshot, Snapshot};
 use super::{Metrics, TopicMetrics, device};
 use std::collections::BTreeMap;
@@ -19,6 +20,9 @@ impl Metrics {
 
     /// Everything in Prometheus' text format.
     pub fn exposition(&self) -> String {
+        let mut snapshot = self.source.get().map(|source| source.snapshot());
+        let counts = snapshot.as_ref().map(partition_counts).unwrap_or_default();
+        let omitted = snapshot.as_mut().map(select).unwrap_or_default();
         let mut out = Encoder::default();
         out.family("synod_build_info", Kind::Gauge, "Version of the running broker; always 1.");
         out.sample(&label("version", env!("CARGO_PKG_VERSION")), 1);
@@ -27,7 +31,7 @@ impl Metrics {
         self.security.write(&mut out);
         self.kv.write(&mut out);
         self.links(&mut out);
-        self.write_topics(&mut out);
+        self.write_topics(&mut out, &omitted);
         self.disk(&mut out);
         out.family(
             "synod_long_turn_duration_seconds",
@@ -37,14 +41,14 @@ impl Metrics {
         out.histogram("", &self.long_turns);
         process(&mut out, &Process::read());
         device::clock(&mut out);
-        if let Some(source) = self.source.get() {
-            let snapshot = source.snapshot();
+        if let Some(snapshot) = snapshot {
+            omitted.write(&mut out);
             memory(&mut out, &snapshot);
             budgets(&mut out, &snapshot.budgets);
             device::disk(&mut out, snapshot.disk);
             health(&mut out, &snapshot);
             partitions(&mut out, &snapshot.partitions);
-            kafka_exporter(&mut out, &snapshot);
+            kafka_exporter(&mut out, &snapshot, &counts);
             groups(&mut out, &snapshot.groups);
         }
         out.finish()
@@ -119,11 +123,12 @@ impl Metrics {
         );
     }
 
-    fn write_topics(&self, out: &mut Encoder) {
+    fn write_topics(&self, out: &mut Encoder, omitted: &Omitted) {
         let topics: BTreeMap<String, Arc<TopicMetrics>> = self
             .topics()
             .all()
             .iter()
+            .filter(|(name, _)| !omitted.topics.contains(name.as_str()))
             .map(|(name, topic)| (label("topic", name), topic.clone()))
             .collect();
         type Pick = fn(&TopicMetrics) -> u64;
@@ -296,9 +301,14 @@ fn partitions(out: &mut Encoder, partitions: &[PartitionSnapshot]) {
     }
 }
 
+fn partition_counts(snapshot: &Snapshot) -> BTreeMap<Arc<str>, usize> {
+    let topics = snapshot.partitions.chunk_by(|a, b| a.topic == b.topic);
+    topics.map(|partitions| (partitions[0].topic.clone(), partitions.len())).collect()
+}
+
 /// kafka_exporter runs once per cluster and its dashboards sum over what they scrape, so each
 /// partition is told by one broker.
-fn kafka_exporter(out: &mut Encoder, snapshot: &Snapshot) {
+fn kafka_exporter(out: &mut Encoder, snapshot: &Snapshot, counts: &BTreeMap<Arc<str>, usize>) {
     let ours: Vec<_> = snapshot
         .partitions
         .iter()
@@ -312,10 +322,6 @@ fn kafka_exporter(out: &mut Encoder, snapshot: &Snapshot) {
         out.sample(&format!("{id},{}", label("address", &broker.address)), 1);
     }
     out.family("kafka_topic_partitions", Kind::Gauge, "Partitions of a topic.");
-    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
-    for partition in &snapshot.partitions {
-        *counts.entry(&partition.topic).or_default() += 1;
-    }
     for (_, first) in ours.iter().filter(|(_, p)| p.partition == 0) {
         out.sample(&label("topic", &first.topic), counts[&*first.topic]);
     }

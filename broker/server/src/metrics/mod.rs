@@ -14,6 +14,7 @@ mod names;
 mod peer_links;
 mod process;
 mod security;
+mod selection;
 mod source;
 mod values;
 

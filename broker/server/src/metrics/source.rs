@@ -30,6 +30,8 @@ pub struct Snapshot {
     pub memory_limit: u64,
     /// Memory for state that clients create.
     pub budgets: Vec<BudgetSnapshot>,
+    /// Most bytes that the series of topics, partitions and groups may take.
+    pub size_limit: Option<usize>,
     /// Where the records are.
     pub disk: Option<DiskSpace>,
     /// Consumer groups that this broker coordinates.

@@ -109,6 +109,7 @@ fn snapshot() -> Snapshot {
         ],
         memory_used: 512,
         memory_limit: 1024,
+        size_limit: Some(1 << 20),
         budgets: vec![BudgetSnapshot { name: "producers", used: 400, limit: 800, rejections: 3 }],
         disk: Some(DiskSpace { total_size: 1 << 40, free_size: 1 << 30 }),
         groups: groups(),
@@ -318,4 +319,32 @@ fn counting_from_many_threads_loses_nothing() {
     let errors = format!("synod_request_errors_total{{api=\"{api}\",error=\"{error}\"}}");
     assert_eq!(series[&errors], 4000.0);
     assert_eq!(series["synod_topic_received_records_total{topic=\"t\"}"], 12_000.0);
+}
+
+#[test]
+fn large_exposition_keeps_its_limit_and_the_series_that_matter() {
+    const LIMIT: usize = 200_000;
+    let (mut snapshot, metrics) = (snapshot(), Metrics::new());
+    let (partition, group) = (snapshot.partitions[0].clone(), snapshot.groups.groups[0].clone());
+    // Their names sort before those of the real ones.
+    let names = (0..2000).map(|number| Arc::<str>::from(format!("a-{number:04}")));
+    for (index, name) in names.enumerate() {
+        metrics.topics().topic(&name);
+        let (topic, log) = (name.clone(), Some(LogSnapshot::default()));
+        snapshot.partitions.insert(index, PartitionSnapshot { topic, log, ..partition.clone() });
+        let empty = GroupSnapshot { group: name, member_count: 0, ..group.clone() };
+        snapshot.groups.groups.insert(index, empty);
+    }
+    metrics.set_source(Arc::new(Fixed(Snapshot { size_limit: Some(LIMIT), ..snapshot })));
+    let text = metrics.exposition();
+    let limited = text.lines().filter(|it| it.contains("topic=") || it.contains("consumergroup="));
+    let size: usize = limited.map(|line| line.len() + 1).sum();
+    assert!((LIMIT / 2..=LIMIT).contains(&size), "{size} bytes");
+    let series = parse(&text);
+    let count = |prefix: &str| series.keys().filter(|it| it.starts_with(prefix)).count() as f64;
+    let omitted = |kind| series[&format!("synod_metrics_omitted{{kind=\"{kind}\"}}")];
+    assert_eq!(count("synod_partition_leader_epoch") + omitted("partitions"), 2003.0);
+    assert_eq!(count("kafka_consumergroup_members") + omitted("groups"), 2002.0);
+    assert_eq!(count("synod_partition_leader_epoch{topic=\"orders\""), 3.0);
+    assert_eq!(series["kafka_consumergroup_members{consumergroup=\"billing\"}"], 2.0);
 }

@@ -114,6 +114,7 @@ impl Source for Observer {
             disk: DiskSpace::of(&self.broker.config().data_dir),
             memory_used: self.broker.budget().used() as u64,
             budgets: self.budgets(&image),
+            size_limit: Some(self.broker.config().memory.metrics.bytes()),
             groups: observe_groups::groups(&self.broker, &image, &self.lags),
             memory_limit: self.broker.budget().total() as u64,
             partitions: image
