@@ -9,14 +9,32 @@ use axum::http::{StatusCode, header};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{Html, IntoResponse, Response};
 use axum::routing::get;
+use bytes::Bytes;
 use std::sync::Arc;
 use synod_log::descriptors;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+/// Responses of `/metrics` that may be in memory at once. Further scrapes wait.
+const SCRAPES: usize = 4;
+
+/// A response of `/metrics`, which counts until its last byte is sent.
+struct Scrape {
+    text: String,
+    _permit: Option<OwnedSemaphorePermit>,
+}
+
+impl AsRef<[u8]> for Scrape {
+    fn as_ref(&self) -> &[u8] {
+        self.text.as_bytes()
+    }
+}
 
 /// State of all handlers.
 #[derive(Clone, Debug)]
 struct Broker {
     metrics: Arc<Metrics>,
     health: Health,
+    scrapes: Arc<Semaphore>,
 }
 
 pub(super) fn router(metrics: Arc<Metrics>, health: Health, security: HttpSecurity) -> Router {
@@ -27,7 +45,7 @@ pub(super) fn router(metrics: Arc<Metrics>, health: Health, security: HttpSecuri
         .fallback(async || (StatusCode::NOT_FOUND, "not found; / lists what is here\n"))
         .layer(from_fn_with_state(security, guard))
         .route("/healthz", get(healthz))
-        .with_state(Broker { metrics, health })
+        .with_state(Broker { metrics, health, scrapes: Arc::new(Semaphore::new(SCRAPES)) })
 }
 
 async fn guard(State(security): State<HttpSecurity>, request: Request, next: Next) -> Response {
@@ -54,7 +72,9 @@ async fn index() -> Html<String> {
 }
 
 async fn metrics_text(State(broker): State<Broker>) -> impl IntoResponse {
-    ([(header::CONTENT_TYPE, Metrics::CONTENT_TYPE)], broker.metrics.exposition())
+    let _permit = broker.scrapes.acquire_owned().await.ok();
+    let scrape = Scrape { text: broker.metrics.exposition(), _permit };
+    ([(header::CONTENT_TYPE, Metrics::CONTENT_TYPE)], Bytes::from_owner(scrape))
 }
 
 async fn healthz() -> &'static str {
@@ -69,4 +89,22 @@ async fn readyz(State(broker): State<Broker>) -> (StatusCode, String) {
         Readiness::Stopping => "stopping\n".into(),
     };
     (StatusCode::SERVICE_UNAVAILABLE, reason)
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+
+    use super::*;
+
+    #[test]
+    fn scrape_waits_while_too_many_responses_are_unsent() {
+        let scrapes = Arc::new(Semaphore::new(SCRAPES));
+        let broker = Broker { metrics: Arc::default(), health: Health::new(), scrapes };
+        let scrape = || metrics_text(State(broker.clone())).now_or_never();
+        let mut unsent: Vec<_> = (0..SCRAPES).map(|_| scrape().expect("a response")).collect();
+        assert!(scrape().is_none());
+        unsent.pop();
+        assert!(scrape().is_some());
+    }
 }
