@@ -4,6 +4,7 @@
 //! What single requests with wrong content are answered is the differential suite's matter.
 
 mod bombs;
+mod floods;
 mod frames;
 mod mutations;
 mod pipelines;
