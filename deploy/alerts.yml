@@ -67,6 +67,15 @@ groups:
         expr: sum by (instance, topic) (rate(synod_topic_refused_appends_total[5m])) > 0
         annotations:
           summary: "{{ $labels.instance }} has no room for records of {{ $labels.topic }}"
+      - alert: SynodMemoryLimitReached
+        expr: increase(synod_memory_rejections_total[5m]) > 0
+        annotations:
+          summary: "{{ $labels.instance }} rejects new state at its limit memory.{{ $labels.budget }}"
+      - alert: SynodMetricsOmitted
+        expr: synod_metrics_omitted > 0
+        for: 10m
+        annotations:
+          summary: "{{ $labels.instance }} leaves {{ $value }} {{ $labels.kind }} out of its metrics; raise memory.metrics"
       - alert: SynodClockOff
         expr: abs(synod_time_seconds - timestamp(synod_time_seconds)) > 2
         for: 5m
