@@ -42,7 +42,7 @@ pub const REJECTED_PRODUCERS: usize = 1024;
 /// delivery timeout, which is longer than Java's.
 pub const REJECTION_MS: u64 = 300_000;
 
-/// Milliseconds within which a running broker has read what a closed connection left in its socket.
+/// Milliseconds for which requests of a closed connection, or to a former leader, may be in flight.
 pub const LATE_REQUEST_MS: u64 = 5_000;
 
 /// Messages of one partition that wait for its disk; what comes beyond is lost, and repeated later.

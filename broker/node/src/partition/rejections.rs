@@ -44,8 +44,10 @@ struct Rejected {
 #[derive(Debug, Default)]
 pub(super) struct Rejections {
     producers: BTreeMap<i64, Rejected>,
-    /// Records may be missing for producers that have written nothing from this offset on.
-    complete_from: Option<u64>,
+    /// The log's end and the time when records were last missed. They may be missing for producers
+    /// that have not written since, and at first for all: a client that changes leaders may send
+    /// a batch while its predecessor is still on its way back from the other broker.
+    missed_at: Option<(u64, u64)>,
     now_ms: u64,
 }
 
@@ -60,7 +62,10 @@ impl Rejections {
         newest: Option<u64>,
     ) -> Result<(), AppendError> {
         let sequence = header.base_sequence();
-        let (may_be_missing, now_ms) = (newest < self.complete_from, self.now_ms);
+        let now_ms = self.now_ms;
+        let may_be_missing = self
+            .missed_at
+            .is_some_and(|(end, at_ms)| newest < Some(end) || now_ms < at_ms + LATE_REQUEST_MS);
         // Over another connection it may be an earlier attempt that was delayed.
         let is_retry =
             |it: &Rejected| it.connection == connection || now_ms >= it.since_ms + LATE_REQUEST_MS;
@@ -123,7 +128,7 @@ impl Rejections {
 
     /// Batches may have been rejected or lost without a record, before the log ended at `log_end`.
     pub(super) fn handle_missed(&mut self, log_end: u64) {
-        self.complete_from = Some(log_end);
+        self.missed_at = Some((log_end, self.now_ms));
     }
 
     /// Forgets batches that their producers must have given up, and those of forgotten producers.

@@ -77,8 +77,11 @@ fn new_leader_asks_once_for_a_retry_of_a_jump_in_sequence() {
     let mut harness = Harness::ready();
     harness.lead(2);
     assert_eq!([7, 7].map(|it| write(&mut harness, it)), [Err(AppendError::NotReady), Ok(0)]);
+    assert_eq!(write(&mut harness, 30), Err(AppendError::NotReady), "the round is new");
+    harness.partition.view().rejections().expire(LATE_REQUEST_MS, u64::MAX, 1);
     assert_eq!(write(&mut harness, 20), Err(AppendError::OutOfOrderSequence), "it has written");
     harness.lead(3);
+    harness.partition.view().rejections().expire(2 * LATE_REQUEST_MS, u64::MAX, 1);
     let errors = [Err(AppendError::NotReady), Err(AppendError::OutOfOrderSequence)];
     assert_eq!([20, 20].map(|it| write(&mut harness, it)), errors);
     assert_eq!(write(&mut harness, 8), Ok(1), "the next sequence needs no retry");
