@@ -36,7 +36,7 @@ pub const IN_SYNC_LAG_TICKS: u32 = 100;
 pub const TAKE_OVER_TICKS: u32 = 20;
 
 /// Producers whose rejected batches a partition remembers. Others may need one more retry.
-pub const REJECTED_PRODUCERS: usize = 1024;
+pub const REJECTED_PRODUCERS: usize = 128;
 
 /// Milliseconds for which a leader waits for the retry of a rejected batch: librdkafka's default
 /// delivery timeout, which is longer than Java's.
