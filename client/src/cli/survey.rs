@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use synod_wire::messages::api_versions::ApiVersionsRequest;
+use synod_wire::messages::operate_cluster::OperateClusterRequest;
 
 use super::patience::Patience;
 use crate::Error;
@@ -139,7 +140,7 @@ impl Survey {
         };
         // Only the controller knows its plan, and without a majority the request would wait.
         if is_synod && survey.brokers.len() > 1 && survey.problems().is_empty() {
-            survey.growing = growing(admin).await?;
+            survey.growing = growing(admin, survey.cluster.controller).await?;
         }
         Ok(survey)
     }
@@ -308,7 +309,17 @@ fn warnings(broker: &RegisteredBroker) -> impl Iterator<Item = Problem> {
 }
 
 /// The partitions whose replication factor is being raised, or is planned to be.
-async fn growing(admin: &Admin) -> Result<BTreeSet<TopicPartition>, Error> {
+async fn growing(
+    admin: &Admin,
+    controller: Option<i32>,
+) -> Result<BTreeSet<TopicPartition>, Error> {
+    // During an upgrade, a newer broker would forward the request to a controller without it.
+    if let Some(id) = controller
+        && let connection = admin.cluster().broker(id).await?
+        && connection.versions().choose::<OperateClusterRequest>(connection.address()).is_err()
+    {
+        return Ok(BTreeSet::new());
+    }
     let moves = match admin.operate(&ClusterOperation::Look, true).await {
         Err(Error::Unsupported { .. }) => Vec::new(),
         outlook => outlook?.moves,

@@ -50,7 +50,7 @@ impl Versions {
     }
 
     /// The highest version of `R` that both sides know.
-    pub(super) fn choose<R: Request>(&self, address: &str) -> Result<i16, Error> {
+    pub(crate) fn choose<R: Request>(&self, address: &str) -> Result<i16, Error> {
         let unsupported = || Error::Unsupported { address: address.into(), api: R::KEY.name() };
         let theirs = self.ranges.get(&R::KEY.0).ok_or_else(unsupported)?;
         let ours = LAST_SPOKEN.iter().find(|(key, _)| *key == R::KEY);
