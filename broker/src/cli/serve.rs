@@ -98,6 +98,9 @@ impl ServeArgs {
         if let Err(error) = logging::start(&loaded.config, filter.as_deref()) {
             return output::refuse_all(&[error]);
         }
+        if let Some(at) = loaded.replaced_listen() {
+            tracing::warn!("listen ({at}) is ignored: listeners replaces it; remove the setting");
+        }
         match synod_server::run(loaded.config) {
             Ok(()) => ExitCode::SUCCESS,
             // What the operator wrote is wrong: a supervisor need not try again.
