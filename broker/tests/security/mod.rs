@@ -3,6 +3,7 @@
 
 mod certificates;
 mod cli;
+mod client_certificates;
 mod logins;
 mod manual;
 mod peers;

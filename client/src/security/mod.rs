@@ -13,6 +13,7 @@
 //! # }
 //! ```
 
+mod ecdsa;
 pub(crate) mod explain;
 pub mod pem;
 mod proof;

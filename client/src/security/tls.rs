@@ -13,7 +13,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use super::pem;
+use super::{ecdsa, pem};
 use crate::Error;
 
 /// Most bytes of one system call. By itself rustls reads 4 KiB at a time and writes 64.
@@ -130,7 +130,9 @@ impl fmt::Debug for Tls {
 // clients need, and builds in a fraction of the time of the other.
 #[allow(deprecated)]
 pub fn provider() -> Arc<rustls::crypto::CryptoProvider> {
-    Arc::new(rustls::crypto::ring::default_provider())
+    let mut provider = rustls::crypto::ring::default_provider();
+    provider.signature_verification_algorithms = *ecdsa::ALGORITHMS;
+    Arc::new(provider)
 }
 
 fn unfit<E: fmt::Display>(what: &str) -> impl FnOnce(E) -> Error {
