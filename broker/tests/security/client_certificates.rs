@@ -1,5 +1,7 @@
 //! Client certificates as OpenSSL makes and presents them.
 
+use synod_client::security::{certified_key, pem};
+
 use super::site::{Site, says};
 use crate::support::broker::Broker;
 
@@ -59,4 +61,27 @@ async fn p521_keys_and_ecdsa_with_sha512_are_accepted_unless_forged() {
         assert_accepted(&site, &broker, name, &format!("CN={name}")).await;
     }
     assert_eq!(is_served(&site, &broker, "forged"), [false; 2]);
+}
+
+#[test]
+fn chains_in_any_order_work_for_brokers_and_clients() {
+    let site = Site::new();
+    site.run(&format!(
+        "{OPENSSL}for name in root middle leaf; do key $name prime256v1; done
+         own root; issue middle root basicConstraints=CA:TRUE; issue leaf middle subjectAltName=IP:127.0.0.1
+         for name in root middle leaf; do openssl x509 -in $name.pem; done > reversed.pem"
+    ));
+    let read = |name| site.read(name).into_bytes();
+    let chain = |name| pem::certificates(&read(name)).unwrap();
+    let ordered =
+        certified_key(chain("reversed.pem"), pem::private_key(&read("leaf.key")).unwrap());
+    assert_eq!(ordered.unwrap().cert, chain("leaf.pem"));
+    let broker = site.start(
+        "listeners=SSL://127.0.0.1:0 tls.certificate=~reversed.pem tls.key=~leaf.key \
+         tls.authority=~root.pem tls.client_auth=required",
+    );
+    site.run(&format!(
+        "synod topic list -b {} --tls-authority root.pem --tls-certificate reversed.pem --tls-key leaf.key",
+        broker.listener("SSL")
+    ));
 }

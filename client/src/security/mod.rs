@@ -13,6 +13,7 @@
 //! # }
 //! ```
 
+mod chain;
 mod ecdsa;
 pub(crate) mod explain;
 pub mod pem;
@@ -22,6 +23,7 @@ pub mod scram;
 pub mod subject;
 mod tls;
 
+pub use chain::certified_key;
 pub(crate) use proof::Proof;
 pub(crate) use sasl::Method;
 pub use sasl::Sasl;

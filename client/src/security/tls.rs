@@ -6,14 +6,14 @@ use std::{fmt, io};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::sign::SingleCertAndKey;
 use rustls::{CertificateError, DigitallySignedStruct, RootCertStore, SignatureScheme};
 use tokio::io::BufReader;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use super::{ecdsa, pem};
+use super::{certified_key, ecdsa, pem};
 use crate::Error;
 
 /// Most bytes of one system call. By itself rustls reads 4 KiB at a time and writes 64.
@@ -61,13 +61,7 @@ impl Tls {
     pub fn identity(mut self, certificate: &[u8], key: &[u8]) -> Result<Self, Error> {
         let chain = pem::certificates(certificate).map_err(unfit("certificate"))?;
         let key = pem::private_key(key).map_err(unfit("key"))?;
-        let key = self.config.crypto_provider().key_provider.load_private_key(key);
-        let kinds = "it is none of RSA with 2048 to 4096 bits, P-256, P-384 and Ed25519";
-        let identity = CertifiedKey::new(chain, key.map_err(|_| unfit("key")(kinds))?);
-        // What else may be wrong with the certificate is for the broker to judge.
-        if identity.keys_match() == Err(rustls::InconsistentKeys::KeyMismatch.into()) {
-            return Err(unfit("key")("it does not belong to the certificate"));
-        }
+        let identity = certified_key(chain, key).map_err(unfit("key"))?;
         self.change().client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(identity));
         Ok(self)
     }

@@ -9,7 +9,7 @@ use rustls::client::Resumption;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, ConfigBuilder, RootCertStore, ServerConfig};
-use synod_client::security::{pem, provider};
+use synod_client::security::{certified_key, pem, provider};
 use synod_node::config::{ClientAuth, TlsConfig};
 
 use super::certificate;
@@ -37,7 +37,8 @@ pub(super) fn watch<T: Send + Sync + 'static>(
     let mut is_first = true;
     watcher.watch(&paths, move |files| {
         let chain = files[0].parse(pem::certificates)?;
-        let read = files[0].parse(|_| certificate::read(chain.first().ok_or("it is empty")?))?;
+        let own = files[1].parse(|bytes| certified_key(chain, pem::private_key(bytes)?))?;
+        let read = files[0].parse(|_| certificate::read(&own.cert[0]))?;
         let is_current = files[0].parse(|_| read.check_date(unix_time_ms() / 1000));
         match is_current {
             // There is no better one to keep, and it may be this machine's clock that is wrong.
@@ -45,10 +46,6 @@ pub(super) fn watch<T: Send + Sync + 'static>(
             is_current => is_current?,
         }
         is_first = false;
-        let own = files[1].parse(|bytes| {
-            CertifiedKey::from_der(chain, pem::private_key(bytes)?, &provider())
-                .map_err(|error| format!("this key does not go with the certificate ({error})"))
-        })?;
         let authorities = files.get(2).map(|it| it.parse(pem::authorities)).transpose()?;
         let authorities = Arc::new(authorities.unwrap_or_else(RootCertStore::empty));
         let identity = Identity { own: Arc::new(own), authorities, client_auth };
