@@ -1,5 +1,9 @@
 //! Client certificates as OpenSSL makes and presents them.
 
+use rcgen::{
+    BasicConstraints, CertificateParams, CertifiedIssuer, DistinguishedName, IsCa, Issuer, KeyPair,
+    SanType,
+};
 use synod_client::security::{certified_key, pem};
 
 use super::site::{Site, says};
@@ -84,4 +88,103 @@ fn chains_in_any_order_work_for_brokers_and_clients() {
         "synod topic list -b {} --tls-authority root.pem --tls-certificate reversed.pem --tls-key leaf.key",
         broker.listener("SSL")
     ));
+}
+
+async fn assert_rejected(site: &Site, broker: &Broker, name: &str, words: &str) {
+    assert_eq!(is_served(site, broker, name), [false; 2], "{name}");
+    says(broker, words).await;
+}
+
+/// Writes `NAME.pem`, which is self-signed unless there is an issuer, and `NAME.key`.
+fn write(
+    site: &Site,
+    name: &str,
+    params: &CertificateParams,
+    issuer: Option<&Issuer<'_, KeyPair>>,
+) {
+    let key = KeyPair::generate().expect("a key");
+    let made = issuer.map_or_else(|| params.self_signed(&key), |it| params.signed_by(&key, it));
+    site.write(&format!("{name}.pem"), &made.expect("a certificate").pem());
+    site.write(&format!("{name}.key"), &key.serialize_pem());
+}
+
+#[tokio::test]
+async fn a_certificate_without_subject_is_named_by_its_uri_or_dns_name() {
+    let (site, broker) = start("cp ca.pem trusted.pem");
+    let ca =
+        CertifiedIssuer::self_signed(CertificateParams::default(), KeyPair::generate().unwrap());
+    let ca = ca.unwrap();
+    site.write("trusted.pem", &ca.pem());
+    says(&broker, "has changed and is in force").await;
+    let uri = SanType::URI("spiffe://acme/till".try_into().unwrap());
+    let dns = SanType::DnsName("admin".try_into().unwrap());
+    for (name, names) in [("uri", vec![dns.clone(), uri]), ("dns", vec![dns]), ("none", vec![])] {
+        let mut params = CertificateParams::default();
+        (params.distinguished_name, params.subject_alt_names) = (DistinguishedName::new(), names);
+        write(&site, name, &params, Some(&ca));
+    }
+    assert_accepted(&site, &broker, "uri", "URI:spiffe://acme/till").await;
+    assert_accepted(&site, &broker, "dns", "DNS:admin").await;
+    assert_rejected(&site, &broker, "none", "no subject, URI or DNS name").await;
+}
+
+#[tokio::test]
+async fn version_1_certificates_are_verified_like_others() {
+    // Since OpenSSL 3.2 only `req` makes version 1, and only when it is asked to.
+    let (site, broker) = start(
+        r"v1() {
+             key $1 prime256v1
+             if openssl req -help 2>&1 | grep -q x509v1
+             then openssl req -x509v1 -config /dev/null -key $1.key -subj /CN=$1 -CA $2.pem -CAkey $2.key
+             else openssl req -new -key $1.key -subj /CN=$1 | openssl x509 -req -CA $2.pem -CAkey $2.key
+             fi | cat - $2.pem > $1.pem
+             openssl x509 -in $1.pem -text | grep -q 'Version: 1'
+         }
+         key root prime256v1; own root; cp root.pem trusted.pem
+         key middle prime256v1; issue middle root basicConstraints=CA:TRUE
+         v1 direct root; v1 indirect middle; v1 by-client direct
+         key root prime256v1; own root; v1 forged root",
+    );
+    assert_accepted(&site, &broker, "direct", "CN=direct").await;
+    assert_accepted(&site, &broker, "indirect", "CN=indirect").await;
+    assert_eq!(is_served(&site, &broker, "by-client"), [false; 2]);
+    assert_rejected(&site, &broker, "forged", "another CA of the same name").await;
+}
+
+#[tokio::test]
+async fn a_listed_certificate_is_accepted_while_valid_and_signs_nothing_with_ca_false() {
+    let (site, broker) = start(
+        "for name in listed unlisted leaf minted; do key $name prime256v1; done
+         own listed; own unlisted; issue leaf unlisted basicConstraints=CA:FALSE; issue minted leaf $client
+         cat listed.pem <(openssl x509 -in leaf.pem) > trusted.pem",
+    );
+    assert_accepted(&site, &broker, "listed", "CN=listed").await;
+    assert_accepted(&site, &broker, "leaf", "CN=leaf").await;
+    assert_rejected(&site, &broker, "unlisted", "list it in the CA file").await;
+    assert_rejected(&site, &broker, "minted", "an intermediate CA may not sign it").await;
+    let mut params = CertificateParams::default();
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    params.not_after = rcgen::date_time_ymd(2001, 1, 1);
+    write(&site, "expired", &params, None);
+    site.write("trusted.pem", &site.read("expired.pem"));
+    says(&broker, "has changed and is in force").await;
+    assert_rejected(&site, &broker, "expired", "certificate expired").await;
+}
+
+#[tokio::test]
+async fn a_rejected_certificate_is_logged_with_cause_and_remedy() {
+    let (site, broker) = start(
+        "cp ca.pem trusted.pem; for name in sha1 server critical; do key $name prime256v1; done
+         issue sha1 ca $client -sha1; issue server ca extendedKeyUsage=serverAuth
+         issue critical ca 1.2.3.4=critical,ASN1:NULL
+         openssl genrsa -out short.key 1024; issue short ca $client",
+    );
+    for (name, words) in [
+        ("sha1", "issue it again with SHA-256"),
+        ("server", "extended key usage clientAuth"),
+        ("critical", "unknown critical extension"),
+        ("short", "fewer than 2048 bits"),
+    ] {
+        assert_rejected(&site, &broker, name, words).await;
+    }
 }

@@ -99,7 +99,7 @@ fn ours(alert: Alert, has_identity: bool) -> Option<&'static str> {
         }
         (Alert::BadCertificate | Alert::CertificateUnknown | Alert::CertificateRequired, _)
         | (Alert::UnsupportedCertificate | Alert::CertificateRevoked | Alert::AccessDenied, _) => {
-            "it refuses the client certificate"
+            "it refuses the client certificate; its audit log has the cause"
         }
         _ => return None,
     })

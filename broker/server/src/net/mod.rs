@@ -7,6 +7,7 @@ mod resolver;
 mod segments;
 mod strangers;
 mod stream;
+mod tls_errors;
 
 pub(crate) use address::plain;
 pub(crate) use frame::{FrameError, FrameReader, InboundFrame};

@@ -14,6 +14,7 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 use tokio_util::either::Either::{self, Left, Right};
 
+use super::tls_errors::explained;
 use crate::limits::TLS_TRANSFER_SIZE;
 
 type Tls = Box<TlsStream<Socket>>;
@@ -37,7 +38,9 @@ impl Stream {
         tls: Option<Arc<ServerConfig>>,
     ) -> io::Result<Stream> {
         let Some(config) = tls else { return Ok(Stream(Left(tcp))) };
-        let mut tls = Box::pin(TlsAcceptor::from(config).accept(Socket::new(tcp))).await?;
+        let mut tls = Box::pin(TlsAcceptor::from(config).accept(Socket::new(tcp)))
+            .await
+            .map_err(explained)?;
         tls.get_mut().1.set_buffer_limit(Some(TLS_TRANSFER_SIZE));
         Ok(Stream(Right(Box::new(tls.into()))))
     }

@@ -1,6 +1,8 @@
-//! What a certificate says of itself. Whether to believe it is for rustls.
+//! What a certificate says of itself. Whether to believe it is decided in `trust`.
 
+use rustls::pki_types::CertificateDer;
 use synod_client::security::subject::{KEYWORDS, escaped};
+use webpki::EndEntityCert;
 use yasna::models::{ObjectIdentifier, TaggedDerValue};
 use yasna::tags::{
     TAG_BMPSTRING, TAG_IA5STRING, TAG_PRINTABLESTRING, TAG_TELETEXSTRING, TAG_UTCTIME,
@@ -35,6 +37,64 @@ pub(super) fn read(der: &[u8]) -> Result<Certificate, String> {
         })
     });
     read.map_err(|_| "the certificate is not well formed".into())
+}
+
+/// The name that principal mapping rules start from: the subject, or else the first URI or DNS
+/// name. Those get a prefix, so that they equal no subject and no ordinary user's name.
+pub(super) fn name(der: &CertificateDer<'_>) -> Result<String, String> {
+    let alternative = || {
+        let parsed = EndEntityCert::try_from(der).ok()?;
+        let uri = parsed.valid_uri_names().next().map(|uri| format!("URI:{}", escaped(uri)));
+        uri.or_else(|| Some(format!("DNS:{}", parsed.valid_dns_names().next()?)))
+    };
+    let name = Some(read(der)?.subject).filter(|it| !it.is_empty()).or_else(alternative);
+    name.ok_or("the certificate has no subject, URI or DNS name; issue it with one of them".into())
+}
+
+/// Whether the certificate's basic constraints say CA:FALSE.
+pub(super) fn is_marked_as_no_ca(der: &[u8]) -> bool {
+    const BASIC_CONSTRAINTS: &[u8] = &[6, 3, 85, 29, 19];
+    const TRUE: &[u8] = &[1, 1, 255];
+    let constraints = || {
+        let last_field = elements(elements(der)?.first()?)?.pop()?;
+        let tagged = |it: BERReader<'_, '_>| it.read_tagged(Tag::context(3), |it| it.read_der());
+        let extensions = elements(&yasna::parse_der(&last_field, tagged).ok()?)?;
+        let mut extensions = extensions.iter().filter_map(|it| elements(it));
+        let found = extensions.find(|it| it.first().is_some_and(|id| id == BASIC_CONSTRAINTS))?;
+        elements(&yasna::parse_der(found.last()?, |it| it.read_bytes()).ok()?)
+    };
+    constraints().is_some_and(|it| it.first().is_none_or(|is_ca| is_ca != TRUE))
+}
+
+/// An X.509 v1 certificate, written as one of version 3 without extensions, which means the same.
+#[derive(Debug)]
+pub(super) struct Upgraded {
+    pub(super) certificate: CertificateDer<'static>,
+    /// Its signed part as it is now, and as it was signed.
+    pub(super) new_part: Vec<u8>,
+    pub(super) signed_part: Vec<u8>,
+}
+
+/// `None`: it is not a certificate of version 1.
+pub(super) fn upgrade(der: &[u8]) -> Option<Upgraded> {
+    const VERSION_3: &[u8] = &[0xa0, 3, 2, 1, 2];
+    let [signed_part, algorithm, signature] = elements(der)?.try_into().ok()?;
+    // Version 1 has neither a version field nor any after the key.
+    let mut fields = elements(&signed_part).filter(|fields| fields.len() == 6)?;
+    fields.insert(0, VERSION_3.into());
+    let new_part = sequence(&fields);
+    let certificate = sequence(&[new_part.clone(), algorithm, signature]).into();
+    Some(Upgraded { certificate, new_part, signed_part })
+}
+
+fn elements(sequence: &[u8]) -> Option<Vec<Vec<u8>>> {
+    yasna::parse_der(sequence, |it| it.collect_sequence_of(|it| it.read_der())).ok()
+}
+
+fn sequence(elements: &[Vec<u8>]) -> Vec<u8> {
+    yasna::construct_der(|writer| {
+        writer.write_sequence(|all| elements.iter().for_each(|it| all.next().write_der(it)));
+    })
 }
 
 fn signed_part(fields: &mut BERReaderSeq<'_, '_>) -> ASN1Result<Certificate> {
@@ -114,5 +174,6 @@ mod tests {
         assert_eq!(found.subject, r"CN=eve\,OU\=admin,2.5.4.5=#0c0137,O=\ Zürich AG\ ,C=CH");
         assert_eq!((found.not_before, found.not_after), (86_400, 4_102_444_800));
         assert!((0..made.der().len()).all(|end| read(&made.der()[..end]).is_err()));
+        assert!(upgrade(made.der()).is_none());
     }
 }

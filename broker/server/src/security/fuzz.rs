@@ -1,18 +1,22 @@
 //! Fuzzing checks for tokens, certificates and SCRAM messages.
 
 use std::sync::LazyLock;
+use std::time::Duration;
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64, Engine};
 use ring::signature::{Ed25519KeyPair, KeyPair};
+use rustls::pki_types::UnixTime;
+use rustls::server::danger::ClientCertVerifier;
 use serde_json::{Value, json};
 use synod_client::security::pem;
 use synod_client::security::scram::{credential, salted};
-use synod_node::config::OAuthConfig;
+use synod_node::config::{ClientAuth, OAuthConfig};
 use synod_node::security::{Change, Secret, SecurityImage};
 use synod_wire::security::ScramMechanism::Sha256;
 
 use super::jwt::{Keys, Token};
 use super::scram::{Account, Challenge};
+use super::trust::Trust;
 use super::{certificate, tokens};
 
 /// The time at which the tokens of `tokens.json` are valid.
@@ -68,6 +72,10 @@ pub fn jwt(input: &[u8]) -> bool {
 
 /// The input is a client's certificate.
 pub fn der(input: &[u8]) -> bool {
+    let (trust, shown) = (Trust::empty(ClientAuth::Required), input.into());
+    let now = UnixTime::since_unix_epoch(Duration::from_secs(1_800_000_000));
+    assert!(trust.verify_client_cert(&shown, &[], now).is_err(), "trusted without a CA");
+    let _ = (certificate::name(&shown), certificate::is_marked_as_no_ca(input));
     let Ok(certificate) = certificate::read(input) else { return false };
     assert!(!certificate.subject.contains('\0'), "{certificate:?}");
     certificate.check_date(1_800_000_000).is_ok()

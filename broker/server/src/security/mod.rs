@@ -11,6 +11,7 @@ mod sasl;
 mod scram;
 mod tls;
 pub(crate) mod tokens;
+mod trust;
 mod watched;
 
 use std::sync::Arc;
@@ -113,7 +114,7 @@ impl Listener {
     /// Who a client is that does not log in.
     pub(crate) fn user_of(&self, shown: Option<&CertificateDer<'_>>) -> Result<String, Failure> {
         let Some(shown) = shown else { return Ok(ANONYMOUS.into()) };
-        let subject = certificate::read(shown).map_err(|reason| Failure::new("", reason))?.subject;
+        let subject = certificate::name(shown).map_err(|reason| Failure::new("", reason))?;
         let user = self.principal_rules.apply(&subject);
         user.ok_or_else(|| Failure::new(&subject, "none of tls.principal_rules fits"))
     }

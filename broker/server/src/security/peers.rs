@@ -105,7 +105,11 @@ impl PeerSecurity {
             .into(),
             authorities: synod_client::security::pem::authorities(AUTHORITY.pem().as_bytes())?
                 .into(),
-            client_auth: synod_node::config::ClientAuth::Required,
+            trust: super::trust::Trust::parse(
+                AUTHORITY.pem().as_bytes(),
+                synod_node::config::ClientAuth::Required,
+            )?
+            .into(),
         };
         let sides = Watcher::default().watch(&[], move |_| Ok((sides(&identity, node)?, None)))?;
         Ok(PeerSecurity(Some((PeerTls::Require, sides))))

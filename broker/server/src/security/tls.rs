@@ -6,13 +6,14 @@ use std::path::Path;
 use std::sync::Arc;
 
 use rustls::client::Resumption;
-use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use rustls::server::NoServerSessionStorage;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, ConfigBuilder, RootCertStore, ServerConfig};
 use synod_client::security::{certified_key, pem, provider};
 use synod_node::config::{ClientAuth, TlsConfig};
 
 use super::certificate;
+use super::trust::Trust;
 use super::watched::{Watched, Watcher};
 use crate::clock::unix_time_ms;
 
@@ -20,7 +21,7 @@ use crate::clock::unix_time_ms;
 pub(super) struct Identity {
     pub(super) own: Arc<CertifiedKey>,
     pub(super) authorities: Arc<RootCertStore>,
-    pub(super) client_auth: ClientAuth,
+    pub(super) trust: Arc<Trust>,
 }
 
 /// Keeps what `make` makes of the files up to date.
@@ -48,7 +49,9 @@ pub(super) fn watch<T: Send + Sync + 'static>(
         is_first = false;
         let authorities = files.get(2).map(|it| it.parse(pem::authorities)).transpose()?;
         let authorities = Arc::new(authorities.unwrap_or_else(RootCertStore::empty));
-        let identity = Identity { own: Arc::new(own), authorities, client_auth };
+        let trust = files.get(2).map(|file| file.parse(|it| Trust::parse(it, client_auth)));
+        let trust = Arc::new(trust.transpose()?.unwrap_or_else(|| Trust::empty(client_auth)));
+        let identity = Identity { own: Arc::new(own), authorities, trust };
         Ok((files[0].parse(|_| make(&identity))?, Some(read.not_after)))
     })
 }
@@ -64,17 +67,10 @@ pub(super) fn trusting(
 
 impl Identity {
     pub(super) fn server(&self) -> Result<ServerConfig, String> {
-        let clients =
-            WebPkiClientVerifier::builder_with_provider(self.authorities.clone(), provider());
-        let clients = match self.client_auth {
-            ClientAuth::None => Ok(WebPkiClientVerifier::no_client_auth()),
-            ClientAuth::Requested => clients.allow_unauthenticated().build(),
-            ClientAuth::Required => clients.build(),
-        };
         let mut config = ServerConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()
             .map_err(|it| it.to_string())?
-            .with_client_cert_verifier(clients.map_err(|it| it.to_string())?)
+            .with_client_cert_verifier(self.trust.clone())
             .with_cert_resolver(Arc::new(SingleCertAndKey::from(self.own.clone())));
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
