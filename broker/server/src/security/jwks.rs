@@ -56,7 +56,9 @@ impl Jwks {
                     Some(path) => Content::read(path)?.parse(pem::authorities)?,
                     None => pem::system_authorities()?,
                 };
-                Some(Arc::new(tls::trusting(authorities.into())?.with_no_client_auth()))
+                Some(Arc::new(
+                    tls::dialing()?.with_root_certificates(authorities).with_no_client_auth(),
+                ))
             }
             Some(("http", _)) => {
                 tracing::warn!("oauth.jwks is fetched without TLS: the network can forge the keys");

@@ -3,13 +3,19 @@
 
 use std::sync::Arc;
 
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::verify_server_name;
-use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{Acceptor, ParsedCertificate};
-use rustls::{ClientConfig, ServerConfig};
+use rustls::{
+    CertificateError, ClientConfig, DigitallySignedStruct, ServerConfig, SignatureScheme,
+};
 use synod_node::config::{Config, PeerTls};
+use webpki::{EndEntityCert, KeyUsage};
 
 use super::tls::{self, Identity};
+use super::trust::Trust;
 use super::watched::{Watched, Watcher};
 
 /// The first byte of TLS, and of no frame between brokers.
@@ -55,15 +61,67 @@ impl PeerSecurity {
     /// Checks that a verified certificate is that node's.
     pub(crate) fn check_node(certificate: &CertificateDer<'_>, node: u32) -> Result<(), String> {
         let name = name_of(node);
-        ParsedCertificate::try_from(certificate)
-            .and_then(|parsed| verify_server_name(&parsed, &name))
-            .map_err(|_| format!("node {node} needs a certificate for the name {}", name.to_str()))
+        check_name(certificate, &name).map_err(|_| {
+            let name = name.to_str();
+            format!("node {node} needs a certificate for the name {name}, without a wildcard")
+        })
+    }
+}
+
+/// A wildcard does not count: one certificate would pass as every broker.
+fn check_name(
+    certificate: &CertificateDer<'_>,
+    name: &ServerName<'_>,
+) -> Result<(), rustls::Error> {
+    verify_server_name(&ParsedCertificate::try_from(certificate)?, name)?;
+    let is_exact = EndEntityCert::try_from(certificate)
+        .is_ok_and(|it| it.valid_dns_names().any(|it| it.eq_ignore_ascii_case(&name.to_str())));
+    is_exact.then_some(()).ok_or(CertificateError::NotValidForName.into())
+}
+
+/// Checks the broker that was dialed.
+#[derive(Debug)]
+struct DialedNode(Arc<Trust>);
+
+impl ServerCertVerifier for DialedNode {
+    fn verify_server_cert(
+        &self,
+        own: &CertificateDer<'_>,
+        chain: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        _ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        self.0.verify(own, chain, KeyUsage::server_auth(), now)?;
+        check_name(own, name).map(|()| ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        own: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        self.0.verify_tls12_signature(message, own, signed)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        own: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        self.0.verify_tls13_signature(message, own, signed)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.0.supported_verify_schemes()
     }
 }
 
 fn sides(identity: &Identity, node: u32) -> Result<Sides, String> {
     PeerSecurity::check_node(identity.own.end_entity_cert().map_err(|it| it.to_string())?, node)?;
-    let mut client = identity.client()?;
+    let mut client = identity.client(Arc::new(DialedNode(identity.trust.clone())))?;
     client.alpn_protocols = vec![format!("{PROTOCOL}{node}").into_bytes()];
     Ok((Arc::new(identity.server()?), Arc::new(client)))
 }
@@ -103,9 +161,7 @@ impl PeerSecurity {
                 &synod_client::security::provider(),
             )?
             .into(),
-            authorities: synod_client::security::pem::authorities(AUTHORITY.pem().as_bytes())?
-                .into(),
-            trust: super::trust::Trust::parse(
+            trust: Trust::parse(
                 AUTHORITY.pem().as_bytes(),
                 synod_node::config::ClientAuth::Required,
             )?
@@ -113,5 +169,26 @@ impl PeerSecurity {
         };
         let sides = Watcher::default().watch(&[], move |_| Ok((sides(&identity, node)?, None)))?;
         Ok(PeerSecurity(Some((PeerTls::Require, sides))))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_node::config::ClientAuth;
+
+    use super::*;
+
+    #[test]
+    fn a_wildcard_passes_for_no_broker_that_dials_or_is_dialed() {
+        let names = ["*.synod.internal".into(), "NODE-1.synod.internal".into()];
+        let made = rcgen::generate_simple_self_signed(names).unwrap().cert;
+        let trust = Trust::parse(made.pem().as_bytes(), ClientAuth::Required).unwrap();
+        let dialed = DialedNode(trust.into());
+        for (node, passes) in [(1, true), (2, false)] {
+            assert_eq!(PeerSecurity::check_node(made.der(), node).is_ok(), passes);
+            let verified =
+                dialed.verify_server_cert(made.der(), &[], &name_of(node), &[], UnixTime::now());
+            assert_eq!(verified.is_ok(), passes);
+        }
     }
 }

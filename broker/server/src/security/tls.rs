@@ -6,9 +6,10 @@ use std::path::Path;
 use std::sync::Arc;
 
 use rustls::client::Resumption;
+use rustls::client::danger::ServerCertVerifier;
 use rustls::server::NoServerSessionStorage;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::{ClientConfig, ConfigBuilder, RootCertStore, ServerConfig};
+use rustls::{ClientConfig, ConfigBuilder, ServerConfig, WantsVerifier};
 use synod_client::security::{certified_key, pem, provider};
 use synod_node::config::{ClientAuth, TlsConfig};
 
@@ -20,7 +21,6 @@ use crate::clock::unix_time_ms;
 /// This broker's certificate with its key, and whom it trusts.
 pub(super) struct Identity {
     pub(super) own: Arc<CertifiedKey>,
-    pub(super) authorities: Arc<RootCertStore>,
     pub(super) trust: Arc<Trust>,
 }
 
@@ -47,22 +47,17 @@ pub(super) fn watch<T: Send + Sync + 'static>(
             is_current => is_current?,
         }
         is_first = false;
-        let authorities = files.get(2).map(|it| it.parse(pem::authorities)).transpose()?;
-        let authorities = Arc::new(authorities.unwrap_or_else(RootCertStore::empty));
         let trust = files.get(2).map(|file| file.parse(|it| Trust::parse(it, client_auth)));
         let trust = Arc::new(trust.transpose()?.unwrap_or_else(|| Trust::empty(client_auth)));
-        let identity = Identity { own: Arc::new(own), authorities, trust };
+        let identity = Identity { own: Arc::new(own), trust };
         Ok((files[0].parse(|_| make(&identity))?, Some(read.not_after)))
     })
 }
 
 /// The beginning of the settings of a side that dials.
-pub(super) fn trusting(
-    authorities: Arc<RootCertStore>,
-) -> Result<ConfigBuilder<ClientConfig, rustls::client::WantsClientCert>, String> {
+pub(super) fn dialing() -> Result<ConfigBuilder<ClientConfig, WantsVerifier>, String> {
     let builder = ClientConfig::builder_with_provider(provider());
-    let builder = builder.with_safe_default_protocol_versions().map_err(|it| it.to_string())?;
-    Ok(builder.with_root_certificates(authorities))
+    builder.with_safe_default_protocol_versions().map_err(|it| it.to_string())
 }
 
 impl Identity {
@@ -77,9 +72,13 @@ impl Identity {
         Ok(config)
     }
 
-    pub(super) fn client(&self) -> Result<ClientConfig, String> {
+    pub(super) fn client(
+        &self,
+        verifier: Arc<dyn ServerCertVerifier>,
+    ) -> Result<ClientConfig, String> {
         let own = Arc::new(SingleCertAndKey::from(self.own.clone()));
-        let mut config = trusting(self.authorities.clone())?.with_client_cert_resolver(own);
+        let builder = dialing()?.dangerous().with_custom_certificate_verifier(verifier);
+        let mut config = builder.with_client_cert_resolver(own);
         config.resumption = Resumption::disabled();
         Ok(config)
     }
