@@ -11,7 +11,7 @@ use crate::support::broker::Broker;
 
 /// `key NAME CURVE` makes `NAME.key`. `own NAME [OPTION…]` adds a self-signed `NAME.pem` with
 /// CA:TRUE, and `issue NAME BY EXTENSIONS [OPTION…]` one that `BY` has signed, with its chain.
-const OPENSSL: &str = r#"
+pub(super) const OPENSSL: &str = r#"
     key() { openssl ecparam -genkey -noout -name $2 -out $1.key; }
     own() { openssl req -x509 -key $1.key -subj /CN=$1 -out $1.pem "${@:2}"; }
     issue() {

@@ -5,7 +5,8 @@ use std::net::{TcpListener, TcpStream};
 
 use synod_broker::demo::brokers::{Brokers, Setup};
 
-use super::site::{Site, until};
+use super::client_certificates::OPENSSL;
+use super::site::{Site, metric, says, until};
 use crate::support::broker::Broker;
 
 #[tokio::test]
@@ -69,6 +70,35 @@ fn a_broker_that_authenticates_clients_admits_brokers_only_by_mtls_or_a_setting(
     let first = site.start(&format!("{secured} peers.allow_unauthenticated_join=true"));
     assert!(first.stderr().contains("bypass authentication and ACLs"), "{}", first.stderr());
     join("allowed", &[format!("--join={}", first.peer())]);
+}
+
+#[tokio::test]
+async fn a_certificate_that_peers_would_reject_is_not_put_in_force() {
+    let site = Site::new();
+    site.run(&format!(
+        r"{OPENSSL}synod cert other; name=subjectAltName=DNS:node-1.synod.internal
+          for it in server client wildcard; do cp tls/node-1.key $it.key; done
+          issue server ca $name'\nextendedKeyUsage=serverAuth'; issue client ca $name'\n'$client
+          issue wildcard ca 'subjectAltName=DNS:*.synod.internal'
+          for it in server client wildcard other/node-1 tls/node-1; do cat $it.{{pem,key}} > $it.both; done"
+    ));
+    for (file, words) in [("server", "clientAuth"), ("wildcard", "without a wildcard")] {
+        let settings = format!("peers.tls=require peers.certificate=~{file}.both");
+        let refusal = site.try_start(&settings).expect_err(file);
+        assert!(refusal.stderr.contains(words), "{}", refusal.stderr);
+    }
+    site.run("cp tls/node-1.both own.pem");
+    let broker = site.start("peers.tls=require peers.certificate=~own.pem");
+    for (file, words) in [
+        ("server", "extended key usage clientAuth"),
+        ("client", "extended key usage serverAuth"),
+        ("other/node-1", "add its CA to the CA file"),
+    ] {
+        site.run(&format!("cp {file}.both new.pem; mv new.pem own.pem"));
+        says(&broker, words).await;
+    }
+    until("the alarm", async || metric(&broker, "synod_security_files_refused") == 1).await;
+    assert!(!broker.stderr().contains("has changed and is in force"));
 }
 
 fn is_answered(mut stream: impl Read + Write, hello: &[u8]) -> bool {

@@ -16,3 +16,4 @@ pub(crate) use resolver::resolve;
 pub(crate) use segments::Segments;
 pub(crate) use strangers::{Dismissed, Strangers};
 pub(crate) use stream::{Detached, ReadHalf, Stream, WriteHalf};
+pub(crate) use tls_errors::explain_tls_error;

@@ -17,6 +17,7 @@ use webpki::{EndEntityCert, KeyUsage};
 use super::tls::{self, Identity};
 use super::trust::Trust;
 use super::watched::{Watched, Watcher};
+use crate::net::explain_tls_error;
 
 /// The first byte of TLS, and of no frame between brokers.
 pub(crate) const TLS_HANDSHAKE: u8 = 0x16;
@@ -121,9 +122,27 @@ impl ServerCertVerifier for DialedNode {
 
 fn sides(identity: &Identity, node: u32) -> Result<Sides, String> {
     PeerSecurity::check_node(identity.own.end_entity_cert().map_err(|it| it.to_string())?, node)?;
+    check_as_peers_will(identity)?;
     let mut client = identity.client(Arc::new(DialedNode(identity.trust.clone())))?;
     client.alpn_protocols = vec![format!("{PROTOCOL}{node}").into_bytes()];
     Ok((Arc::new(identity.server()?), Arc::new(client)))
+}
+
+/// Open connections outlive a bad certificate, so without this check it would show only when the
+/// next broker restarts.
+fn check_as_peers_will(identity: &Identity) -> Result<(), String> {
+    use CertificateError::{ExpiredContext, NotValidYetContext, UnknownIssuer};
+    let usages = [KeyUsage::client_auth(), KeyUsage::server_auth()];
+    let Err(error) = usages.into_iter().try_for_each(|it| identity.verify_own(it)) else {
+        return Ok(());
+    };
+    let text = format!("other brokers will reject this certificate: {}", explain_tls_error(&error));
+    match error {
+        rustls::Error::InvalidCertificate(
+            ExpiredContext { .. } | NotValidYetContext { .. } | UnknownIssuer,
+        ) => identity.reject_renewal(Err(text)),
+        _ => Err(text),
+    }
 }
 
 fn name_of(node: u32) -> ServerName<'static> {
@@ -161,6 +180,7 @@ impl PeerSecurity {
                 &synod_client::security::provider(),
             )?
             .into(),
+            is_first: true,
             trust: Trust::parse(
                 AUTHORITY.pem().as_bytes(),
                 synod_node::config::ClientAuth::Required,

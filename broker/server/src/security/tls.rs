@@ -2,16 +2,19 @@
 //!
 //! No session is resumed, so each connection is held against the authorities and the date of now.
 
+use std::mem;
 use std::path::Path;
 use std::sync::Arc;
 
 use rustls::client::Resumption;
 use rustls::client::danger::ServerCertVerifier;
+use rustls::pki_types::UnixTime;
 use rustls::server::NoServerSessionStorage;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::{ClientConfig, ConfigBuilder, ServerConfig, WantsVerifier};
+use rustls::{CertificateError, ClientConfig, ConfigBuilder, ServerConfig, WantsVerifier};
 use synod_client::security::{certified_key, pem, provider};
 use synod_node::config::{ClientAuth, TlsConfig};
+use webpki::KeyUsage;
 
 use super::certificate;
 use super::trust::Trust;
@@ -22,6 +25,8 @@ use crate::clock::unix_time_ms;
 pub(super) struct Identity {
     pub(super) own: Arc<CertifiedKey>,
     pub(super) trust: Arc<Trust>,
+    /// Whether these are the files that the broker starts with.
+    pub(super) is_first: bool,
 }
 
 /// Keeps what `make` makes of the files up to date.
@@ -40,16 +45,11 @@ pub(super) fn watch<T: Send + Sync + 'static>(
         let chain = files[0].parse(pem::certificates)?;
         let own = files[1].parse(|bytes| certified_key(chain, pem::private_key(bytes)?))?;
         let read = files[0].parse(|_| certificate::read(&own.cert[0]))?;
-        let is_current = files[0].parse(|_| read.check_date(unix_time_ms() / 1000));
-        match is_current {
-            // There is no better one to keep, and it may be this machine's clock that is wrong.
-            Err(error) if is_first => tracing::error!("{error}"),
-            is_current => is_current?,
-        }
-        is_first = false;
         let trust = files.get(2).map(|file| file.parse(|it| Trust::parse(it, client_auth)));
         let trust = Arc::new(trust.transpose()?.unwrap_or_else(|| Trust::empty(client_auth)));
-        let identity = Identity { own: Arc::new(own), trust };
+        let identity = Identity { own: Arc::new(own), trust, is_first: mem::take(&mut is_first) };
+        identity.reject_renewal(files[0].parse(|_| read.check_date(unix_time_ms() / 1000)))?;
+        identity.reject_renewal(files[0].parse(|_| identity.check_server_usage()))?;
         Ok((files[0].parse(|_| make(&identity))?, Some(read.not_after)))
     })
 }
@@ -61,6 +61,30 @@ pub(super) fn dialing() -> Result<ConfigBuilder<ClientConfig, WantsVerifier>, St
 }
 
 impl Identity {
+    /// For a fault that others may not see: their clocks and CAs may differ from this machine's.
+    /// New files with it are rejected. At startup there are no better ones, so it is only logged.
+    pub(super) fn reject_renewal(&self, check: Result<(), String>) -> Result<(), String> {
+        match check {
+            Err(error) if self.is_first => tracing::error!("{error}"),
+            check => check?,
+        }
+        Ok(())
+    }
+
+    /// Checks this broker's certificate as it would check that of another.
+    pub(super) fn verify_own(&self, usage: KeyUsage) -> Result<(), rustls::Error> {
+        self.trust.verify(self.own.end_entity_cert()?, &self.own.cert[1..], usage, UnixTime::now())
+    }
+
+    fn check_server_usage(&self) -> Result<(), String> {
+        match self.verify_own(KeyUsage::server_auth()) {
+            Err(rustls::Error::InvalidCertificate(CertificateError::InvalidPurpose)) => Err(
+                "clients will reject this certificate; issue it with the extended key usage serverAuth".into(),
+            ),
+            _ => Ok(()),
+        }
+    }
+
     pub(super) fn server(&self) -> Result<ServerConfig, String> {
         let mut config = ServerConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()
