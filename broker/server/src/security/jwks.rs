@@ -6,21 +6,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use axum::body::{Body, to_bytes};
-use axum::http::{Request, Uri, header};
-use hyper_util::rt::TokioIo;
+use axum::http::Uri;
 use rustls::ClientConfig;
 use synod_client::security::pem;
 use synod_node::config::OAuthConfig;
-use tokio::net::TcpStream;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
+use super::download::{Downloader, proxies};
 use super::jwt::Keys;
 use super::tls;
 use super::watched::{Content, Watched, Watcher};
-use crate::limits::SECURITY_FILE_SIZE;
-use crate::net::Stream;
 
 /// Keys of this age are fetched again before they are used.
 const MAX_AGE: Duration = Duration::from_secs(3600);
@@ -39,7 +35,7 @@ pub(super) enum Jwks {
 #[derive(Debug)]
 pub(super) struct Remote {
     url: Uri,
-    tls: Option<Arc<ClientConfig>>,
+    downloader: Downloader,
     /// The keys, and when they were fetched.
     known: ArcSwap<(Arc<Keys>, Instant)>,
     /// Held by whoever fetches.
@@ -51,18 +47,11 @@ impl Jwks {
     pub(super) fn load(config: &OAuthConfig, watcher: &mut Watcher) -> Result<Jwks, String> {
         let place = config.jwks.as_deref().ok_or("oauth.jwks is not set")?;
         let tls = match place.split_once("://") {
-            Some(("https", _)) => {
-                let authorities = match &config.authority {
-                    Some(path) => Content::read(path)?.parse(pem::authorities)?,
-                    None => pem::system_authorities()?,
-                };
-                Some(Arc::new(
-                    tls::dialing()?.with_root_certificates(authorities).with_no_client_auth(),
-                ))
-            }
+            Some(("https", _)) => Ok(trusting(config)?),
             Some(("http", _)) => {
                 tracing::warn!("oauth.jwks is fetched without TLS: the network can forge the keys");
-                None
+                // It may redirect to https.
+                trusting(config)
             }
             _ => {
                 let path = Path::new(place.strip_prefix("file:").unwrap_or(place));
@@ -72,7 +61,8 @@ impl Jwks {
         let url = place.parse().map_err(|error| format!("oauth.jwks is no URL: {error}"))?;
         let known = ArcSwap::from_pointee((Arc::default(), Instant::now()));
         let next_fetch = Arc::new(Mutex::new(Instant::now()));
-        Ok(Jwks::Url(Arc::new(Remote { url, tls, known, next_fetch })))
+        let downloader = Downloader { tls, proxies: proxies(|name| std::env::var(name).ok()) };
+        Ok(Jwks::Url(Arc::new(Remote { url, downloader, known, next_fetch })))
     }
 
     /// The keys, with the one of this id if it can be had.
@@ -111,27 +101,18 @@ impl Remote {
         let _ = fetch.await;
     }
 
-    async fn fetch(&self) -> Result<Keys, Box<dyn Error>> {
-        let authority = self.url.authority().ok_or("the URL has no host")?;
-        let host = authority.host().trim_matches(['[', ']']);
-        let port = authority.port_u16().unwrap_or(if self.tls.is_some() { 443 } else { 80 });
-        let tls = self.tls.clone().zip(Some(host.to_owned().try_into()?));
-        let stream = Stream::connect(TcpStream::connect((host, port)).await?, tls).await?;
-        let (mut sender, connection) =
-            hyper::client::conn::http1::handshake(TokioIo::new(stream.0)).await?;
-        let request = Request::get(self.url.path_and_query().map_or("/", |it| it.as_str()))
-            .header(header::HOST, authority.as_str())
-            .header(header::USER_AGENT, "synod")
-            .body(Body::empty())?;
-        // It ends with its sender.
-        tokio::spawn(connection);
-        let response = sender.send_request(request).await?;
-        if !response.status().is_success() {
-            return Err(format!("the answer is {}", response.status()).into());
-        }
-        let body = to_bytes(Body::new(response.into_body()), SECURITY_FILE_SIZE).await?;
+    async fn fetch(&self) -> Result<Keys, Box<dyn Error + Send + Sync>> {
+        let body = self.downloader.get(&self.url).await?;
         Ok(Keys::parse(str::from_utf8(&body)?)?)
     }
+}
+
+fn trusting(config: &OAuthConfig) -> Result<Arc<ClientConfig>, String> {
+    let authorities = match &config.authority {
+        Some(path) => Content::read(path)?.parse(pem::authorities)?,
+        None => pem::system_authorities()?,
+    };
+    Ok(Arc::new(tls::dialing()?.with_root_certificates(authorities).with_no_client_auth()))
 }
 
 #[cfg(test)]
@@ -142,6 +123,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
+    use crate::net::Stream;
 
     /// An issuer that has another key each time it is asked, three times.
     async fn issuer(listener: TcpListener, tls: Arc<ServerConfig>) {

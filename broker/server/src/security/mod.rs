@@ -1,6 +1,7 @@
 //! How clients and brokers prove who they are: certificates, passwords and tokens.
 
 mod certificate;
+mod download;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzz;
 mod jwks;

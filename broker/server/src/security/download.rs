@@ -1,0 +1,252 @@
+//! An HTTP GET that follows redirects and goes through the environment's proxy.
+
+use std::error::Error;
+use std::sync::Arc;
+
+use axum::body::{Body, Bytes, to_bytes};
+use axum::http::{Method, Request, Response, Uri, header};
+use hyper::body::Incoming;
+use hyper_util::client::proxy::matcher::{Intercept, Matcher};
+use hyper_util::rt::TokioIo;
+use rustls::ClientConfig;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+
+use crate::limits::SECURITY_FILE_SIZE;
+use crate::net::Stream;
+
+const MAX_REDIRECTS: usize = 5;
+
+type Result<T> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
+
+#[derive(Debug)]
+pub(super) struct Downloader {
+    /// For `https`; or why there are no CAs.
+    pub(super) tls: std::result::Result<Arc<ClientConfig>, String>,
+    pub(super) proxies: Matcher,
+}
+
+/// The proxies that the usual variables name. A proxy's loopback is not this machine's.
+pub(super) fn proxies(variable: impl Fn(&str) -> Option<String>) -> Matcher {
+    let value = |name: &str| {
+        let spellings = [variable(name), variable(&name.to_lowercase())];
+        spellings.into_iter().flatten().find(|it| !it.is_empty()).unwrap_or_default()
+    };
+    let direct = format!("{},localhost,127.0.0.0/8,::1", value("NO_PROXY"));
+    Matcher::builder().http(value("HTTP_PROXY")).https(value("HTTPS_PROXY")).no(direct).build()
+}
+
+impl Downloader {
+    pub(super) async fn get(&self, url: &Uri) -> Result<Bytes> {
+        let mut url = url.clone();
+        for _ in 0..=MAX_REDIRECTS {
+            let response = self.request(&url).await?;
+            let (status, location) = (response.status(), response.headers().get(header::LOCATION));
+            match location.filter(|_| status.is_redirection()) {
+                Some(location) => url = redirected(&url, location.to_str()?)?,
+                None if status.is_success() => {
+                    return Ok(to_bytes(Body::new(response.into_body()), SECURITY_FILE_SIZE).await?);
+                }
+                None => return Err(format!("the response is {status}").into()),
+            }
+        }
+        Err(format!("more than {MAX_REDIRECTS} redirects; configure the final URL").into())
+    }
+
+    async fn request(&self, url: &Uri) -> Result<Response<Incoming>> {
+        let (host, port) = address(url)?;
+        let tls = match is_https(url) {
+            true => Some((self.tls.clone()?, host.to_owned().try_into()?)),
+            false => None,
+        };
+        let path = url.path_and_query().map_or("/", |it| it.as_str());
+        let (tcp, request) = match self.proxies.intercept(url) {
+            None => {
+                (TcpStream::connect((host, port)).await?, request(Method::GET, path, url, None)?)
+            }
+            Some(proxy) if tls.is_some() => {
+                (tunnel(&proxy, url).await?, request(Method::GET, path, url, None)?)
+            }
+            Some(proxy) => {
+                (connect(&proxy).await?, request(Method::GET, &url.to_string(), url, Some(&proxy))?)
+            }
+        };
+        send(Stream::connect(tcp, tls).await?.0, request).await
+    }
+}
+
+async fn connect(proxy: &Intercept) -> Result<TcpStream> {
+    let url = proxy.uri();
+    if url.scheme_str() != Some("http") {
+        return Err(
+            format!("proxy {url} is unsupported; use an http:// proxy, or set NO_PROXY").into()
+        );
+    }
+    let connected = TcpStream::connect(address(url)?).await;
+    Ok(connected.map_err(|error| format!("cannot connect to proxy {url}: {error}"))?)
+}
+
+/// A connection to the URL's host through the proxy, which cannot read or change what TLS sends.
+async fn tunnel(proxy: &Intercept, url: &Uri) -> Result<TcpStream> {
+    let target = format!("{}:{}", url.host().unwrap_or_default(), address(url)?.1);
+    let request = request(Method::CONNECT, &target, url, Some(proxy))?;
+    let response = send(connect(proxy).await?, request).await?;
+    if !response.status().is_success() {
+        return Err(
+            format!("the response of proxy {} is {}", proxy.uri(), response.status()).into()
+        );
+    }
+    let tunnel = hyper::upgrade::on(response).await?.downcast::<TokioIo<TcpStream>>();
+    Ok(tunnel.map_err(|_| "the tunnel is not a TCP connection")?.io.into_inner())
+}
+
+fn request(
+    method: Method,
+    target: &str,
+    url: &Uri,
+    proxy: Option<&Intercept>,
+) -> Result<Request<Body>> {
+    let mut request = Request::builder()
+        .method(method)
+        .uri(target)
+        .header(header::HOST, url.authority().map_or("", |it| it.as_str()))
+        .header(header::USER_AGENT, "synod");
+    if let Some(credentials) = proxy.and_then(Intercept::basic_auth) {
+        request = request.header(header::PROXY_AUTHORIZATION, credentials);
+    }
+    Ok(request.body(Body::empty())?)
+}
+
+async fn send(
+    stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
+    request: Request<Body>,
+) -> Result<Response<Incoming>> {
+    let (mut sender, connection) =
+        hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
+    // It ends with its response.
+    tokio::spawn(connection.with_upgrades());
+    Ok(sender.send_request(request).await?)
+}
+
+fn is_https(url: &Uri) -> bool {
+    url.scheme_str() == Some("https")
+}
+
+fn address(url: &Uri) -> Result<(&str, u16)> {
+    let host = url.host().ok_or("the URL has no host")?.trim_matches(['[', ']']);
+    Ok((host, url.port_u16().unwrap_or(if is_https(url) { 443 } else { 80 })))
+}
+
+/// The URL that a `Location` header means. It must not be less secure than `from`.
+fn redirected(from: &Uri, location: &str) -> Result<Uri> {
+    let (scheme, path) = (from.scheme_str().unwrap_or_default(), from.path());
+    let origin = format!("{scheme}://{}", from.authority().ok_or("the URL has no host")?);
+    let has_scheme = location.split(['/', '?']).next().is_some_and(|it| it.contains(':'));
+    let to = match location.as_bytes() {
+        _ if has_scheme => location.to_owned(),
+        [b'/', b'/', ..] => format!("{scheme}:{location}"),
+        [b'/', ..] => format!("{origin}{location}"),
+        [b'?', ..] => format!("{origin}{path}{location}"),
+        _ => format!("{origin}{}/{location}", path.rsplit_once('/').unwrap_or_default().0),
+    };
+    let to: Uri = to.parse()?;
+    match is_https(&to) || to.scheme() == from.scheme() {
+        true => Ok(to),
+        false => Err(format!("a redirect to {to} is not followed, since that is not https").into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rustls::ServerConfig;
+    use synod_client::security::{pem, provider};
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    /// Reads the head of a request, and responds with this status line and these headers.
+    async fn respond(stream: &mut (impl AsyncRead + AsyncWrite + Unpin), response: &str) -> String {
+        let mut head = Vec::new();
+        while !head.ends_with(b"\r\n\r\n") {
+            head.push(stream.read_u8().await.unwrap());
+        }
+        stream.write_all(format!("HTTP/1.1 {response}").as_bytes()).await.unwrap();
+        stream.flush().await.unwrap();
+        String::from_utf8(head).unwrap()
+    }
+
+    #[tokio::test]
+    async fn redirects_are_followed_through_a_proxy_that_alone_gets_its_password() {
+        let made = rcgen::generate_simple_self_signed(["127.0.0.1".into()]).unwrap();
+        let server = ServerConfig::builder_with_provider(provider());
+        let server = server.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
+        let key = made.signing_key.serialize_der().try_into().unwrap();
+        let server = server.with_single_cert(vec![made.cert.der().clone()], key).unwrap();
+        let trusted = pem::authorities(made.cert.pem().as_bytes()).unwrap();
+        let client = crate::security::tls::dialing().unwrap().with_root_certificates(trusted);
+        // One port plays the proxy and the issuer behind it.
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let at = listener.local_addr().unwrap();
+        let proxies = Matcher::builder().all(format!("http://a:b@{at}")).build();
+        let downloader = Downloader { tls: Ok(client.with_no_client_auth().into()), proxies };
+        let serve = async {
+            let moved = format!("302 Found\r\nlocation: https://{at}/new\r\n\r\n");
+            let plain = respond(&mut listener.accept().await.unwrap().0, &moved).await;
+            let mut tcp = listener.accept().await.unwrap().0;
+            let connect = respond(&mut tcp, "200 OK\r\n\r\n").await;
+            let Stream(mut tls) = Stream::accept(tcp, Some(server.into())).await.unwrap();
+            [plain, connect, respond(&mut tls, "200 OK\r\ncontent-length: 4\r\n\r\nkeys").await]
+        };
+        let url = format!("http://{at}/old").parse().unwrap();
+        let (heads, ()) = tokio::join!(serve, async {
+            assert_eq!(downloader.get(&url).await.unwrap(), "keys");
+        });
+        let lines = heads.each_ref().map(|head| head.split(" HTTP/").next().unwrap());
+        assert_eq!(lines, [&format!("GET {url}"), &format!("CONNECT {at}"), "GET /new"]);
+        assert_eq!(heads.map(|head| head.contains("Basic YTpi")), [true, true, false]);
+    }
+
+    #[tokio::test]
+    async fn a_redirect_loop_ends_with_an_error() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}/", listener.local_addr().unwrap()).parse().unwrap();
+        tokio::spawn(async move {
+            while let Ok((mut tcp, _)) = listener.accept().await {
+                respond(&mut tcp, "308 Moved\r\nlocation: /\r\n\r\n").await;
+            }
+        });
+        let downloader = Downloader { tls: Err(String::new()), proxies: proxies(|_| None) };
+        assert!(downloader.get(&url).await.unwrap_err().to_string().contains("5 redirects"));
+    }
+
+    #[test]
+    fn locations_may_be_relative_and_never_leave_https() {
+        let from = Uri::from_static("https://a:1/b/c?d");
+        for (location, wanted) in [
+            ("https://x/y", "https://x/y"),
+            ("//x/y", "https://x/y"),
+            ("/y?u=http://z", "https://a:1/y?u=http://z"),
+            ("?y", "https://a:1/b/c?y"),
+            ("y", "https://a:1/b/y"),
+        ] {
+            assert_eq!(redirected(&from, location).unwrap(), wanted);
+        }
+        assert!(["http://a/b", "ftp://a/b", "a:1"].iter().all(|it| redirected(&from, it).is_err()));
+    }
+
+    #[test]
+    fn proxy_variables_count_except_for_loopback_and_no_proxy() {
+        let variables = [("https_proxy", "proxy:3128"), ("NO_PROXY", ".lan")];
+        let proxies = proxies(|name| Some(variables.iter().find(|it| it.0 == name)?.1.into()));
+        let urls = [
+            "https://idp",
+            "http://idp",
+            "https://idp.lan",
+            "https://127.0.0.1:1",
+            "https://[::1]",
+        ];
+        let is_proxied = urls.map(|url| proxies.intercept(&Uri::from_static(url)).is_some());
+        assert_eq!(is_proxied, [true, false, false, false, false]);
+    }
+}
