@@ -43,6 +43,8 @@ pub use configs::{ConfigChange, ConfigEntry, ConfigResource, ConfigSource};
 pub use groups::{GroupDescription, GroupMember, ListedGroup, ReachableGroups};
 pub use hanging::HangingTransaction;
 pub use operations::Remains;
+#[cfg(feature = "cli")]
+pub(crate) use quorum::BrokerStatus;
 pub use quorum::{
     Ballot, MajorityLost, MetadataFault, RegisteredBroker, ReplicaRole, ReplicaStanding,
     ReplicaTrouble,

@@ -43,12 +43,20 @@ pub struct RegisteredBroker {
     /// It is lost because its data directory is an older copy, which other brokers refuse.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub older_copy: bool,
+}
+
+/// A registered broker with what operators have asked of it. Programs build and match the public
+/// type, so that one gets no more fields.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct BrokerStatus {
+    #[serde(flatten)]
+    pub(crate) broker: RegisteredBroker,
     /// Its replicas are reassigned to other brokers, and it gets no new ones.
     #[serde(default)]
-    pub drained: bool,
+    pub(crate) drained: bool,
     /// It leads nothing, and keeps its replicas however long it is down.
     #[serde(default)]
-    pub maintenance: bool,
+    pub(crate) maintenance: bool,
 }
 
 /// So many brokers of a cluster cannot be reached that it takes no records.
@@ -242,9 +250,6 @@ pub struct ReplicaStanding {
     /// What keeps it from doing its part, if anything.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trouble: Option<ReplicaTrouble>,
-    /// Only for the replica of the metadata log: the fault of its broker, if any.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub metadata_fault: Option<MetadataFault>,
 }
 
 impl Admin {
@@ -262,6 +267,10 @@ impl Admin {
     /// # Errors
     /// What kept the cluster from answering, or that it does not consist of Synod's brokers.
     pub async fn registered_brokers(&self) -> Result<Vec<RegisteredBroker>, Error> {
+        Ok(self.broker_statuses().await?.into_iter().map(|status| status.broker).collect())
+    }
+
+    pub(crate) async fn broker_statuses(&self) -> Result<Vec<BrokerStatus>, Error> {
         let request = DescribeClusterRequest {
             endpoint_type: 1,
             synod: true,
@@ -316,8 +325,27 @@ impl Admin {
         &self,
         broker: i32,
     ) -> Result<Vec<(TopicPartition, ReplicaStanding)>, Error> {
-        let told = self.standings(broker).await?.into_iter();
-        told.map(|(partition, text)| Ok((partition, read(&text)?))).collect()
+        Ok(self.replicas_and_fault(broker).await?.0)
+    }
+
+    /// As [`Admin::replicas`], with the fault that comes with the replica of the metadata log.
+    pub(crate) async fn replicas_and_fault(
+        &self,
+        broker: i32,
+    ) -> Result<(Vec<(TopicPartition, ReplicaStanding)>, Option<MetadataFault>), Error> {
+        #[derive(Deserialize)]
+        struct Reported {
+            #[serde(flatten)]
+            standing: ReplicaStanding,
+            metadata_fault: Option<MetadataFault>,
+        }
+        let (mut replicas, mut fault) = (Vec::new(), None);
+        for (partition, text) in self.standings(broker).await? {
+            let Reported { standing, metadata_fault } = read(&text)?;
+            replicas.push((partition, standing));
+            fault = fault.or(metadata_fault);
+        }
+        Ok((replicas, fault))
     }
 
     /// What a broker says of its replicas, each in one text.

@@ -7,36 +7,36 @@ use serde::Serialize;
 use super::cluster::{BrokersArgs, PaxosArgs};
 use super::output::{Failure, complain, print_json, print_table, shown};
 use super::survey::METADATA_TOPIC;
-use crate::admin::{Admin, RegisteredBroker, ReplicaRole, ReplicaStanding};
+use crate::admin::{Admin, BrokerStatus, ReplicaRole, ReplicaStanding};
 use crate::cluster::TopicPartition;
 
 type Standings = BTreeMap<TopicPartition, ReplicaStanding>;
 
 /// A registered broker, and what it answers.
 struct Asked {
-    broker: RegisteredBroker,
+    status: BrokerStatus,
     answer: Result<Standings, String>,
 }
 
 /// Asks every registered broker where its replicas stand. One that is down is part of the picture.
 async fn ask(admin: &Admin) -> Result<Vec<Asked>, Failure> {
-    let brokers = admin.registered_brokers().await?;
-    let answers = brokers.iter().map(|broker| admin.replicas(broker.id));
+    let brokers = admin.broker_statuses().await?;
+    let answers = brokers.iter().map(|status| admin.replicas(status.broker.id));
     let answers = futures_util::future::join_all(answers).await;
-    let asked = brokers.into_iter().zip(answers).map(|(broker, answer)| {
+    let asked = brokers.into_iter().zip(answers).map(|(status, answer)| {
         let answer = answer.map(|replicas| replicas.into_iter().collect());
-        let answer = answer.map_err(|error| match broker.lost {
+        let answer = answer.map_err(|error| match status.broker.lost {
             true => format!("the cluster does not hear from it: {error}"),
             false => error.to_string(),
         });
-        Asked { broker, answer }
+        Asked { status, answer }
     });
     Ok(asked.collect())
 }
 
 /// Names those that did not answer, with their addresses, beside the tables.
 fn name_silent(asked: &[Asked]) {
-    for Asked { broker, answer } in asked {
+    for Asked { status: BrokerStatus { broker, .. }, answer } in asked {
         if let Err(error) = answer {
             complain(&format!("broker {} at {}: {error}", broker.id, broker.kafka));
         }
@@ -46,7 +46,7 @@ fn name_silent(asked: &[Asked]) {
 #[derive(Serialize)]
 struct BrokerLine<'a> {
     #[serde(flatten)]
-    broker: &'a RegisteredBroker,
+    status: &'a BrokerStatus,
     controller: bool,
     /// Partitions that it holds and leads, the metadata group aside.
     replicas: usize,
@@ -59,11 +59,11 @@ pub(super) async fn brokers(args: BrokersArgs) -> Result<(), Failure> {
     let asked = ask(&admin).await?;
     let metadata = TopicPartition::new(METADATA_TOPIC, 0);
     let leads = |it: &&ReplicaStanding| it.role == ReplicaRole::Leader;
-    let lines = asked.iter().map(|Asked { broker, answer }| {
+    let lines = asked.iter().map(|Asked { status, answer }| {
         let data = || answer.iter().flatten().filter(|(at, _)| **at != metadata);
         let own = answer.as_ref().ok().and_then(|held| held.get(&metadata));
         BrokerLine {
-            broker,
+            status,
             controller: own.as_ref().is_some_and(leads),
             replicas: data().count(),
             leads: data().map(|(_, it)| it).filter(leads).count(),
@@ -75,22 +75,23 @@ pub(super) async fn brokers(args: BrokersArgs) -> Result<(), Failure> {
         return print_json(&lines);
     }
     let rows = lines.iter().map(|line| {
+        let broker = &line.status.broker;
         let state = match line.error {
-            _ if line.broker.lost => "lost",
+            _ if broker.lost => "lost",
             Some(_) => "silent",
             None if line.controller => "up, controller",
             None => "up",
         };
         let drain = if line.replicas > 0 { ", draining" } else { ", drained" };
-        let drain = if line.broker.drained { drain } else { "" };
-        let maintenance = if line.broker.maintenance { ", maintenance" } else { "" };
+        let drain = if line.status.drained { drain } else { "" };
+        let maintenance = if line.status.maintenance { ", maintenance" } else { "" };
         [
-            line.broker.id.to_string(),
-            line.broker.kafka.clone(),
-            shown(line.broker.peer.as_ref()),
-            shown(line.broker.http.as_ref()),
-            shown(line.broker.rack.as_ref()),
-            line.broker.start.to_string(),
+            broker.id.to_string(),
+            broker.kafka.clone(),
+            shown(broker.peer.as_ref()),
+            shown(broker.http.as_ref()),
+            shown(broker.rack.as_ref()),
+            broker.start.to_string(),
             line.replicas.to_string(),
             line.leads.to_string(),
             format!("{state}{drain}{maintenance}"),
@@ -122,7 +123,7 @@ pub(super) async fn paxos(args: PaxosArgs) -> Result<(), Failure> {
     let asked = ask(&admin).await?;
     let topics = admin.topics().await?;
     let mut sets: BTreeMap<TopicPartition, Vec<i32>> = BTreeMap::new();
-    let everybody = asked.iter().map(|it| it.broker.id).collect();
+    let everybody = asked.iter().map(|it| it.status.broker.id).collect();
     sets.insert(TopicPartition::new(METADATA_TOPIC, 0), everybody);
     for topic in &topics {
         for partition in &topic.partitions {
@@ -165,7 +166,7 @@ fn partition_lines<'a>(
     set: &'a [i32],
     asked: &'a [Asked],
 ) -> Vec<PaxosLine<'a>> {
-    let of = |broker: i32| asked.iter().find(|it| it.broker.id == broker);
+    let of = |broker: i32| asked.iter().find(|it| it.status.broker.id == broker);
     let standing = |broker| of(broker)?.answer.as_ref().ok()?.get(at);
     let end = set.iter().filter_map(|broker| Some(standing(*broker)?.log_end)).max();
     let line = |broker: &i32| {

@@ -11,8 +11,8 @@ use synod_wire::messages::operate_cluster::OperateClusterRequest;
 use super::patience::Patience;
 use crate::Error;
 use crate::admin::{
-    Admin, ClusterDescription, ClusterOperation, MajorityLost, RegisteredBroker, ReplicaRole,
-    ReplicaStanding, ReplicaTrouble,
+    Admin, BrokerStatus, ClusterDescription, ClusterOperation, MajorityLost, MetadataFault,
+    RegisteredBroker, ReplicaRole, ReplicaStanding, ReplicaTrouble,
 };
 use crate::cluster::{Topic, TopicPartition};
 
@@ -53,6 +53,7 @@ struct Surveyed {
     lost: bool,
     /// … because its data directory is an older copy.
     older_copy: bool,
+    metadata_fault: Option<MetadataFault>,
     /// Where its replicas stand, if it is one of Synod's; or why it does not answer.
     answer: Result<Option<Standings>, String>,
 }
@@ -95,16 +96,17 @@ impl Survey {
     pub(super) async fn take(admin: &Admin) -> Result<Self, Error> {
         let cluster = admin.describe_cluster().await?;
         // Only Synod's brokers tell; one of others that is down shows by what it leaves behind.
-        let registered = admin.registered_brokers().await;
+        let registered = admin.broker_statuses().await;
         let warnings = registered.iter().flatten().flat_map(warnings).collect();
         let brokers = match registered {
             Ok(registered) => {
-                let looks = registered.into_iter().map(async |broker| {
-                    let answer = admin.replicas(broker.id).await;
-                    let answer = answer.map(|replicas| Some(replicas.into_iter().collect()));
+                let looks = registered.into_iter().map(async |BrokerStatus { broker, .. }| {
+                    let answer = admin.replicas_and_fault(broker.id).await;
+                    let metadata_fault = answer.as_ref().ok().and_then(|(_, fault)| *fault);
+                    let answer = answer.map(|(replicas, _)| Some(replicas.into_iter().collect()));
                     let answer = answer.map_err(|error| error.to_string());
                     let RegisteredBroker { id, lost, older_copy, .. } = broker;
-                    (id, Surveyed { lost, older_copy, answer })
+                    (id, Surveyed { lost, older_copy, metadata_fault, answer })
                 });
                 join_all(looks).await
             }
@@ -115,7 +117,10 @@ impl Survey {
                         connection.send(&ApiVersionsRequest::default()).await
                     };
                     let answer = greeting.await.map(|_| None).map_err(|error| error.to_string());
-                    (broker.id, Surveyed { lost: false, older_copy: false, answer })
+                    (
+                        broker.id,
+                        Surveyed { lost: false, older_copy: false, metadata_fault: None, answer },
+                    )
                 });
                 join_all(looks).await
             }
@@ -248,10 +253,8 @@ impl Survey {
 
     /// Brokers that are there, and report that they serve stale metadata or do not vote yet.
     fn metadata_faults(&self) -> impl Iterator<Item = Problem> {
-        let metadata = TopicPartition::new(METADATA_TOPIC, 0);
-        self.brokers.iter().filter(|(_, it)| !it.lost).filter_map(move |(id, broker)| {
-            let fault = broker.answer.as_ref().ok()?.as_ref()?.get(&metadata)?.metadata_fault?;
-            Some(Problem::of(*id, "metadata", fault.to_string()))
+        self.brokers.iter().filter(|(_, it)| !it.lost).filter_map(|(id, broker)| {
+            Some(Problem::of(*id, "metadata", broker.metadata_fault?.to_string()))
         })
     }
 
@@ -294,14 +297,14 @@ impl Survey {
     }
 }
 
-fn warnings(broker: &RegisteredBroker) -> impl Iterator<Item = Problem> {
-    let id = broker.id;
-    let drained = broker.drained.then(|| {
+fn warnings(status: &BrokerStatus) -> impl Iterator<Item = Problem> {
+    let id = status.broker.id;
+    let drained = status.drained.then(|| {
         let detail =
             format!("it is drained and takes no replicas until: synod cluster undrain {id}");
         Problem::of(id, "drain", detail)
     });
-    let maintenance = broker.maintenance.then(|| {
+    let maintenance = status.maintenance.then(|| {
         let detail = format!("it is in maintenance until: synod cluster maintenance {id} --end");
         Problem::of(id, "maintenance", detail)
     });
@@ -388,7 +391,7 @@ mod tests {
             let broker = |id| {
                 let lost = gone.contains(&id);
                 let answer = if lost { Err("refused".into()) } else { Ok(None) };
-                (id, Surveyed { lost, older_copy: false, answer })
+                (id, Surveyed { lost, older_copy: false, metadata_fault: None, answer })
             };
             let partition = crate::cluster::Partition {
                 index: 0,
@@ -423,7 +426,7 @@ mod tests {
             let broker = |id| {
                 let lost = gone.contains(&id);
                 let answer = if lost { Err("refused".into()) } else { Ok(None) };
-                (id, Surveyed { lost, older_copy: false, answer })
+                (id, Surveyed { lost, older_copy: false, metadata_fault: None, answer })
             };
             let cluster = ClusterDescription {
                 cluster_id: "c".into(),
@@ -438,7 +441,12 @@ mod tests {
 
     #[test]
     fn a_broker_that_has_not_come_yet_is_a_problem() {
-        let there = |id| (id, Surveyed { lost: false, older_copy: false, answer: Ok(None) });
+        let there = |id| {
+            (
+                id,
+                Surveyed { lost: false, older_copy: false, metadata_fault: None, answer: Ok(None) },
+            )
+        };
         let cluster =
             ClusterDescription { cluster_id: "c".into(), controller: Some(1), brokers: Vec::new() };
         let brokers = [1, 2].map(there).into();
