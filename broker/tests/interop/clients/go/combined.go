@@ -4,9 +4,7 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"log"
 	"os"
 	"strings"
 	"sync"
@@ -52,17 +50,13 @@ func row(record *kgo.Record) []any {
 	return []any{record.Topic, record.Partition, record.Offset, string(record.Value)}
 }
 
-// available returns the fetched records. The client retries after any error but a loss of data.
+// available returns the fetched records. The client goes on after an error, and the checker finds any
+// loss. ErrDataLoss alone proves none: franz-go does not take the leader epoch from the markers and
+// aborted records that it skips, and then validates its position with an older epoch.
 func available(poll func(context.Context) kgo.Fetches) []*kgo.Record {
 	soon, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
 	defer cancel()
-	fetches := poll(soon)
-	fetches.EachError(func(_ string, _ int32, err error) {
-		if _, isLoss := errors.AsType[*kgo.ErrDataLoss](err); isLoss {
-			log.Fatal(err)
-		}
-	})
-	return fetches.Records()
+	return poll(soon).Records()
 }
 
 func (c *combined) write() {
