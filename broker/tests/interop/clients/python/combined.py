@@ -77,6 +77,12 @@ def insist(step, *arguments):
                 raise
 
 
+def abort(producer):
+    """Each call purges the queue once. A batch in flight that fails later goes back into the queue
+    and is never sent, so a call without a timeout would wait until the batch expires."""
+    insist(producer.abort_transaction, 1)
+
+
 def copy(bootstrap, job):
     producer = Producer({"bootstrap.servers": bootstrap, "transactional.id": job["id"]})
     insist(producer.init_transactions)
@@ -96,7 +102,7 @@ def copy(bootstrap, job):
         except KafkaException as error:
             failures.append(str(error))
             # After a fatal error this raises too.
-            insist(producer.abort_transaction)
+            abort(producer)
     consumer.close()
     return {"copied": copied, "commits": commits, "failures": failures}
 
@@ -111,7 +117,10 @@ def transact(producer, consumer, name, pending, turn):
     if turn != 2:
         offsets = [TopicPartition("input", at, last + 1) for at, last in dict(pending).items()]
         insist(producer.send_offsets_to_transaction, offsets, consumer.consumer_group_metadata())
-    insist(producer.commit_transaction if commits else producer.abort_transaction)
+    if commits:
+        insist(producer.commit_transaction)
+    else:
+        abort(producer)
     return commits
 
 
