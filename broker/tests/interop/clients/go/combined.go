@@ -4,7 +4,9 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net"
 	"os"
 	"strings"
 	"sync"
@@ -83,14 +85,29 @@ func (c *combined) write() {
 	}
 }
 
-// copy aborts turn 2 right after sending, and turn 4 after the records are written. After an abort
-// the session goes back to the committed offsets by itself.
+// copy starts a new session after a network error, as an application must: franz-go can give up
+// looking for a coordinator when it dials dead brokers in a row. Any other error ends the job.
 func (c *combined) copy() {
+	for err := c.session(); err != nil; err = c.session() {
+		if _, isNetwork := errors.AsType[*net.OpError](err); !isNetwork {
+			check(fmt.Errorf("transaction: %w", err))
+		}
+		c.Failures = append(c.Failures, err.Error())
+	}
+}
+
+// session aborts turn 2 right after sending, and turn 4 after the records are written. After an abort
+// it goes back to the committed offsets by itself.
+func (c *combined) session() error {
 	ctx := context.Background()
 	options := []kgo.Opt{kgo.TransactionalID(c.job.ID), kgo.ConsumerGroup(c.job.ID), kgo.ConsumeTopics("input")}
 	session, err := kgo.NewGroupTransactSession(append(options, c.options...)...)
 	check(err)
 	defer session.Close()
+	// This ends an earlier session's transaction, whose offsets the consumer would wait for.
+	if _, _, err := session.Client().ProducerID(ctx); err != nil {
+		return err
+	}
 	for attempt := 0; c.goesOn(4); {
 		records := available(session.PollFetches)
 		if len(records) == 0 {
@@ -99,7 +116,9 @@ func (c *combined) copy() {
 		turn := attempt % 5
 		attempt++
 		commits := turn != 2 && turn != 4
-		check(session.Begin())
+		if err := session.Begin(); err != nil {
+			return err
+		}
 		var written kgo.FirstErrPromise
 		for _, record := range records {
 			value := fmt.Sprintf("%s %d", c.job.ID, record.Offset)
@@ -114,7 +133,9 @@ func (c *combined) copy() {
 			failure = written.Err()
 		}
 		committed, err := session.End(ctx, kgo.TransactionEndTry(commits && failure == nil))
-		check(err)
+		if err != nil {
+			return err
+		}
 		if committed {
 			for _, record := range records {
 				c.Copied[record.Partition] = record.Offset + 1
@@ -124,6 +145,7 @@ func (c *combined) copy() {
 			c.Failures = append(c.Failures, fmt.Sprintf("aborted; error of the records: %v", failure))
 		}
 	}
+	return nil
 }
 
 func (c *combined) read() {
