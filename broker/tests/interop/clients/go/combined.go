@@ -3,15 +3,17 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -86,10 +88,10 @@ func (c *combined) write() {
 }
 
 // copy starts a new session after a network error, as an application must: franz-go can give up
-// looking for a coordinator when it dials dead brokers in a row. Any other error ends the job.
+// looking for a coordinator when it dials dead brokers in a row. A broker's error ends the job.
 func (c *combined) copy() {
 	for err := c.session(); err != nil; err = c.session() {
-		if _, isNetwork := errors.AsType[*net.OpError](err); !isNetwork {
+		if _, isBrokers := errors.AsType[*kerr.Error](err); isBrokers {
 			check(fmt.Errorf("transaction: %w", err))
 		}
 		c.Failures = append(c.Failures, err.Error())
@@ -106,6 +108,9 @@ func (c *combined) session() error {
 	defer session.Close()
 	// This ends an earlier session's transaction, whose offsets the consumer would wait for.
 	if _, _, err := session.Client().ProducerID(ctx); err != nil {
+		return err
+	}
+	if err := c.learnLastCommit(session.Client()); err != nil {
 		return err
 	}
 	for attempt := 0; c.goesOn(4); {
@@ -144,6 +149,21 @@ func (c *combined) session() error {
 		} else if commits || failure != nil {
 			c.Failures = append(c.Failures, fmt.Sprintf("aborted; error of the records: %v", failure))
 		}
+	}
+	return nil
+}
+
+// learnLastCommit finds out whether an earlier session committed although it got an error.
+func (c *combined) learnLastCommit(client *kgo.Client) error {
+	for len(c.Failures) > 0 {
+		offsets, err := kadm.NewClient(client).FetchOffsets(kadm.RequireStable(context.Background()), c.job.ID)
+		if err = cmp.Or(err, offsets.Error()); !kerr.IsRetriable(err) {
+			for partition, offset := range offsets["input"] {
+				c.Copied[partition] = max(c.Copied[partition], offset.At)
+			}
+			return err
+		}
+		time.Sleep(100 * time.Millisecond)
 	}
 	return nil
 }
