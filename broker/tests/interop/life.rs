@@ -16,7 +16,7 @@ use super::tools::{run_on, step};
 use crate::chaos::cluster::{PATIENCE, TestCluster};
 
 /// The last commit of the version before this one.
-const PREVIOUS: &str = "b3247e9";
+const PREVIOUS: &str = "244b34a";
 
 const FEATURES: &str = "org.apache.kafka.tools.FeatureCommand";
 const QUORUM: &str = "org.apache.kafka.tools.MetadataQuorumCommand";
