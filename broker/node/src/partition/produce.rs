@@ -87,8 +87,9 @@ impl Partition {
                 self.answers.wait(Waiting { end, slot, appended }, acks);
             }
             Err(error) => {
-                if let Some(for_later) = error.for_later_batches() {
-                    self.view.note_rejection(&header, connection, for_later);
+                match error.for_later_batches() {
+                    Some(for_later) => self.view.note_rejection(&header, connection, for_later),
+                    None => self.view.note_failure(&header),
                 }
                 slot.fill(Err(error));
             }

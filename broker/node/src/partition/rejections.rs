@@ -12,7 +12,7 @@
 use std::collections::BTreeMap;
 
 use synod_log::batch::BatchHeader;
-use synod_log::producers::lies_behind;
+use synod_log::producers::{RememberedBatch, lies_behind};
 
 use super::AppendError;
 use crate::limits::{LATE_REQUEST_MS, REJECTED_PRODUCERS, REJECTION_MS};
@@ -52,15 +52,20 @@ pub(super) struct Rejections {
 }
 
 impl Rejections {
-    /// Checks that no earlier batch of the producer is still to come. `newest` is the offset of the
-    /// producer's newest batch in the log.
+    /// Checks that no earlier batch of the producer is still to come. `newest` is its newest batch
+    /// in the log.
     pub(super) fn check(
         &mut self,
         header: &BatchHeader,
         connection: u64,
         doubt: Doubt,
-        newest: Option<u64>,
+        newest: Option<&RememberedBatch>,
     ) -> Result<(), AppendError> {
+        if let Some(newest) = newest.filter(|_| doubt == Doubt::Jump) {
+            // Another leader may have written the rejected batches since.
+            self.remove_if(header, |it| !lies_behind(newest.last_sequence, it.last));
+        }
+        let newest = newest.map(|batch| batch.base_offset);
         let sequence = header.base_sequence();
         let now_ms = self.now_ms;
         let may_be_missing = self
@@ -121,9 +126,12 @@ impl Rejections {
             // A change of leader may still drop this batch.
             rejected.first = sequence;
         }
-        if !lies_behind(sequence, rejected.last) {
-            self.producers.remove(&header.producer_id().unwrap_or(-1));
-        }
+        self.remove_if(header, |it| !lies_behind(sequence, it.last));
+    }
+
+    /// A batch got a final error, so that later ones must not wait for it.
+    pub(super) fn handle_failed(&mut self, header: &BatchHeader) {
+        self.remove_if(header, |it| it.first == header.base_sequence());
     }
 
     /// Batches may have been rejected or lost without a record, before the log ended at `log_end`.
@@ -138,6 +146,12 @@ impl Rejections {
         self.producers.retain(|_, rejected| now_ms.saturating_sub(rejected.since_ms) < limit_ms);
         if self.producers.len() < count {
             self.handle_missed(log_end);
+        }
+    }
+
+    fn remove_if(&mut self, header: &BatchHeader, is_over: impl FnOnce(&Rejected) -> bool) {
+        if self.of(header).is_some_and(|it| is_over(it)) {
+            self.producers.remove(&header.producer_id().unwrap_or(-1));
         }
     }
 

@@ -76,8 +76,7 @@ impl Partition {
 
     fn check_rejections(&self, item: &AppendItem, doubt: Doubt) -> Result<(), AppendError> {
         let header = item.batch.header();
-        let newest = self.newest_batch(header).map(|batch| batch.base_offset);
-        self.view.rejections().check(header, item.connection, doubt, newest)
+        self.view.rejections().check(header, item.connection, doubt, self.newest_batch(header))
     }
 
     /// The newest batch in the log with this producer id and epoch.

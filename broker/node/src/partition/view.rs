@@ -99,6 +99,11 @@ impl PartitionView {
         self.rejections().handle_rejected(header, connection, error, self.log_end());
     }
 
+    /// Records that a batch was rejected with a final error, and will not be retried.
+    pub fn note_failure(&self, header: &BatchHeader) {
+        self.rejections().handle_failed(header);
+    }
+
     /// Records that batches may have been rejected without [a note](Self::note_rejection).
     pub fn note_missed_rejections(&self) {
         self.rejections().handle_missed(self.log_end());

@@ -64,6 +64,20 @@ fn gap_stays_retriable_until_every_rejected_batch_has_returned() {
 }
 
 #[test]
+fn gap_is_final_once_the_rejected_batch_has_failed_or_is_in_the_log() {
+    for is_written in [false, true] {
+        let mut harness = Harness::ready();
+        assert_eq!(write(&mut harness, 0), Ok(0));
+        let rejected = sequenced(if is_written { 0 } else { 1 }, &["x"]);
+        reject(&harness, &rejected);
+        if !is_written {
+            harness.partition.view().note_failure(rejected.header());
+        }
+        assert_eq!(write(&mut harness, 2), Err(AppendError::OutOfOrderSequence));
+    }
+}
+
+#[test]
 fn rejections_are_ordered_across_the_wrap_of_the_sequence() {
     let mut harness = Harness::ready();
     assert_eq!(write(&mut harness, i32::MAX - 1), Ok(0));

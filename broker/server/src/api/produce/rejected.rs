@@ -13,7 +13,7 @@ pub(super) fn note_rejection(
     header: &BatchHeader,
     code: ErrorCode,
 ) {
-    if !code.is_retriable() || header.producer_id().is_none() {
+    if header.producer_id().is_none() {
         return;
     }
     let error = match code {
@@ -21,6 +21,8 @@ pub(super) fn note_rejection(
         _ => AppendError::NotReady,
     };
     match view {
+        Some(view) if !code.is_retriable() => view.note_failure(header),
+        None if !code.is_retriable() => {}
         Some(view) => view.note_rejection(header, context.number(), error),
         // The partition may be hosted here by the time that the next batch arrives.
         None => context.note_unhosted_batch(),
