@@ -280,6 +280,7 @@ impl World {
         let partitions: Result<Vec<_>, Violation> = read.collect();
         let (told, to_commit) = (&self.transactions.told, &self.transactions.to_commit);
         let partitions = partitions?;
+        s11_transactions::check_epochs(&self.transactions.begun)?;
         self.invariants.deliveries.check_end(&partitions)?;
         s11_transactions::check_end(&partitions, told, to_commit)
     }

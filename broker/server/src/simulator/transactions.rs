@@ -123,6 +123,8 @@ pub(crate) struct Transactions {
     forsaken: Vec<Forsaken>,
     pub(super) markings: Vec<Option<Sending>>,
     pub(crate) told: Vec<Told>,
+    /// The ids and epochs with which producers began.
+    pub(crate) begun: Vec<Producer>,
     /// The batches of each transaction whose client asked for a commit.
     pub(crate) to_commit: BTreeMap<u64, u32>,
     count: u64,
@@ -151,6 +153,7 @@ impl Transactions {
             forsaken: Vec::new(),
             markings: Vec::new(),
             told: Vec::new(),
+            begun: Vec::new(),
             to_commit: BTreeMap::new(),
             count: 0,
             next_id: 1 << 40,
@@ -208,6 +211,7 @@ impl World {
             Doing::Beginning(answer) => match answer.try_recv() {
                 Err(TryRecvError::Empty) if !is_late => Doing::Beginning(answer),
                 Ok(Ok(who)) => {
+                    self.transactions.begun.push(who);
                     let writer = &mut self.transactions.writers[index];
                     (writer.who, writer.sequences) = (Some(who), [0; PARTITIONS as usize]);
                     // The last one of a run has nothing open any more.

@@ -1,6 +1,6 @@
 //! S11: all of a transaction counts or nothing, whoever coordinates and whatever comes late.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use synod_log::batch::{Batch, Marker};
@@ -10,7 +10,7 @@ use super::s23_compaction::Compacted;
 use super::s25_deliveries::FIRST_PRODUCER_ID;
 use crate::simulator::transactions::Told;
 use crate::simulator::violation::{Checked, Violation, demand};
-use synod_node::transactions::{Marking, Outcome, Phase, TransactionRecord};
+use synod_node::transactions::{Marking, Outcome, Phase, Producer, TransactionRecord};
 
 const NAME: &str = "S11 transactions are whole";
 
@@ -36,6 +36,13 @@ pub(crate) fn check_marking(log: &Compacted, end: u64, marking: &Marking) -> Che
     demand(NAME, phase == Some(Phase::Prepared(outcome)), || {
         format!("decided is {phase:?}, and markers are sent: {marking:?}")
     })
+}
+
+/// No two producers begin with the same id and epoch, or the later one could not fence the earlier.
+pub(crate) fn check_epochs(begun: &[Producer]) -> Checked {
+    let mut seen = BTreeSet::new();
+    let reused = begun.iter().find(|who| !seen.insert(**who));
+    demand(NAME, reused.is_none(), || format!("two producers began as {reused:?}"))
 }
 
 /// At the end, over all partitions that are written in transactions, each from its first batch on.
