@@ -2,6 +2,7 @@
 
 All have default settings, apart from those that switch these features on."""
 
+import ctypes
 import itertools
 import os
 import time
@@ -83,9 +84,26 @@ def abort(producer):
     insist(producer.abort_transaction, 1)
 
 
-def copy(bootstrap, job):
-    producer = Producer({"bootstrap.servers": bootstrap, "transactional.id": job["id"]})
+def new_producer(bootstrap, name):
+    producer = Producer({"bootstrap.servers": bootstrap, "transactional.id": name})
     insist(producer.init_transactions)
+    return producer
+
+
+def send_offsets(producer, offsets, group):
+    """librdkafka discards its handle of a broker when it bootstraps again or the broker is missing
+    from the metadata, but keeps that handle cached as the group's coordinator. It then waits for it
+    without sending anything, and only a new producer helps."""
+    try:
+        producer.send_offsets_to_transaction(offsets, group, 10)
+    except KafkaException as error:
+        if error.args[0].retriable() or error.args[0].name() == "_TIMED_OUT":
+            raise TimeoutError(f"the offsets were not sent: {error}") from error
+        raise
+
+
+def copy(bootstrap, job):
+    producer = new_producer(bootstrap, job["id"])
     consumer, pending = new_consumer(bootstrap, job["id"]), []
     # After a rebalance the consumer starts again at the committed offsets.
     consumer.subscribe(["input"], on_revoke=lambda *_: pending.clear())
@@ -99,6 +117,11 @@ def copy(bootstrap, job):
                     copied[partition] = offset + 1
                 pending.clear()
                 commits += 1
+        except TimeoutError as error:
+            failures.append(str(error))
+            # It is never destroyed, since that would wait for the same handle.
+            ctypes.pythonapi.Py_IncRef(ctypes.py_object(producer))
+            producer = new_producer(bootstrap, job["id"])
         except KafkaException as error:
             failures.append(str(error))
             # After a fatal error this raises too.
@@ -116,7 +139,7 @@ def transact(producer, consumer, name, pending, turn):
         producer.produce("output", value, partition=partition)
     if turn != 2:
         offsets = [TopicPartition("input", at, last + 1) for at, last in dict(pending).items()]
-        insist(producer.send_offsets_to_transaction, offsets, consumer.consumer_group_metadata())
+        send_offsets(producer, offsets, consumer.consumer_group_metadata())
     if commits:
         insist(producer.commit_transaction)
     else:
