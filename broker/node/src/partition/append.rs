@@ -127,6 +127,9 @@ pub enum AppendError {
     Busy,
     #[error("a batch of this producer is missing before this one")]
     OutOfOrderSequence,
+    /// Producers take this for a success.
+    #[error("the batch is decided, but its offset is no longer known")]
+    DuplicateSequence,
     #[error("the batch has sequence numbers from before its transaction")]
     SequenceReused,
     #[error("the producer's epoch is older than the partition's")]
@@ -167,6 +170,7 @@ impl AppendError {
             // Its response may be lost, and the success of the next batch would then stand for it.
             Self::SequenceReused => Some(Self::NotReady),
             Self::OutOfOrderSequence
+            | Self::DuplicateSequence
             | Self::InvalidProducerEpoch
             | Self::NoTransaction
             | Self::OpenTransaction

@@ -28,6 +28,14 @@ impl Partition {
                 // Kafka returns the batch's own time for a retry, whatever the topic's setting.
                 log_append_time: Some(original.timestamp),
             })),
+            // A replica that copied a compacted log has not seen all of the last five batches.
+            ProducerCheck::OldDuplicate if self.view.config().compact => {
+                let is_decided = |it: &RememberedBatch| it.base_offset < self.decided_end();
+                match self.newest_batch(header).is_some_and(is_decided) {
+                    true => Err(AppendError::DuplicateSequence),
+                    false => Err(AppendError::NotReady),
+                }
+            }
             // Kafka also reports a retry that is too old to be remembered as out of order.
             ProducerCheck::OldDuplicate => Err(AppendError::OutOfOrderSequence),
             ProducerCheck::OutOfOrder { .. } => {

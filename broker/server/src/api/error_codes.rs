@@ -102,6 +102,7 @@ pub(crate) fn of_append_error(error: AppendError, version: i16) -> ErrorCode {
         AppendError::NotEnoughReplicasAfterAppend => ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND,
         AppendError::Busy => ErrorCode::REQUEST_TIMED_OUT,
         AppendError::OutOfOrderSequence => ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
+        AppendError::DuplicateSequence => ErrorCode::DUPLICATE_SEQUENCE_NUMBER,
         // After this code librdkafka aborts the transaction and goes on with a new epoch.
         AppendError::SequenceReused => ErrorCode::UNKNOWN_PRODUCER_ID,
         AppendError::InvalidProducerEpoch => ErrorCode::INVALID_PRODUCER_EPOCH,

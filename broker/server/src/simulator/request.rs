@@ -31,7 +31,9 @@ pub(crate) struct Answered {
 /// Whether an error promises that the batch was not and will never be appended by this attempt.
 pub(crate) fn is_definite(error: AppendError) -> bool {
     match error {
-        AppendError::Unknown | AppendError::NotEnoughReplicasAfterAppend => false,
+        AppendError::Unknown
+        | AppendError::NotEnoughReplicasAfterAppend
+        | AppendError::DuplicateSequence => false,
         AppendError::NotHosted
         | AppendError::NotLeader
         | AppendError::NotReady

@@ -78,6 +78,16 @@ fn gap_is_final_once_the_rejected_batch_has_failed_or_is_in_the_log() {
 }
 
 #[test]
+fn forgotten_batch_of_a_compacted_topic_is_a_duplicate_once_it_is_decided() {
+    let mut harness = Harness::ready();
+    let config = crate::metadata::TopicConfig { compact: true, ..topic_config() };
+    harness.partition.view().set_config(Arc::new(config));
+    (0..6).for_each(|sequence| drop(harness.append(sequenced(sequence, &["x"]), Acks::All)));
+    let errors = [Err(AppendError::NotReady), Err(AppendError::DuplicateSequence)];
+    assert_eq!([0, 0].map(|it| write(&mut harness, it)), errors);
+}
+
+#[test]
 fn rejections_are_ordered_across_the_wrap_of_the_sequence() {
     let mut harness = Harness::ready();
     assert_eq!(write(&mut harness, i32::MAX - 1), Ok(0));
