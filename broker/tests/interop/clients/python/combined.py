@@ -2,12 +2,12 @@
 
 All have default settings, apart from those that switch these features on."""
 
-import ctypes
 import itertools
 import os
+import threading
 import time
 import traceback
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
@@ -93,13 +93,17 @@ def new_producer(bootstrap, name):
 def send_offsets(producer, offsets, group):
     """librdkafka discards its handle of a broker when it bootstraps again or the broker is missing
     from the metadata, but keeps that handle cached as the group's coordinator. It then waits for it
-    without sending anything, and only a new producer helps."""
-    try:
-        producer.send_offsets_to_transaction(offsets, group, 10)
-    except KafkaException as error:
-        if error.args[0].retriable() or error.args[0].name() == "_TIMED_OUT":
-            raise TimeoutError(f"the offsets were not sent: {error}") from error
-        raise
+    without sending anything, beyond any timeout, and only a new producer helps."""
+    result = Future()
+
+    def send():
+        try:
+            result.set_result(insist(producer.send_offsets_to_transaction, offsets, group))
+        except KafkaException as error:
+            result.set_exception(error)
+
+    threading.Thread(target=send, daemon=True).start()
+    result.result(timeout=10)
 
 
 def copy(bootstrap, job):
@@ -117,10 +121,8 @@ def copy(bootstrap, job):
                     copied[partition] = offset + 1
                 pending.clear()
                 commits += 1
-        except TimeoutError as error:
-            failures.append(str(error))
-            # It is never destroyed, since that would wait for the same handle.
-            ctypes.pythonapi.Py_IncRef(ctypes.py_object(producer))
+        except TimeoutError:
+            failures.append("the offsets were not sent")
             producer = new_producer(bootstrap, job["id"])
         except KafkaException as error:
             failures.append(str(error))
