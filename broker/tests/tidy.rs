@@ -17,7 +17,7 @@ const FILE_LINES: usize = 600;
 /// Most lines of one function.
 const FUNCTION_LINES: usize = 80;
 
-/// The command that runs every test; the README tells it and `.ci/run` runs it.
+/// The command that runs the default tests; the README tells it and `.ci/run` runs it.
 const TEST_COMMAND: &str = "cargo test --workspace";
 
 fn root() -> PathBuf {
@@ -371,6 +371,7 @@ fn named_files_exist() {
 #[test]
 fn the_top_level_stays_small() {
     let known = [
+        "CONTRIBUTING.md",
         "Cargo.toml",
         "Cargo.lock",
         "LICENSE",

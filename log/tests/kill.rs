@@ -40,7 +40,7 @@ fn batch_at(base_offset: u64, leader_epoch: i32) -> Batch {
 
 /// The writer: appends, syncs and says what is durable, until it is killed.
 #[test]
-#[ignore = "run by the other test as a process of its own"]
+#[ignore = "manual: a child process of the other test"]
 fn writer() {
     let Ok(dir) = std::env::var(DIR_VAR) else { return };
     let number = |name| std::env::var(name).ok().and_then(|v| v.parse().ok()).unwrap_or(0);

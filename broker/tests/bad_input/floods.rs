@@ -230,7 +230,7 @@ fn floods_stop_at_small_limits_while_other_clients_go_on() {
 
 /// The kernel enforces the cap as `RLIMIT_DATA`, which unlike a cgroup needs no privileges.
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "manual: takes minutes"]
 fn broker_capped_at_512_mib_survives_all_floods() {
     const CAP: u64 = 512 << 20;
     let broker = start(&["memory.total=512MiB"]);

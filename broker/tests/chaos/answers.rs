@@ -83,6 +83,7 @@ async fn agree(cluster: &TestCluster, nodes: &[u32]) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn every_broker_gives_the_same_answers_byte_for_byte() {
     let mut cluster = TestCluster::start(3).await;
     cluster.create(&[("asked", 5), ("other", 2)], 3).await;
@@ -121,6 +122,7 @@ async fn settled(cluster: &TestCluster, node: u32, topic: &str) -> Vec<Value> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn the_commands_show_brokers_and_replicas_dead_ones_included() {
     let mut cluster = TestCluster::start(3).await;
     cluster.create(&[("shown", 1)], 3).await;

@@ -89,11 +89,13 @@ async fn damage_of_the_leader_heals(stopped: bool) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn damage_under_a_running_leader_is_found_by_readers_and_repaired() {
     damage_of_the_leader_heals(false).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn damage_done_to_a_stopped_broker_is_found_by_readers_and_repaired() {
     damage_of_the_leader_heals(true).await;
 }

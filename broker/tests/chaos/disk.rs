@@ -99,7 +99,7 @@ fn run(command: &mut Command) {
 }
 
 #[test]
-#[ignore = "needs root, loop devices and python3"]
+#[ignore = "root: needs loop devices, mkfs.ext4 and python3"]
 fn what_is_not_synced_is_lost_and_what_is_synced_is_not() {
     let disk = Disk::new();
     let [synced, unsynced] = ["synced", "unsynced"].map(|name| disk.path().join(name));

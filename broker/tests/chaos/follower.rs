@@ -75,6 +75,7 @@ impl Harm {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_slow_or_cut_follower_slows_nobody() {
     let cluster = TestCluster::start(3).await;
     let admin = cluster.admin().await;
@@ -112,6 +113,7 @@ async fn a_slow_or_cut_follower_slows_nobody() {
 
 /// Operators stop the next broker when all replicas are in sync again.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_follower_that_lags_is_not_in_sync_whoever_is_asked() {
     let cluster = TestCluster::start(3).await;
     let admin = cluster.admin().await;

@@ -23,6 +23,7 @@ fn peer_address(cluster: &TestCluster, node: u32) -> std::net::SocketAddr {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn bad_frames_on_a_live_connection_end_it_and_nothing_else() {
     let cluster = TestCluster::start(3).await;
     let partitions = cluster.create(&[("frames", 3)], 3).await;

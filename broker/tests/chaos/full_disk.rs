@@ -166,19 +166,19 @@ async fn endure(controls: bool) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs root, to mount small file systems"]
+#[ignore = "root: mounts small file systems"]
 async fn a_follower_without_space_follows_again_when_there_is_some() {
     endure(false).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs root, to mount small file systems"]
+#[ignore = "root: mounts small file systems"]
 async fn a_controller_without_space_is_replaced() {
     endure(true).await;
 }
 
 #[test]
-#[ignore = "needs root, to mount small file systems"]
+#[ignore = "root: mounts small file systems"]
 fn a_topic_for_which_there_is_no_space_is_refused_as_a_storage_error() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let disk = SmallDisk::mount(directory.path().join("disk"));
@@ -210,7 +210,7 @@ fn a_topic_for_which_there_is_no_space_is_refused_as_a_storage_error() {
 }
 
 #[test]
-#[ignore = "needs root, to mount small file systems"]
+#[ignore = "root: mounts small file systems"]
 fn keys_for_which_there_is_no_space_are_refused_in_etcds_words_until_there_is() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let disk = SmallDisk::mount(directory.path().join("disk"));
@@ -255,7 +255,7 @@ async fn commit(cluster: Cluster, ends: watch::Receiver<bool>) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs root, to mount small file systems"]
+#[ignore = "root: mounts small file systems"]
 async fn transactions_wait_for_space_and_are_whole() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let disk = SmallDisk::mount(directory.path().join("disk"));

@@ -48,6 +48,7 @@ impl TestCluster {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn two_replicas_survive_the_loss_of_either_unless_both_are_asked_for() {
     let mut cluster = TestCluster::start(3).await;
     let partitions = cluster.create_on("pair", &[1, 2]).await;
@@ -71,6 +72,7 @@ async fn two_replicas_survive_the_loss_of_either_unless_both_are_asked_for() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_broker_becomes_three_and_is_not_needed_any_more() {
     let mut first = Broker::start();
     cli::feed(&first, &["produce", "early"], b"one\ntwo\n");
@@ -96,6 +98,7 @@ fn one_broker_becomes_three_and_is_not_needed_any_more() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_lost_majority_is_written_off_only_when_the_operator_agrees() {
     let mut cluster = TestCluster::start_with_tls(3).await;
     for (topic, replicas) in [("kept", &[1, 2, 3][..]), ("single", &[3])] {
@@ -134,6 +137,7 @@ async fn a_lost_majority_is_written_off_only_when_the_operator_agrees() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_broker_is_not_replaced_while_the_other_copies_are_damaged() {
     let mut cluster = TestCluster::start(3).await;
     cluster.create_on("kept", &[3, 1, 2]).await;
@@ -172,6 +176,7 @@ async fn a_broker_is_not_replaced_while_the_other_copies_are_damaged() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn drain_or_remove_that_cannot_complete_changes_nothing() {
     let cluster = TestCluster::start(4).await;
     cluster.create_on("everywhere", &[1, 2, 3, 4]).await;
@@ -185,6 +190,7 @@ async fn drain_or_remove_that_cannot_complete_changes_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn waiting_drain_goes_on_after_a_timeout_and_ends_when_it_cannot_complete() {
     let mut cluster = TestCluster::start(3).await;
     cluster.create_on("offline", &[3]).await;
@@ -208,6 +214,7 @@ async fn waiting_drain_goes_on_after_a_timeout_and_ends_when_it_cannot_complete(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_removal_that_is_interrupted_goes_on_and_can_be_asked_for_again() {
     let mut cluster = TestCluster::start_with(4, &["--set=auto_rebalance=false"]).await;
     cluster.create_on("kept", &[1, 2, 3]).await;
@@ -234,6 +241,7 @@ async fn a_removal_that_is_interrupted_goes_on_and_can_be_asked_for_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_metadata_log_that_is_missing_or_damaged_comes_back_from_the_others() {
     let mut cluster = TestCluster::start(3).await;
     cluster.create_on("kept", &[1, 2, 3]).await;
@@ -307,6 +315,7 @@ async fn the_first_releases_cluster_starts_and_grows_once_its_version_is_raised(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn many_brokers_have_five_voters_and_replace_one_that_dies() {
     let count = super::variable("SYNOD_CHAOS_BROKERS", 9) as u32;
     let args = ["--shards=1", "--set=broker_replacement_delay=3s", "--set=storage.carrier_size=0"];

@@ -15,6 +15,7 @@ fn findings<'a>(diagnosis: &'a Value, check: &str) -> Vec<&'a str> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_broker_grown_to_three_keeps_committed_offsets_after_a_kill() {
     let settings = [
         "--set=groups.offsets_partitions=3",
@@ -45,6 +46,7 @@ fn one_broker_grown_to_three_keeps_committed_offsets_after_a_kill() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn cluster_survives_the_next_loss_once_it_is_healthy_after_a_replace() {
     let mut cluster = TestCluster::start(3).await;
     cluster.run("cluster health --wait=60");
@@ -59,6 +61,7 @@ async fn cluster_survives_the_next_loss_once_it_is_healthy_after_a_replace() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn broker_cut_off_from_the_controller_is_not_ready() {
     let mut cluster = TestCluster::start(3).await;
     let controller = cluster.wait_all_there(cluster.admin().await.cluster()).await;
@@ -74,6 +77,7 @@ async fn broker_cut_off_from_the_controller_is_not_ready() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn new_topic_is_not_a_problem_for_doctor_or_health() {
     let cluster = TestCluster::start(3).await;
     cluster.run("cluster health --wait=60");
@@ -90,6 +94,7 @@ async fn new_topic_is_not_a_problem_for_doctor_or_health() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn drain_and_maintenance_show_in_brokers_health_and_doctor() {
     let broker = Broker::start();
     let run = |line: &str| {

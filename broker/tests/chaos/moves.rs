@@ -16,6 +16,7 @@ use crate::chaos::scrape::until;
 const RECORDS: u64 = 10_000;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn replicas_move_while_sources_and_newcomers_die() {
     let mut cluster = TestCluster::start(4).await;
     let partitions = cluster.create_on("moves", &[1, 2, 3]).await;
@@ -52,6 +53,7 @@ async fn replicas_move_while_sources_and_newcomers_die() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn another_replica_feeds_a_newcomer_whose_source_stays_dead() {
     let mut cluster = TestCluster::start(4).await;
     let workload = cluster.load(&cluster.create_on("moves", &[1, 2, 3]).await).await;
@@ -87,6 +89,7 @@ async fn another_replica_feeds_a_newcomer_whose_source_stays_dead() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_drained_broker_gives_everything_away_and_gets_nothing_new() {
     let cluster = TestCluster::start(4).await;
     cluster.create(&[("before", 12)], 3).await;
@@ -108,6 +111,7 @@ async fn a_drained_broker_gives_everything_away_and_gets_nothing_new() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn a_broker_that_stays_away_is_replaced_and_comes_back_empty() {
     let delay = ["--set", "broker_replacement_delay=1s"];
     let mut cluster = TestCluster::start_with(4, &delay).await;

@@ -28,6 +28,7 @@ const HEAL_LIMIT: Duration = Duration::from_secs(2);
 const RECORDS: usize = 10;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn all_brokers_killed_at_once_come_back_by_themselves() {
     let mut cluster = TestCluster::start(3).await;
     let partitions = cluster.create(&[("probed", 6)], 3).await;
@@ -96,6 +97,7 @@ impl Loss {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn without_a_majority_decided_records_are_read_and_produce_is_refused_for_now() {
     let mut cluster = TestCluster::start(3).await;
     let admin = cluster.admin().await;
@@ -144,6 +146,7 @@ async fn without_a_majority_decided_records_are_read_and_produce_is_refused_for_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn too_few_replicas_in_sync_are_refused_before_the_append_and_told_after_it() {
     let mut cluster = TestCluster::start(3).await;
     let admin = cluster.admin().await;

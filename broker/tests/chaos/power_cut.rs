@@ -54,13 +54,13 @@ async fn run(broker_count: u32) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs root, loop devices and python3"]
+#[ignore = "root: needs loop devices, mkfs.ext4 and python3"]
 async fn power_cut_of_one_broker() {
     run(1).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs root, loop devices and python3"]
+#[ignore = "root: needs loop devices, mkfs.ext4 and python3"]
 async fn power_cut_of_three_brokers() {
     run(3).await;
 }

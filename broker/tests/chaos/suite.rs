@@ -166,16 +166,19 @@ async fn heal(cluster: &mut TestCluster) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn one_broker_keeps_its_promises() {
     run(1, 2).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn three_brokers_keep_their_promises() {
     run(3, 0).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn five_brokers_keep_their_promises() {
     run(5, 1).await;
 }

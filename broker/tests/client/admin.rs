@@ -176,6 +176,7 @@ fn groups_that_do_not_exist_are_mistakes() {
 
 /// A terminal is where `script` runs the command.
 #[test]
+#[ignore = "interop: needs script"]
 fn a_person_is_asked_before_topics_are_deleted() {
     let broker = Broker::external_or_start();
     let topic = topic(&broker, "asked", "1");

@@ -68,7 +68,7 @@ fn three_brokers_answer_as_one() {
 }
 
 #[test]
-#[ignore = "takes 40 seconds"]
+#[ignore = "manual: takes 40 seconds"]
 fn three_brokers_answer_all_cases_as_one() {
     // As the oracle is set; and one coordinator of each kind, which can be the asked broker.
     let args = [

@@ -14,6 +14,7 @@ fn tour(client: Client, expected: Value) {
 }
 
 #[test]
+#[ignore = "interop"]
 fn confluent_kafka() {
     tour(
         Client::Confluent,
@@ -26,6 +27,7 @@ fn confluent_kafka() {
 }
 
 #[test]
+#[ignore = "interop"]
 fn kafka_python() {
     for client in [Client::KafkaPython3, Client::KafkaPython2] {
         tour(
@@ -39,6 +41,7 @@ fn kafka_python() {
 }
 
 #[test]
+#[ignore = "interop"]
 fn aiokafka() {
     const TOPIC_ALREADY_EXISTS: i16 = 36;
     tour(
@@ -51,6 +54,7 @@ fn aiokafka() {
 }
 
 #[test]
+#[ignore = "interop"]
 fn kafkajs() {
     tour(
         Client::Kafkajs,
@@ -62,6 +66,7 @@ fn kafkajs() {
 }
 
 #[test]
+#[ignore = "interop"]
 fn java() {
     tour(
         Client::Java,
@@ -76,6 +81,7 @@ fn java() {
 }
 
 #[test]
+#[ignore = "interop"]
 fn franz_go() {
     tour(
         Client::FranzGo,

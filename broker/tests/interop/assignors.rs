@@ -79,11 +79,13 @@ fn spreads(name: &str, libraries: [Library; 3], leader: &str) {
 }
 
 #[test]
+#[ignore = "interop"]
 fn our_member_leads_a_group_with_java() {
     spreads("led-by-us", [Library::Own, Library::Other(Client::Java), Library::Own], "synod-");
 }
 
 #[test]
+#[ignore = "interop"]
 fn java_leads_a_group_with_our_members() {
     let java = Library::Other(Client::Java);
     spreads("led-by-java", [java, Library::Own, java], "consumer-");

@@ -100,6 +100,7 @@ fn read_until_compacted(world: &World, end: i64, expected: &Values) {
 }
 
 #[test]
+#[ignore = "interop"]
 fn every_client_comes_to_the_same_values() {
     let mut world = World::start();
     let topic = NewTopic::new(TOPIC).partitions(1).replicas(3).config("cleanup.policy", "compact");

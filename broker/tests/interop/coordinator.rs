@@ -235,27 +235,32 @@ fn goes_on(name: &str, assignor: Assignor, libraries: &[Library]) {
 }
 
 #[test]
+#[ignore = "interop"]
 fn own_members_go_on_when_their_coordinator_is_killed() {
     goes_on("own", Assignor::Range, &[Library::Own; 3]);
 }
 
 #[test]
+#[ignore = "interop"]
 fn own_cooperative_members_go_on_when_their_coordinator_is_killed() {
     goes_on("own-cooperative", Assignor::CooperativeSticky, &[Library::Own; 3]);
 }
 
 #[test]
+#[ignore = "interop"]
 fn librdkafka_members_go_on_when_their_coordinator_is_killed() {
     goes_on("librdkafka", Assignor::Range, &[Library::Other(Client::Confluent); 2]);
 }
 
 #[test]
+#[ignore = "interop"]
 fn java_members_go_on_when_their_coordinator_is_killed() {
     goes_on("java", Assignor::CooperativeSticky, &[Library::Other(Client::Java); 2]);
 }
 
 /// Members of three libraries in one group, whoever leads it.
 #[test]
+#[ignore = "interop"]
 fn mixed_members_go_on_when_their_coordinator_is_killed() {
     let libraries = [Library::Own, Library::Other(Client::Java), Library::Other(Client::Confluent)];
     for assignor in [Assignor::Range, Assignor::CooperativeSticky] {
@@ -265,6 +270,7 @@ fn mixed_members_go_on_when_their_coordinator_is_killed() {
 
 /// A coordinator that was replaced and does not know it yet tells nothing that is out of date.
 #[test]
+#[ignore = "interop"]
 fn a_deposed_coordinator_answers_nothing_stale() {
     const CONNECTIONS: usize = 20;
     let mut scene = Scene::start("deposed", Assignor::Range, &[Library::Own]);

@@ -112,6 +112,7 @@ fn read_and_compare(client: Client, bootstrap: &str) {
 }
 
 #[tokio::test]
+#[ignore = "interop"]
 async fn every_library_reads_compacted_and_transactional_topics() {
     let broker = Broker::start_with(&["--set=groups.initial_rebalance_delay=0ms"]);
     let bootstrap = broker.kafka();
@@ -133,6 +134,7 @@ async fn every_library_reads_compacted_and_transactional_topics() {
 }
 
 #[tokio::test]
+#[ignore = "interop"]
 async fn a_lone_empty_batch_is_sent_only_after_the_wait_and_only_to_newer_clients() {
     const WAIT_MS: i32 = 100;
     let broker = Broker::start();

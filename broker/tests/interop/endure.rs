@@ -49,6 +49,7 @@ fn assert_whole(name: &str, seen: &[(i64, String)]) {
 }
 
 #[test]
+#[ignore = "interop"]
 fn libraries_go_on_through_a_leaders_death() {
     let mut world = World::start();
     for client in [Client::Confluent, Client::KafkaPython3, Client::Java] {
@@ -70,6 +71,7 @@ fn text(value: &Value) -> String {
 }
 
 #[test]
+#[ignore = "interop"]
 fn kcat_goes_on_through_a_leaders_death() {
     let mut world = World::start();
     world.create("kcat", 1);

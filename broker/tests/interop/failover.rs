@@ -146,7 +146,7 @@ fn kill_count() -> usize {
 }
 
 #[test]
-#[ignore = "takes minutes, for figures"]
+#[ignore = "manual: takes minutes; a measurement"]
 fn clients_wait_no_longer_than_promised_for_the_next_leader() {
     let count = kill_count();
     let stops = iter::repeat_n(End::Stopped, count.min(MOST_STOPS));
@@ -154,7 +154,7 @@ fn clients_wait_no_longer_than_promised_for_the_next_leader() {
 }
 
 #[test]
-#[ignore = "takes minutes, for figures"]
+#[ignore = "manual: takes minutes; a measurement"]
 fn what_clients_wait_by_themselves() {
     measure(iter::repeat_n(End::Replaced, kill_count()));
 }

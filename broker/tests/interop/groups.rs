@@ -125,41 +125,49 @@ fn survives(client: Client) {
 }
 
 #[test]
+#[ignore = "interop"]
 fn group_of_confluent_kafka() {
     survives(Client::Confluent);
 }
 
 #[test]
+#[ignore = "interop"]
 fn group_of_kafka_python_3() {
     survives(Client::KafkaPython3);
 }
 
 #[test]
+#[ignore = "interop"]
 fn group_of_kafka_python_2() {
     survives(Client::KafkaPython2);
 }
 
 #[test]
+#[ignore = "interop"]
 fn group_of_aiokafka() {
     survives(Client::Aiokafka);
 }
 
 #[test]
+#[ignore = "interop"]
 fn group_of_kafkajs() {
     survives(Client::Kafkajs);
 }
 
 #[test]
+#[ignore = "interop"]
 fn group_of_java() {
     survives(Client::Java);
 }
 
 #[test]
+#[ignore = "interop"]
 fn group_of_franz_go() {
     survives(Client::FranzGo);
 }
 
 #[test]
+#[ignore = "interop"]
 fn librdkafka_hears_that_the_newer_protocol_is_not_served() {
     let broker = Broker::start();
     let script = "

@@ -21,6 +21,10 @@ pub(crate) fn drivers() -> PathBuf {
 /// Returns the folder with what `install` puts there. It is made once for each `recipe`; tests that
 /// come meanwhile, also of other processes, wait. A half-made folder never counts.
 pub(crate) fn once(name: &str, recipe: &str, install: impl FnOnce(&Path)) -> PathBuf {
+    assert!(
+        env::args().any(|arg| arg == "--ignored" || arg == "--include-ignored"),
+        "`cargo test` must not need {name}: mark this test with #[ignore = \"interop\"]"
+    );
     let root = root();
     fs::create_dir_all(&root).expect("target/interop can be created");
     let root = root.canonicalize().expect("target/interop exists");
@@ -135,7 +139,7 @@ pub(crate) fn librdkafka_suite() -> PathBuf {
         let hint = "librdkafka cannot be built (are a C and a C++ compiler, make, and the headers \
             of OpenSSL and zlib there?)";
         // Some of its tests read the library's statistics with these headers.
-        let headers = debian("rapidjson", &["rapidjson-dev=1.1.0+dfsg2-7.1"]).join("usr/include");
+        let headers = debian("rapidjson", &["rapidjson-dev"]).join("usr/include");
         let at = |program: &str, args: &[&str]| {
             let mut command = Command::new(program);
             command.args(args).current_dir(&source).env("CPLUS_INCLUDE_PATH", &headers);
@@ -174,17 +178,17 @@ pub(crate) fn java_driver() -> String {
 
 /// Unpacks Debian's kcat with librdkafka. Returns the folder that stands for `/`.
 pub(crate) fn kcat() -> PathBuf {
-    debian("kcat", &["kcat=1.7.1-2", "librdkafka1=2.0.2-1", "libyajl2"])
+    debian("kcat", &["kcat", "librdkafka1", "libyajl2"])
 }
 
 /// Unpacks Debian's Prometheus. Returns the folder that stands for `/`.
 pub(crate) fn prometheus() -> PathBuf {
-    debian("prometheus", &["prometheus=2.42.0+ds-5+deb12u1"])
+    debian("prometheus", &["prometheus"])
 }
 
 /// Unpacks Debian's etcdctl. Returns the folder that stands for `/`.
 pub(crate) fn etcdctl() -> PathBuf {
-    debian("etcdctl", &["etcd-client=3.4.23-4+b4"])
+    debian("etcdctl", &["etcd-client"])
 }
 
 /// Builds the etcd that the measurements pin. Returns its path.
@@ -217,9 +221,10 @@ pub(crate) fn kube_apiserver() -> PathBuf {
     dir.join("kube-apiserver")
 }
 
+/// Unpacks packages in the versions that this machine's distribution has now.
 fn debian(name: &str, packages: &[&str]) -> PathBuf {
     once(name, &packages.join(" "), |dir| {
-        let hint = "apt-get cannot download (is this Debian 12, and its archive reachable?)";
+        let hint = "apt-get cannot download (is this Debian or Ubuntu, and its archive reachable?)";
         // Package lists of our own: the machine's may be missing or old, and are root's to renew.
         let apt = || {
             let mut apt = Command::new("apt-get");

@@ -35,6 +35,7 @@ fn kcat_text(bootstrap: &str, args: &[&str], input: &str) -> String {
 }
 
 #[test]
+#[ignore = "interop"]
 fn every_codec_of_kcat() {
     let broker = Broker::external_or_start();
     let connection = &mut Connection::open(broker.kafka());
@@ -65,6 +66,7 @@ fn every_codec_of_kcat() {
 }
 
 #[test]
+#[ignore = "interop"]
 fn acks_and_idempotence_of_kcat() {
     let broker = Broker::external_or_start();
     let topic = fresh("kcat-acks");
@@ -80,6 +82,7 @@ fn acks_and_idempotence_of_kcat() {
 }
 
 #[test]
+#[ignore = "interop"]
 fn listings_of_kcat() {
     let broker = Broker::external_or_start();
     let topic = fresh("kcat-list");
@@ -97,6 +100,7 @@ fn listings_of_kcat() {
 }
 
 #[test]
+#[ignore = "interop"]
 fn offsets_by_time_of_kcat() {
     let broker = Broker::external_or_start();
     let topic = fresh("kcat-query");
@@ -111,6 +115,7 @@ fn offsets_by_time_of_kcat() {
 
 /// A balanced consumer reads everything once, and goes on where it left off.
 #[test]
+#[ignore = "interop"]
 fn groups_of_kcat() {
     let broker = Broker::external_or_start();
     let (topic, group) = (fresh("kcat-group"), fresh("group"));
@@ -131,6 +136,7 @@ fn groups_of_kcat() {
 
 /// A first producer to a topic that does not exist creates it.
 #[test]
+#[ignore = "interop"]
 fn kcat_creates_a_topic_by_writing() {
     let broker = Broker::external_or_start();
     let topic = fresh("kcat-auto");

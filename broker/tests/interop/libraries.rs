@@ -11,6 +11,7 @@ use crate::support::wire::{self, Connection};
 
 /// The README's first steps, word for word, on a topic that does not exist yet.
 #[test]
+#[ignore = "interop"]
 fn quickstart_of_kafka_python() {
     let broker = Broker::external_or_start();
     for client in [Client::KafkaPython3, Client::KafkaPython2] {
@@ -24,6 +25,7 @@ fn quickstart_of_kafka_python() {
 
 /// Batches close to the size limit, with many small records in each, in every codec.
 #[test]
+#[ignore = "interop"]
 fn large_batches_of_confluent_kafka() {
     const COUNT: usize = 20_000;
     let broker = Broker::external_or_start();

@@ -25,12 +25,13 @@ const ELECTION: &str = "org.apache.kafka.tools.LeaderElectionCommand";
 const TOPICS: &str = "org.apache.kafka.tools.TopicCommand";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "interop"]
 async fn a_cluster_grows_heals_and_shrinks_under_load() {
     live(None).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "builds the previous version, which takes minutes"]
+#[ignore = "manual: builds the previous version, which takes minutes"]
 async fn the_same_after_an_upgrade_there_and_back_and_there() {
     live(Some(build_previous())).await;
 }
@@ -181,6 +182,7 @@ async fn grow_and_heal(cluster: &mut TestCluster, workload: &Workload) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "interop"]
 async fn kafkas_tools_see_and_change_the_cluster() {
     let mut cluster = TestCluster::start_with(3, &["--set=auto_rebalance=false"]).await;
     cluster.create(&[("paged", 5)], 3).await;

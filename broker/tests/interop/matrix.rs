@@ -14,6 +14,7 @@ use crate::support::wire::{self, Connection};
 type Written = BTreeMap<String, Vec<Record>>;
 
 #[test]
+#[ignore = "interop"]
 fn every_client_reads_what_every_client_wrote() {
     let broker = Broker::external_or_start();
     let mut written = Written::new();

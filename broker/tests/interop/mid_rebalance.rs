@@ -85,6 +85,7 @@ fn goes_on(mut scene: Scene) {
 }
 
 #[test]
+#[ignore = "interop"]
 fn the_coordinator_is_killed_while_members_gather() {
     let mut scene = Scene::start_after("5s", "gathering", Assignor::Range, &[Library::Own; 2]);
     scene.until_state("PreparingRebalance", 2);
@@ -96,6 +97,7 @@ fn the_coordinator_is_killed_while_members_gather() {
 }
 
 #[test]
+#[ignore = "interop"]
 fn the_coordinator_is_killed_while_assignments_are_due() {
     let mut scene = Scene::start_after("100ms", "assigning", Assignor::Range, &[]);
     // It leads the group, and owes everybody the assignments.

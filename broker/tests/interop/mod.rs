@@ -1,4 +1,4 @@
-//! Clients that nobody here wrote, in pinned versions, against a live broker.
+//! Third-party clients against a live broker. `.ci/test interop` runs these tests.
 //!
 //! Each client is installed once into `target/interop`; a registry that cannot be reached fails the
 //! test that needs it. `SYNOD_INTEROP_BROKERS=host:port` aims the suite at a broker that is already

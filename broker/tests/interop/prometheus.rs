@@ -165,6 +165,7 @@ impl Traffic {
 }
 
 #[test]
+#[ignore = "interop"]
 fn dashboard_and_alerts_tell_of_a_cluster_what_is_so() {
     let mut world = World::start();
     world.create("orders", 6);

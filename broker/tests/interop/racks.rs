@@ -99,6 +99,7 @@ fn await_preferred(world: &World, rack: &str, replica: i32) {
 }
 
 #[test]
+#[ignore = "interop"]
 fn a_leader_sends_consumers_to_the_follower_in_their_rack() {
     let world = start();
     assert_eq!(produce(&world, "a"), 0);
@@ -120,6 +121,7 @@ fn a_leader_sends_consumers_to_the_follower_in_their_rack() {
 }
 
 #[test]
+#[ignore = "interop"]
 fn a_follower_serves_what_it_knows_to_be_decided_and_holds_the_rest() {
     let world = start();
     assert_eq!(produce(&world, "a"), 0);
@@ -149,6 +151,7 @@ fn a_follower_serves_what_it_knows_to_be_decided_and_holds_the_rest() {
 }
 
 #[test]
+#[ignore = "interop"]
 fn a_follower_refuses_what_only_leaders_do_and_names_the_leader() {
     let world = start();
     produce(&world, "a");
@@ -192,6 +195,7 @@ fn a_follower_refuses_what_only_leaders_do_and_names_the_leader() {
 }
 
 #[test]
+#[ignore = "interop"]
 fn a_follower_tells_which_transactions_were_aborted() {
     let world = start();
     world.runtime.block_on(async {
@@ -227,6 +231,7 @@ fn a_follower_tells_which_transactions_were_aborted() {
 }
 
 #[test]
+#[ignore = "interop"]
 fn our_own_client_reads_from_its_rack_and_goes_on_without_it() {
     let mut world = start();
     produce(&world, "a");
@@ -253,6 +258,7 @@ fn sent_records(world: &World, node: u32) -> f64 {
 }
 
 #[test]
+#[ignore = "interop"]
 fn kcat_and_java_read_from_their_rack() {
     let world = start();
     let lines: Vec<String> = (0..100).map(|n| format!("value {n}")).collect();

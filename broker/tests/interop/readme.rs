@@ -118,6 +118,7 @@ fn form_cluster(text: &str, directory: &Path) -> Vec<Broker> {
 }
 
 #[test]
+#[ignore = "interop"]
 fn every_line_of_the_readme_works_in_order() {
     let readme = include_str!("../../../README.md");
     let directory = tempfile::tempdir().expect("a temporary directory");

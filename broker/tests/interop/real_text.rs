@@ -21,6 +21,7 @@ const SOURCES: [&str; 2] = ["/usr/share/common-licenses", "/usr/share/dict"];
 const JOB_LINES: usize = 50_000;
 
 #[test]
+#[ignore = "interop"]
 fn licences_and_dictionaries_come_back_unchanged() {
     let lines = lines();
     assert!(lines.len() > 1000, "only {} lines under {SOURCES:?}", lines.len());

@@ -46,6 +46,7 @@ fn wait(world: &World, expected: [&[i32]; 2]) {
 }
 
 #[test]
+#[ignore = "interop"]
 fn partitions_move_and_return_by_kafkas_tool() {
     let world = World::start();
     world.create("moved", 2);

@@ -93,6 +93,7 @@ fn formatted(broker: &Broker) -> BTreeMap<i64, i64> {
 }
 
 #[test]
+#[ignore = "interop"]
 fn the_offsets_topic_is_compacted() {
     let mut broker = Broker::start();
     let runtime = Runtime::new().expect("a runtime");

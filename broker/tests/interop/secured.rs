@@ -29,6 +29,7 @@ const PASSWORDS: [(&str, &str); 3] =
 const OTHERS: [&str; 3] = ["ANONYMOUS", "certified", "bearer"];
 
 #[test]
+#[ignore = "interop"]
 fn every_library_by_every_mechanism_under_rules_of_kafkas_tools() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let directory = directory.path();

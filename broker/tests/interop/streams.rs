@@ -124,6 +124,7 @@ fn coordinator(world: &World) -> Option<i32> {
 }
 
 #[test]
+#[ignore = "interop"]
 fn kafka_streams_counts_exactly_once_whoever_dies() {
     let mut world = World::start_with(&["--set", "groups.initial_rebalance_delay=0ms"]);
     world.create("numbers", PARTITIONS);

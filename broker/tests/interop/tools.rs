@@ -95,6 +95,7 @@ fn text(value: &Value) -> &str {
 }
 
 #[test]
+#[ignore = "interop"]
 fn topics_and_configs() {
     let topic = &fresh("tools");
     let of = |args: &str| args.replace("TOPIC", topic);
@@ -153,6 +154,7 @@ fn topics_and_configs() {
 
 /// Groups as their tool sees them, and the offsets topic as any reader of it does.
 #[test]
+#[ignore = "interop"]
 fn groups() {
     let (topic, group) = (&fresh("tools"), &fresh("group"));
     let of = |args: &str| args.replace("TOPIC", topic).replace("GROUP", group);
@@ -195,6 +197,7 @@ fn groups() {
 }
 
 #[test]
+#[ignore = "interop"]
 fn records() {
     let topic = &fresh("tools");
     let of = |args: &str| args.replace("TOPIC", topic);
@@ -248,6 +251,7 @@ fn records() {
 
 /// What an administrator does about a transaction that does not end.
 #[test]
+#[ignore = "interop"]
 fn transactions() {
     let broker = Broker::external_or_start();
     let (topic, id) = (&fresh("tools"), &fresh("tx"));

@@ -110,6 +110,7 @@ fn kill(world: &mut World, reader: &mut Consumer, what: &str, node: Option<i32>)
 }
 
 #[test]
+#[ignore = "interop"]
 fn transactions_are_whole_whoever_dies() {
     let mut world = World::start();
     CLIENTS.iter().for_each(|client| client.install());
@@ -137,6 +138,7 @@ fn transactions_are_whole_whoever_dies() {
 }
 
 #[test]
+#[ignore = "interop"]
 fn transactions_outlive_their_only_broker() {
     let port = Port::reserve().expect("a free port");
     let bootstrap = port.address().to_string();

@@ -4,6 +4,7 @@ use super::{start, transcript};
 use crate::security::site::Site;
 
 #[test]
+#[ignore = "interop: needs etcdctl"]
 fn etcdctl_works_and_shares_its_locks_with_ours() {
     let script = r#"
         etcdctl put a/1 one; etcdctl put a/2 two   # OK

@@ -50,6 +50,7 @@ impl Drop for Running {
 }
 
 #[test]
+#[ignore = "interop: needs kcat"]
 fn the_examples_of_the_manual_print_what_it_says() {
     let (_, page) = include_str!("../../../docs/keys.md").split_once("## Fencing").expect("it");
     let blocks: Vec<_> = page.split("```").filter_map(|it| it.strip_prefix("sh\n")).collect();

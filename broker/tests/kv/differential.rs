@@ -29,7 +29,7 @@ fn answers_are_those_that_etcd_gave() {
 }
 
 #[test]
-#[ignore = "builds etcd"]
+#[ignore = "manual: builds etcd"]
 fn etcd_answers_as_recorded() {
     let recorded = fs::read_to_string(RECORDED).expect("the recorded answers");
     let played = with_etcd(|etcd| play(etcd, &recorded));
@@ -40,7 +40,7 @@ fn etcd_answers_as_recorded() {
 }
 
 #[test]
-#[ignore = "builds etcd"]
+#[ignore = "manual: builds etcd"]
 fn random_requests_get_the_answers_of_etcd() {
     let (_broker, ours) = start(&[]);
     let mut draw = Draw { random: Random::from_environment(), revision: 1 };

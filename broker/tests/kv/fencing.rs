@@ -17,6 +17,7 @@ const POLICY_VIOLATION: i16 = 44;
 const PRODUCER_FENCED: i16 = 90;
 
 #[test]
+#[ignore = "interop: needs kcat"]
 fn a_sleeper_that_wakes_after_its_lease_is_refused() {
     let ((broker, _), site) = (start(&[]), Site::new());
     printed(&broker, &["topic", "create", "t", "--config", "fence.lock=l"]);

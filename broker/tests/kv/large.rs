@@ -58,6 +58,7 @@ fn keys_outlast_a_kill_and_a_damaged_checkpoint_and_reading_all_holds_up_nobody(
 }
 
 #[test]
+#[ignore = "interop: needs etcdctl"]
 fn a_range_above_64_mib_is_streamed_and_other_large_responses_are_logged() {
     let (broker, gateway) = start(&[]);
     let script = r#"

@@ -60,13 +60,21 @@ impl Three {
 }
 
 /// Runs lines of the shell in which `synod`, `etcdctl` and `kcat` are aimed at a broker.
+/// The last two are installed only for a script that names one of them.
 fn shell(site: &Site, broker: &Broker, script: &str) -> String {
-    let [kcat, etcdctl] = [install::kcat(), install::etcdctl()].map(|it| it.display().to_string());
+    let mut clients = String::new();
+    if script.contains("kcat") || script.contains("etcdctl") {
+        let [kcat, etcdctl] = [install::kcat(), install::etcdctl()];
+        let (kcat, etcdctl) = (kcat.display(), etcdctl.display());
+        clients = format!(
+            "export PATH={kcat}/usr/bin:{etcdctl}/usr/bin:$PATH
+             export LD_LIBRARY_PATH={kcat}/usr/lib/$(uname -m)-linux-gnu"
+        );
+    }
     site.run(&format!(
         "set -o pipefail; trap 'kill -9 $(jobs -p) 2>/dev/null || true' EXIT
          export SYNOD_BROKERS={} ETCDCTL_ENDPOINTS={} ETCDCTL_COMMAND_TIMEOUT=60s ETCDCTL_DIAL_TIMEOUT=60s
-         export PATH={kcat}/usr/bin:{etcdctl}/usr/bin:$PATH
-         export LD_LIBRARY_PATH={kcat}/usr/lib/$(uname -m)-linux-gnu
+         {clients}
          fails() {{ if \"$@\" 2>&1; then false; fi; }}
          {script}",
         broker.kafka(),

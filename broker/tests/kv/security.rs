@@ -32,6 +32,7 @@ fn a_closed_cluster_gets_no_open_port_unasked() {
 }
 
 #[test]
+#[ignore = "interop: needs etcdctl"]
 fn users_log_in_over_tls_and_rules_bind_them() {
     let site = Site::new();
     let broker = site.start(&format!("{RULES} kv.protocol=SASL_SSL"));
@@ -150,6 +151,7 @@ fn a_token_ends_with_the_session() {
 }
 
 #[test]
+#[ignore = "interop: needs etcdctl"]
 fn open_streams_and_lock_waits_outlive_their_token_but_not_the_password() {
     let site = Site::new();
     let broker =
@@ -217,6 +219,7 @@ fn the_log_is_closed_to_clients_of_kafka() {
 }
 
 #[test]
+#[ignore = "interop: needs kcat"]
 fn a_pattern_subscriber_is_not_assigned_the_log() {
     let script = r#"
         synod topic create t; echo record | synod produce t

@@ -14,6 +14,7 @@ fn all_keys(gateway: &Gateway) -> Value {
 }
 
 #[test]
+#[ignore = "interop: needs etcdctl"]
 fn a_new_cluster_gets_the_keys_leases_and_quotas_and_higher_revisions() {
     let site = Site::new();
     let ((source, old), (mut target, _)) = (start(&[]), start(&[]));

@@ -35,6 +35,7 @@ fn round_trip(brokers: &[&str]) -> String {
 }
 
 #[test]
+#[ignore = "interop: needs ip, and root or user namespaces"]
 fn the_readme_founds_a_cluster_on_three_machines_and_adds_a_fourth() {
     let readme = include_str!("../../../README.md");
     let join = readme.split('`').find(|it| it.starts_with("synod serve --join")).expect("a line");
@@ -49,6 +50,7 @@ fn the_readme_founds_a_cluster_on_three_machines_and_adds_a_fourth() {
 }
 
 #[test]
+#[ignore = "interop: needs ip, and root or user namespaces"]
 fn the_manual_grows_one_broker_to_three_machines() {
     let [a, b, c] = &commands_of(include_str!("../../../docs/operations.md"))[..] else {
         unreachable!()
@@ -70,6 +72,7 @@ fn the_manual_grows_one_broker_to_three_machines() {
 }
 
 #[test]
+#[ignore = "interop: needs ip, and root or user namespaces"]
 fn a_broker_that_other_machines_cannot_reach_is_not_joined() {
     on_machines(
         "serve a synod serve
@@ -81,6 +84,7 @@ fn a_broker_that_other_machines_cannot_reach_is_not_joined() {
 }
 
 #[test]
+#[ignore = "interop: needs ip, and root or user namespaces"]
 fn a_cluster_forms_although_every_dns_lookup_waits_for_a_silent_name_server() {
     on_machines(
         "silence_dns
@@ -92,6 +96,7 @@ fn a_cluster_forms_although_every_dns_lookup_waits_for_a_silent_name_server() {
 }
 
 #[test]
+#[ignore = "interop: needs ip, and root or user namespaces"]
 fn brokers_wait_for_dns_names_that_are_late_or_stale() {
     on_machines(
         r#"start() {

@@ -164,6 +164,7 @@ fn users_rules_and_quotas_come_and_go() {
 }
 
 #[test]
+#[ignore = "interop: needs openssl"]
 fn a_subject_as_keytool_prints_it_matches_its_certificate() {
     let (site, broker) = closed("");
     site.run(
@@ -195,6 +196,7 @@ fn on_terminal(site: &Site, typed: &str, command: &str) -> String {
 }
 
 #[test]
+#[ignore = "interop: needs script"]
 fn replacing_a_password_or_deleting_the_last_super_user_warns_and_asks() {
     let (site, _broker) = closed("acl.super_users=User:admin;User:root;User:CN=alice");
     site.write("other", "another");
@@ -218,6 +220,7 @@ fn replacing_a_password_or_deleting_the_last_super_user_warns_and_asks() {
 }
 
 #[test]
+#[ignore = "interop: needs script"]
 fn consume_escapes_control_characters_on_a_terminal_only() {
     let (site, broker) = (Site::new(), Broker::start());
     let topic = format!("t -b {}", broker.kafka());

@@ -53,6 +53,7 @@ async fn assert_accepted(site: &Site, broker: &Broker, name: &str, principal: &s
 }
 
 #[tokio::test]
+#[ignore = "interop: needs openssl"]
 async fn p521_keys_and_ecdsa_with_sha512_are_accepted_unless_forged() {
     let (site, broker) = start(
         "key p384 secp384r1; key p521 secp521r1; own p384; own p521; cat {ca,p384,p521}.pem > trusted.pem
@@ -68,6 +69,7 @@ async fn p521_keys_and_ecdsa_with_sha512_are_accepted_unless_forged() {
 }
 
 #[test]
+#[ignore = "interop: needs openssl"]
 fn chains_in_any_order_work_for_brokers_and_clients() {
     let site = Site::new();
     site.run(&format!(
@@ -109,6 +111,7 @@ fn write(
 }
 
 #[tokio::test]
+#[ignore = "interop: needs openssl"]
 async fn a_certificate_without_subject_is_named_by_its_uri_or_dns_name() {
     let (site, broker) = start("cp ca.pem trusted.pem");
     let ca =
@@ -129,6 +132,7 @@ async fn a_certificate_without_subject_is_named_by_its_uri_or_dns_name() {
 }
 
 #[tokio::test]
+#[ignore = "interop: needs openssl"]
 async fn version_1_certificates_are_verified_like_others() {
     // Since OpenSSL 3.2 only `req` makes version 1, and only when it is asked to.
     let (site, broker) = start(
@@ -152,6 +156,7 @@ async fn version_1_certificates_are_verified_like_others() {
 }
 
 #[tokio::test]
+#[ignore = "interop: needs openssl"]
 async fn a_listed_certificate_is_accepted_while_valid_and_signs_nothing_with_ca_false() {
     let (site, broker) = start(
         "for name in listed unlisted leaf minted; do key $name prime256v1; done
@@ -172,6 +177,7 @@ async fn a_listed_certificate_is_accepted_while_valid_and_signs_nothing_with_ca_
 }
 
 #[tokio::test]
+#[ignore = "interop: needs openssl"]
 async fn a_rejected_certificate_is_logged_with_cause_and_remedy() {
     let (site, broker) = start(
         "cp ca.pem trusted.pem; for name in sha1 server critical; do key $name prime256v1; done

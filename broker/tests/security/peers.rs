@@ -73,6 +73,7 @@ fn a_broker_that_authenticates_clients_admits_brokers_only_by_mtls_or_a_setting(
 }
 
 #[tokio::test]
+#[ignore = "interop: needs openssl"]
 async fn a_certificate_that_peers_would_reject_is_not_put_in_force() {
     let site = Site::new();
     site.run(&format!(

@@ -294,7 +294,7 @@ fn values_keep_their_text() {
 
 /// `cargo test --release -p synod-client --lib -- --ignored --nocapture a_million`
 #[test]
-#[ignore = "a measurement"]
+#[ignore = "manual: a measurement"]
 fn a_million_operations() {
     let mut history = History::new((0..16).map(|partition| format!("t-{partition}")));
     let mut senders: Vec<Sender> = (0..8).map(|_| history.sender(Guarantee::Exact)).collect();

@@ -45,6 +45,7 @@ fn holds(run: &Run) -> Outcome {
 }
 
 #[test]
+#[ignore = "slow"]
 fn seeds_that_failed_once_do_not_again() {
     let scripted = SEEDS.map(|seed| Run::new(seed, Scale::Small));
     let governed =
@@ -80,6 +81,7 @@ fn seeds_that_failed_once_do_not_again() {
 
 /// Every other seed carries small appends, as brokers do unless told otherwise.
 #[test]
+#[ignore = "slow"]
 fn the_first_seeds_keep_every_invariant_and_come_back_to_life() {
     let stands_still = |seed: &u64| {
         let run =
@@ -92,6 +94,7 @@ fn the_first_seeds_keep_every_invariant_and_come_back_to_life() {
 
 /// Only the script errs, and it has no metadata log by which anything could move.
 #[test]
+#[ignore = "slow"]
 fn safety_does_not_need_the_controller_to_be_right() {
     let runs = (0..).map(|seed| Run { carries: seed % 2 == 0, ..Run::new(seed, Scale::Small) });
     let errs = |options: Options| options.errs && options.faults.contains(&FaultKind::Appoint);
@@ -99,6 +102,7 @@ fn safety_does_not_need_the_controller_to_be_right() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn transactions_are_whole_whatever_fails() {
     all_hold((0..TRANSACTION_SEED_COUNT).map(|seed| Run {
         transacts: true,
@@ -108,6 +112,7 @@ fn transactions_are_whole_whatever_fails() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn third_party_producers_get_what_they_were_told_whatever_fails() {
     all_hold((0..THIRD_PARTY_SEED_COUNT).map(|seed| Run {
         third_party: true,
@@ -118,11 +123,13 @@ fn third_party_producers_get_what_they_were_told_whatever_fails() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn keys_watches_and_locks_hold_whatever_fails() {
     all_hold((0..24).map(|seed| Run { kv: true, moves: true, ..Run::new(seed, Scale::Small) }));
 }
 
 #[test]
+#[ignore = "slow"]
 fn compaction_keeps_the_last_values_whatever_fails() {
     all_hold((0..COMPACTION_SEED_COUNT).map(|seed| Run {
         compacts: true,
@@ -154,6 +161,7 @@ fn corruption_of_every_replica_or_of_the_metadata_log_is_repaired() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn three_brokers_become_forty_and_heal() {
     super::operator::grow(1, 40).unwrap_or_else(|violation| panic!("{violation}"));
 }
@@ -162,6 +170,7 @@ fn three_brokers_become_forty_and_heal() {
 /// same runs without them. The search begins where each is found as things are. The sweep's
 /// `--bugs` looks for all.
 #[test]
+#[ignore = "slow"]
 fn planted_bugs_are_found() {
     for (name, first) in [
         ("ack-before-sync", 0),
@@ -252,6 +261,7 @@ fn the_same_seed_is_the_same_run() {
 /// Every shape around every broker of three, lasting and flapping; each around one broker or
 /// another of five. The sweep's `--schedules` runs all of them, from many seeds.
 #[test]
+#[ignore = "slow"]
 fn a_connected_replica_leads_however_the_network_parts() {
     for (number, schedule) in Schedule::all().into_iter().enumerate() {
         if schedule.broker_count == 3 || number / 2 % 6 == 0 {
@@ -264,6 +274,7 @@ fn a_connected_replica_leads_however_the_network_parts() {
 /// Seven in a chain have no majority. When it is back, some are heard a moment later than others,
 /// and are not lost for that.
 #[test]
+#[ignore = "slow"]
 fn seven_that_flap_move_few_leaders() {
     let mut schedules = Schedule::all().into_iter();
     let chain = schedules
@@ -276,6 +287,7 @@ fn seven_that_flap_move_few_leaders() {
 
 /// The schedules can fail, too.
 #[test]
+#[ignore = "slow"]
 fn a_controller_that_ignores_who_reaches_whom_is_found() {
     let bug = Bug::by_name("connectivity-ignored");
     let schedules = Schedule::all().into_iter().filter(|it| !it.flaps && it.broker_count == 5);

@@ -39,7 +39,7 @@ fn every_api_asks_for_the_rights_that_the_oracle_does() {
 
 /// The cases list all that there is, so they need an oracle that has seen nothing else.
 #[test]
-#[ignore = "starts Apache Kafka"]
+#[ignore = "manual: starts Apache Kafka"]
 fn the_oracle_answers_as_recorded() {
     let node = Oracle(tempfile::tempdir().expect("a temporary directory"));
     let addresses = node.run("secured");

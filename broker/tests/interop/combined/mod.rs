@@ -46,6 +46,7 @@ fn pace_ms() -> u64 {
 }
 
 #[test]
+#[ignore = "interop"]
 fn guarantees_hold_for_real_clients_through_faults_and_membership_changes() {
     CLIENTS.iter().for_each(|client| client.install());
     let (first, runs) = (variable("SYNOD_TEST_SEED", 1), variable("SYNOD_COMBINED_RUNS", 1));

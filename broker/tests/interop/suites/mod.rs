@@ -65,7 +65,7 @@ impl End {
 
 /// Minutes of work, and of interest only to who changes what clients see.
 #[test]
-#[ignore = "the suites of other clients take half an hour"]
+#[ignore = "manual: the suites of other clients take half an hour"]
 fn suites_of_the_clients() {
     let only = env::var("SYNOD_SUITE_TESTS").ok();
     let mut expected = Differences::load(&folder().join("expected.toml"));

@@ -115,7 +115,7 @@ fn requests_come_in_between_when_many_leases_end_at_once() {
 }
 
 #[test]
-#[ignore = "takes a minute"]
+#[ignore = "manual: takes a minute"]
 fn a_million_leases_are_listed_adopted_and_ended() {
     const COUNT: usize = 1_000_000;
     let mut leader = Leader::new();

@@ -159,7 +159,7 @@ fn a_drain_copies_what_the_broker_has_and_respects_racks() {
 }
 
 #[test]
-#[ignore = "for figures"]
+#[ignore = "manual: a measurement"]
 #[expect(clippy::disallowed_methods, reason = "it measures")]
 fn a_million_partitions_on_a_thousand_brokers() {
     let mut cluster = Cluster::of(1_000, 0, 0);

@@ -15,9 +15,9 @@
 //!
 //! Time does not pass: repetition by ticks is the random schedules' matter.
 //!
-//! Part of the ordinary tests: under a minute on one core, since this package is always compiled
-//! optimised. The larger bounds take from minutes to hours each, and gigabytes of memory:
-//! `cargo test --release -p synod-paxos --test integration -- --ignored --nocapture`.
+//! `.ci/test slow model::` runs these checks. The larger bounds take from minutes to hours each,
+//! and gigabytes of memory:
+//! `cargo test --release -p synod-paxos --test integration -- --ignored --nocapture model::large`.
 
 mod changes;
 mod shared;
@@ -479,6 +479,7 @@ fn check(bounds: Bounds) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_leader_and_a_competitor_with_two_batches_and_a_crash() {
     check(Bounds {
         proposal_count: 2,
@@ -488,6 +489,7 @@ fn a_leader_and_a_competitor_with_two_batches_and_a_crash() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_competitors_from_nothing_with_two_batches() {
     check(Bounds {
         proposal_count: 2,
@@ -498,6 +500,7 @@ fn two_competitors_from_nothing_with_two_batches() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_competitors_from_nothing_with_a_crash() {
     check(Bounds {
         must_reach: &[ADOPTED, COPIED, DECIDED_LATER, REFUSED, CRASHED],
@@ -506,6 +509,7 @@ fn two_competitors_from_nothing_with_a_crash() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn three_ballots_and_a_crash() {
     check(Bounds {
         must_reach: &[ADOPTED, COPIED, DECIDED_LATER, REFUSED, CRASHED],
@@ -514,6 +518,7 @@ fn three_ballots_and_a_crash() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn corruption_below_the_mark() {
     for appointments in [vec![ballot(2, 1)], vec![ballot(2, 1), ballot(3, 2)]] {
         check(Bounds {
@@ -526,6 +531,7 @@ fn corruption_below_the_mark() {
 
 /// The model can fail: bugs planted in the core break it.
 #[test]
+#[ignore = "slow"]
 fn planted_bugs_are_found() {
     let competing = [ballot(1, 1), ballot(2, 2)];
     let same_round = [ballot(1, 1), ballot(1, 2)];
@@ -558,7 +564,7 @@ fn planted_bugs_are_found() {
 
 /// The larger bounds.
 #[test]
-#[ignore = "large: see the head of this file"]
+#[ignore = "manual: takes hours; see the module documentation"]
 fn large() {
     let competing = [ballot(1, 1), ballot(2, 2)];
     let two = Bounds { proposal_count: 2, ..bounds(false, &competing) };
