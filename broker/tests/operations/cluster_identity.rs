@@ -66,7 +66,8 @@ impl Place {
     /// On an empty directory a member says that it must not vote and what would help, and waits.
     fn waits(&self, node: u32, dir: &str, peer: &str) {
         let mut command = Command::new("timeout");
-        command.args(["60", env!("CARGO_BIN_EXE_synod"), "serve", "--data-dir"]).arg(self.dir(dir));
+        command.args(["60", "env", "-i", env!("CARGO_BIN_EXE_synod")]);
+        command.args(["serve", "--data-dir"]).arg(self.dir(dir));
         command.args(["--node-id", &node.to_string(), "--cluster", &self.list()]);
         command.args(["--listen=127.0.0.1:0", "--http-listen=127.0.0.1:0", "--peer-listen", peer]);
         let mut child =

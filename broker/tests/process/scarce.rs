@@ -43,7 +43,7 @@ fn refuse_threads() {
 fn serve_without_threads(data_dir: &str) -> Output {
     refuse_threads();
     let mut command = Command::new(env!("CARGO_BIN_EXE_synod"));
-    command.args(["serve", "--data-dir", data_dir]).stdin(Stdio::null());
+    command.env_clear().args(["serve", "--data-dir", data_dir]).stdin(Stdio::null());
     for listener in ["--listen", "--peer-listen", "--http-listen"] {
         command.args([listener, "127.0.0.1:0"]);
     }

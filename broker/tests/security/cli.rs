@@ -250,8 +250,8 @@ fn cas_in_ssl_cert_dir_are_trusted() {
 #[test]
 fn the_doctor_explains_failed_handshakes_and_gets_into_a_closed_http_port() {
     let (site, broker) = closed("http.tls=true http.token_file=~password");
-    assert!(site.run("synod doctor").contains("--http-token-file"));
-    assert!(site.run("synod doctor --http-token-file password").contains(" ready\n"));
+    assert!(site.doctor("").contains("--http-token-file"));
+    assert!(site.doctor("--http-token-file password").contains(" ready\n"));
     fails(&site, "synod doctor --token-file password", 1, "not OAUTHBEARER");
     site.run("synod profile use --none; synod cert other --users eve");
     let (plain, sasl, mutual) =

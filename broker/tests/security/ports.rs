@@ -39,7 +39,7 @@ fn startup_log_and_doctor_name_every_less_protected_port() {
     let broker = site.start(
         "listeners=SASL_SSL://127.0.0.1:0 kv_listen=127.0.0.1:0 kv.protocol=SSL http.token_file=~password",
     );
-    let findings = site.run(&format!("synod doctor -b {}", broker.kafka()));
+    let findings = site.doctor(&format!("-b {}", broker.kafka()));
     for (text, level) in [(broker.stderr(), "WARN"), (findings, "warning")] {
         let named = text.lines().filter(|line| line.contains("unlike other ports"));
         assert_eq!(named.filter(|line| line.contains(level)).count(), 4, "{text}");

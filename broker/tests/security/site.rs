@@ -54,6 +54,17 @@ impl Site {
         stdout.into()
     }
 
+    /// Runs `synod doctor`, which must find no problem, except that this machine's disk may be
+    /// nearly full. Returns what it printed.
+    pub(super) fn doctor(&self, args: &str) -> String {
+        let text = self.run(&format!("synod doctor {args} && echo exit 0 || echo exit $?"));
+        let problems = text.lines().filter_map(|line| line.strip_prefix("PROBLEM"));
+        let checks: Vec<_> = problems.filter_map(|rest| rest.split_whitespace().next()).collect();
+        assert!(checks.iter().all(|check| *check == "disk"), "{text}");
+        assert!(text.ends_with(if checks.is_empty() { "exit 0\n" } else { "exit 1\n" }), "{text}");
+        text
+    }
+
     /// Arguments for these settings, in which `~` is this directory, and a node's certificate.
     pub(super) fn args(&self, node: &str, settings: &str) -> Vec<String> {
         let files = format!("tls.certificate=~tls/node-{node}.pem tls.key=~tls/node-{node}.key");
