@@ -2,7 +2,7 @@
 //!
 //! Every record's content follows from its place in the run ([`payload`]), so that each run can end
 //! by reading back what was acknowledged ([`check`]) without remembering records. The commands are
-//! in [`cli`]; `benches/README.md` tells how to use them and what they found.
+//! in [`cli`]; `benches/README.md` describes them, and `docs/benchmarks.md` has the results.
 
 mod broker;
 pub mod ceiling;

@@ -17,6 +17,9 @@ const FILE_LINES: usize = 600;
 /// Most lines of one function.
 const FUNCTION_LINES: usize = 80;
 
+/// Most lines of the README.
+const README_LINES: usize = 150;
+
 /// The command that runs the default tests; the README tells it and `.ci/run` runs it.
 const TEST_COMMAND: &str = "cargo test --workspace";
 
@@ -32,24 +35,33 @@ struct File {
 }
 
 fn rust_files() -> Vec<File> {
+    files_ending_with(".rs", 50)
+}
+
+fn markdown_files() -> Vec<File> {
+    files_ending_with(".md", 10)
+}
+
+/// The project's files with this suffix, of which there must be more than `min_count`.
+fn files_ending_with(suffix: &str, min_count: usize) -> Vec<File> {
     let root = root();
     let mut files = Vec::new();
-    let mut directories: Vec<PathBuf> =
-        ["log", "broker", "client", "benches"].map(|name| root.join(name)).into();
+    let mut directories = vec![root.clone()];
     while let Some(directory) = directories.pop() {
         for entry in fs::read_dir(&directory).expect("a readable directory") {
             let path = entry.expect("an entry").path();
             let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-            if path.is_dir() && !name.starts_with('.') && name != "target" {
+            if path.is_dir() && !name.starts_with('.') && !["target", "synod-data"].contains(&name)
+            {
                 directories.push(path);
-            } else if name.ends_with(".rs") {
+            } else if name.ends_with(suffix) {
                 let text = fs::read_to_string(&path).expect("UTF-8");
                 let path = path.strip_prefix(&root).expect("below the root");
                 files.push(File { path: path.display().to_string(), text });
             }
         }
     }
-    assert!(files.len() > 50, "the walk lost its way");
+    assert!(files.len() > min_count, "only {} files end with {suffix}", files.len());
     files.sort_by(|a, b| a.path.cmp(&b.path));
     files
 }
@@ -338,21 +350,18 @@ fn readme_and_ci_agree_on_the_test_command() {
     }
 }
 
+#[test]
+fn the_readme_is_short() {
+    let count = fs::read_to_string(root().join("README.md")).expect("the README").lines().count();
+    assert!(count <= README_LINES, "README.md: {count} lines; at most {README_LINES}");
+}
+
 /// Files that manuals and tests name by their whole path move as often as any other.
 #[test]
 fn named_files_exist() {
     let root = root();
     let mut violations = Vec::new();
-    let docs =
-        ["docs/architecture.md", "docs/decisions.md", "docs/operations.md", "docs/testing.md"];
-    let docs = docs.into_iter().chain(["docs/security.md", "README.md", "benches/README.md"]).map(
-        |path| File {
-            path: path.to_owned(),
-            text: fs::read_to_string(root.join(path))
-                .unwrap_or_else(|error| panic!("{path}: {error}")),
-        },
-    );
-    for File { path, text } in docs.chain(rust_files()) {
+    for File { path, text } in markdown_files().into_iter().chain(rust_files()) {
         for (index, line) in text.lines().enumerate() {
             let is_path = |c: char| c.is_ascii_alphanumeric() || "/._-".contains(c);
             for named in line.split(|c| !is_path(c)) {
