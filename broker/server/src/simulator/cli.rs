@@ -15,73 +15,73 @@ use super::schedule::{Schedule, calm_hour};
 use super::shrink::shrink;
 use super::violation::Violation;
 
-/// Runs the real broker's core, log and recovery on simulated machines, from seeds.
+/// Run the broker's replication, log and recovery code in a deterministic simulation.
 #[derive(Debug, Parser)]
 #[command(name = "synod-simulator", version)]
 #[expect(clippy::struct_excessive_bools, reason = "a command line has switches")]
 pub(crate) struct Arguments {
-    /// How many seeds to run.
+    /// Run this many seeds.
     #[arg(long, default_value_t = 1_000)]
     seeds: u64,
-    /// The first seed.
+    /// Start with this seed.
     #[arg(long, default_value_t = 0)]
     start: u64,
-    /// Run this seed alone.
+    /// Run only this seed.
     #[arg(long)]
     seed: Option<u64>,
-    /// Runs of a few thousand events, as the tests use.
+    /// Use short runs of a few thousand events, as the tests do.
     #[arg(long)]
     small: bool,
-    /// Plant a bug; its seeds are searched until one finds it.
+    /// Inject this bug, and search for a seed that detects it.
     #[arg(long, value_parser = parse_bug)]
     bug: Option<Bug>,
-    /// Plant every bug in turn and tell which seed or directed schedule finds it.
+    /// Inject every bug in turn, and report which seed or schedule detects it.
     #[arg(long)]
     bugs: bool,
-    /// The brokers' own controller appoints leaders, not a script.
+    /// Let the real controller assign leaders, instead of a script.
     #[arg(long)]
     governed: bool,
-    /// Brokers carry small appends of many partitions in one file.
+    /// Enable the shared write-ahead log.
     #[arg(long)]
     carries: bool,
-    /// Producers write in transactions, with the real controller.
+    /// Run transactional producers, with the real controller.
     #[arg(long)]
     transacts: bool,
-    /// Producers behave as librdkafka and Java's client do, in transactions too.
+    /// Model the producers of librdkafka and the Java client, including transactions.
     #[arg(long)]
     third_party: bool,
-    /// Clients use keys, watches and locks, with the real controller.
+    /// Run KV store clients (keys, watches, locks), with the real controller.
     #[arg(long)]
     kv: bool,
-    /// There is a compacted topic, with the real controller.
+    /// Add a compacted topic, with the real controller.
     #[arg(long)]
     compacts: bool,
-    /// No broker comes or goes and no replica moves; a script appoints leaders unless told.
+    /// Disable membership changes and reassignments. A script assigns leaders unless another flag
+    /// enables the real controller.
     #[arg(long)]
     still: bool,
-    /// Let a cluster grow to so many brokers, lose some, and heal.
+    /// Grow a cluster to this many brokers, fail some, and check that it recovers.
     #[arg(long, value_name = "BROKERS", value_parser = clap::value_parser!(u16).range(8..))]
     grow: Option<u16>,
-    /// Part the network in every way of the directed schedules, for each seed; and an hour without
-    /// any fault.
+    /// Run every scripted network partition, and an hour without faults, for each seed.
     #[arg(long)]
     schedules: bool,
-    /// With --seed: only these faults strike, by number (`none`: none).
+    /// Inject only the faults with these numbers, or `none` (with --seed).
     #[arg(long)]
     faults: Option<String>,
-    /// Print everything that happens.
+    /// Print every event.
     #[arg(long)]
     trace: bool,
-    /// With --schedules: only the one of this number.
+    /// Run only the schedule with this number (with --schedules).
     #[arg(long)]
     number: Option<usize>,
-    /// Do not make failing runs smaller.
+    /// Do not minimize failing runs.
     #[arg(long)]
     no_shrink: bool,
     /// Stop after this many failing seeds.
     #[arg(long, default_value_t = 10)]
     failures: usize,
-    /// Threads.
+    /// Use this many threads.
     #[arg(long, default_value_t = 1)]
     jobs: usize,
 }
@@ -89,7 +89,7 @@ pub(crate) struct Arguments {
 fn parse_bug(name: &str) -> Result<Bug, String> {
     Bug::by_name(name).ok_or_else(|| {
         let names: Vec<String> = Bug::all().into_iter().map(Bug::name).collect();
-        format!("no such bug; there are {}", names.join(", "))
+        format!("unknown bug; expected one of {}", names.join(", "))
     })
 }
 
