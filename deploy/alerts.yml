@@ -5,12 +5,12 @@ groups:
         expr: up{job="synod"} == 0
         for: 1m
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
+          summary: "{{ $labels.instance }} does not respond"
       - alert: SynodMajorityLost
         expr: synod_majority_lost == 1
         for: 15s
         annotations:
-          summary: "{{ $labels.instance }} hears from no majority of the brokers: nothing can be written"
+          summary: "{{ $labels.instance }} cannot reach a majority of the brokers: nothing can be written"
       - alert: SynodRestarting
         expr: changes(process_start_time_seconds{job="synod"}[15m]) > 2
         annotations:
@@ -26,12 +26,12 @@ groups:
         expr: synod_impaired_replicas{cause="shortage"} > 0
         for: 1m
         annotations:
-          summary: "{{ $value }} replicas on {{ $labels.instance }} are stopped for want of space or files"
+          summary: "{{ $value }} replicas on {{ $labels.instance }} are out of disk space or file descriptors"
       - alert: SynodDamaged
         expr: synod_impaired_replicas{cause="damaged"} > 0
         for: 15m
         annotations:
-          summary: "{{ $value }} replicas on {{ $labels.instance }} are damaged and not repaired"
+          summary: "{{ $value }} replicas on {{ $labels.instance }} are corrupt and not repaired"
       - alert: SynodClientsHeldBack
         expr: synod_request_memory_used_bytes / synod_request_memory_limit_bytes > 0.9
         for: 5m
@@ -46,7 +46,7 @@ groups:
         expr: max by (topic, partition) (kafka_topic_partition_under_replicated_partition) == 1
         for: 10m
         annotations:
-          summary: "{{ $labels.topic }}-{{ $labels.partition }} lacks a replica"
+          summary: "{{ $labels.topic }}-{{ $labels.partition }} is under-replicated"
       - alert: SynodTransactionHangs
         expr: >
           synod_partition_last_stable_offset < synod_partition_high_watermark
@@ -66,7 +66,7 @@ groups:
       - alert: SynodAppendsRefused
         expr: sum by (instance, topic) (rate(synod_topic_refused_appends_total[5m])) > 0
         annotations:
-          summary: "{{ $labels.instance }} has no room for records of {{ $labels.topic }}"
+          summary: "{{ $labels.instance }} is out of space for records of {{ $labels.topic }}"
       - alert: SynodMemoryLimitReached
         expr: increase(synod_memory_rejections_total[5m]) > 0
         annotations:
@@ -85,7 +85,7 @@ groups:
         expr: synod_security_files_refused > 0
         for: 1m
         annotations:
-          summary: "{{ $labels.instance }} cannot use a new certificate, key or token, and goes on with the old one; its log says why"
+          summary: "{{ $labels.instance }} cannot use a new certificate, key or token, and keeps the old one; see its log"
       - alert: SynodCertificateExpires
         expr: (synod_certificate_expiry_timestamp_seconds > 0) - time() < 7 * 86400
         annotations:

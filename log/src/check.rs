@@ -71,7 +71,8 @@ impl SegmentDump {
     pub fn open(storage: &dyn Storage, path: &Path) -> LogResult<Self> {
         let name = path.file_name().and_then(|n| n.to_str()).unwrap_or_default();
         let Some(base) = parse_file_name(name, LOG_SUFFIX) else {
-            let source = crate::storage::invalid("not named like a segment: 20 digits and .log");
+            let source =
+                crate::storage::invalid("not a segment file name: expected 20 digits and .log");
             return Err(LogError::Io { path: path.to_owned(), source });
         };
         let file = storage.open_file(path, Access::ReadOnly).map_err(LogError::io(path))?;
@@ -207,13 +208,15 @@ pub fn check_dir(
     let entries = storage.list(dir).map_err(LogError::io(dir))?;
     match StartFile::open(storage, dir) {
         Ok(start) => report.start = start.get(),
-        Err(LogError::StartUnknown { path }) => report.note(&path, 0, "both copies damaged", true),
+        Err(LogError::StartUnknown { path }) => {
+            report.note(&path, 0, "both copies are corrupt", true)
+        }
         Err(error) => return Err(error),
     }
     let epochs_file = EpochsFile::at(storage, dir);
     let epochs = epochs_file.load()?.filter(|decoded| {
         if !decoded.sound {
-            report.note(epochs_file.path(), 0, "damaged; found again at the next start", false);
+            report.note(epochs_file.path(), 0, "corrupt; the next startup will rebuild it", false);
         }
         decoded.sound
     });
@@ -230,12 +233,12 @@ pub fn check_dir(
         if let Some(base) = parse_file_name(&entry.name, INDEX_SUFFIX)
             && !bases.contains(&base)
         {
-            report.note(&path, 0, "index of a segment that is not there", false);
+            report.note(&path, 0, "index of a missing segment", false);
         }
         if parse_file_name(&entry.name, SNAPSHOT_SUFFIX).is_some() {
             let image = read_file(&**storage, &path, 1 << 30).map_err(LogError::io(&path))?;
             if ProducerStates::decode(&image).is_none() {
-                report.note(&path, 0, "damaged producer snapshot", false);
+                report.note(&path, 0, "corrupt producer snapshot", false);
             }
         }
     }
@@ -319,7 +322,12 @@ fn check_segment(
     let fits =
         footer.is_none_or(|f| f.end == segment.end_offset && u64::from(f.size) == segment.size);
     if !fits {
-        report.note(&path, segment.size, "differs from what was sealed", true);
+        report.note(
+            &path,
+            segment.size,
+            "the size or end offset has changed since the segment was sealed",
+            true,
+        );
     }
     report.segments.push(segment);
     Ok(())

@@ -70,10 +70,14 @@ pub enum ClusterClaim {
 #[non_exhaustive]
 pub enum DataDirError {
     /// Another broker uses it.
-    #[error("{} is in use by {}; one broker per data directory", .path.display(), match .holder {
-        Some(pid) => format!("process {pid}"),
-        None => "another process".to_owned(),
-    })]
+    #[error(
+        "{} is in use by {}; each broker needs its own data directory",
+        .path.display(),
+        match .holder {
+            Some(pid) => format!("process {pid}"),
+            None => "another process".to_owned(),
+        }
+    )]
     InUse {
         /// The data directory.
         path: PathBuf,
@@ -90,7 +94,7 @@ pub enum DataDirError {
     },
     /// The directory holds something else.
     #[error(
-        "{} is not empty and not a data directory (it holds {found:?}); name an empty one",
+        "{} is not empty and not a data directory (it contains {found:?}); choose an empty one",
         .path.display()
     )]
     NotOurs {
@@ -101,7 +105,7 @@ pub enum DataDirError {
     },
     /// A newer build wrote it.
     #[error(
-        "{} has format {found}, this build knows up to {supported}; use a newer build",
+        "{} has format {found}, but this release reads only up to {supported}; use a newer release",
         .path.display()
     )]
     NewerFormat {
@@ -123,7 +127,7 @@ pub enum DataDirError {
         expected: ClusterId,
     },
     /// It is of another node.
-    #[error("{} belongs to node {found}, not to node {expected}", .path.display())]
+    #[error("{} belongs to broker {found}, not to broker {expected}", .path.display())]
     WrongNode {
         /// The data directory.
         path: PathBuf,
@@ -154,9 +158,9 @@ pub enum DataDirError {
     },
     /// The cluster has refused it before: it knows a newer copy.
     #[error(
-        "{} is an older copy: start {known} of this broker has gone further. What it promised and \
-         stored is missing here, so this copy can never take part again; start the broker with the \
-         newest copy",
+        "{} is an older copy: incarnation {known} of this broker used a newer one. Promises and \
+         records are missing from this copy, so it can never be used again; start the broker with \
+         the newest copy",
         .path.display()
     )]
     OlderCopy {

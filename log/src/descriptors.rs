@@ -58,8 +58,8 @@ pub(crate) fn may_keep_file(descriptor: impl AsFd, stay: Stay) -> bool {
         TELL.call_once(|| {
             tracing::warn!(
                 limit,
-                "more partitions are written to than files may be open, which makes writes slower; \
-                 raise the hard limit of open files (ulimit -Hn, LimitNOFILE)"
+                "the active partitions need more file descriptors than the limit allows, which \
+                 slows down writes; raise the hard limit (ulimit -Hn, LimitNOFILE)"
             );
         });
     }

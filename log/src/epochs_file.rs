@@ -52,7 +52,10 @@ impl EpochsFile {
             Ok(image) => Ok(Some(EpochHistory::decode(&image))),
             Err(error) if is_shortage(&error) => Err(LogError::io(&self.path)(error)),
             Err(error) => {
-                tracing::warn!(path = %self.path.display(), %error, "leader epochs not readable");
+                tracing::warn!(
+                    path = %self.path.display(), %error,
+                    "cannot read the leader epoch file; rebuilding it from the log"
+                );
                 Ok(Some(DecodedEpochs { history: EpochHistory::new(), sound: false }))
             }
         }

@@ -171,7 +171,7 @@ pub struct Identity {
 
 impl fmt::Display for Identity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "node {} of cluster {}", self.node_id, self.cluster_id)
+        write!(f, "broker {} of cluster {}", self.node_id, self.cluster_id)
     }
 }
 

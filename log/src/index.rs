@@ -140,7 +140,10 @@ impl Index {
                     return Some((file, inner.stored_count));
                 }
                 Err(error) => {
-                    tracing::warn!(path = %self.path.display(), %error, "index not readable");
+                    tracing::warn!(
+                        path = %self.path.display(), %error,
+                        "cannot open a segment's index; continuing without it"
+                    );
                     inner.damaged |= !is_shortage(&error);
                 }
             }

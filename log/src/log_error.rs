@@ -59,13 +59,13 @@ pub enum LogError {
     #[error("offsets {}..{} are corrupt; repair them before appending", .0.start, .0.end)]
     Faulty(Range<u64>),
     /// The log start file is damaged, so where the log starts is not known.
-    #[error("{} is damaged: the log's start is not known", .path.display())]
+    #[error("{} is corrupt: the log start offset is unknown", .path.display())]
     StartUnknown {
         /// The damaged file.
         path: PathBuf,
     },
     /// A write or a sync failed before. What is durable is no longer known: end the process.
-    #[error("an earlier write or sync failed; the log refuses to go on")]
+    #[error("an earlier write or sync failed; the log accepts no more writes")]
     Poisoned,
     /// The device failed. If it was a write or a sync, the log is poisoned from here on.
     #[error("{}: {source}", .path.display())]
@@ -92,7 +92,7 @@ pub enum Damage {
         expected: u64,
     },
     /// The batch ends beyond the log.
-    #[error("a batch up to offset {found} where the log ends at {expected}")]
+    #[error("a batch ends at offset {found}, beyond the log's end at {expected}")]
     EndOffset {
         /// What the header says.
         found: u64,
@@ -111,7 +111,7 @@ pub enum Damage {
     #[error("not readable")]
     Unreadable,
     /// The segment ends early, or its file is missing.
-    #[error("the segment ends early")]
+    #[error("the segment is truncated or missing")]
     Missing,
 }
 

@@ -130,7 +130,10 @@ impl Storage for OsStorage {
             .set_len(0)
             .and_then(|()| file.write_all_at(format!("{}\n", std::process::id()).as_bytes(), 0));
         if let Err(error) = holder {
-            tracing::debug!(path = %path.display(), %error, "process id not noted in lock file");
+            tracing::debug!(
+                path = %path.display(), %error,
+                "cannot write the process id to the lock file"
+            );
         }
         Ok(Box::new(OsLock { _file: file }))
     }
@@ -276,7 +279,7 @@ impl OsFile {
             return;
         };
         if let Err(error) = rustix::fs::fadvise(&self.file, range.start, Some(size), advice) {
-            tracing::trace!(%error, "advice about a file refused");
+            tracing::trace!(%error, "the kernel rejected advice on a file's access pattern");
         }
     }
 }
@@ -339,7 +342,10 @@ impl File for OsFile {
             match self.remap() {
                 Ok(()) => return self.mapped(&range).ok_or(io::ErrorKind::UnexpectedEof.into()),
                 // A process has a limited number of mappings; a copy serves as well.
-                Err(error) => tracing::debug!(%error, "file not mapped, reading a copy"),
+                Err(error) => tracing::debug!(
+                    %error,
+                    "cannot map the file; reading a copy instead"
+                ),
             }
         }
         let size = usize::try_from(range.end - range.start).map_err(invalid)?;
@@ -396,7 +402,7 @@ impl File for OsFile {
         let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
         let size = range.end - range.start;
         if let Err(error) = rustix::fs::fallocate(&self.file, flags, range.start, size) {
-            tracing::trace!(%error, "space of a file not given back");
+            tracing::trace!(%error, "cannot release a file's unused disk space");
         }
     }
 }

@@ -144,7 +144,10 @@ impl Snapshots {
             if let Some(snapshot) = snapshot.filter(|s| s.offset == offset) {
                 return Ok(Some(snapshot));
             }
-            tracing::warn!(path = %path.display(), "damaged producer snapshot passed over");
+            tracing::warn!(
+                path = %path.display(),
+                "skipping a corrupt producer snapshot; the producer state is rebuilt from the log"
+            );
         }
         Ok(None)
     }

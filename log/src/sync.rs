@@ -134,7 +134,7 @@ impl Shared {
         while let Some((job, background)) = self.next() {
             // A `done` that panics must not take the thread along, and with it everybody's syncs.
             if catch_unwind(AssertUnwindSafe(job)).is_err() {
-                tracing::error!("the receiver of a storage job's report panicked");
+                tracing::error!("a storage job's completion callback panicked");
             }
             if background {
                 self.lock().background_running -= 1;

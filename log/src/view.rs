@@ -277,7 +277,11 @@ impl LogView {
     pub fn load(&self, from: u64, max_size: usize) {
         for (segment, range) in file_ranges(&self.shared.segments(), from, max_size) {
             if let Err(error) = segment.file().and_then(|file| file.load(range)) {
-                tracing::warn!(path = %segment.path().display(), %error, "cannot be read");
+                tracing::warn!(
+                    path = %segment.path().display(), %error,
+                    "cannot load a segment range into the page cache; the read that needs it may \
+                     fail"
+                );
             }
         }
     }

@@ -141,21 +141,23 @@ pub struct Proposal {
 #[serde(rename_all = "snake_case")]
 pub enum NotDone {
     /// This replica does not lead; nothing was proposed.
-    #[error("this broker does not lead the log")]
+    #[error("this broker is not the log's leader")]
     NotLeading,
     /// Too many requests wait; nothing was proposed.
     #[error("too many requests are waiting")]
     Busy,
     /// The log refused the records; nothing was proposed.
-    #[error("the log takes no records at the moment")]
+    #[error("the log is temporarily not accepting records")]
     Refused,
     /// The request cannot be passed on to the broker that leads; nothing was proposed.
-    #[error("the request is too large to be passed on to the controller: ask for less at a time")]
+    #[error(
+        "the request is too large to forward to the controller: split it into smaller requests"
+    )]
     TooLarge,
     /// The records were proposed and may or may not be decided later.
     #[error("leadership was lost before the outcome was known")]
     Unknown,
     /// There is no room for the records; nothing was proposed.
-    #[error("the disk that would hold this is full: make room there, then ask again")]
+    #[error("the disk that stores this state is full: free some space, then retry")]
     DiskFull,
 }

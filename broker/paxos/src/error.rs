@@ -30,7 +30,7 @@ impl fmt::Display for ProposeError {
             ProposeError::NotLeader { hint: None } => f.write_str("not the leader"),
             ProposeError::NotReady => f.write_str("the adopted log is not decided yet"),
             ProposeError::QuorumLost => f.write_str("no contact with a quorum"),
-            ProposeError::WindowFull => f.write_str("too much is undecided"),
+            ProposeError::WindowFull => f.write_str("too many proposals are in flight"),
         }
     }
 }
@@ -54,9 +54,11 @@ impl fmt::Display for AppointError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             AppointError::Stale { promised } => {
-                write!(f, "appointed round is not above the promised ballot {promised}")
+                write!(f, "the assigned round is not above the promised ballot {promised}")
             }
-            AppointError::NotMine => f.write_str("the appointment is not for a voter of this node"),
+            AppointError::NotMine => {
+                f.write_str("the assigned leader is another node, or is not a voter")
+            }
         }
     }
 }
@@ -84,7 +86,7 @@ impl fmt::Display for InputError {
             InputError::WrongSender => "sender does not own the ballot",
             InputError::MalformedBatches => "batches are not contiguous",
             InputError::MalformedPromise => "the promise contradicts itself",
-            InputError::ContradictsDecided => "contradicts what is decided here",
+            InputError::ContradictsDecided => "the message contradicts decided records",
         })
     }
 }

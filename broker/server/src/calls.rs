@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_node::messages::ControlMessage;
+use synod_node::metadata::BrokerId;
 use synod_paxos::NodeId;
 use synod_wire::{Request, decode_response, encode_request};
 use tokio::sync::oneshot;
@@ -50,7 +51,10 @@ impl Calls {
         match decode_response::<R>(answer, version) {
             Ok((_, response)) => Some(response),
             Err(error) => {
-                tracing::warn!(peer = to.0, %error, "a peer's answer was not understood");
+                tracing::warn!(
+                    peer = BrokerId(to.0).number(), %error,
+                    "cannot decode a peer's response; ignoring it"
+                );
                 None
             }
         }

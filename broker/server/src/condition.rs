@@ -61,8 +61,8 @@ mod tests {
         assert_eq!(
             text,
             "2 of 3 brokers are gone (2, 3): nothing can be written until one is back; \
-             9 replicas are stopped for want of space or files (orders-0, orders-1, orders-2, orders-3, \
-             orders-4 and 4 more); 1 replica is damaged (orders-12)"
+             9 replicas are out of disk space or file descriptors (orders-0, orders-1, orders-2, \
+             orders-3, orders-4 and 4 more); 1 replica is corrupt (orders-12)"
         );
     }
 }

@@ -193,7 +193,9 @@ impl Context {
     /// told of a new topic can use it at once. Gives up after [`CARRY_OUT_TIMEOUT`].
     pub(crate) async fn carried_out(&self) {
         if !self.broker().carried_out(self.image().end(), CARRY_OUT_TIMEOUT).await {
-            tracing::warn!("partitions are slow to open; a client is answered before they have");
+            tracing::warn!(
+                "partitions are slow to open; responding to the client before they are ready"
+            );
         }
     }
 }

@@ -204,7 +204,7 @@ impl ControllerHandle {
 
 /// The answer is to something else: the controller is of another version. It may have been done.
 fn mismatch() -> AdminError {
-    AdminError::new(AdminErrorKind::OutcomeUnknown, "the controller's answer was not understood")
+    AdminError::new(AdminErrorKind::OutcomeUnknown, "cannot decode the controller's response")
 }
 
 fn not_done(reason: NotDone) -> AdminError {

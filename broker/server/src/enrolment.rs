@@ -44,6 +44,6 @@ pub(crate) fn sole_membership(
 fn unfit(claimed: &ClaimedDir) -> DataDirError {
     DataDirError::DamagedMeta {
         path: claimed.path().to_owned(),
-        reason: "its roster makes no sense",
+        reason: "its cluster membership is invalid",
     }
 }

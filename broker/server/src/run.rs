@@ -109,7 +109,10 @@ async fn serve(config: Config) -> Result<(), ServeError> {
     // Not another word in the name of a broker that has gone on elsewhere.
     peers.stop();
     if let Err(error) = starts.refuse(known) {
-        tracing::warn!(%error, "cannot note that the data directory is an older copy");
+        tracing::warn!(
+            %error,
+            "cannot mark the data directory as an older copy; do not start a broker on it again"
+        );
     }
     Err(DataDirError::OlderCopy { path, known }.into())
 }
@@ -336,7 +339,9 @@ impl Server {
         let end = end.ok_or(ServeError::NotReady)?;
         self.health.set(Readiness::Starting("opening partitions".into()));
         if !self.broker.carried_out(end, WAITING_WARNING).await {
-            tracing::warn!("some partitions are not in service yet");
+            tracing::warn!(
+                "some partitions are still opening; starting to serve clients without them"
+            );
         }
         Ok(())
     }
@@ -386,7 +391,9 @@ impl Server {
         let deadline = tokio::time::Instant::now() + STOP_TIMEOUT;
         for shard in &self.shards {
             if tokio::time::timeout_at(deadline, shard.drained()).await.is_err() {
-                tracing::warn!("connections were still busy; they are closed now");
+                tracing::warn!(
+                    "shutdown timed out waiting for requests in flight; closing their connections"
+                );
                 break;
             }
         }
@@ -398,15 +405,18 @@ impl Server {
             shard.join();
         }
         if let Err(error) = self.storage.journal.close() {
-            tracing::warn!(%error, "the journal was not closed cleanly");
+            tracing::warn!(
+                %error,
+                "cannot close the journal cleanly; the next startup will recover it"
+            );
             is_clean = false;
         }
         if is_clean && let Err(error) = discard_carriers(&self.storage.data_dir) {
-            tracing::warn!(%error, "what small appends were carried in is left to the next start");
+            tracing::warn!(%error, "cannot delete the shared WAL; the next startup will replay it");
         }
         self.peers.stop();
         self.http.stop();
-        tracing::info!("stopped");
+        tracing::info!("broker stopped");
     }
 }
 

@@ -61,7 +61,7 @@ async fn bad_frames_on_a_live_connection_end_it_and_nothing_else() {
         until(&format!("{attack:?} strikes"), || tamper.is_done()).await;
         match attack {
             // The frame is sound, the batch in it is not: it alone is dropped.
-            Attack::FlipPayload => says(&cluster, 1, &["a peer's message is dropped"]).await,
+            Attack::FlipPayload => says(&cluster, 1, &["dropped an invalid message"]).await,
             // A connection that ends in the middle of a frame is an ordinary end.
             Attack::Truncate => {
                 until("dialed again", || tamper.connections() > connections).await;
@@ -75,6 +75,6 @@ async fn bad_frames_on_a_live_connection_end_it_and_nothing_else() {
         }
         until("produce goes on", || counters.written() > written + 50).await;
     }
-    says(&cluster, 1, &["a peer's connection is closed"]).await;
+    says(&cluster, 1, &["closed a peer connection after an invalid frame"]).await;
     cluster.judge(workload).await;
 }

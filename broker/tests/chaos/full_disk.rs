@@ -139,7 +139,7 @@ async fn endure(controls: bool) {
     let others = [1 + full % 3, 1 + (full + 1) % 3];
     let disk = &disks[full as usize - 1];
     disk.fill();
-    let stopped = ["the replica stops until it is reopened", "Shortage"];
+    let stopped = ["it is offline until the broker reopens it", "Shortage"];
     let mut count = 0;
     while !has_said(&cluster, full, &stopped) {
         assert!(count < TOPIC_LIMIT, "{count} topics still fit");
@@ -151,7 +151,7 @@ async fn endure(controls: bool) {
     assert!(knows(&cluster, others[0], "last").await || knows(&cluster, others[1], "last").await);
     assert!(!knows(&cluster, full, "last").await, "it cannot have heard of it");
     disk.empty();
-    says(&cluster, full, &["the metadata log is open again"]).await;
+    says(&cluster, full, &["reopened the metadata log"]).await;
     let deadline = Instant::now() + PATIENCE;
     while !knows(&cluster, full, "last").await {
         assert!(Instant::now() < deadline, "broker {full} does not follow");

@@ -105,7 +105,7 @@ async fn a_lost_majority_is_written_off_only_when_the_operator_agrees() {
         cluster.create_on(topic, replicas).await;
         assert!(cluster.write(topic, "a\nb\n"));
     }
-    cluster.refused("cluster replace 3", "is running");
+    cluster.refused("cluster replace 3", "is still running");
     cluster.lose_disk(3);
     cluster.wait_lost("3");
     cluster.refused("cluster replace 3", "last copy of records of single-0");
@@ -125,7 +125,7 @@ async fn a_lost_majority_is_written_off_only_when_the_operator_agrees() {
     cluster.refused("cluster unsafe-recover 1,2 --timeout 0.2", hint);
     let recover =
         |ids| format!("cluster unsafe-recover {ids} --data-dir {}", cluster.data_dir(3).display());
-    cluster.refused(&recover("3"), "own directory");
+    cluster.refused(&recover("3"), "which is listed as lost");
     cluster.refused(&recover("1,2"), "from offset 2 on");
     cluster.run(&recover("1,2 --yes"));
     cluster.start_all(PATIENCE).expect("they start");
@@ -165,11 +165,11 @@ async fn a_broker_is_not_replaced_while_the_other_copies_are_damaged() {
     let noticed = async { while !(is_damaged(1).await && is_damaged(2).await) {} };
     tokio::time::timeout(PATIENCE, noticed).await.expect("both know of their damage");
     for line in ["cluster replace 3 --dry-run", "cluster replace 3"] {
-        cluster.refused(line, "so broker 3 may have its last good copy");
+        cluster.refused(line, "so broker 3 may have its last intact copy");
     }
     let replaced = admin.operate(&ClusterOperation::Replace(3), false).await;
     let error = replaced.expect_err("the controller rejects it for every client").to_string();
-    assert!(error.contains("kept-0 is corrupt or out of service on broker"), "{error}");
+    assert!(error.contains("kept-0 is corrupt or offline on broker"), "{error}");
     cluster.restart(3);
     cluster.run("cluster health --wait=60");
     assert_eq!(cluster.read("kept"), "a\nb\n");

@@ -201,14 +201,16 @@ async fn kafkas_tools_see_and_change_the_cluster() {
             step(FEATURES, "upgrade --feature synod.version=6").shows("was upgraded to 6"),
             step(FEATURES, "upgrade --feature synod.version=7")
                 .fails()
-                .shows("knows only version 6"),
-            step(FEATURES, "downgrade --feature synod.version=4").fails().shows("never falls"),
+                .shows("supports only cluster version 6"),
+            step(FEATURES, "downgrade --feature synod.version=4")
+                .fails()
+                .shows("cannot be lowered"),
             step(TOPICS, "--describe --topic paged --partition-size-limit-per-response 2")
                 .shows("Partition: 4"),
             step(ELECTION, "--election-type preferred --all-topic-partitions"),
             step(QUORUM, "describe --replication").shows("Observer").shows(directory),
             step(QUORUM, &remove).shows("Removed"),
-            step(QUORUM, &remove).fails().shows("does not vote"),
+            step(QUORUM, &remove).fails().shows("is not a voter"),
             unregister(9).fails().shows("registered"),
             unregister(3).fails().shows("has 5 replicas"),
         ],

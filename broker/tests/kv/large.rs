@@ -54,7 +54,11 @@ fn keys_outlast_a_kill_and_a_damaged_checkpoint_and_reading_all_holds_up_nobody(
     fs::write(&table, bytes).expect("it is written");
     broker.restart();
     assert_whole(&Gateway::ready(broker.kv()));
-    assert!(broker.stderr().contains("its whole log is folded again"), "{}", broker.stderr());
+    assert!(
+        broker.stderr().contains("the checkpoint is corrupt; replaying"),
+        "{}",
+        broker.stderr()
+    );
 }
 
 #[test]

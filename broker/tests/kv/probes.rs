@@ -83,5 +83,5 @@ fn waiting_for_brokers_to_create_the_store_is_not_a_warning() {
         let is_of_store = |line: &&str| line.contains("__synod_kv") || line.contains("KV store");
         broker.stderr().lines().find(is_of_store).map(String::from)
     });
-    assert!(line.contains("INFO") && line.contains("waits for more brokers"), "{line}");
+    assert!(line.contains("INFO") && line.contains("waiting for more brokers"), "{line}");
 }

@@ -73,7 +73,7 @@ impl Place {
         let mut child =
             command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it runs");
         let mut lines = BufReader::new(child.stderr.take().expect("a pipe")).lines();
-        for words in ["the node id is taken", &format!("synod cluster replace {node}")] {
+        for words in ["the node_id is taken", &format!("synod cluster replace {node}")] {
             assert!(lines.any(|line| line.expect("text").contains(words)), "no {words:?}");
         }
         kill_process(Pid::from_child(&child), Signal::TERM).expect("it is there");
@@ -187,7 +187,7 @@ fn a_lost_directory_never_votes_and_both_sides_say_so() {
     let kept = place.dir("kept");
     fs::rename(place.dir("3"), &kept).expect("moved away");
     place.waits(3, "3", &place.addresses[2]);
-    says(&brokers[0], &["node 3 comes with data directory", "must not vote"]);
+    says(&brokers[0], &["broker 3 has data directory", "must not vote"]);
     records.check(&brokers[0]);
     // With its data back it is welcome.
     fs::remove_dir_all(place.dir("3")).expect("removed");
@@ -204,14 +204,17 @@ fn a_copied_directory_is_refused_under_any_id() {
     brokers[2].kill();
     let copy = place.dir("copy");
     copy_tree(&place.dir("3"), &copy);
-    refused(place.try_start(2, &copy, &["--peer-listen", "127.0.0.1:0"]), &["node 3", "node 2"]);
+    refused(
+        place.try_start(2, &copy, &["--peer-listen", "127.0.0.1:0"]),
+        &["broker 3", "broker 2"],
+    );
     // The same id, twice: the one that went on is the one.
     brokers[2] = place.start(3);
     refused(
         place.try_start(3, &copy, &["--peer-listen", "127.0.0.1:0"]),
         &["older copy", "the newest copy"],
     );
-    says(&brokers[0], &["refused", "node 3 comes with an older copy of its data directory"]);
+    says(&brokers[0], &["rejected", "broker 3 is running on an older copy of its data directory"]);
     assert!(brokers.iter_mut().all(Broker::is_running));
     records.check(&brokers[0]);
 }
@@ -276,7 +279,7 @@ fn a_broker_of_another_cluster() {
     brokers[2].kill();
     let started = place.try_start(3, &place.dir("old-3"), &[]);
     refused(started, &["belongs to cluster", "wrong address or data directory"]);
-    says(&brokers[0], &["node 3 belongs to cluster", "wrong address or data directory"]);
+    says(&brokers[0], &["broker 3 belongs to cluster", "wrong address or data directory"]);
     records.check(&brokers[0]);
     brokers[2] = place.start(3);
     records.check(&brokers[2]);
@@ -325,18 +328,18 @@ fn brokers_of_another_protocol_version() {
     let mut answer = Vec::new();
     socket.read_to_end(&mut answer).expect("answered and closed");
     assert_ne!(answer[8], 9, "the answer's version is that of the broker");
-    says(&brokers[0], &["version 9 of the brokers' protocol", "this build speaks"]);
+    says(&brokers[0], &["peer protocol version 9", "this release supports"]);
     // … and one that is dialed.
     brokers[2].kill();
     answer_in_version(&place.addresses[2], 7);
-    says(&brokers[0], &["node 3 at", "version 7 of the brokers' protocol", "this build speaks"]);
+    says(&brokers[0], &["broker 3 at", "peer protocol version 7", "this release supports"]);
     records.check(&brokers[0]);
     // A broker that finds nobody else does not start.
     let place = Place::new();
     answer_in_version(&place.addresses[0], 7);
     answer_in_version(&place.addresses[1], 7);
     let started = place.try_start(3, &place.dir("3"), &[]);
-    refused(started, &["version 7 of the brokers' protocol", "this build speaks"]);
+    refused(started, &["peer protocol version 7", "this release supports"]);
 }
 
 #[test]
@@ -348,11 +351,11 @@ fn another_cluster_list() {
     let moved = place.list().replace(&place.addresses[0], "localhost:9");
     // Its second peer differs, its first is nobody: no majority has its list.
     let started = place.try_start(3, &place.dir("new"), &["--cluster", &moved]);
-    refused(started, &["start all brokers with one list", &moved]);
-    says(&brokers[1], &["node 3 was started with", &moved]);
+    refused(started, &["start all brokers with the same list", &moved]);
+    says(&brokers[1], &["broker 3 was started with", &moved]);
     let fewer = place.list().replace("1@", "4@");
     let started = place.try_start(3, &place.dir("3"), &["--cluster", &fewer]);
-    refused(started, &["belongs to a cluster of other nodes", "correct the list"]);
+    refused(started, &["whose brokers differ from the cluster list", "correct the list"]);
     records.check(&brokers[0]);
     brokers[2] = place.start(3);
 }
@@ -363,10 +366,10 @@ fn a_cluster_and_a_broker_of_its_own_do_not_mix() {
     let mut brokers = place.start_all();
     brokers[2].kill();
     let alone = Broker::try_start(&place.dir("3"), &["--node-id", "3"]);
-    refused(alone, &["belongs to a cluster of several brokers", "nodes 1, 2, 3"]);
+    refused(alone, &["belongs to a cluster of several brokers", "brokers 1, 2, 3"]);
     let single = place.dir("single");
     drop(Broker::start_in_with(&single, &["--node-id", "3"]));
-    refused(place.try_start(3, &single, &[]), &["its own cluster", "empty directory"]);
+    refused(place.try_start(3, &single, &[]), &["a single-broker cluster", "empty directory"]);
     brokers[2] = place.start(3);
 }
 

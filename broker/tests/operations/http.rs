@@ -363,7 +363,7 @@ fn a_broker_whose_replicas_are_behind_is_alive_and_not_ready() {
     until_ready(address, &|status, _| status == 200);
     // Each still hears the second one, so nobody is gone.
     cluster.brokers.links().set_both(1, 3, Link::Cut);
-    until_ready(address, &|status, said| status == 503 && said.contains("behind"));
+    until_ready(address, &|status, said| status == 503 && said.contains("lagging"));
     assert_eq!(get(address, "/healthz"), (200, "ok\n".to_owned()));
     cluster.brokers.links().heal();
     until_ready(address, &|status, _| status == 200);

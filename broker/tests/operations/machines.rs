@@ -108,7 +108,7 @@ fn brokers_wait_for_dns_names_that_are_late_or_stale() {
          names 10.0.0.3=a 10.0.0.2=b
          says a '10.0.0.3 is not an address of this machine'
          names 10.0.0.1=a 10.0.0.1=b
-         says a 'leads back to this broker.*DNS name may be stale'
+         says a 'address is this broker.s own.*DNS record may be stale'
          names 10.0.0.1=a 10.0.0.2=b
          start b 2 b
          ready a b
@@ -117,7 +117,7 @@ fn brokers_wait_for_dns_names_that_are_late_or_stale() {
          stop b; cp -a b/synod-data c/
          names 10.0.0.1=a 10.0.0.1=b
          stop a; start a 1 a
-         says a 'leads back to this broker.*DNS name may be stale'
+         says a 'address is this broker.s own.*DNS record may be stale'
          start c 2 0.0.0.0
          says c 'cannot verify it'
          names 10.0.0.1=a 10.0.0.3=b

@@ -75,7 +75,7 @@ fn check_fails_for_each_missing_or_cut_file() {
         fs::rename(&away, &path).expect("moved back");
     }
     for (path, size, words) in [
-        (dir.join("journal"), 1100, "the file was cut"),
+        (dir.join("journal"), 1100, "the file is truncated"),
         (dir.join("journal"), 0, "not a journal"),
         (dir.join(METADATA).join(SEGMENT), 0, "acknowledged up to"),
     ] {

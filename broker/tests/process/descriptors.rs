@@ -49,7 +49,7 @@ fn more_partitions_than_files() {
     let told = |broker: &Broker| {
         let stderr = broker.stderr();
         assert!(!stderr.contains("Too many open files"), "{stderr}");
-        stderr.matches("than files may be open").count()
+        stderr.matches("than the limit allows").count()
     };
     assert_eq!(told(&broker), 1, "{}", broker.stderr());
 

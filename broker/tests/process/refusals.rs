@@ -92,7 +92,7 @@ fn another_node() {
     let temporary = tempfile::tempdir().expect("a temporary directory");
     let dir = temporary.path().join("data");
     used_directory(&dir);
-    refused(&dir, &["--node-id", "2"], &["node 1", "node 2"]);
+    refused(&dir, &["--node-id", "2"], &["broker 1", "broker 2"]);
     check_kept(&Broker::start_in(&dir));
 }
 
@@ -115,7 +115,7 @@ fn another_cluster() {
 fn a_newer_format() {
     with_changed_meta(
         |meta| meta.replace("format 2\n", "format 99\n"),
-        &["format 99", "newer build"],
+        &["format 99", "newer release"],
     );
 }
 

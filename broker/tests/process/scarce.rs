@@ -95,7 +95,7 @@ fn a_request_for_which_there_is_no_memory_is_refused() {
     // The broker closes the connection in the middle of it.
     while large.write_all(&[0; 16 << 10]).is_ok() {}
     let deadline = Instant::now() + READ_TIMEOUT;
-    while !broker.stderr().contains("no memory for a request") {
+    while !broker.stderr().contains("not enough memory for a request") {
         assert!(broker.is_running() && Instant::now() < deadline, "{}", broker.stderr());
     }
     let records = Batch::of(&["0"]).encode();

@@ -96,9 +96,9 @@ fn a_start_with_files_that_cannot_be_used_names_them_and_leaves_nothing() {
     let site = Site::new();
     for (settings, words) in [
         ("listeners=SSL://127.0.0.1:0 tls.key=~absent", "absent: No such file"),
-        ("listeners=SSL://127.0.0.1:0 tls.certificate=/dev/zero", "more than 4 MiB"),
+        ("listeners=SSL://127.0.0.1:0 tls.certificate=/dev/zero", "larger than 4 MiB"),
         ("http.tls=true tls.key=~tls/alice.key", "alice.key: this key does not go with"),
-        ("http.token_file=/dev/null", "expected a token"),
+        ("http.token_file=/dev/null", "expected one token"),
         ("peers.tls=require node_id=2", "for the name node-2.synod.internal"),
         ("tls.principal_rules=RULE:(/x/", "tls.principal_rules"),
         ("audit.file=~absent/audit", "audit.file"),

@@ -118,7 +118,7 @@ async fn a_certificate_without_subject_is_named_by_its_uri_or_dns_name() {
         CertifiedIssuer::self_signed(CertificateParams::default(), KeyPair::generate().unwrap());
     let ca = ca.unwrap();
     site.write("trusted.pem", &ca.pem());
-    says(&broker, "has changed and is in force").await;
+    says(&broker, "after it changed").await;
     let uri = SanType::URI("spiffe://acme/till".try_into().unwrap());
     let dns = SanType::DnsName("admin".try_into().unwrap());
     for (name, names) in [("uri", vec![dns.clone(), uri]), ("dns", vec![dns]), ("none", vec![])] {
@@ -152,7 +152,7 @@ async fn version_1_certificates_are_verified_like_others() {
     assert_accepted(&site, &broker, "direct", "CN=direct").await;
     assert_accepted(&site, &broker, "indirect", "CN=indirect").await;
     assert_eq!(is_served(&site, &broker, "by-client"), [false; 2]);
-    assert_rejected(&site, &broker, "forged", "another CA of the same name").await;
+    assert_rejected(&site, &broker, "forged", "another CA with the same name").await;
 }
 
 #[tokio::test]
@@ -172,7 +172,7 @@ async fn a_listed_certificate_is_accepted_while_valid_and_signs_nothing_with_ca_
     params.not_after = rcgen::date_time_ymd(2001, 1, 1);
     write(&site, "expired", &params, None);
     site.write("trusted.pem", &site.read("expired.pem"));
-    says(&broker, "has changed and is in force").await;
+    says(&broker, "after it changed").await;
     assert_rejected(&site, &broker, "expired", "certificate expired").await;
 }
 
@@ -186,7 +186,7 @@ async fn a_rejected_certificate_is_logged_with_cause_and_remedy() {
          openssl genrsa -out short.key 1024; issue short ca $client",
     );
     for (name, words) in [
-        ("sha1", "issue it again with SHA-256"),
+        ("sha1", "reissue it with SHA-256"),
         ("server", "extended key usage clientAuth"),
         ("critical", "unknown critical extension"),
         ("short", "fewer than 2048 bits"),

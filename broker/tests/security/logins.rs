@@ -68,7 +68,7 @@ async fn a_stranger_has_little_time_and_small_requests() {
     let [mut silent, mut silent_tls, mut large] =
         [SASL, "SASL_SSL", SASL].map(|it| Connection::open(broker.listener(it)));
     large.send_bytes(&65_537_i32.to_be_bytes()).unwrap();
-    says(&broker, "over the limit of 65536").await;
+    says(&broker, "exceeds the limit of 65536").await;
     assert!(silent.is_closed_silently() && silent_tls.is_closed_silently());
 }
 
@@ -82,7 +82,7 @@ async fn a_session_is_renewed_by_the_same_user_or_ends() {
         connection
     });
     until("its end", async || forgets.try_call(9, &MetadataRequest::default()).is_err()).await;
-    says(&broker, "the session has ended").await;
+    says(&broker, "the SASL session expired").await;
     assert_eq!(log_in(&mut changes, "admin", PASSWORD).error_code, 58);
     assert!(changes.is_closed_silently());
     assert_eq!(log_in(&mut renews, "bob", PASSWORD).error_code, 0);

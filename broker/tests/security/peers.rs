@@ -34,7 +34,7 @@ async fn a_broker_is_who_its_certificate_says() {
     let broker = site.start("peers.tls=require");
     let greet = |name| is_answered(site.dial(broker.peer(), name), &hello);
     assert!(!greet(Some("tls/node-3")));
-    until("the reason", async || broker.stderr().contains("node 2 needs a certificate")).await;
+    until("the reason", async || broker.stderr().contains("broker 2 needs a certificate")).await;
     assert_eq!([Some("tls/alice"), Some("other/node-2"), None].map(greet), [false; 3]);
     assert!(!is_answered(TcpStream::connect(broker.peer()).unwrap(), &hello), "without TLS");
     assert!(greet(Some("tls/node-2")));
@@ -99,7 +99,7 @@ async fn a_certificate_that_peers_would_reject_is_not_put_in_force() {
         says(&broker, words).await;
     }
     until("the alarm", async || metric(&broker, "synod_security_files_refused") == 1).await;
-    assert!(!broker.stderr().contains("has changed and is in force"));
+    assert!(!broker.stderr().contains("after it changed"));
 }
 
 fn is_answered(mut stream: impl Read + Write, hello: &[u8]) -> bool {

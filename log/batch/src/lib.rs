@@ -56,7 +56,7 @@ const OLD_LENGTH_MIN: i32 = 14;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BatchError {
     /// The bytes end before the batch does.
-    #[error("a batch of {needed} bytes is cut after {available}")]
+    #[error("a batch of {needed} bytes is truncated to {available}")]
     Incomplete {
         /// Size of the whole batch, or of its header if not even that is there.
         needed: usize,
@@ -64,13 +64,13 @@ pub enum BatchError {
         available: usize,
     },
     /// The batch length is negative or too small for a header.
-    #[error("a batch cannot have a size field of {0}")]
+    #[error("invalid batch size {0}")]
     BadSize(i32),
     /// Only format 2 is stored.
-    #[error("record format {0} instead of 2")]
+    #[error("unsupported record format {0}; expected 2")]
     BadMagic(i8),
     /// The last offset delta or the record count is negative.
-    #[error("a batch cannot have {field} {value}")]
+    #[error("invalid {field} {value} in a batch")]
     BadCount {
         /// The field's name.
         field: &'static str,

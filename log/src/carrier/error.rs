@@ -18,7 +18,10 @@ pub enum CarrierError {
         source: io::Error,
     },
     /// A newer build wrote it.
-    #[error("{} has format {found}, this build reads up to {supported}", .path.display())]
+    #[error(
+        "{} has format {found}, but this release reads only up to {supported}; use a newer release",
+        .path.display()
+    )]
     NewerFormat {
         /// The file.
         path: PathBuf,
@@ -30,9 +33,9 @@ pub enum CarrierError {
     /// Something that was synced is damaged, and nothing is left that says of which partitions it
     /// was. Going on could lose acknowledged records unnoticed.
     #[error(
-        "{} is damaged at byte {position}: {reason}; acknowledged records are lost. Restore the \
-         file; without it, remove the carrier's files or let the node join anew with an empty \
-         data directory",
+        "{} is corrupt at byte {position}: {reason}; acknowledged records are lost. Restore the \
+         file. Otherwise delete the shared WAL (the files in carrier/), or replace the broker with \
+         an empty data directory",
         .path.display()
     )]
     Damaged {
@@ -44,7 +47,7 @@ pub enum CarrierError {
         reason: &'static str,
     },
     /// The file is longer than any carrier's gets.
-    #[error("{} has {size} bytes, more than any carrier's file gets", .path.display())]
+    #[error("{} has {size} bytes, more than the maximum size of a WAL file", .path.display())]
     TooLong {
         /// The file.
         path: PathBuf,
@@ -52,9 +55,9 @@ pub enum CarrierError {
         size: u64,
     },
     /// A log could not take its batches.
-    #[error("a carried partition: {0}")]
+    #[error("cannot replay the shared WAL into a partition: {0}")]
     Log(#[from] LogError),
     /// The journal could not take the marks.
-    #[error("marks of carried partitions: {0}")]
+    #[error("cannot write durability marks after replaying the shared WAL: {0}")]
     Journal(#[from] JournalError),
 }

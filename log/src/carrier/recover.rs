@@ -68,12 +68,12 @@ pub(super) fn recover(files: Vec<Content>) -> Result<(Pieces, Vec<Content>), Car
         && (first.seal.salt != second.seal.salt
             || first.seal.generation + 1 != second.seal.generation)
     {
-        return Err(damaged(file, 0, "it does not belong to the other file"));
+        return Err(damaged(file, 0, "it does not match the other WAL file"));
     }
     if let ([(header, _)], [file]) = (&used[..], &unused[..])
         && header.seal.generation > 1
     {
-        return Err(damaged(file, 0, "its header is gone"));
+        return Err(damaged(file, 0, "its header is missing"));
     }
     let mut found = Found::default();
     for (index, (header, file)) in used.iter().enumerate() {
@@ -134,7 +134,7 @@ impl Scan<'_> {
             if found > sequence {
                 self.lose(position, sequence..found);
             } else if frame.summary.previous != previous {
-                return Err(self.damaged("a frame does not follow the one before"));
+                return Err(self.damaged("a frame does not follow the previous one"));
             }
             self.found.floor = self.found.floor.max(frame.summary.floor);
             for (line, batches) in frame.entries() {
@@ -175,14 +175,15 @@ impl Scan<'_> {
             .collect();
         for sequence in sequences {
             let Some(summary) = found.get(&sequence) else {
-                let error = self.damaged("a frame before an intact one is gone");
+                let error = self.damaged("a frame is missing before an intact one");
                 self.found.gone.push((sequence, error));
                 continue;
             };
             self.found.floor = self.found.floor.max(summary.floor);
             tracing::error!(
                 path = %self.file.path.display(), sequence, entries = summary.lines.len(),
-                "a frame of the carrier is damaged"
+                "a frame of the shared WAL is corrupt; its records are lost on this broker unless \
+                 they were synced to their segments; check the disk"
             );
             for line in &summary.lines {
                 self.note(sequence, *line, None);
@@ -195,7 +196,7 @@ impl Scan<'_> {
         let torn = Summary::in_front(&self.file.bytes, self.at, self.seal);
         match torn.filter(|torn| torn.sequence == sequence) {
             Some(torn) if torn.end(self.at) > self.file.bytes.len() => {
-                Err(self.damaged("the file was cut"))
+                Err(self.damaged("the file is truncated"))
             }
             _ => Ok(()),
         }

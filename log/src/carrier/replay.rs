@@ -86,7 +86,11 @@ pub fn replay(
             if reached >= end {
                 report.replayed_count += 1;
             } else {
-                tracing::error!(partition = %key, reached, end, "what was carried cannot be brought back");
+                tracing::error!(
+                    partition = %key, reached, end,
+                    "cannot recover acknowledged records from the shared WAL; they must be \
+                     repaired from another replica"
+                );
                 report.lost_count += 1;
             }
             // What is missing below the mark is reported when the log is opened.
@@ -318,7 +322,10 @@ fn read_sectors(
             if *unreadable_count > MOST_UNREADABLE {
                 return Err(error);
             }
-            tracing::error!(position = at, %error, "a sector of the carrier cannot be read");
+            tracing::error!(
+                position = at, %error,
+                "cannot read a sector of the shared WAL; treating it as corrupt; check the disk"
+            );
             sector.fill(0xff);
         }
     }

@@ -42,7 +42,7 @@ impl DataDir {
         let path = self.path.join(ENROLMENT);
         let found = Enrolment::decode(&read_file(&*self.storage, &path, Enrolment::MAX_SIZE)?);
         let found =
-            found.map_err(|_| io::Error::other(format!("{} is damaged", path.display())))?;
+            found.map_err(|_| io::Error::other(format!("{} is corrupt", path.display())))?;
         let enrolment = Enrolment { roster: Some(roster.to_owned()), ..found };
         replace_file(&*self.storage, &path, enrolment.encode().as_bytes())
     }

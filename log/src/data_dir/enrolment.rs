@@ -65,7 +65,7 @@ impl Enrolment {
 
     pub(super) fn decode(content: &[u8]) -> Result<Self, MetaError> {
         let damaged = MetaError::Damaged;
-        let other = "not the id of a data directory";
+        let other = "not a node identity file";
         let (text, _, mut lines) = sheet::open(content, TITLE, other, Self::FORMAT)?;
         let directory = field(lines.next(), "directory").ok_or(damaged("no directory id"))?;
         let node_id = field(lines.next(), "node").ok_or(damaged("no node"))?;

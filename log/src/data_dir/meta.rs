@@ -68,7 +68,7 @@ impl Meta {
 
     pub(super) fn decode(content: &[u8]) -> Result<Self, MetaError> {
         let damaged = MetaError::Damaged;
-        let other = "not the description of a data directory";
+        let other = "not a data directory's meta file";
         let (text, format, mut lines) = sheet::open(content, TITLE, other, Self::FORMAT)?;
         let cluster_id: ClusterId = field(lines.next(), "cluster").ok_or(damaged("no cluster"))?;
         let node_id = field(lines.next(), "node").ok_or(damaged("no node"))?;

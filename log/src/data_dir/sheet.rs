@@ -18,7 +18,7 @@ pub(super) fn open<'a>(
     other: &'static str,
     newest_format: u32,
 ) -> Result<(&'a str, u32, Lines<'a>), MetaError> {
-    let text = std::str::from_utf8(content).map_err(|_| MetaError::Damaged("not text"))?;
+    let text = std::str::from_utf8(content).map_err(|_| MetaError::Damaged("not valid UTF-8"))?;
     let mut lines = text.lines();
     if lines.next() != Some(title) {
         return Err(MetaError::Damaged(other));

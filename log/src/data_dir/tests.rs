@@ -60,7 +60,7 @@ fn a_directory_keeps_its_owner() {
     assert_eq!(dir.identity(), Identity { cluster_id: CLUSTER, node_id: 1 });
     assert_eq!(
         message(&disk),
-        "/var/data is in use by another process; one broker per data directory"
+        "/var/data is in use by another process; each broker needs its own data directory"
     );
     drop(dir);
     let storage: Arc<dyn Storage> = Arc::new(disk.clone());
@@ -124,7 +124,7 @@ fn what_is_not_ours_or_not_for_us_gets_a_clear_answer() {
     let disk = MemoryStorage::new(0);
     create_dirs(&disk, root()).expect("healthy");
     disk.install(&root().join("thesis.odt"), b"years of work").expect("healthy");
-    assert!(message(&disk).contains("it holds \"thesis.odt\""));
+    assert!(message(&disk).contains("it contains \"thesis.odt\""));
     assert!(!disk.exists(&root().join(META)).expect("healthy"), "nothing was put beside it");
 
     let disk = MemoryStorage::new(0);
@@ -133,7 +133,7 @@ fn what_is_not_ours_or_not_for_us_gets_a_clear_answer() {
     disk.install(&root().join(META), meta.replace("format 2", "format 4").as_bytes()).expect("ok");
     assert_eq!(
         message(&disk),
-        "/var/data has format 4, this build knows up to 3; use a newer build"
+        "/var/data has format 4, but this release reads only up to 3; use a newer release"
     );
     disk.install(&root().join(META), meta.replace("node 1", "node 2").as_bytes()).expect("ok");
     assert_eq!(message(&disk), "/var/data/meta: the checksum does not match; restore the file");

@@ -11,13 +11,13 @@ use crate::key::PartitionKey;
 pub enum JournalError {
     /// A write or sync failed. Final: what was submitted since may or may not be on the device, and
     /// nothing more is taken. The process has to end.
-    #[error("the journal failed and takes nothing more: {0}")]
+    #[error("the journal failed and accepts no more writes: {0}")]
     Failed(Arc<io::Error>),
     /// There was no space for the submission. Nothing was written; later submissions may succeed.
-    #[error("no space for the journal to grow")]
+    #[error("no disk space for the journal to grow")]
     DiskFull,
     /// The submission does not fit a frame. Nothing was written.
-    #[error("a journal submission of {size} bytes, more than {limit}")]
+    #[error("a journal write of {size} bytes exceeds the limit of {limit}")]
     TooLarge {
         /// Encoded size of the records.
         size: usize,
@@ -25,7 +25,7 @@ pub enum JournalError {
         limit: usize,
     },
     /// A vow or an incarnation would go back: the caller's mistake. Nothing was written.
-    #[error("a journal record goes back on an earlier one{}", match .key {
+    #[error("a journal record would revert an earlier one{}", match .key {
         Some(key) => format!(" of partition {key}"),
         None => String::new(),
     })]
@@ -45,10 +45,13 @@ pub enum JournalOpenError {
     #[error("journal: {0}")]
     Io(#[from] io::Error),
     /// Neither copy of the header is intact.
-    #[error("not a journal, or its header is damaged")]
+    #[error("not a journal, or its header is corrupt")]
     BadHeader,
     /// A newer build wrote it.
-    #[error("the journal has format {found}, this build reads up to {supported}")]
+    #[error(
+        "the journal has format {found}, but this release reads only up to {supported}; use a \
+         newer release"
+    )]
     NewerFormat {
         /// The file's format.
         found: u32,
@@ -67,8 +70,8 @@ pub enum JournalOpenError {
     /// going on without one of them could lose acknowledged records elsewhere, so nothing is
     /// guessed.
     #[error(
-        "the journal is damaged at byte {position}: {reason}; this node's promises are lost. \
-         Restore the file, or let the node join anew with an empty data directory"
+        "the journal is corrupt at byte {position}: {reason}; this broker's persisted promises are \
+         lost. Restore the file, or replace the broker with an empty data directory"
     )]
     Damaged {
         /// Where the damage begins.
@@ -77,12 +80,12 @@ pub enum JournalOpenError {
         reason: &'static str,
     },
     /// The file is longer than any journal gets.
-    #[error("the journal has {0} bytes, more than any journal gets")]
+    #[error("the journal has {0} bytes, more than its maximum size")]
     TooLong(u64),
     /// The journal could not note that it was opened.
     #[error(transparent)]
     Write(#[from] JournalError),
     /// The journal's thread did not start.
-    #[error("the journal's thread did not start: {0}")]
+    #[error("cannot start the journal's thread: {0}")]
     Thread(io::Error),
 }

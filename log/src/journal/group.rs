@@ -339,7 +339,7 @@ impl Worker {
     }
 
     fn end(&self, error: JournalError) {
-        tracing::error!(%error, "journal");
+        tracing::error!(%error, "cannot write the journal; the broker will exit; check the disk");
         self.shared.lock().ended = Some(error);
     }
 }

@@ -68,12 +68,15 @@ pub(super) fn recover(file: &[u8]) -> Result<Recovered, JournalOpenError> {
     };
     while scan.step()? {}
     if scan.is_cut() {
-        return Err(damaged(scan.at, "the file was cut"));
+        return Err(damaged(scan.at, "the file is truncated"));
     }
     assert!(scan.at + FRAME_PREFIX_SIZE <= file.len(), "the next frame begins inside the file");
     let torn = scan.torn();
     if damaged_headers > 0 {
-        tracing::warn!("a copy of the journal's header is damaged; mended");
+        tracing::warn!(
+            "one copy of the journal's header is corrupt; repairing it from the other; check the \
+             disk"
+        );
     }
     Ok(Recovered {
         header,
@@ -110,17 +113,18 @@ impl<'a> Scan<'a> {
                 Some((distance, frame)) if self.continues(&frame) && distance == frame.size() => {
                     (frame, self.at + distance, self.at)
                 }
-                Some(_) => return Err(damaged(self.at, "a frame before an intact one is gone")),
+                Some(_) => return Err(damaged(self.at, "a frame is missing before an intact one")),
             },
         };
         if self.file.len() < self.at + 2 * frame.size() {
-            return Err(damaged(self.at, "the file was cut"));
+            return Err(damaged(self.at, "the file is truncated"));
         }
         let records = frame.records();
-        let records = records.ok_or_else(|| damaged(self.at, "a frame of unknown records"))?;
+        let records =
+            records.ok_or_else(|| damaged(self.at, "a frame contains unknown records"))?;
         self.state
             .apply(&records)
-            .map_err(|_| damaged(self.at, "a record goes back on an earlier one"))?;
+            .map_err(|_| damaged(self.at, "a record reverts an earlier one"))?;
         let intact = intact..intact + frame.size();
         if self.file[other..other + frame.size()] != self.file[intact.clone()] {
             self.mends.push(Mend { from: intact.clone(), to: other as u64 });

@@ -333,7 +333,10 @@ impl JournalStore {
         match self.rewrite() {
             Err(JournalError::DiskFull) => {
                 self.rewrite_again_at = self.position + self.sizes.rewrite_min_size;
-                tracing::warn!("no space to rewrite the journal; it grows on");
+                tracing::warn!(
+                    "not enough disk space to compact the journal; it keeps growing until space is \
+                     freed"
+                );
                 Ok(())
             }
             result => result,
@@ -408,7 +411,10 @@ fn repair(
     recovered: &Recovered,
 ) -> io::Result<()> {
     if let Some(torn) = &recovered.torn {
-        tracing::info!(bytes = torn.end - torn.start, "torn write at the journal's end wiped");
+        tracing::info!(
+            bytes = torn.end - torn.start,
+            "discarding an incomplete write at the end of the journal"
+        );
     }
     file.zero(recovered.position..content.len() as u64)?;
     if let Some(last) = &recovered.last {
@@ -418,7 +424,10 @@ fn repair(
         file.write_at(&[frame, frame], begin)?;
     }
     for Mend { from, to } in &recovered.mends {
-        tracing::warn!(position = to, "damaged copy of a journal frame mended");
+        tracing::warn!(
+            position = to,
+            "one copy of a journal frame is corrupt; repairing it from the other; check the disk"
+        );
         file.write_at(&[IoSlice::new(&content[from.clone()])], *to)?;
     }
     let header = recovered.header.encode();

@@ -213,7 +213,11 @@ impl Log {
                 Ok(())
             }
             Err(LogError::Corrupt { path, position, offsets, reason }) => {
-                tracing::error!(path = %path.display(), position, ?offsets, %reason, "corrupt");
+                tracing::error!(
+                    path = %path.display(), position, ?offsets, %reason,
+                    "found corruption in a segment; these offsets must be repaired before they can \
+                     be read"
+                );
                 self.note_corrupt(offsets);
                 Ok(())
             }
@@ -474,14 +478,20 @@ impl Log {
         if worth && self.end() > self.start() {
             let new = self.encode_snapshot();
             if let Err(error) = self.snapshots.install(&new) {
-                tracing::warn!(dir = %self.dir.display(), %error, "no producer snapshot stored");
+                tracing::warn!(
+                    dir = %self.dir.display(), %error,
+                    "cannot write a producer snapshot; the next startup will scan more of the log"
+                );
             }
         }
         if self.active.size() > WORTH_SIZE {
             // A job may be at the same work.
             let _fence = lock(&self.fence);
             if let Err(error) = self.active.index.store(true) {
-                tracing::warn!(dir = %self.dir.display(), %error, "no index stored");
+                tracing::warn!(
+                    dir = %self.dir.display(), %error,
+                    "cannot write the active segment's index; the next startup will rebuild it"
+                );
             }
         }
     }

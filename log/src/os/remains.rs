@@ -74,7 +74,10 @@ fn run(arrivals: &Receiver<fs::File>) {
         remains.retain(|file| match mmap::is_sole_user(file) {
             Ok(true) => {
                 if let Err(error) = give_back(file) {
-                    tracing::debug!(%error, "space of a removed file goes back in one go");
+                    tracing::debug!(
+                        %error,
+                        "cannot shrink a deleted file gradually; freeing its space all at once"
+                    );
                 }
                 false
             }

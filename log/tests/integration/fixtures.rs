@@ -277,7 +277,7 @@ fn a_directory_with_transactions_opens() {
 fn damaged_directories_are_handled_as_always() {
     let expected = BTreeMap::from([
         ("damaged-hints", "7..60 faulty [] epochs rebuilt"),
-        ("damaged-start", "DIR/log-start is damaged: the log's start is not known"),
+        ("damaged-start", "DIR/log-start is corrupt: the log start offset is unknown"),
         ("flipped-base-offset", "7..50 faulty [50..60]"),
         ("flipped-leader-epoch", "7..45 faulty [45..60]"),
         ("flipped-record", "7..60 faulty [45..50]"),

@@ -221,7 +221,10 @@ impl Verdict<'_> {
             Ok(Retained::Nothing) if is_last => Kept::Changed(batch.emptied()),
             Ok(Retained::Nothing) => Kept::Nothing,
             Err(error) => {
-                tracing::warn!(offset, %error, "a batch that cannot be read as records is not compacted");
+                tracing::warn!(
+                    offset, %error,
+                    "cannot decode the records of a batch; keeping it uncompacted"
+                );
                 Kept::All
             }
         }

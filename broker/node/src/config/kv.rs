@@ -65,11 +65,11 @@ impl Config {
         let needs = [
             (
                 self.kv.protocol.is_none() && (is_guarded || self.acl.enabled),
-                "kv.protocol beside it, since this broker checks its other clients",
+                "kv.protocol to be set too, since this broker secures its other listeners",
             ),
-            (protocol.has_tls() && tls.certificate.is_none(), "tls.certificate beside it"),
-            (protocol.has_tls() && lacks_authority, "tls.authority beside it"),
-            (protocol.has_sasl() && sasl.mechanisms.is_empty(), "PLAIN among sasl.mechanisms"),
+            (protocol.has_tls() && tls.certificate.is_none(), "tls.certificate to be set too"),
+            (protocol.has_tls() && lacks_authority, "tls.ca_file to be set too"),
+            (protocol.has_sasl() && sasl.mechanisms.is_empty(), "sasl.mechanisms to include PLAIN"),
             (
                 advertise.is_some_and(|it| it.port() == 0 || it.is_unspecified()),
                 "a kv.advertise that clients can connect to",

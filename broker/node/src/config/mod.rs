@@ -339,16 +339,17 @@ impl Config {
         }
         if self.cluster.is_some() && self.own_voter().is_none() {
             let node_id = self.node_id;
-            problems.push(("cluster", format!("a list that has this broker's node_id {node_id}")));
+            problems
+                .push(("cluster", format!("a list that includes this broker's node_id {node_id}")));
         }
         let is_named = |seed: &Seed| seed.node_id.is_some() && self.chosen.contains(&"node_id");
         match &self.join {
             Some(_) if self.cluster.is_some() => {
-                problems.push(("join", "unset beside a cluster list".into()))
+                problems.push(("join", "no value when cluster is set".into()))
             }
             Some(_) if self.peers.tls != PeerTls::Off && !self.seeds().all(is_named) => {
                 let expected =
-                    "ID@HOST:PORT, with node_id set: certificates of brokers name their ids";
+                    "ID@HOST:PORT, with node_id set, since a broker's certificate names its id";
                 problems.push(("join", expected.into()));
             }
             _ => {}
@@ -378,10 +379,8 @@ impl Config {
         }
         let TlsConfig { certificate, authority, .. } = self.peers_tls();
         if self.peers.tls != PeerTls::Off && certificate.and(authority).is_none() {
-            problems.push((
-                "peers.tls",
-                "off, unless tls.certificate and tls.authority are set".into(),
-            ));
+            problems
+                .push(("peers.tls", "off, unless tls.certificate and tls.ca_file are set".into()));
         }
         if self.http.tls && self.tls.certificate.is_none() {
             problems.push(("http.tls", "false, unless tls.certificate is set".into()));

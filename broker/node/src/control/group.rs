@@ -156,7 +156,10 @@ impl Group {
                         .map_or(Ok(()), |it| self.handle_roster(&Arc::new(it)))?,
                 }
             }
-            _ if !self.is_member(from) => tracing::debug!(%from, "a stranger's message is dropped"),
+            _ if !self.is_member(from) => tracing::debug!(
+                from = %BrokerId(from.0),
+                "dropped a message from a broker that is not a cluster member"
+            ),
             ControlMessage::Heartbeat(heartbeat) => self.handle_heartbeat(from, heartbeat),
             ControlMessage::Candidacy { roster, prepare } => {
                 self.handle_candidacy(from, roster, prepare, effects)?
@@ -173,7 +176,10 @@ impl Group {
                 self.partition.handle_message(from, it, effects)?;
             }
             ControlMessage::Partition(it) => {
-                tracing::debug!(%from, partition = %named(it.key), "not of the metadata group");
+                tracing::debug!(
+                    from = %BrokerId(from.0), partition = %named(it.key),
+                    "dropped a message that is not for the metadata group"
+                );
             }
             ControlMessage::Request { id, body } => {
                 self.host.service_mut().serve(from, id, &body, self.leaving);
@@ -185,7 +191,10 @@ impl Group {
             ControlMessage::LagQuestion(_)
             | ControlMessage::LagAnswer(_)
             | ControlMessage::Standing(_) => {
-                tracing::debug!(%from, "lag is no business of the metadata group");
+                tracing::debug!(
+                    from = %BrokerId(from.0),
+                    "dropped a lag message sent to the metadata group"
+                );
             }
         }
         Ok(())
@@ -223,7 +232,7 @@ impl Group {
     fn handle_roster(&mut self, roster: &Arc<Roster>) -> Result<(), PartitionError> {
         if self.rosters.keep(roster)? {
             let voters: Vec<u32> = roster.voters.iter().map(|it| it.number()).collect();
-            tracing::info!(brokers = roster.members.len(), ?voters, "the cluster has changed");
+            tracing::info!(brokers = roster.members.len(), ?voters, "cluster membership changed");
             self.tell_role();
             let set = match self.partition.replica().replica_set() {
                 Some(old) if is_planted(PlantedBug::OldVotersDecide) => old.clone(),
@@ -293,7 +302,7 @@ impl Group {
         let incarnation = IncarnationId(incarnation.random);
         let connectivity = Arc::make_mut(&mut self.host.service_mut().connectivity);
         if connectivity.handle_departed(BrokerId(node.0), incarnation) {
-            tracing::info!(%node, "the other broker's process has ended");
+            tracing::info!(node = %BrokerId(node.0), "a peer broker's process has exited");
             self.election.handle_departed(node);
         }
     }
@@ -431,7 +440,10 @@ impl Group {
                 }
                 ElectionOutput::Campaign { .. } if self.leaving || self.partition.has_ended() => {}
                 ElectionOutput::Campaign { ballot } => {
-                    tracing::info!(%ballot, "standing for election to lead the metadata group");
+                    tracing::info!(
+                        ballot = %ballot.round,
+                        "starting an election to become the controller"
+                    );
                     self.partition.appoint(ballot, self.rosters.kept.replica_set(), effects)?;
                     if self.partition.ballot() == ballot {
                         self.rosters.stood_with = self.rosters.kept.version;

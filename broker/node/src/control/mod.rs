@@ -180,13 +180,13 @@ impl Control {
         let mut pauses = false;
         match result {
             Ok(opened) => {
-                tracing::info!("the metadata log is open again");
+                tracing::info!("reopened the metadata log");
                 self.group_mut().reopen(opened);
             }
             Err(error) if error.is_shortage() => {}
             Err(error) if error.is_device_failure() => return Err(error.into()),
             Err(error) => {
-                tracing::error!(%error, "cannot open the metadata log; trying again later");
+                tracing::error!(%error, "cannot open the metadata log; retrying later");
                 pauses = true;
             }
         }

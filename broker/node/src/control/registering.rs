@@ -112,10 +112,13 @@ impl Registering {
         match outcome {
             Ok(Answer::Done(Ok(()))) => {}
             Ok(Answer::Done(Err(error))) if error.kind == AdminErrorKind::StaleIncarnation => {
-                tracing::error!(%error, "the cluster does not take this start of the broker");
+                tracing::error!(
+                    %error,
+                    "the controller rejected this broker's registration; stopping"
+                );
                 self.refusal = Some(error);
             }
-            outcome => tracing::debug!(?outcome, "not registered yet"),
+            outcome => tracing::debug!(?outcome, "this broker is not registered yet; retrying"),
         }
     }
 }

@@ -14,7 +14,7 @@ use super::codec::{AnswerBody, RequestBody, decode, encode};
 use crate::limits::CONTROL_BODY_SIZE;
 use crate::messages::ControlMessage;
 use crate::metadata::ask::Reply;
-use crate::metadata::{Answer, Ask, ControllerRequest};
+use crate::metadata::{Answer, Ask, BrokerId, ControllerRequest};
 use crate::state_log::NotDone;
 
 /// Requests that wait for their answers; further ones are refused as busy.
@@ -194,7 +194,10 @@ impl Requests {
             }
             Ok(AnswerBody { outcome: Err(reason), .. }) => self.finish(id, Err(reason)),
             Err(error) => {
-                tracing::warn!(%from, %error, "the controller's answer is not understood");
+                tracing::warn!(
+                    from = %BrokerId(from.0), %error,
+                    "cannot decode the controller's response; the request's outcome is unknown"
+                );
                 self.finish(id, Err(NotDone::Unknown));
             }
         }

@@ -100,7 +100,10 @@ impl MetadataService {
         let codec: RequestBody = match codec::decode(body) {
             Ok(codec) => codec,
             Err(error) => {
-                tracing::warn!(%from, %error, "a request to the controller is not understood");
+                tracing::warn!(
+                    from = %BrokerId(from.0), %error,
+                    "cannot decode a request to the controller; rejecting it"
+                );
                 return self.answer(from, id, Err(NotDone::Refused));
             }
         };
@@ -108,7 +111,10 @@ impl MetadataService {
             return self.answer(from, id, Err(NotDone::NotLeading));
         }
         if !codec.ask.may_come_from(BrokerId(from.0)) {
-            tracing::warn!(%from, ask = ?codec.ask, "a request that is not its sender's to make");
+            tracing::warn!(
+                from = %BrokerId(from.0), ask = ?codec.ask,
+                "rejected a controller request that its sender may not make"
+            );
             return self.answer(from, id, Err(NotDone::Refused));
         }
         if let Ask::RegisterBroker(RegisterBroker { broker, start, incarnation, .. }) = &codec.ask {
@@ -130,7 +136,10 @@ impl MetadataService {
         let end = self.log.end();
         let mut body = codec::encode(&AnswerBody { end, outcome });
         if body.len() > CONTROL_BODY_SIZE {
-            tracing::warn!(size = body.len(), "an answer is too large to be passed on");
+            tracing::warn!(
+                size = body.len(),
+                "a controller response is too large to send; reporting an unknown outcome instead"
+            );
             body = codec::encode(&AnswerBody { end, outcome: Err(NotDone::Unknown) });
         }
         self.served.finish(to, id, &body);
@@ -151,16 +160,18 @@ impl Service for MetadataService {
 
     /// Takes control: forms the cluster where there is none.
     fn begin(&mut self, round: u32, _: Now) {
-        tracing::info!(round, "this broker leads the metadata group");
+        tracing::info!(round, "this broker is now the controller");
         self.led_round = Some(round);
         let (broker, new_cluster_id) = (self.me, self.new_cluster_id.clone());
         let ask = Ask::BeginControl(BeginControl { broker, round, new_cluster_id });
-        let reply = Reply::new(|outcome| tracing::debug!(?outcome, "began control"));
+        let reply = Reply::new(|outcome| {
+            tracing::debug!(?outcome, "the new controller's first request completed")
+        });
         ControllerRequest { ask, reply }.submit(&mut self.log, &self.context, &self.connectivity);
     }
 
     fn end(&mut self) {
-        tracing::info!(round = self.led_round, "this broker leads the metadata group no more");
+        tracing::info!(round = self.led_round, "this broker is no longer the controller");
         self.led_round = None;
         self.handle_answered();
         self.served = Served::default();

@@ -112,7 +112,10 @@ impl Supervisor {
         let tick = self.tick;
         let yielding = should_yield(image, connectivity);
         if yielding && !self.yielding {
-            tracing::info!("a partition needs a leader that this controller does not reach");
+            tracing::info!(
+                "this controller cannot reach the broker that must lead a partition; letting \
+                 another voter take over"
+            );
         }
         self.yielding = yielding;
         self.resignations.retain(|key, resigned| {
@@ -139,7 +142,10 @@ impl Supervisor {
             },
             move |outcome| {
                 if let Err(reason) = outcome {
-                    tracing::warn!(%reason, "a failover was not decided");
+                    tracing::warn!(
+                        %reason,
+                        "cannot write a failover to the metadata log; the controller will retry"
+                    );
                 }
                 under_way.store(false, Relaxed);
             },
@@ -153,10 +159,13 @@ fn report(records: &[MetadataRecord]) {
     for record in records {
         match record {
             MetadataRecord::BrokerLost { broker, .. } => {
-                tracing::warn!(%broker, "the broker is not heard from any more");
+                tracing::warn!(
+                    %broker,
+                    "lost contact with a broker; moving its leaderships to other replicas"
+                );
             }
             MetadataRecord::BrokerReturned { broker, .. } => {
-                tracing::info!(%broker, "the broker is heard from again");
+                tracing::info!(%broker, "a lost broker is reachable again");
             }
             MetadataRecord::Appointed { .. } => appointments += 1,
             MetadataRecord::ReplicasChanged { .. } => moves += 1,
@@ -164,9 +173,9 @@ fn report(records: &[MetadataRecord]) {
         }
     }
     if appointments > 0 {
-        tracing::info!(appointments, "new leaders are appointed");
+        tracing::info!(appointments, "assigned new partition leaders");
     }
     if moves > 0 {
-        tracing::info!(partitions = moves, "partitions get other replicas");
+        tracing::info!(partitions = moves, "changed the replicas of partitions");
     }
 }

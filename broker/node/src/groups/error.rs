@@ -4,46 +4,46 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 pub enum GroupError {
     /// Another broker coordinates the group.
-    #[error("this broker does not coordinate the group")]
+    #[error("this broker is not the group's coordinator")]
     NotCoordinator,
     /// The coordinator's state is being read from its log.
     #[error("the coordinator is loading")]
     Loading,
     /// The coordinator's log takes no records.
-    #[error("the coordinator cannot write at the moment")]
+    #[error("the coordinator is not available")]
     NotAvailable,
     /// Too many requests wait, or a bound on what is kept is reached.
     #[error("the coordinator is busy")]
     Busy,
     /// The group is new, and the memory for groups is used up.
-    #[error("the broker has no memory for another group (memory.offsets)")]
+    #[error("memory limit for groups reached (memory.offsets)")]
     TooManyGroups,
     /// The group's name is not one.
     #[error("invalid group id")]
     InvalidGroup,
     /// The session time-out is outside the configured range.
-    #[error("invalid session time-out")]
+    #[error("invalid session timeout")]
     InvalidSessionTimeout,
     /// The group has no such member.
     #[error("unknown member")]
     UnknownMember,
     /// Another member has the static id by now.
-    #[error("fenced by a newer member with the same static id")]
+    #[error("fenced by a newer member with the same group.instance.id")]
     FencedInstance,
     /// The group is in another generation.
-    #[error("another generation")]
+    #[error("illegal generation")]
     IllegalGeneration,
     /// The member and the group have no protocol in common.
-    #[error("no protocol in common")]
+    #[error("the members have no protocol in common")]
     InconsistentProtocol,
     /// The group is rebalancing.
     #[error("a rebalance is in progress")]
     RebalanceInProgress,
     /// The member has to join again with the id that it was given.
-    #[error("join again with the member id")]
+    #[error("a member id is required; join again with it")]
     MemberIdRequired,
     /// The group has as many members as it may have.
-    #[error("the group is full")]
+    #[error("the group has reached groups.max_size")]
     GroupFull,
     /// There is no such group.
     #[error("no such group")]
@@ -58,7 +58,7 @@ pub enum GroupError {
     #[error("offset metadata too large")]
     RemarkTooLarge,
     /// The group's description, or a member's, does not fit into a record.
-    #[error("too large for a record")]
+    #[error("the request is too large to store in one record")]
     TooLarge,
     /// The offsets of one request do not fit into a batch.
     #[error("too many offsets in one request")]

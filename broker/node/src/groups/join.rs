@@ -316,7 +316,10 @@ impl Group {
         if !member.is_new && (self.joins.contains_key(id) || self.syncs.contains_key(id)) {
             return;
         }
-        tracing::debug!(group = %self.id, member = %id, "silent for longer than its session");
+        tracing::debug!(
+            group = %self.id, member = %id,
+            "a group member's session timed out; removing it"
+        );
         self.remove(id);
         match self.phase {
             Phase::Completing | Phase::Stable => {

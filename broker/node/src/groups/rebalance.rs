@@ -362,7 +362,7 @@ impl Group {
                 cause = cause.name(),
                 member = %shown(member.as_deref().unwrap_or("-")),
                 paused_ms,
-                "rebalanced"
+                "group rebalance completed"
             );
         }
     }

@@ -34,7 +34,11 @@ impl<S: StateMachine> Saving<S> {
             }
             Saving::Done(Err(error)) => {
                 let partition = named(partition.key());
-                tracing::warn!(%partition, %error, "no checkpoint: the next start takes longer");
+                tracing::warn!(
+                    %partition, %error,
+                    "cannot write a checkpoint; retrying later, and until then a startup replays \
+                     more of the log"
+                );
                 *self = Saving::Paused(PAUSE);
                 return None;
             }

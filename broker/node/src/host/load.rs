@@ -45,10 +45,16 @@ impl Load {
                     return load(&view, Fold::restored(state, fold.end(), end));
                 }
                 Some(Err(error)) if error.kind() != ErrorKind::NotFound => {
-                    tracing::warn!(partition = %named(view.key()), %error, "no checkpoint");
+                    tracing::warn!(
+                        partition = %named(view.key()), %error,
+                        "cannot read the checkpoint; replaying the whole log"
+                    );
                 }
                 Some(Ok(_)) => {
-                    tracing::info!(partition = %named(view.key()), "the checkpoint is outdated");
+                    tracing::info!(
+                        partition = %named(view.key()),
+                        "the checkpoint is outdated; replaying the whole log"
+                    );
                 }
                 _ => {}
             }
@@ -83,7 +89,10 @@ fn load<S: StateMachine>(view: &PartitionView, mut fold: Fold<S>) -> Fold<S> {
             batches.try_for_each(|bytes| each_run(bytes, |run| fold.apply_run(&run)))
         });
         if let Err(error) = folded {
-            tracing::debug!(partition = %named(view.key()), %error, "not all could be folded");
+            tracing::debug!(
+                partition = %named(view.key()), %error,
+                "replay of the state log stopped early"
+            );
             break;
         }
     }
@@ -103,7 +112,7 @@ pub(super) fn read(view: &PartitionView, from: u64, size: usize) -> Result<Vec<B
 pub(super) enum ReadError {
     #[error(transparent)]
     Log(#[from] LogError),
-    #[error("the log has no batch at {0}, although that is decided")]
+    #[error("the log has no batch at decided offset {0}")]
     Missing(u64),
 }
 

@@ -105,7 +105,7 @@ impl<S: Service> Host<S> {
             return Ok(false);
         };
         if !self.service.log().state().is_whole() {
-            let error = "the log begins inside of a snapshot, whose beginning is lost";
+            let error = "the log starts in the middle of a snapshot whose beginning is lost";
             return Err(PartitionError::State(error.into()));
         }
         if let Some(checkpointing) = S::State::CHECKPOINTING {
@@ -129,7 +129,10 @@ impl<S: Service> Host<S> {
         let Some(checkpointing) = S::State::CHECKPOINTING else { return };
         let is_damaged = (checkpointing.status)(self.service.log().state()).is_damaged;
         if is_damaged && self.load != LoadState::UnderWay {
-            tracing::warn!(partition = %named(partition.key()), "its whole log is folded again");
+            tracing::warn!(
+                partition = %named(partition.key()),
+                "the checkpoint is corrupt; replaying the whole log"
+            );
             self.end_round();
             self.service.log_mut().handle_loaded(Fold::new(partition.view().log().start()));
             (self.load, self.may_restore) = (LoadState::Wanted, false);
@@ -256,7 +259,10 @@ impl<S: Service> Host<S> {
     }
 
     fn handle_refused(&mut self, partition: &Partition, reason: NotDone, error: &str) {
-        tracing::warn!(partition = %named(partition.key()), error, "the log takes no records");
+        tracing::warn!(
+            partition = %named(partition.key()), error,
+            "cannot append to the state log; rejecting the pending requests"
+        );
         self.service.handle_refused(reason);
         let wrote_nothing = self.service.log().end() == partition.replica().log_end();
         if wrote_nothing && !self.service.has_begun() {

@@ -110,7 +110,9 @@ impl<S: TopicService> Hosted for Host<S> {
         match request.downcast::<S::Request>() {
             Ok(request) => self.service.handle(*request, now),
             // Whoever asked sees that nobody will answer.
-            Err(_) => tracing::error!("a request went to a service of another kind"),
+            Err(_) => tracing::error!(
+                "internal error: dropped a request that was routed to the wrong service"
+            ),
         }
     }
 
@@ -318,7 +320,10 @@ impl Hosts {
             if self.slots.get(key).is_some_and(|slot| !is_wanted || !goes_on(slot))
                 && let Some(slot) = self.slots.remove(key)
             {
-                tracing::debug!(partition = %named(*key), slot.round, "serves its state no more");
+                tracing::debug!(
+                    partition = %named(*key), slot.round,
+                    "stopped serving the partition's state"
+                );
                 slot.stop(Unserved::NotLeading);
             }
             let (Some(partition), true) = (&mut partition, is_wanted) else { continue };
@@ -333,7 +338,10 @@ impl Hosts {
             }
             match host.step(partition, now, effects) {
                 Err(PartitionError::State(error)) => {
-                    tracing::error!(partition = %named(*key), %error, "the log cannot be folded");
+                    tracing::error!(
+                        partition = %named(*key), %error,
+                        "cannot replay the state log; requests to this partition will fail"
+                    );
                     if let Some(host) = slot.host.take() {
                         host.stop(Unserved::Broken);
                     }

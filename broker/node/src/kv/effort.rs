@@ -100,7 +100,10 @@ impl Effort {
         }
         let read = || -> Result<_, StateError> {
             let bytes = log.read(offset, 0, true, log.end())?.batches.pop().unwrap_or_default();
-            Ok((bytes.len(), runs(&Batches::new(bytes).next().ok_or("no batch")??)?))
+            Ok((
+                bytes.len(),
+                runs(&Batches::new(bytes).next().ok_or("the log has no batch at this offset")??)?,
+            ))
         };
         let (size, runs) = read().or(Err(Error::UNREADABLE))?;
         let count: usize = runs.iter().map(|run| run.records.len()).sum();

@@ -101,9 +101,11 @@ impl Record {
             }
             b'l' => Record::Lease(key.try_get_i64()?, value(record)?),
             b'q' => Record::Quota(Bytes::copy_from_slice(key), number()?),
-            b'c' => Record::Compacted(number()?.ok_or("no revision")?.cast_signed()),
-            b'r' => Record::Restore(value(record)?.ok_or("a restore without its progress")?),
-            kind => return Err(format!("a record of the unknown kind {kind}").into()),
+            b'c' => Record::Compacted(
+                number()?.ok_or("a compaction record has no revision")?.cast_signed(),
+            ),
+            b'r' => Record::Restore(value(record)?.ok_or("a restore record has no value")?),
+            kind => return Err(format!("unknown record kind {kind}").into()),
         })
     }
 }

@@ -230,7 +230,10 @@ impl KvService {
         };
         let before = self.shown.swap(Some(Arc::new(usage))).map_or(0, |it| it.size);
         if (before..store.size()).contains(&(self.store_size / 5 * 4)) {
-            tracing::warn!(size = store.size(), "the keys take more than 80 % of kv.store_size");
+            tracing::warn!(
+                size = store.size(),
+                "the KV store uses more than 80% of kv.store_size; delete keys or raise the setting"
+            );
         }
     }
 }

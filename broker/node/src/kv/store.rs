@@ -285,7 +285,7 @@ impl StateMachine for Store {
             Record::Version(place, Some(version)) => {
                 let is_late = place.revision < self.totals.last_revision && !place.is_restored();
                 if is_late || place.revision != version.mod_revision {
-                    return Err(format!("a version at {place:?} is out of order").into());
+                    return Err(format!("the key version at {place:?} is out of order").into());
                 }
                 self.add_version(&Version::new(*place, offset, version));
             }

@@ -153,99 +153,101 @@ static FIXED: &[FixedKey] = &[
         "advertised.listeners",
         List,
         |c| listed(c, |it| it.advertise.as_ref()),
-        "The address that clients are told (advertise); unset: the one a client connected to."
+        "The address advertised to clients (advertise). If unset, the address that a client \
+         connected to."
     ),
     fixed!(
         "authorizer.class.name",
         String,
         |c| Some(if c.acl.enabled { AUTHORIZER } else { "" }.into()),
-        "Set where access rules are in force (acl.enabled)."
+        "Non-empty if ACLs are enabled (acl.enabled)."
     ),
     fixed!(
         "auto.create.topics.enable",
         Boolean,
         |c| Some(c.auto_create_topics.to_string()),
-        "Whether asking for a topic that does not exist may create it (auto_create_topics)."
+        "Whether a metadata request for a missing topic may create it (auto_create_topics)."
     ),
     fixed!(
         "auto.leader.rebalance.enable",
         Boolean,
         |_| Some("true".into()),
-        "Partitions go back to their preferred leaders by themselves."
+        "Leadership returns to the preferred replicas automatically."
     ),
-    fixed!("broker.id", Int, |c| Some(c.node_id.to_string()), "The broker's number (node_id)."),
+    fixed!("broker.id", Int, |c| Some(c.node_id.to_string()), "The broker id (node_id)."),
     fixed!(
         "broker.rack",
         String,
         |c| c.rack.clone(),
-        "The failure domain that the broker stands in (rack)."
+        "The broker's rack or other failure domain (rack)."
     ),
     fixed!(
         "connections.max.idle.ms",
         Long,
         |c| Some(c.limits.idle_timeout.as_millis().to_string()),
-        "A connection without a request for this long is closed (limits.idle_timeout)."
+        "Connections that are idle for this long are closed (limits.idle_timeout)."
     ),
     fixed!(
         "controlled.shutdown.enable",
         Boolean,
         |_| Some("true".into()),
-        "A broker that is asked to stop hands its partitions over first."
+        "A broker transfers its leaderships before it shuts down."
     ),
     fixed!(
         "controller.quorum.voters",
         List,
         |c| Some(c.cluster.as_ref().map(ToString::to_string).unwrap_or_default()),
-        "The voters of the metadata group (cluster); empty: this broker alone."
+        "The voters of the metadata group (cluster). Empty for a single broker."
     ),
     fixed!(
         "default.replication.factor",
         Int,
         |c| Some(c.default_replication_factor.to_string()),
-        "Replicas of a partition whose creator names no number (default_replication_factor)."
+        "The default replication factor of new topics (default_replication_factor)."
     ),
     fixed!("delete.topic.enable", Boolean, |_| Some("true".into()), "Topics can be deleted."),
     fixed!(
         "fetch.max.bytes",
         Int,
         |c| Some(c.limits.fetch_size.0.to_string()),
-        "Bytes of records in one Fetch response (limits.fetch_size)."
+        "The maximum bytes of records in one Fetch response (limits.fetch_size)."
     ),
     fixed!(
         "group.coordinator.rebalance.protocols",
         List,
         |_| Some("classic".into()),
-        "How groups can share out partitions: by their members."
+        "The supported group rebalance protocols: only classic."
     ),
     fixed!(
         "group.initial.rebalance.delay.ms",
         Int,
         |c| Some(c.groups.initial_rebalance_delay.as_millis().to_string()),
-        "How long an empty group waits for more members (groups.initial_rebalance_delay)."
+        "How long a new group waits for more members before its first rebalance \
+         (groups.initial_rebalance_delay)."
     ),
     fixed!(
         "group.max.session.timeout.ms",
         Int,
         |c| Some(c.groups.max_session_timeout.as_millis().to_string()),
-        "The longest session time-out of a group member (groups.max_session_timeout)."
+        "The maximum session timeout of a group member (groups.max_session_timeout)."
     ),
     fixed!(
         "group.max.size",
         Int,
         |c| Some(c.groups.max_size.to_string()),
-        "Members of one group (groups.max_size)."
+        "The maximum number of members in a group (groups.max_size)."
     ),
     fixed!(
         "group.min.session.timeout.ms",
         Int,
         |c| Some(c.groups.min_session_timeout.as_millis().to_string()),
-        "The shortest session time-out of a group member (groups.min_session_timeout)."
+        "The minimum session timeout of a group member (groups.min_session_timeout)."
     ),
     fixed!(
         "inter.broker.listener.name",
         String,
         |_| None,
-        "Brokers talk to each other by a protocol of their own (peer_listen)."
+        "Brokers use their own protocol and port to communicate (peer_listen)."
     ),
     fixed!(
         "listeners",
@@ -263,44 +265,44 @@ static FIXED: &[FixedKey] = &[
         "log.dirs",
         List,
         |c| Some(c.data_dir.display().to_string()),
-        "The data directory (data_dir); there is one."
+        "The data directory (data_dir). A broker has only one."
     ),
     fixed!(
         "log.retention.check.interval.ms",
         Long,
         |c| Some(c.storage.retention_check_interval.as_millis().to_string()),
-        "Time between two applications of retention (storage.retention_check_interval)."
+        "The interval between retention checks (storage.retention_check_interval)."
     ),
     fixed!(
         "max.incremental.fetch.session.cache.slots",
         Int,
         |_| Some(FETCH_SESSIONS.to_string()),
-        "Fetch sessions that are kept at once."
+        "The maximum number of cached fetch sessions."
     ),
-    fixed!("node.id", Int, |c| Some(c.node_id.to_string()), "The broker's number (node_id)."),
+    fixed!("node.id", Int, |c| Some(c.node_id.to_string()), "The broker id (node_id)."),
     fixed!(
         "num.partitions",
         Int,
         |c| Some(c.num_partitions.to_string()),
-        "Partitions of a topic whose creator names no number (num_partitions)."
+        "The default number of partitions of new topics (num_partitions)."
     ),
     fixed!(
         "offset.metadata.max.bytes",
         Int,
         |c| Some(c.groups.offset_metadata_size.to_string()),
-        "The longest remark beside a committed offset (groups.offset_metadata_size)."
+        "The maximum size of a committed offset's metadata (groups.offset_metadata_size)."
     ),
     fixed!(
         "offsets.retention.check.interval.ms",
         Long,
         |c| Some(c.groups.offsets_retention_check_interval.as_millis().to_string()),
-        "Time between two looks for old offsets (groups.offsets_retention_check_interval)."
+        "The interval between checks for expired offsets (groups.offsets_retention_check_interval)."
     ),
     fixed!(
         "offsets.retention.minutes",
         Int,
         |c| Some((c.groups.offsets_retention.as_secs() / 60).to_string()),
-        "How long the offsets of a group without members are kept (groups.offsets_retention)."
+        "How long the offsets of an empty group are retained (groups.offsets_retention)."
     ),
     fixed!(
         "offsets.topic.num.partitions",
@@ -312,25 +314,25 @@ static FIXED: &[FixedKey] = &[
         "offsets.topic.replication.factor",
         Short,
         |c| Some(c.groups.offsets_replication_factor.to_string()),
-        "Replicas of __consumer_offsets (groups.offsets_replication_factor)."
+        "The replication factor of __consumer_offsets (groups.offsets_replication_factor)."
     ),
     fixed!(
         "process.roles",
         List,
         |_| Some("broker,controller".into()),
-        "Every broker serves clients, and the voters agree on metadata."
+        "Every broker serves clients; the voters also replicate the metadata."
     ),
     fixed!(
         "queued.max.request.bytes",
         Long,
         |c| Some(c.limits.in_flight_size.0.to_string()),
-        "Bytes of requests in memory at once (limits.in_flight_size)."
+        "The maximum bytes of requests held in memory (limits.in_flight_size)."
     ),
     fixed!(
         "remote.log.storage.system.enable",
         Boolean,
         |_| Some("false".into()),
-        "All segments are on the broker's own disk."
+        "Tiered storage is not supported."
     ),
     fixed!(
         "replica.lag.time.max.ms",
@@ -342,19 +344,19 @@ static FIXED: &[FixedKey] = &[
         "replica.selector.class",
         String,
         |c| c.replica_selector_class.map(|selector| selector.to_string()),
-        "What sends consumers to other replicas than the leader (replica_selector_class)."
+        "The policy that directs consumers to follower replicas (replica_selector_class)."
     ),
     fixed!(
         "security.inter.broker.protocol",
         String,
         |_| Some("PLAINTEXT".into()),
-        "Brokers talk to each other in plain text."
+        "Always PLAINTEXT here; peers.tls controls TLS between brokers."
     ),
     fixed!(
         "socket.request.max.bytes",
         Int,
         |c| Some(c.limits.frame_size.0.to_string()),
-        "The largest request (limits.frame_size)."
+        "The maximum size of a request (limits.frame_size)."
     ),
     fixed!(
         "super.users",
@@ -372,7 +374,7 @@ static FIXED: &[FixedKey] = &[
         "transaction.max.timeout.ms",
         Int,
         |c| Some(c.transactions.max_timeout.as_millis().to_string()),
-        "The longest time-out of a transaction (transactions.max_timeout)."
+        "The maximum transaction timeout (transactions.max_timeout)."
     ),
     fixed!(
         "transaction.state.log.num.partitions",
@@ -384,13 +386,13 @@ static FIXED: &[FixedKey] = &[
         "transaction.state.log.replication.factor",
         Short,
         |c| Some(c.transactions.state_replication_factor.to_string()),
-        "Replicas of __transaction_state (transactions.state_replication_factor)."
+        "The replication factor of __transaction_state (transactions.state_replication_factor)."
     ),
     fixed!(
         "transactional.id.expiration.ms",
         Int,
         |c| Some(c.transactions.id_expiration.as_millis().to_string()),
-        "How long an unused transactional id is remembered (transactions.id_expiration)."
+        "How long an unused transactional id is retained (transactions.id_expiration)."
     ),
 ];
 

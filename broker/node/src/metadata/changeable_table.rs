@@ -13,15 +13,15 @@ use ConfigType::{Boolean, Double, Int, List, Long, Short, String};
 const COUNT: Rule = Rule::Range(1, MAX);
 const SIZE: Rule = Rule::Range(0, MAX);
 
-const REPLICATION: &str = "Kept for tools that move replicas. A broker has one directory.";
+const REPLICATION: &str = "Ignored. A broker has one data directory.";
 const THREADS: &str =
-    "Kept for tools. The broker has as many threads as shards and storage.sync_threads say.";
+    "Ignored. The settings shards and storage.sync_threads size the thread pools.";
 const CLEANER: &str =
-    "Kept for tools. A broker compacts one partition at a time, a few megabytes at a step.";
-const GROUPS: &str = "Kept for tools. It tunes coordinators that this broker does not have.";
-const TIERS: &str = "Kept for tools. All segments are on the broker's own disk.";
-const LISTENERS: &str = "Kept for tools. Listeners follow the broker's own configuration alone.";
-const PLUGINS: &str = "Kept for tools. The broker loads no classes.";
+    "Ignored. A broker compacts one partition at a time, in steps of a few megabytes.";
+const GROUPS: &str = "Ignored. It tunes a coordinator that Synod does not have.";
+const TIERS: &str = "Ignored. Tiered storage is not supported.";
+const LISTENERS: &str = "Ignored. Listeners are set only in the broker's static configuration.";
+const PLUGINS: &str = "Ignored. The broker does not load Java classes.";
 
 /// Kafka's replication throttles.
 pub(super) const THROTTLES: [&str; 3] = [
@@ -35,13 +35,13 @@ pub(super) static CHANGEABLE: &[ConfigKey] = &[
     acts(
         "max.connections",
         "10000",
-        "Client connections at once; limits.connections, until it is changed here.",
+        "The maximum number of client connections. Overrides limits.connections.",
     ),
     acts(
         "max.connections.per.ip",
         "10000",
-        "Client connections at once from one address; limits.connections_per_address, until it is \
-         changed here.",
+        "The maximum number of client connections from one IP address. Overrides \
+         limits.connections_per_address.",
     ),
     ConfigKey {
         effect: Effect::Acts,
@@ -50,40 +50,44 @@ pub(super) static CHANGEABLE: &[ConfigKey] = &[
             String,
             "",
             Rule::AddressLimits,
-            "IP addresses with their own max.connections.per.ip, such as 10.0.0.7:100,10.0.0.8:0.",
+            "Per-address overrides of max.connections.per.ip, such as 10.0.0.7:100,10.0.0.8:0.",
         )
     },
     acts(
         "max.connection.creation.rate",
         "2147483647",
-        "New Kafka client connections per second, from all addresses together.",
+        "The maximum number of new Kafka client connections per second, over all addresses.",
     ),
     acts(
         "producer.id.expiration.ms",
         "86400000",
-        "How long an idempotent producer that writes nothing is remembered; \
-         producer_id_expiration, until it is changed here.",
+        "How long the state of an inactive idempotent producer is retained. Overrides \
+         producer_id_expiration.",
     ),
     rate(
         "follower.replication.throttled.rate",
         "9223372036854775807",
-        "Bytes a second that this broker copies for its new replicas of throttled topics.",
+        "The maximum bytes per second that this broker receives for adding replicas of throttled \
+         topics.",
     ),
     rate(
         "leader.replication.throttled.rate",
         "9223372036854775807",
-        "Bytes a second that this broker gives to new replicas of throttled topics.",
+        "The maximum bytes per second that this broker sends to adding replicas of throttled \
+         topics.",
     ),
     rate(
         "synod.copy.rate",
         "104857600",
-        "Bytes a second that this broker gives to new replicas, and copies for its own, while clients write.",
+        "The maximum bytes per second that this broker sends or receives for adding replicas while \
+         clients are writing.",
     ),
     flag(
         MAINTENANCE,
-        "Whether this broker leaves leading to others, and is waited for however long it is away.",
+        "Whether this broker is in maintenance: it gives up its leaderships, and its replicas are \
+         not reassigned however long it is down.",
     ),
-    flag(REBALANCING, "Whether this broker is taking its share of the replicas."),
+    flag(REBALANCING, "Whether replicas are being rebalanced onto this broker."),
     kept(
         "replica.alter.log.dirs.io.max.bytes.per.second",
         Long,
@@ -104,8 +108,8 @@ pub(super) static CHANGEABLE: &[ConfigKey] = &[
             Long,
             "134217728",
             SIZE,
-            "Most bytes of memory that compaction takes for keys, 16 each in a table that is at most \
-             three quarters full. Where there are more, it takes several passes.",
+            "The maximum bytes of memory for compaction's key table (16 bytes per key, at most \
+             three quarters full). More keys need several passes.",
         )
     },
     kept("log.cleaner.io.buffer.load.factor", Double, "0.9", Rule::Any, CLEANER),
@@ -117,7 +121,7 @@ pub(super) static CHANGEABLE: &[ConfigKey] = &[
             Double,
             "1.7976931348623157E308",
             Rule::Any,
-            "Most bytes that compaction reads and writes in a second.",
+            "The maximum bytes per second that compaction reads and writes.",
         )
     },
     kept("log.cleaner.threads", Int, "1", SIZE, CLEANER),
@@ -134,10 +138,11 @@ pub(super) static CHANGEABLE: &[ConfigKey] = &[
             List,
             "",
             Rule::Any,
-            "If it names anything, this broker gets new replicas only where the others do not suffice.",
+            "If not empty, this broker gets new replicas only when there are too few other \
+             brokers.",
         )
     },
-    flag(DRAINED, "Whether the replicas of this broker are to be given to others."),
+    flag(DRAINED, "Whether this broker is drained: its replicas are reassigned to other brokers."),
     kept("follower.fetch.last.tiered.offset.enable", Boolean, "false", Rule::Any, TIERS),
     kept("remote.fetch.max.wait.ms", Int, "500", COUNT, TIERS),
     kept("remote.list.offsets.request.timeout.ms", Long, "30000", COUNT, TIERS),
@@ -214,7 +219,8 @@ const fn kept(
 
 /// A change that was only kept would have its author believe in a protection that there is not.
 const fn guards(name: &'static str, kind: ConfigType, default: &'static str) -> ConfigKey {
-    let rule = Rule::Only(default, "Listeners follow the broker's own configuration alone");
+    let rule =
+        Rule::Only(default, "Listeners can be changed only in the broker's static configuration");
     kept(name, kind, default, rule, LISTENERS)
 }
 

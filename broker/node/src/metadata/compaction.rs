@@ -82,15 +82,21 @@ impl PartitionImage {
             MetadataRecord::CompactionDecided { end, removed_end, time_ms, .. } => {
                 let last = self.compaction.as_deref();
                 let is_next = last.is_none_or(|it| it.end < *end && it.removed_end <= *removed_end);
-                ensure(is_next && removed_end <= end, "compaction goes forward")?;
+                ensure(is_next && removed_end <= end, "the compaction offset must advance")?;
                 let next = CompactionImage::next(last, *end, *removed_end, *time_ms);
                 self.compaction = Some(Arc::new(next));
             }
             MetadataRecord::CompactionDone { broker, time_ms, .. } => {
-                ensure(self.is_hosted_by(*broker), "only replicas compact a partition")?;
+                ensure(
+                    self.is_hosted_by(*broker),
+                    "the broker is not a replica of the compacted partition",
+                )?;
                 let hosts: Vec<BrokerId> = self.hosts().collect();
-                let compaction = self.compaction.as_mut().ok_or("nothing is to be compacted")?;
-                ensure(!compaction.done.contains(broker), "a replica is done once")?;
+                let compaction = self.compaction.as_mut().ok_or("no compaction is in progress")?;
+                ensure(
+                    !compaction.done.contains(broker),
+                    "the replica has already completed this compaction",
+                )?;
                 Arc::make_mut(compaction).note_done(*broker, &hosts, *time_ms);
             }
             _ => {}

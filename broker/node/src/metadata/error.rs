@@ -21,8 +21,8 @@ impl AdminError {
     #[must_use]
     pub fn released(broker: impl fmt::Display) -> Self {
         let message = format!(
-            "broker {broker} was removed or replaced, and this data directory is refused for ever; \
-             to join again, start with an empty one"
+            "broker {broker} was removed or replaced, so this data directory can never be used \
+             again; to rejoin, start with an empty one"
         );
         Self::new(AdminErrorKind::StaleIncarnation, message)
     }

@@ -250,7 +250,7 @@ impl MetadataImage {
         let result = if offset == self.end || begins {
             self.fold(record)
         } else {
-            Err("its offset does not follow the one before")
+            Err("its offset does not follow the previous record's")
         };
         // Until a snapshot is through, records may speak of topics that it will bring as they are
         // then.
@@ -292,12 +292,12 @@ impl MetadataImage {
         ensure(begins || self.cluster_id.is_some(), "the first record must form the cluster")?;
         match record {
             MetadataRecord::ClusterFormed { cluster_id, version } => {
-                ensure(self.cluster_id.is_none(), "the cluster is formed already")?;
+                ensure(self.cluster_id.is_none(), "the cluster is already formed")?;
                 (self.cluster_id, self.version) = (Some(cluster_id.as_str().into()), *version);
             }
             MetadataRecord::ControllerElected { broker, round } => {
                 let newer = self.controller.is_none_or(|(_, old)| *round > old);
-                ensure(newer, "a controller's round must be higher than the one before")?;
+                ensure(newer, "the controller's round must increase")?;
                 self.controller = Some((*broker, *round));
             }
             MetadataRecord::BrokerRegistered {
@@ -354,7 +354,7 @@ impl MetadataImage {
             }
             MetadataRecord::ProducerIdsAllocated { end, count, .. } => {
                 let next = self.producer_id_end.checked_add(u64::from(*count));
-                ensure(next == Some(*end), "producer ids are handed out in order")?;
+                ensure(next == Some(*end), "producer ids must be allocated in order")?;
                 self.producer_id_end = *end;
             }
             MetadataRecord::SnapshotBegun { cluster } => self.begin_with(cluster)?,
@@ -368,8 +368,8 @@ impl MetadataImage {
     }
 
     fn create_topic(&mut self, id: TopicId, name: &str) -> Applied {
-        ensure(!self.names.contains_key(name), "a topic of that name exists")?;
-        ensure(!self.topics.contains_key(&id), "a topic of that id exists")?;
+        ensure(!self.names.contains_key(name), "a topic with that name already exists")?;
+        ensure(!self.topics.contains_key(&id), "a topic with that id already exists")?;
         let name: Arc<str> = name.into();
         let topic = TopicImage {
             id,
@@ -438,7 +438,7 @@ impl MetadataImage {
             return ensure(**known == *topic, UNLIKE);
         }
         ensure(self.is_partial, NO_TOPIC)?;
-        ensure(!self.names.contains_key(&topic.name), "a topic of that name exists")?;
+        ensure(!self.names.contains_key(&topic.name), "a topic with that name already exists")?;
         Arc::make_mut(&mut self.names).insert(topic.name.clone(), topic.id);
         Arc::make_mut(&mut self.topics).insert(topic.id, Arc::new(topic.clone()));
         self.partition_count += topic.partitions.len();
@@ -450,7 +450,7 @@ impl MetadataImage {
         let led = |partition: &PartitionImage| partition.leader == broker;
         let exhausted = |p: &PartitionImage| led(p) && p.round >= MAX_ROUND;
         let partitions = self.topics.values().flat_map(|topic| &topic.partitions);
-        ensure(!partitions.clone().any(exhausted), "a partition's rounds are used up")?;
+        ensure(!partitions.clone().any(exhausted), "a partition's leader epochs are exhausted")?;
         if !partitions.clone().any(led) {
             return Ok(());
         }
@@ -498,7 +498,7 @@ impl MetadataImage {
 }
 
 const NO_TOPIC: &str = "no such topic";
-const UNLIKE: &str = "the snapshot differs from what the log said";
+const UNLIKE: &str = "the snapshot differs from the replayed state";
 
 /// The greatest round: it is Kafka's leader epoch on the wire, a signed 32-bit number.
 pub const MAX_ROUND: u32 = i32::MAX as u32;

@@ -110,7 +110,7 @@ pub fn hindrance(
     let missing = target.iter().find(|it| !image.is_live(**it) && is_needed(it))?;
     Some(match image.broker(*missing) {
         Some(_) => format!("broker {missing} is down"),
-        None => format!("broker {missing} has yet to start with an empty data directory"),
+        None => format!("broker {missing} has not yet been started with an empty data directory"),
     })
 }
 

@@ -333,7 +333,7 @@ pub enum ConfigScope {
 #[derive(Debug, thiserror::Error)]
 pub enum MetadataDecodeError {
     /// Written by a newer version.
-    #[error("metadata record of kind {kind:?} is not known to this version; upgrade the broker")]
+    #[error("this release does not support metadata records of kind {kind:?}; upgrade the broker")]
     UnknownKind {
         /// The record's kind.
         kind: String,

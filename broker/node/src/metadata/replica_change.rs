@@ -113,7 +113,7 @@ impl PartitionImage {
             }
             MetadataRecord::ReplicasSettled { .. } => {
                 let leaves = matches!(self.change.as_deref(), Some(ReplicaChange::Leaving(_)));
-                ensure(leaves, "the replicas are not changed so far")?;
+                ensure(leaves, "the reassignment has not reached its last step")?;
                 self.change = None;
                 return Ok(());
             }
@@ -121,7 +121,7 @@ impl PartitionImage {
         };
         let mut next = partition_image(replicas, *leader, *round, offset)?;
         let repeats = u32::from(is_planted(PlantedBug::RoundAppointedTwice));
-        ensure(self.round < next.round + repeats, "rounds go up")?;
+        ensure(self.round < next.round + repeats, "the leader epoch must increase")?;
         if self.replicas == next.replicas {
             // As a rule only the leader changes: all images share one list.
             next.replicas = Arc::clone(&self.replicas);

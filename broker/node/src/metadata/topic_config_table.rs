@@ -66,7 +66,7 @@ pub static FENCE_LOCK: ConfigKey = key!(
     Rule::Any,
     Acts,
     [],
-    "The name of a lock. Only a producer whose client id has fence-TOKEN in it, with the token of \
+    "The name of a lock. Only a producer whose client id contains fence-TOKEN, with the token of \
      the lock's holder, may write."
 );
 
@@ -78,9 +78,9 @@ pub static TOPIC_KEYS: &[ConfigKey] = &[
         Rule::OneOf(&["compact", "delete"]),
         Acts,
         [same("log.cleanup.policy")],
-        "What happens to old records: \"delete\" drops whole segments by retention.ms and \
-         retention.bytes; \"compact\" keeps the last record of each key and refuses records \
-         without one; both together do both; empty keeps everything."
+        "The retention policy: \"delete\" deletes whole segments by retention.ms and \
+         retention.bytes; \"compact\" keeps the last record of each key and rejects records \
+         without a key. Both can be combined; an empty list keeps everything."
     ),
     key!(
         "compression.gzip.level",
@@ -88,7 +88,7 @@ pub static TOPIC_KEYS: &[ConfigKey] = &[
         Rule::Range(-1, 9),
         Kept,
         [same("compression.gzip.level")],
-        "Kept for tools. What the leader compresses itself gets its codec's default level."
+        "Ignored. The leader compresses with the codec's default level."
     ),
     key!(
         "compression.lz4.level",
@@ -96,7 +96,7 @@ pub static TOPIC_KEYS: &[ConfigKey] = &[
         Rule::Range(1, 17),
         Kept,
         [same("compression.lz4.level")],
-        "Kept for tools. What the leader compresses itself gets its codec's default level."
+        "Ignored. The leader compresses with the codec's default level."
     ),
     key!(
         "compression.type",
@@ -104,8 +104,8 @@ pub static TOPIC_KEYS: &[ConfigKey] = &[
         Rule::OneOf(CODECS),
         Acts,
         [same("compression.type")],
-        "How batches are stored: \"producer\" keeps each as its producer compressed it; any other \
-         value makes the leader compress batches anew."
+        "The compression of stored batches: \"producer\" keeps the producer's codec; any other \
+         value makes the leader recompress batches."
     ),
     key!(
         "compression.zstd.level",
@@ -113,7 +113,7 @@ pub static TOPIC_KEYS: &[ConfigKey] = &[
         Rule::Range(-131_072, 22),
         Kept,
         [same("compression.zstd.level")],
-        "Kept for tools. What the leader compresses itself gets its codec's default level."
+        "Ignored. The leader compresses with the codec's default level."
     ),
     key!(
         "delete.retention.ms",
@@ -121,8 +121,8 @@ pub static TOPIC_KEYS: &[ConfigKey] = &[
         Rule::Range(0, MAX),
         Acts,
         [same("log.cleaner.delete.retention.ms")],
-        "How long a compacted topic keeps a tombstone after all replicas have dropped what it \
-         deletes, in milliseconds."
+        "How long a compacted topic retains a tombstone after all replicas have removed the \
+         records that it deletes, in milliseconds."
     ),
     key!(
         "file.delete.delay.ms",
@@ -130,7 +130,7 @@ pub static TOPIC_KEYS: &[ConfigKey] = &[
         Rule::Range(0, MAX),
         Kept,
         [same("log.segment.delete.delay.ms")],
-        "Kept for tools. A dropped segment's file goes as soon as no reader uses it."
+        "Ignored. A deleted segment's file is removed as soon as no reader uses it."
     ),
     key!(
         "flush.messages",
@@ -138,8 +138,8 @@ pub static TOPIC_KEYS: &[ConfigKey] = &[
         Rule::Range(1, MAX),
         Kept,
         [same("log.flush.interval.messages")],
-        "Kept for tools. Every record is on stable storage of a majority before acks=all is \
-         answered, whatever this says."
+        "Ignored. Records are always synced to disk on a majority of replicas before an acks=all \
+         response."
     ),
     key!(
         "flush.ms",
@@ -147,8 +147,8 @@ pub static TOPIC_KEYS: &[ConfigKey] = &[
         Rule::Range(0, MAX),
         Kept,
         [same("log.flush.interval.ms"), same("log.flush.scheduler.interval.ms")],
-        "Kept for tools. Every record is on stable storage of a majority before acks=all is \
-         answered, whatever this says."
+        "Ignored. Records are always synced to disk on a majority of replicas before an acks=all \
+         response."
     ),
     key!(
         "follower.replication.throttled.replicas",
@@ -156,7 +156,7 @@ pub static TOPIC_KEYS: &[ConfigKey] = &[
         Rule::ReplicaList,
         Acts,
         [],
-        "If it names any, the brokers' throttled rate holds for all new replicas of the topic."
+        "If not empty, the brokers' throttled rate applies to all adding replicas of the topic."
     ),
     key!(
         "index.interval.bytes",
@@ -172,7 +172,7 @@ pub static TOPIC_KEYS: &[ConfigKey] = &[
         Rule::ReplicaList,
         Acts,
         [],
-        "If it names any, the brokers' throttled rate holds for all new replicas of the topic."
+        "If not empty, the brokers' throttled rate applies to all adding replicas of the topic."
     ),
     key!(
         "local.retention.bytes",
@@ -180,7 +180,7 @@ pub static TOPIC_KEYS: &[ConfigKey] = &[
         Rule::Range(-2, MAX),
         Kept,
         [same("log.local.retention.bytes")],
-        "Kept for tools. There is no remote storage; retention.bytes holds."
+        "Ignored. Tiered storage is not supported; retention.bytes applies."
     ),
     key!(
         "local.retention.ms",
@@ -188,7 +188,7 @@ pub static TOPIC_KEYS: &[ConfigKey] = &[
         Rule::Range(-2, MAX),
         Kept,
         [same("log.local.retention.ms")],
-        "Kept for tools. There is no remote storage; retention.ms holds."
+        "Ignored. Tiered storage is not supported; retention.ms applies."
     ),
     key!(
         "max.compaction.lag.ms",
@@ -196,7 +196,7 @@ pub static TOPIC_KEYS: &[ConfigKey] = &[
         Rule::Range(1, MAX),
         Acts,
         [same("log.cleaner.max.compaction.lag.ms")],
-        "The longest a record of a compacted topic may stay uncompacted, in milliseconds."
+        "The maximum time that a record of a compacted topic stays uncompacted, in milliseconds."
     ),
     key!(
         "max.message.bytes",
@@ -204,7 +204,7 @@ pub static TOPIC_KEYS: &[ConfigKey] = &[
         Rule::Range(0, i32::MAX as i64),
         Acts,
         [same("message.max.bytes")],
-        "The largest batch of records that is taken, in bytes as it is stored."
+        "The maximum size of a record batch as stored, in bytes."
     ),
     key!(
         "message.timestamp.after.max.ms",
@@ -239,7 +239,7 @@ pub static TOPIC_KEYS: &[ConfigKey] = &[
         Rule::Fraction,
         Acts,
         [same("log.cleaner.min.cleanable.ratio")],
-        "The uncompacted share of a log at which compaction begins."
+        "The ratio of uncompacted bytes in a log at which compaction starts."
     ),
     key!(
         "min.compaction.lag.ms",
@@ -247,7 +247,7 @@ pub static TOPIC_KEYS: &[ConfigKey] = &[
         Rule::Range(0, MAX),
         Acts,
         [same("log.cleaner.min.compaction.lag.ms")],
-        "The least time a record of a compacted topic stays uncompacted, in milliseconds."
+        "The minimum time that a record of a compacted topic stays uncompacted, in milliseconds."
     ),
     key!(
         "min.insync.replicas",
@@ -255,9 +255,9 @@ pub static TOPIC_KEYS: &[ConfigKey] = &[
         Rule::Range(1, i32::MAX as i64),
         Acts,
         [same("min.insync.replicas")],
-        "How many replicas must be following for produce with acks=all to be taken; a number \
-         beyond the partition's replicas means all of them. Whatever it is, the answer to acks=all \
-         means durable on a majority."
+        "The minimum number of in-sync replicas for an acks=all produce to be accepted; a value \
+         above the replication factor means all replicas. With any value, an acks=all response \
+         means that the records are durable on a majority."
     ),
     key!(
         "preallocate",
@@ -265,7 +265,7 @@ pub static TOPIC_KEYS: &[ConfigKey] = &[
         Rule::Any,
         Kept,
         [same("log.preallocate")],
-        "Kept for tools. Segments are always prepared ahead of need, in growing steps."
+        "Ignored. Segments are always preallocated, in growing steps."
     ),
     key!(
         "remote.log.copy.disable",
@@ -273,7 +273,7 @@ pub static TOPIC_KEYS: &[ConfigKey] = &[
         Rule::Any,
         Kept,
         [],
-        "Kept for tools. There is no remote storage."
+        "Ignored. Tiered storage is not supported."
     ),
     key!(
         "remote.log.delete.on.disable",
@@ -281,15 +281,16 @@ pub static TOPIC_KEYS: &[ConfigKey] = &[
         Rule::Any,
         Kept,
         [],
-        "Kept for tools. There is no remote storage."
+        "Ignored. Tiered storage is not supported."
     ),
     key!(
         "remote.storage.enable",
         Boolean = "false",
-        Rule::Only("false", "Tiered storage is not supported; only false is"),
+        Rule::Only("false", "Tiered storage is not supported; the value must be false"),
         Kept,
         [],
-        "Whether old segments move to remote storage. Only false: there is no remote storage."
+        "Whether old segments move to remote storage. Must be false: tiered storage is not \
+         supported."
     ),
     key!(
         "retention.bytes",
@@ -297,7 +298,7 @@ pub static TOPIC_KEYS: &[ConfigKey] = &[
         Rule::Any,
         Acts,
         [same("log.retention.bytes")],
-        "The size in bytes beyond which a partition's oldest segments are dropped; -1: no limit."
+        "The partition size in bytes above which the oldest segments are deleted; -1 for no limit."
     ),
     key!(
         "retention.ms",
@@ -309,8 +310,7 @@ pub static TOPIC_KEYS: &[ConfigKey] = &[
             scaled("log.retention.minutes", MINUTE_MS),
             scaled("log.retention.hours", HOUR_MS)
         ],
-        "The age in milliseconds beyond which a partition's oldest segments are dropped; -1: no \
-         limit."
+        "The age in milliseconds after which segments are deleted; -1 for no limit."
     ),
     key!(
         "segment.bytes",
@@ -318,7 +318,7 @@ pub static TOPIC_KEYS: &[ConfigKey] = &[
         Rule::Range(1 << 20, i32::MAX as i64),
         Acts,
         [same("log.segment.bytes")],
-        "The size in bytes at which a partition goes on in a new segment file."
+        "The size in bytes at which a new segment is rolled."
     ),
     key!(
         "segment.index.bytes",
@@ -326,7 +326,7 @@ pub static TOPIC_KEYS: &[ConfigKey] = &[
         Rule::Range(4, i32::MAX as i64),
         Kept,
         [same("log.index.size.max.bytes")],
-        "Kept for tools. A segment's indexes grow with the segment."
+        "Ignored. A segment's indexes grow with the segment."
     ),
     key!(
         "segment.jitter.ms",
@@ -334,7 +334,7 @@ pub static TOPIC_KEYS: &[ConfigKey] = &[
         Rule::Range(0, MAX),
         Kept,
         [same("log.roll.jitter.ms"), scaled("log.roll.jitter.hours", HOUR_MS)],
-        "Kept for tools. Rolling a segment is cheap enough to need no spreading."
+        "Ignored. Rolling a segment is cheap enough to need no jitter."
     ),
     key!(
         "segment.ms",
@@ -342,21 +342,20 @@ pub static TOPIC_KEYS: &[ConfigKey] = &[
         Rule::Range(1, MAX),
         Acts,
         [same("log.roll.ms"), scaled("log.roll.hours", HOUR_MS)],
-        "The age in milliseconds at which a partition goes on in a new segment file, so that \
-         retention can drop the old one."
+        "The age in milliseconds at which a new segment is rolled, so that retention can delete \
+         the old one."
     ),
     key!(
         "unclean.leader.election.enable",
         Boolean = "false",
         Rule::Only(
             "false",
-            "Only false is supported: an unclean election would lose records that \
-                             were acknowledged"
+            "Only false is supported: an unclean election would lose acknowledged records"
         ),
         Kept,
         [same("unclean.leader.election.enable")],
-        "Whether a replica without all acknowledged records may lead. Only false: no setting \
-         weakens what acks=all means."
+        "Whether a replica that lacks acknowledged records may become leader. Must be false: no \
+         setting weakens acks=all."
     ),
 ];
 

@@ -112,38 +112,42 @@ pub(super) struct Stored {
 /// Why a batch was not appended, or why that is not known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AppendError {
-    #[error("the partition is not hosted here")]
+    #[error("this broker has no replica of the partition")]
     NotHosted,
-    #[error("this broker does not lead the partition")]
+    #[error("this broker is not the partition's leader")]
     NotLeader,
     #[error("the partition's leader is not ready yet")]
     NotReady,
-    #[error("fewer replicas are in sync than the topic demands")]
+    #[error("fewer replicas are in sync than min.insync.replicas")]
     NotEnoughReplicas,
     /// The batch is decided; only the topic's own demand is not met.
-    #[error("fewer replicas hold the batch than the topic demands")]
+    #[error("the batch was written to fewer replicas than min.insync.replicas")]
     NotEnoughReplicasAfterAppend,
-    #[error("too much is waiting to be decided")]
+    #[error("too many batches are waiting for replication")]
     Busy,
-    #[error("a batch of this producer is missing before this one")]
+    #[error("out-of-order sequence number: an earlier batch of this producer is missing")]
     OutOfOrderSequence,
     /// Producers take this for a success.
-    #[error("the batch is decided, but its offset is no longer known")]
+    #[error(
+        "duplicate sequence number: the batch is already written, but its offset is no longer known"
+    )]
     DuplicateSequence,
     #[error("the batch has sequence numbers from before its transaction")]
     SequenceReused,
-    #[error("the producer's epoch is older than the partition's")]
+    #[error("the producer's epoch is older than the latest one seen by the partition")]
     InvalidProducerEpoch,
     /// Or it has ended, or may not write to this partition.
-    #[error("the producer has no transaction open here")]
+    #[error("the producer has no open transaction on this partition")]
     NoTransaction,
-    #[error("the batch is not transactional, but its producer has a transaction open here")]
+    #[error(
+        "the batch is not transactional, but its producer has an open transaction on this partition"
+    )]
     OpenTransaction,
     #[error("the producer does not hold the topic's lock")]
     Fenced,
-    #[error("there is no space, or no file can be opened")]
+    #[error("out of disk space or file descriptors")]
     Shortage,
-    #[error("the broker has no memory for another producer on this partition (memory.producers)")]
+    #[error("cannot add a producer to this partition: memory limit reached (memory.producers)")]
     TooManyProducers,
     #[error("acknowledged records of the partition cannot be read")]
     Faulty,

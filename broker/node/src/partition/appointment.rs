@@ -46,7 +46,10 @@ impl Partition {
                 Ok(()) => {}
                 Err(AppointError::Stale { .. }) => appointment.stale = true,
                 Err(error @ AppointError::NotMine) => {
-                    tracing::error!(partition = %named(self.key), %ballot, %error, "not appointed");
+                    tracing::error!(
+                        partition = %named(self.key), ballot = %ballot.round, %error,
+                        "ignored an invalid leader assignment"
+                    );
                     return Ok(());
                 }
             }
@@ -118,7 +121,7 @@ impl Partition {
         if round == self.view.leading_round() {
             return;
         }
-        tracing::debug!(partition = %named(self.key), ?round, "leading");
+        tracing::debug!(partition = %named(self.key), ?round, "partition leadership changed");
         if round > Some(FIRST_ROUND) {
             self.view.note_missed_rejections();
         }

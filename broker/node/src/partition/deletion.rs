@@ -17,9 +17,9 @@ pub type DeleteReply = Reply<Result<u64, DeletionError>>;
 /// Why records were not deleted, or perhaps not.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DeletionError {
-    #[error("the partition is not hosted here")]
+    #[error("this broker has no replica of the partition")]
     NotHosted,
-    #[error("this broker does not lead the partition")]
+    #[error("this broker is not the partition's leader")]
     NotLeader,
     #[error("the offset is beyond the high watermark")]
     OutOfRange,
@@ -78,7 +78,10 @@ impl Partition {
     pub(super) fn note_trimmed(&mut self, before: u64) -> Result<(), PartitionError> {
         let start = self.log.start();
         if start > before {
-            tracing::info!(partition = %named(self.key), from = before, to = start, "trimmed");
+            tracing::info!(
+                partition = %named(self.key), from = before, to = start,
+                "advanced the log start offset"
+            );
             match first_batch_base(&self.log) {
                 Ok(base) => self.replica.handle_trimmed(base),
                 Err(error) => self.end_if_short(error)?,

@@ -53,7 +53,7 @@ use synod_paxos::{Ballot, Message, NodeId, Replica, Role, WriteId};
 
 use crate::memory::Charge;
 use crate::messages::PartitionMessage;
-use crate::metadata::{AdminError, named};
+use crate::metadata::{AdminError, BrokerId, named};
 use crate::planted::{PlantedBug, is_planted};
 
 use answers::Answers;
@@ -294,7 +294,10 @@ impl Partition {
     /// Logs a peer's nonsense, once between two ticks.
     fn warn_of(&mut self, from: NodeId, error: &str) {
         if !std::mem::replace(&mut self.has_warned, true) {
-            tracing::warn!(partition = %named(self.key), %from, error, "a peer's message is dropped");
+            tracing::warn!(
+                partition = %named(self.key), from = %BrokerId(from.0), error,
+                "dropped an invalid message from a peer"
+            );
         }
     }
 
@@ -401,9 +404,15 @@ impl Partition {
             let partition = named(self.key);
             match reason {
                 EndReason::Left => {
-                    tracing::info!(%partition, "other brokers have the partition now")
+                    tracing::info!(
+                        %partition,
+                        "the partition was reassigned to other brokers; closing this replica"
+                    )
                 }
-                _ => tracing::warn!(%partition, ?reason, "the replica stops until it is reopened"),
+                _ => tracing::warn!(
+                    %partition, ?reason,
+                    "closing the replica; it is offline until the broker reopens it"
+                ),
             }
             self.ended = Some(reason);
             self.view.set_sound(false);
@@ -460,12 +469,12 @@ pub enum PartitionError {
     Journal(#[from] JournalError),
     #[error(transparent)]
     Panicked(#[from] JobPanicked),
-    #[error("a partition cannot be opened: {0}")]
+    #[error("cannot open a partition: {0}")]
     Open(Box<OpenError>),
-    #[error("what the log holds cannot be folded: {0}")]
+    #[error("cannot replay the state log: {0}")]
     State(Box<dyn std::error::Error + Send + Sync>),
-    #[error("the cluster does not take this start of the broker: {0}")]
+    #[error("the controller rejected this broker's registration: {0}")]
     Refused(AdminError),
-    #[error("cannot note how the cluster knows this broker: {0}")]
+    #[error("cannot persist this broker's incarnation history: {0}")]
     Starts(std::io::Error),
 }

@@ -41,7 +41,7 @@ pub enum OpenError {
     Io(#[from] std::io::Error),
     #[error(transparent)]
     Journal(#[from] JournalError),
-    #[error("its directory is gone, although records up to offset {mark} were acknowledged")]
+    #[error("its directory is missing, although records up to offset {mark} were acknowledged")]
     Lost { mark: u64 },
 }
 
@@ -154,7 +154,11 @@ pub fn recover(
         Copies::Several => lost.or_else(|| faulty_from(&log, past)),
     };
     for offsets in log.corrupt().iter().chain(&faulty) {
-        tracing::error!(partition = %named(key), ?offsets, "acknowledged records cannot be read");
+        tracing::error!(
+            partition = %named(key), ?offsets,
+            "acknowledged records are corrupt or missing; another replica will repair them, or if \
+             there is none, restore a backup or run synod log repair"
+        );
     }
     // What is synced may have been told of, although the mark did not follow. So may have been what
     // is lost; the next start must not know less of it.
@@ -193,12 +197,15 @@ fn open_log(
         // They may have been repaired since, or out of reach for that moment only.
         past.corrupt.iter().for_each(|range| log.verify(range));
         if !report.is_clean() {
-            tracing::info!(partition = %named(key), ?report, "recovered");
+            tracing::info!(partition = %named(key), ?report, "recovered the partition's log");
         }
         if past.copies == Copies::One || !is_head_lost(&log) {
             return Ok((log, None));
         }
-        tracing::error!(partition = %named(key), corrupt = ?log.corrupt(), "its head is lost: set aside");
+        tracing::error!(
+            partition = %named(key), corrupt = ?log.corrupt(),
+            "start of the log is corrupt; moving it aside to replicate it again"
+        );
         // What lies beyond the mark may have been told of, too.
         lost_end = mark.max(log.end());
         journal(JournalRecord::Mark { key, durable_end: lost_end })?;

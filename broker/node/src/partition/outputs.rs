@@ -11,7 +11,7 @@ use super::{
 };
 use crate::limits::{HELD_MESSAGES, PRODUCERS_SIZE};
 use crate::messages::PartitionMessage;
-use crate::metadata::named;
+use crate::metadata::{BrokerId, named};
 use crate::planted::{PlantedBug, is_planted};
 
 impl Partition {
@@ -45,7 +45,10 @@ impl Partition {
             // Shown when the log holds it.
             Output::Decided { .. } => {}
             Output::RoleChanged { role, ballot } => {
-                tracing::debug!(partition = %named(self.key), ?role, %ballot, "role changed");
+                tracing::debug!(
+                    partition = %named(self.key), ?role, ballot = %ballot.round,
+                    "the replica's role changed"
+                );
                 match role {
                     Role::Leader { .. } => {}
                     // It is about to lead the next round, which decides what remains in its log.
@@ -110,13 +113,19 @@ impl Partition {
         let payload = match self.transit.in_hand.payload(message.batches()) {
             Some(payload) => payload,
             None if message.batches().last().is_some_and(|it| it.end > self.readable_end()) => {
-                tracing::debug!(partition = %named(self.key), %to, "a message's batches are not there");
+                tracing::debug!(
+                    partition = %named(self.key), to = %BrokerId(to.0),
+                    "dropped a message to a peer: its batches are not readable yet"
+                );
                 return;
             }
             None => match payload::read(self.view.log(), message.batches()) {
                 Ok(Some(payload)) => payload,
                 Ok(None) => {
-                    tracing::debug!(partition = %named(self.key), %to, "a message's batches are gone");
+                    tracing::debug!(
+                        partition = %named(self.key), to = %BrokerId(to.0),
+                        "dropped a message to a peer: its batches are no longer in the log"
+                    );
                     return;
                 }
                 Err(error) => return self.note_unreadable(error),
@@ -138,7 +147,11 @@ impl Partition {
     fn answer_read(&mut self, read: ReadId, from: u64, end: u64, max_size: u64) {
         let batches = self.describe(from, end, max_size);
         if let Err(error) = self.replica.handle_read(read, batches) {
-            tracing::error!(partition = %named(self.key), %error, from, "the log and the core disagree");
+            tracing::error!(
+                partition = %named(self.key), %error, from,
+                "internal error: the log does not match the replica's Paxos state; ignoring the \
+                 read"
+            );
         }
     }
 
@@ -168,7 +181,10 @@ impl Partition {
         // An adding replica requests the only copy of a corrupt batch again and again.
         let known = self.log.corrupt();
         if !matches!(&error, LogError::Corrupt { offsets, .. } if known.contains(offsets)) {
-            tracing::error!(partition = %named(self.key), %error, "cannot read the log for a peer");
+            tracing::error!(
+                partition = %named(self.key), %error,
+                "cannot read the log to replicate it to a peer; check the disk"
+            );
         }
         if let LogError::Corrupt { offsets, .. } = error
             && !offsets.is_empty()

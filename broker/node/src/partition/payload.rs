@@ -16,9 +16,9 @@ use crate::planted::{PlantedBug, is_planted};
 pub(super) enum PayloadError {
     #[error(transparent)]
     Batch(#[from] BatchError),
-    #[error("batch {0} of the message is another one, or missing")]
+    #[error("batch {0} of the message is missing or differs from its description")]
     Differs(usize),
-    #[error("there is more than the message describes")]
+    #[error("the payload is longer than the message describes")]
     Surplus,
 }
 

@@ -245,10 +245,14 @@ impl Partition {
     fn note_shortage(&mut self, error: Option<&LogError>) {
         match error {
             Some(error) if !self.is_short => {
-                tracing::warn!(partition = %named(self.key), %error, "producers are refused");
+                tracing::warn!(
+                    partition = %named(self.key), %error,
+                    "out of disk space or file descriptors; rejecting produce requests until some \
+                     are freed"
+                );
             }
             None if self.is_short => {
-                tracing::info!(partition = %named(self.key), "producers are served again");
+                tracing::info!(partition = %named(self.key), "accepting produce requests again");
             }
             _ => {}
         }

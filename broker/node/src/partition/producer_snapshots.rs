@@ -36,7 +36,7 @@ impl ProducerSnapshots {
         }
         if !producers.is_empty() {
             let offset = ProducerStates::image_offset(&producers);
-            let offset = offset.ok_or("what it tells of producers is damaged")?;
+            let offset = offset.ok_or("the message's producer snapshot is corrupt")?;
             self.came.insert(offset, producers);
             if self.came.len() > MOST_PLACES {
                 self.came.pop_first();

@@ -13,7 +13,7 @@ use synod_paxos::{Ballot, Entries, Message, NodeId, Read};
 
 use super::{Effects, EndReason, Partition, PartitionError};
 use crate::limits::REPAIR_TICKS;
-use crate::metadata::named;
+use crate::metadata::{BrokerId, named};
 
 impl Partition {
     /// Requests the first corrupt batch from the other replicas, if there is one and it is time.
@@ -65,7 +65,7 @@ impl Partition {
             Ok(false) => {}
             Ok(true) => {
                 tracing::info!(
-                    partition = %named(self.key), %peer, from,
+                    partition = %named(self.key), peer = %BrokerId(peer.0), from,
                     "repaired corrupt batches with a peer's copies; reopening the replica"
                 );
                 self.end(EndReason::Corrupt);

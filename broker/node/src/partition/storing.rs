@@ -73,7 +73,10 @@ impl Partition {
         self.jobs_out -= 1;
         match self.log.handle_synced(done) {
             Err(error @ LogError::Shortage { .. }) => {
-                tracing::warn!(partition = %named(self.key), %error, "a sync waits");
+                tracing::warn!(
+                    partition = %named(self.key), %error,
+                    "cannot sync the log: out of disk space or file descriptors; retrying"
+                );
             }
             synced => drop(synced?),
         }
@@ -312,14 +315,21 @@ impl Partition {
             }
             // Only a peer that is wrong about its log asks for that. Nothing was cut.
             Err(error @ LogError::InsideBatch { .. }) => {
-                tracing::error!(partition = %named(self.key), %error, "a peer's log makes no sense");
+                tracing::error!(
+                    partition = %named(self.key), %error,
+                    "a peer requested a truncation inside a batch; reopening the replica without \
+                     truncating"
+                );
                 self.end(EndReason::Misled);
                 return Ok(());
             }
             Err(error) => return self.end_if_short(error),
         }
         let now = self.log.start()..self.log.end();
-        tracing::info!(partition = %named(self.key), ?before, ?now, "the log was cut");
+        tracing::info!(
+            partition = %named(self.key), ?before, ?now,
+            "truncated the log to match the leader's"
+        );
         self.durability.writes.cut_done();
         Ok(())
     }
@@ -348,7 +358,10 @@ impl Partition {
     /// gives up that, too.
     pub(super) fn cut_unreadable(&mut self) -> Result<bool, PartitionError> {
         let Some(end) = self.unreadable_from.take() else { return Ok(true) };
-        tracing::warn!(partition = %named(self.key), end, "records that cannot be read are given up");
+        tracing::warn!(
+            partition = %named(self.key), end,
+            "truncating unreadable records from the log to replicate them again"
+        );
         match self.log.truncate(end) {
             Ok(()) => Ok(true),
             Err(error @ LogError::Corrupt { .. }) if self.has_peers() => {
@@ -365,7 +378,11 @@ impl Partition {
         if !matches!(error, LogError::Shortage { .. }) {
             return Err(error.into());
         }
-        tracing::warn!(partition = %named(self.key), %error, "the log cannot be written for now");
+        tracing::warn!(
+            partition = %named(self.key), %error,
+            "cannot write the log: out of disk space or file descriptors; the replica is offline \
+             until some are freed"
+        );
         self.end(EndReason::Shortage);
         Ok(())
     }

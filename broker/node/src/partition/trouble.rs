@@ -30,9 +30,9 @@ impl Trouble {
     /// Its name for people.
     pub fn text(self) -> &'static str {
         match self {
-            Trouble::Shortage => "stopped for want of space or files",
-            Trouble::Damaged => "damaged",
-            Trouble::Behind => "behind",
+            Trouble::Shortage => "out of disk space or file descriptors",
+            Trouble::Damaged => "corrupt",
+            Trouble::Behind => "lagging",
         }
     }
 }

@@ -69,7 +69,7 @@ impl TryFrom<String> for Quota {
     type Error = &'static str;
 
     fn try_from(text: String) -> Result<Quota, Self::Error> {
-        text.parse().ok().and_then(Quota::new).ok_or("no quota")
+        text.parse().ok().and_then(Quota::new).ok_or("not a valid quota")
     }
 }
 

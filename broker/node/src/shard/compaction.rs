@@ -166,7 +166,10 @@ impl Round {
         if matches!(error, LogError::Io { .. } | LogError::Poisoned) {
             return Err(error.into());
         }
-        tracing::warn!(partition = %named(key), %error, "compaction is put off");
+        tracing::warn!(
+            partition = %named(key), %error,
+            "cannot compact the partition; retrying later"
+        );
         self.has_failed = true;
         Ok(())
     }

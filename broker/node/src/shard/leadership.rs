@@ -46,7 +46,7 @@ impl UnderWay {
     pub(super) fn request(&self, ask: Ask) -> ControllerRequest {
         let held = self.0.clone();
         let reply = Reply::new(move |outcome| {
-            tracing::debug!(?outcome, "asked the controller");
+            tracing::debug!(?outcome, "a leadership request to the controller completed");
             drop(held);
         });
         ControllerRequest { ask, reply }
@@ -67,7 +67,12 @@ impl LeadershipRequests {
             }
         }
         for (reason, keys) in by_reason {
-            tracing::info!(reason, partitions = named_all(keys), "cannot lead");
+            tracing::info!(
+                reason,
+                partitions = named_all(keys),
+                "cannot lead these partitions; requesting a new leader assignment from the \
+                 controller"
+            );
         }
     }
 }

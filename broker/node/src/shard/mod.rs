@@ -271,7 +271,10 @@ impl Shard {
             }
             // Whoever waits for these records goes on waiting; upkeep tries them again.
             Err(JournalError::DiskFull) => {
-                tracing::warn!(count = records.len(), "the disk is full: journal records wait");
+                tracing::warn!(
+                    count = records.len(),
+                    "cannot write the journal: the disk is full; retrying until space is freed"
+                );
                 self.unwritten.add(records);
                 Ok(())
             }
@@ -333,7 +336,10 @@ impl Shard {
             match stopped {
                 Ok(mark) => marks.extend(mark),
                 Err(error) => {
-                    tracing::warn!(partition = %named(key), %error, "the log was not closed cleanly");
+                    tracing::warn!(
+                        partition = %named(key), %error,
+                        "cannot close the log cleanly; the next startup will recover it"
+                    );
                     is_clean = false;
                 }
             }

@@ -281,14 +281,21 @@ impl Shard {
             Ok(opened) => opened,
             Err(error) if error.is_shortage() => {
                 if self.reconciler.waiting.insert(key) {
-                    tracing::warn!(partition = %named(key), %error, "the partition waits to be opened");
+                    tracing::warn!(
+                        partition = %named(key), %error,
+                        "cannot open the partition: out of disk space or file descriptors; retrying"
+                    );
                 }
                 return Ok(None);
             }
             // What is on the device is not known any more.
             Err(error) if error.is_device_failure() => return Err(error.into()),
             Err(error) => {
-                tracing::error!(partition = %named(key), %error, "cannot open the partition");
+                tracing::error!(
+                    partition = %named(key), %error,
+                    "cannot open the partition, so this replica is offline; fix the cause and \
+                     restart the broker"
+                );
                 self.reconciler.refused.insert(key);
                 return Ok(None);
             }
@@ -300,7 +307,7 @@ impl Shard {
         let view = Arc::new(view);
         self.reconciler.pasts.remove(&key);
         if self.reconciler.waiting.remove(&key) {
-            tracing::info!(partition = %named(key), "the partition is open");
+            tracing::info!(partition = %named(key), "opened the partition after retrying");
         }
         if let Some(entry) = topic.partition(key.partition)
             && durable.promised == Ballot::ZERO
@@ -401,7 +408,10 @@ impl Shard {
             }
             Err(error) => {
                 if self.reconciler.undeleted.insert(key) {
-                    tracing::error!(partition = %named(key), %error, "cannot remove the partition yet");
+                    tracing::error!(
+                        partition = %named(key), %error,
+                        "cannot delete the partition's files; retrying later"
+                    );
                 }
             }
         }
@@ -420,7 +430,10 @@ impl Shard {
             if image.has_deleted(topic) || is_elsewhere {
                 self.release(key);
             } else if image.topic_by_id(topic).is_none() {
-                tracing::warn!(partition = %named(key), "a directory of an unknown partition is left alone");
+                tracing::warn!(
+                    partition = %named(key),
+                    "ignoring the directory of a partition that is not in the cluster metadata"
+                );
             }
         }
     }

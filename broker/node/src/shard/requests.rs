@@ -7,7 +7,7 @@ use synod_paxos::NodeId;
 use super::Shard;
 use crate::control::METADATA_KEY;
 use crate::messages::{ControlMessage, PartitionMessage};
-use crate::metadata::named;
+use crate::metadata::{BrokerId, named};
 use crate::partition::{
     AppendError, AppendRequest, DeleteReply, DeletionError, Partition, PartitionError,
     PendingAppend, Produced, ReplicaStatus,
@@ -136,7 +136,10 @@ impl Shard {
             match self.partitions.get_mut(&key) {
                 Some(partition) => partition.handle_message(from, message, &mut self.effects)?,
                 None => {
-                    tracing::debug!(partition = %named(key), %from, "a message for no replica here")
+                    tracing::debug!(
+                        partition = %named(key), from = %BrokerId(from.0),
+                        "dropped a message for a partition that has no replica on this broker"
+                    )
                 }
             }
         }

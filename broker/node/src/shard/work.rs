@@ -114,6 +114,9 @@ pub fn purge_deleted(data_dir: &DataDir) {
     match data_dir.purge_deleted() {
         Ok(0) => {}
         Ok(count) => tracing::info!(count, "removed the files of deleted partitions"),
-        Err(error) => tracing::warn!(%error, "files of deleted partitions are left"),
+        Err(error) => tracing::warn!(
+            %error,
+            "cannot remove the files of deleted partitions; they still use disk space"
+        ),
     }
 }

@@ -27,7 +27,10 @@ impl CheckpointDir {
         if self.storage.exists(&self.path).unwrap_or(false)
             && let Err(error) = remove_tree(&*self.storage, &self.path)
         {
-            tracing::warn!(path = %self.path.display(), %error, "cannot be removed");
+            tracing::warn!(
+                path = %self.path.display(), %error,
+                "cannot remove a checkpoint directory; the next startup will check it again"
+            );
         }
     }
 }

@@ -60,7 +60,11 @@ impl<S: StateMachine> Fold<S> {
     ) -> Result<(), StateError> {
         let is_next = base_offset == self.end || (base_offset < self.end && self.is_empty());
         if !is_next {
-            return Err(format!("decided batch at {base_offset}, expected {}", self.end).into());
+            return Err(format!(
+                "found a decided batch at offset {base_offset}, expected offset {}",
+                self.end
+            )
+            .into());
         }
         for (offset, encoded) in (base_offset..).zip(records) {
             if offset < self.end {

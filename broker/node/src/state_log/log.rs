@@ -262,7 +262,10 @@ impl<S: StateMachine> StateLog<S> {
         };
         // All replicas stop at a record that they cannot apply, so it is tried here.
         if let Err(error) = self.fold.clone().apply(self.fold.end, &records, drop) {
-            tracing::error!(%error, "the state cannot be written into its log again");
+            tracing::error!(
+                %error,
+                "internal error: cannot write a snapshot of the state; keeping the whole log"
+            );
             return None;
         }
         if is_planted(PlantedBug::LogDroppedEarly) {
@@ -311,7 +314,10 @@ impl<S: StateMachine> StateLog<S> {
         if let Some(mine) = &self.in_flight
             && (mine.base_offset, mine.record_count) != (base_offset, records.len())
         {
-            return Err(format!("decided batch at {base_offset} is not what was proposed").into());
+            return Err(format!(
+                "the decided batch at offset {base_offset} differs from the proposed one"
+            )
+            .into());
         }
         // While there is a copy, each change copies a path through the state's maps.
         let before = S::CHECKPOINTING.is_none().then(|| self.fold.clone());
@@ -366,7 +372,11 @@ impl<'a, S: StateMachine> Gathered<'a, S> {
         let kept = self.records.len();
         self.records.extend(records);
         if let Err(error) = self.apply(kept) {
-            tracing::error!(%error, "a handler made a record that cannot be applied");
+            tracing::error!(
+                %error,
+                "internal error: a request produced a record that cannot be applied; rejecting the \
+                 request"
+            );
             self.records.truncate(kept);
             self.ahead = self.live.clone();
             let again = self.apply(0);

@@ -9,31 +9,31 @@ pub enum TransactionError {
     #[error("another broker coordinates this transactional id")]
     NotCoordinator,
     /// The log is being read.
-    #[error("the coordinator is reading its log")]
+    #[error("the coordinator is loading")]
     Loading,
     /// The log takes nothing at the moment, or cannot be read.
     #[error("the coordinator is not available")]
     NotAvailable,
     /// Too many requests wait.
-    #[error("too many requests wait")]
+    #[error("too many requests are waiting")]
     Busy,
     /// The transactional id is new, and the memory for ids is used up.
-    #[error("the broker has no memory for another transactional id (memory.transactional_ids)")]
+    #[error("memory limit for transactional ids reached (memory.transactional_ids)")]
     TooManyIds,
     /// The producer id is not the one that goes with the transactional id.
-    #[error("the producer's id is not the one of this transactional id")]
+    #[error("the producer id does not match this transactional id")]
     UnknownProducer,
     /// Another producer took over the transactional id.
     #[error("another producer took over this transactional id")]
     Fenced,
     /// The last transaction is not at its end yet.
-    #[error("the last transaction of this id is being ended")]
+    #[error("the previous transaction of this id is still completing")]
     Concurrent,
     /// There is no transaction that could be ended so.
-    #[error("there is no transaction that could be ended so")]
+    #[error("the transaction is not in a state that allows this operation")]
     InvalidState,
     /// The transaction would stay open for too long, or for no time.
-    #[error("a transaction cannot stay open for so long")]
+    #[error("the transaction timeout must be positive and at most transactions.max_timeout")]
     InvalidTimeout,
 }
 

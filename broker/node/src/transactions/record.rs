@@ -141,6 +141,6 @@ fn phase(number: i8) -> Result<Phase, StateError> {
         3 => Phase::Prepared(Outcome::Abort),
         4 => Phase::Complete(Outcome::Commit),
         5 => Phase::Complete(Outcome::Abort),
-        other => return Err(format!("a transaction cannot be in state {other}").into()),
+        other => return Err(format!("unknown transaction state {other}").into()),
     })
 }

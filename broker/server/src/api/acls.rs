@@ -105,7 +105,7 @@ fn check(context: &Context) -> Result<(), Refusal> {
 }
 
 fn known<T>(what: &str, code: i8, from_code: fn(i8) -> Option<T>) -> Result<T, Refusal> {
-    from_code(code).ok_or_else(|| invalid(format!("{code} is no {what} of a rule.")))
+    from_code(code).ok_or_else(|| invalid(format!("{code} is not a valid {what} for an ACL.")))
 }
 
 /// A rule may name what does not exist yet. But one that could never match is refused: as a denial
@@ -118,20 +118,20 @@ fn acl_of(creation: &AclCreation) -> Result<Acl, Refusal> {
             creation.resource_pattern_type,
             PatternType::from_code,
         )?,
-        name: checked_name("resource's name", &creation.resource_name)?.into(),
+        name: checked_name("resource name", &creation.resource_name)?.into(),
         principal: checked_name("principal", &creation.principal)?.into(),
         host: creation.host.to_string(),
         operation: known("operation", creation.operation, Operation::from_code)?,
         permission: known("permission", creation.permission_type, Permission::from_code)?,
     };
     if acl.resource_type == ResourceType::Cluster && acl.name != CLUSTER_NAME {
-        return Err(invalid(format!("The name of the cluster is {CLUSTER_NAME}.")));
+        return Err(invalid(format!("The name of the cluster resource must be {CLUSTER_NAME}.")));
     }
     if !acl.principal.contains(':') {
-        return Err(invalid("A principal is written as User:NAME."));
+        return Err(invalid("A principal must have the form User:NAME."));
     }
     if acl.host != "*" && acl.host.parse::<IpAddr>().is_err() {
-        return Err(invalid("The host of a rule is * or one IP address."));
+        return Err(invalid("The host of an ACL must be * or an IP address."));
     }
     Ok(acl)
 }

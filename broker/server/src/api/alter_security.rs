@@ -27,7 +27,7 @@ pub(super) fn check_cluster(context: &Context) -> Result<(), Refusal> {
 pub(super) fn checked_name<'a>(what: &str, name: &'a str) -> Result<&'a str, Refusal> {
     match name.len() {
         1..=NAME_SIZE => Ok(name),
-        _ => Err(invalid(format!("The {what} must have 1 to {NAME_SIZE} bytes."))),
+        _ => Err(invalid(format!("The {what} must be 1 to {NAME_SIZE} bytes long."))),
     }
 }
 

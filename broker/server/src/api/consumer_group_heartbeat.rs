@@ -18,7 +18,7 @@ pub(super) async fn handle(
     ConsumerGroupHeartbeatResponse {
         error_code: ErrorCode::UNSUPPORTED_VERSION,
         error_message: Some(Str::from_static(
-            "The consumer group protocol is not served; use group.protocol=classic.",
+            "The consumer group protocol is not supported; use group.protocol=classic.",
         )),
         ..ConsumerGroupHeartbeatResponse::default()
     }

@@ -20,8 +20,9 @@ use synod_node::metadata::request::{CreateTopics, CreatedTopic, NewTopic};
 use synod_node::metadata::{AdminError, ConfigView, topic_config_table::TOPIC_KEYS};
 
 /// What whoever creates a topic with two replicas should know.
-const TWO_REPLICAS: &str = "With 2 replicas records are on one disk only while either is away, \
-    or refused if min.insync.replicas is 2; with 3 they are always on two.";
+const TWO_REPLICAS: &str = "With replication factor 2, while one replica is down, records are \
+    stored on one disk only, or rejected if min.insync.replicas is 2. With 3 they are always \
+    stored on two.";
 
 /// First version whose clients know `THROTTLING_QUOTA_EXCEEDED`.
 const QUOTA_FROM: i16 = 6;

@@ -17,7 +17,10 @@ pub(crate) async fn ensure(context: &Context, name: &'static str) {
     if context.image().topic(name).is_none()
         && let Err(error) = create(context, name).await
     {
-        tracing::warn!(%error, "{name} cannot be created");
+        tracing::warn!(
+            %error,
+            "cannot create the internal topic {name}; the next request that needs it will retry"
+        );
     }
 }
 

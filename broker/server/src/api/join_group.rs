@@ -47,7 +47,10 @@ pub(super) async fn handle(
             asked.unwrap_or_else(|error| JoinAnswer::refused(error, member))
         }
         Err(error) => {
-            tracing::error!(%error, "no random member id can be drawn");
+            tracing::error!(
+                %error,
+                "cannot generate a random member id; rejecting the JoinGroup request"
+            );
             let (error_code, member_id) = (ErrorCode::UNKNOWN_SERVER_ERROR, member);
             return JoinGroupResponse { error_code, member_id, ..JoinGroupResponse::default() };
         }

@@ -104,9 +104,13 @@ pub(crate) enum ApiError {
     Malformed(#[from] DecodeError),
     #[error("malformed {api}, version {version}: {error}")]
     MalformedBody { api: &'static str, version: i16, error: DecodeError },
-    #[error("{0} is not served")]
+    #[error("{0} is not supported")]
     UnknownApi(ApiKey),
-    #[error("{api} version {version} is not served, only {} to {}", .served.start(), .served.end())]
+    #[error(
+        "{api} version {version} is not supported, only {} to {}",
+        .served.start(),
+        .served.end()
+    )]
     UnknownVersion { api: ApiKey, version: i16, served: RangeInclusive<i16> },
     #[error(
         "a request names {count} partitions, more than limits.partitions_per_request = {limit}"
@@ -114,7 +118,7 @@ pub(crate) enum ApiError {
     TooManyPartitions { count: usize, limit: usize },
     #[error("cannot encode the response: {0}")]
     Encode(#[from] EncodeError),
-    #[error("a producer that wants no answer sent what cannot be appended")]
+    #[error("an acks=0 produce failed; closing the connection")]
     UnanswerableRefusal,
     #[error("the broker is stopping")]
     Stopping,

@@ -32,7 +32,7 @@ pub(super) async fn handle(
         let looking = context.with_rights(rights(ApiKey::LIST_PARTITION_REASSIGNMENTS));
         check_cluster(if request.dry_run { &looking } else { context })?;
         let operation = serde_json::from_str(&request.operation)
-            .map_err(|_| invalid("This broker does not know the operation."))?;
+            .map_err(|_| invalid("This broker does not support the operation."))?;
         operate(context, operation, request.dry_run).await
     }
     .await;
@@ -168,7 +168,7 @@ async fn vote(
     };
     // Kafka's request is about the present, while the controller would note a wish.
     if !votes && !roster.is_voter(member.id) {
-        let message = format!("Broker {number} does not vote.");
+        let message = format!("Broker {number} is not a voter.");
         return Err((ErrorCode::VOTER_NOT_FOUND, Some(message.into())));
     }
     operate(context, ClusterOperation::Vote(number, votes), false).await?;

@@ -48,11 +48,13 @@ fn find(
         matches!((it.match_type, &it.match_name), (EXACT, Some(_)) | (DEFAULT | ANY, None))
     };
     if !components.iter().all(is_sound) {
-        return Err(invalid("An exact match takes a name, and no other does."));
+        return Err(invalid(
+            "A filter needs a name if its match type is exact, and must not have one otherwise.",
+        ));
     }
     let mut kinds = components.iter().map(|it| &it.entity_type).filter(|it| !it.is_empty());
     if let Some(kind) = kinds.find(|kind| Entity::default().part_mut(kind).is_none()) {
-        let text = format!("{} is none of user, client-id, ip.", shown(kind));
+        let text = format!("Unknown entity type {}; expected user, client-id or ip.", shown(kind));
         return Err((ErrorCode::UNSUPPORTED_VERSION, Some(text.into())));
     }
     let wanted = entity_of(components.iter().map(|it| (&it.entity_type, &it.match_name)))?;
@@ -96,7 +98,7 @@ pub(super) async fn alter(
     let items = entries.iter().map(|entry| {
         let changes = allowed.clone().and_then(|()| changes_of(entry))?;
         if counts.get(&names_of(entry)) != Some(&1) {
-            return Err(invalid("The entity is named twice."));
+            return Err(invalid("The entity is listed more than once."));
         }
         Ok(SecurityItem::Make(if request.validate_only { Vec::new() } else { changes }))
     });
@@ -116,7 +118,7 @@ fn names_of(entry: &alter_client_quotas::EntryData) -> BTreeSet<(Str, Option<Str
 fn changes_of(entry: &alter_client_quotas::EntryData) -> Result<Vec<Change>, Refusal> {
     let entity = entity_of(entry.entity.iter().map(|it| (&it.entity_type, &it.entity_name)))?;
     if entity == Entity::default() {
-        return Err(invalid("A quota is for a user, a client-id or an ip."));
+        return Err(invalid("A quota entity needs a user, a client-id or an ip."));
     }
     let mut quotas = BTreeMap::new();
     // What there cannot be is removed already.
@@ -124,7 +126,7 @@ fn changes_of(entry: &alter_client_quotas::EntryData) -> Result<Vec<Change>, Ref
     for operation in entry.ops.iter().filter(|it| !it.remove || is_known(&it.key)) {
         let (key, quota) = quota_of(&entity, operation)?;
         if quotas.insert(key, quota).is_some() {
-            return Err(invalid(format!("{} is named twice.", key.name())));
+            return Err(invalid(format!("{} is listed more than once.", key.name())));
         }
     }
     let change = |(key, quota)| Change::QuotaSet { entity: entity.clone(), key, quota };
@@ -139,13 +141,16 @@ fn keys_of(entity: &Entity) -> impl Iterator<Item = QuotaKey> {
 fn quota_of(entity: &Entity, asked: &OpData) -> Result<(QuotaKey, Option<Quota>), Refusal> {
     let Some(key) = keys_of(entity).find(|key| key.name() == &*asked.key) else {
         let known = keys_of(entity).map(QuotaKey::name).collect::<Vec<_>>().join(", ");
-        return Err(invalid(format!("{} is none of {known}.", shown(&asked.key))));
+        return Err(invalid(format!(
+            "Unknown quota key {}; expected one of {known}.",
+            shown(&asked.key)
+        )));
     };
     let has_fractions =
         matches!(key, QuotaKey::RequestPercentage | QuotaKey::ControllerMutationRate);
     let expected = match Quota::new(asked.value) {
         _ if asked.remove => return Ok((key, None)),
-        None => "greater than 0; to shut somebody out, deny it by a rule",
+        None => "greater than 0; to block a client, use a deny ACL",
         Some(_) if !has_fractions && asked.value.fract() != 0.0 => "a whole number",
         Some(_) if !has_fractions && asked.value > i64::MAX as f64 => "less than 2^63",
         Some(_) if entity.ip.is_some() && asked.value > i32::MAX.into() => "less than 2^31",
@@ -163,17 +168,21 @@ fn entity_of<'a>(
             None => Named::Default,
             Some(name) if &**kind == "ip" => match name.parse::<IpAddr>() {
                 Ok(address) => Named::Name(address.to_canonical().to_string().into()),
-                Err(_) => return Err(invalid(format!("{} is no IP address.", shown(name)))),
+                Err(_) => return Err(invalid(format!("{} is not an IP address.", shown(name)))),
             },
             Some(name) => Named::Name(checked_name("name", name)?.into()),
         };
         match entity.part_mut(kind) {
             Some(part @ None) => *part = Some(named),
-            _ => return Err(invalid("An entity has the types user, client-id or ip, each once.")),
+            _ => {
+                return Err(invalid(
+                    "The entity types must be user, client-id or ip, each at most once.",
+                ));
+            }
         }
     }
     if entity.ip.is_some() && entity.parts().count() > 1 {
-        return Err(invalid("An ip is not combined with a user or a client-id."));
+        return Err(invalid("An ip cannot be combined with a user or a client-id."));
     }
     Ok(entity)
 }

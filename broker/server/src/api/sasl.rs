@@ -22,7 +22,7 @@ pub(super) async fn authenticate(
 ) -> SaslAuthenticateResponse {
     SaslAuthenticateResponse {
         error_code: ErrorCode::ILLEGAL_SASL_STATE,
-        error_message: Some("No login is due on this connection.".into()),
+        error_message: Some("This connection does not expect a SASL request.".into()),
         ..Default::default()
     }
 }

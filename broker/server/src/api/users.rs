@@ -98,8 +98,9 @@ fn once_each<T>(
 ) -> BTreeMap<Str, Result<T, Refusal>> {
     let mut all = BTreeMap::new();
     for (user, item) in named {
-        let twice =
-            || Err((ErrorCode::DUPLICATE_RESOURCE, Some("The user is named twice.".into())));
+        let twice = || {
+            Err((ErrorCode::DUPLICATE_RESOURCE, Some("The user is listed more than once.".into())))
+        };
         all.entry(user).and_modify(|it| *it = twice()).or_insert(item);
     }
     all
@@ -111,21 +112,24 @@ fn setting(asked: &ScramCredentialUpsertion) -> Result<Change, Refusal> {
     let mechanism = mechanism_of(name, *mechanism)?;
     if !ITERATIONS.contains(iterations) || salt.len() > SALT_SIZE {
         let (least, most) = ITERATIONS.into_inner();
-        let text =
-            format!("Give {least} to {most} iterations and a salt of at most {SALT_SIZE} bytes.");
+        let text = format!(
+            "A credential needs {least} to {most} iterations and a salt of at most {SALT_SIZE} \
+             bytes."
+        );
         return Err((ErrorCode::UNACCEPTABLE_CREDENTIAL, Some(text.into())));
     }
     let credential = credential(mechanism, salted_password, salt, iterations.cast_unsigned());
     // No password gives one of another size, and a short one can be guessed.
     if salted_password.len() != credential.stored_key.len() {
-        let text = format!("A salted password has {} bytes.", credential.stored_key.len());
+        let text =
+            format!("The salted password must be {} bytes long.", credential.stored_key.len());
         return Err((ErrorCode::UNACCEPTABLE_CREDENTIAL, Some(text.into())));
     }
     Ok(Change::CredentialSet { user: name.as_str().into(), credential: credential.into() })
 }
 
 fn mechanism_of(user: &str, code: i8) -> Result<ScramMechanism, Refusal> {
-    checked_name("user's name", user).map_err(|it| (ErrorCode::UNACCEPTABLE_CREDENTIAL, it.1))?;
+    checked_name("user name", user).map_err(|it| (ErrorCode::UNACCEPTABLE_CREDENTIAL, it.1))?;
     let unknown =
         || (ErrorCode::UNSUPPORTED_SASL_MECHANISM, Some("Unknown SCRAM mechanism.".into()));
     ScramMechanism::from_code(code).ok_or_else(unknown)

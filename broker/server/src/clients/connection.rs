@@ -47,7 +47,7 @@ pub(crate) async fn serve(accepted: Accepted, broker: Arc<Broker>) {
         connection.run(broker.stopping()).await
     };
     match served.await {
-        Ok(()) => tracing::debug!(%peer, "connection closed"),
+        Ok(()) => tracing::debug!(%peer, "client connection closed"),
         Err(error) => error.report(&context),
     }
 }

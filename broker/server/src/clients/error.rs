@@ -18,7 +18,9 @@ pub(super) enum ConnectionError {
     Io(#[from] io::Error),
     #[error("{0}")]
     Dismissed(#[from] Dismissed),
-    #[error("over connection_creation_rate or max.connection.creation.rate")]
+    #[error(
+        "connection rate limit exceeded (connection_creation_rate or max.connection.creation.rate)"
+    )]
     OverQuota,
     /// With the mechanism.
     #[error("login failed")]
@@ -33,7 +35,7 @@ impl ConnectionError {
         let counters = &metrics.connections;
         let (counter, is_news) = match self {
             Self::Frame(Io(error)) | Self::Io(error) => {
-                return tracing::debug!(%peer, %error, "connection lost");
+                return tracing::debug!(%peer, %error, "client connection lost");
             }
             Self::Login(mechanism, Failure { user, reason }) => {
                 metrics.security.failed_logins.add(1);
@@ -53,9 +55,12 @@ impl ConnectionError {
         counter.add(1);
         match is_news {
             true => {
-                tracing::warn!(%peer, client = context.client(), error = %self, "connection closed")
+                tracing::warn!(
+                    %peer, client = context.client(), error = %self,
+                    "closed a client connection after an error"
+                )
             }
-            false => tracing::debug!(%peer, error = %self, "connection closed"),
+            false => tracing::debug!(%peer, error = %self, "closed a client connection"),
         }
     }
 }

@@ -113,7 +113,11 @@ pub(crate) async fn accept_loop(
                 let peer = plain(peer);
                 let Some(slot) = slots.take(peer.ip(), &socket) else {
                     metrics.connections.refused.add(1);
-                    tracing::warn!(%peer, "too many connections: closed at once");
+                    tracing::warn!(
+                        %peer,
+                        "too many connections; closed a new one (see limits.connections and \
+                         limits.connections_per_address)"
+                    );
                     continue;
                 };
                 let Ok(socket) = prepare(socket) else { continue };
@@ -127,7 +131,10 @@ pub(crate) async fn accept_loop(
                 }
             }
             Err(error) => {
-                tracing::warn!(%error, "cannot accept a connection");
+                tracing::warn!(
+                    %error,
+                    "cannot accept a client connection; retrying (check the open file limit)"
+                );
                 // Out of descriptors, most likely: trying again at once would only spin.
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }

@@ -41,7 +41,8 @@ impl Session {
             return Ok(now >= self.renewable_from);
         }
         if now >= self.ends {
-            let failure = Failure::new(context.user(), "the session has ended and was not renewed");
+            let failure =
+                Failure::new(context.user(), "the SASL session expired without re-authentication");
             return Err(ConnectionError::Login(self.mechanism.name(), failure));
         }
         Ok(false)
@@ -96,7 +97,7 @@ impl Login<'_> {
         let mechanisms = enabled.iter().map(|it| it.name().into()).collect();
         self.respond(&header, &SaslHandshakeResponse { error_code, mechanisms }).await?;
         let Some(mechanism) = mechanism else {
-            let failure = Failure::new("", format!("{asked} is not among sasl.mechanisms"));
+            let failure = Failure::new("", format!("{asked} is not enabled in sasl.mechanisms"));
             return Err(ConnectionError::Login("SASL", failure));
         };
         self.exchange(mechanism, header.api_version == 0).await
@@ -126,10 +127,9 @@ impl Login<'_> {
                     let ends = lifetime.map(|lifetime| Instant::now() + lifetime);
                     return Ok(ends.map(|ends| Session { mechanism, renewable_from, ends }));
                 }
-                Ok((_, Step::Done { user, .. })) => Failure::new(
-                    &user,
-                    "a session is renewed as another user or by another mechanism",
-                ),
+                Ok((_, Step::Done { user, .. })) => {
+                    Failure::new(&user, "re-authentication must use the same user and mechanism")
+                }
                 Err(failure) => failure,
             };
             // Told at once: the connection may be ended while it waits.
@@ -217,6 +217,9 @@ fn decode<M: Message>(header: &RequestHeader, mut reader: Reader) -> Result<M> {
 }
 
 fn out_of_turn(header: &RequestHeader) -> ConnectionError {
-    let reason = format!("{} before a login: does the client know of SASL?", header.key());
+    let reason = format!(
+        "{} request before authentication; check that the client is configured for SASL",
+        header.key()
+    );
     ConnectionError::Login("SASL", Failure::new("", reason))
 }

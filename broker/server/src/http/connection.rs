@@ -48,7 +48,10 @@ pub(super) async fn serve(
     let listener = match TcpListener::from_std(listener) {
         Ok(listener) => listener,
         Err(error) => {
-            tracing::error!(%error, "the HTTP port cannot be served");
+            tracing::error!(
+                %error,
+                "cannot serve the HTTP port; metrics and health endpoints are unavailable"
+            );
             return;
         }
     };
@@ -74,7 +77,10 @@ pub(super) async fn serve(
                 tokio::task::yield_now().await;
             }
             Err(error) => {
-                tracing::warn!(%error, "cannot accept an HTTP connection");
+                tracing::warn!(
+                    %error,
+                    "cannot accept an HTTP connection; retrying (check the open file limit)"
+                );
                 sleep(ACCEPT_PAUSE).await;
             }
         }
@@ -109,7 +115,7 @@ async fn serve_connection(
 
 fn log_end(ended: hyper::Result<()>) {
     if let Err(error) = ended {
-        tracing::debug!(%error, "an HTTP connection ended badly");
+        tracing::debug!(%error, "an HTTP connection ended with an error");
     }
 }
 

@@ -83,7 +83,7 @@ impl HttpServer {
         if let Some(thread) = self.thread.take()
             && thread.join().is_err()
         {
-            tracing::error!("the HTTP thread had panicked");
+            tracing::error!("the HTTP thread panicked");
         }
     }
 }

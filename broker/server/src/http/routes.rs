@@ -42,7 +42,7 @@ pub(super) fn router(metrics: Arc<Metrics>, health: Health, security: HttpSecuri
         .route("/", get(index))
         .route("/metrics", get(metrics_text))
         .route("/readyz", get(readyz))
-        .fallback(async || (StatusCode::NOT_FOUND, "not found; / lists what is here\n"))
+        .fallback(async || (StatusCode::NOT_FOUND, "not found; / lists the endpoints\n"))
         .layer(from_fn_with_state(security, guard))
         .route("/healthz", get(healthz))
         .with_state(Broker { metrics, health, scrapes: Arc::new(Semaphore::new(SCRAPES)) })
@@ -53,7 +53,7 @@ async fn guard(State(security): State<HttpSecurity>, request: Request, next: Nex
     if security.admits(given.unwrap_or_default()) {
         return next.run(request).await;
     }
-    let text = "send Authorization: Bearer with a token of http.token_file\n";
+    let text = "send Authorization: Bearer with a token from http.token_file\n";
     (StatusCode::UNAUTHORIZED, [(header::WWW_AUTHENTICATE, "Bearer")], text).into_response()
 }
 
@@ -63,9 +63,9 @@ async fn index() -> Html<String> {
         "<h1>Synod ",
         env!("CARGO_PKG_VERSION"),
         "</h1>\n<ul>\n",
-        "<li><a href=\"/metrics\">/metrics</a>: counters for Prometheus\n",
+        "<li><a href=\"/metrics\">/metrics</a>: Prometheus metrics\n",
         "<li><a href=\"/healthz\">/healthz</a>: 200 while the process runs\n",
-        "<li><a href=\"/readyz\">/readyz</a>: 200 while clients are served, else 503 and why\n",
+        "<li><a href=\"/readyz\">/readyz</a>: 200 when ready, otherwise 503 with the reason\n",
         "</ul>\n",
     );
     Html(format!("{page}<p>At most {} open files\n", descriptors::limit()))

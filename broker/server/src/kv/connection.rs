@@ -78,7 +78,11 @@ pub(super) async fn accept(port: Arc<Port>, socket: TcpListener, slots: Connecti
         let (port, peer) = (port.clone(), plain(peer));
         let Some(slot) = slots.take(peer.ip(), &socket) else {
             port.broker.metrics().connections.refused.add(1);
-            tracing::warn!(%peer, "too many connections: closed at once");
+            tracing::warn!(
+                %peer,
+                "too many connections; closed a new KV connection (see limits.connections and \
+                 limits.connections_per_address)"
+            );
             continue;
         };
         connections.spawn(async move {
@@ -137,11 +141,14 @@ async fn serve(Stream(stream): Stream, client: Arc<Client>) {
     let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
     tokio::select! {
         ended = connection.as_mut() => {
-            return ended.unwrap_or_else(|error| tracing::debug!(%error, "connection lost"));
+            return ended.unwrap_or_else(|error| tracing::debug!(%error, "KV connection lost"));
         }
         () = idle(&client) => {}
         () = client.memory.stalled() => {
-            return tracing::warn!(peer = %client.peer, "closed: it holds memory that others need");
+            return tracing::warn!(
+                peer = %client.peer,
+                "closed a stalled KV connection to free its memory for other clients"
+            );
         }
         () = client.port.stop.cancelled() => {}
     }

@@ -101,7 +101,10 @@ async fn create_log(broker: Arc<Broker>) {
     // An older release would neither serve the log nor keep Kafka's clients out of it.
     let is_known = || context.image().has_level(GROWTH_LEVEL);
     if !is_known() {
-        tracing::warn!("keys are served once the whole cluster has taken up this release");
+        tracing::warn!(
+            "the KV store is unavailable until all brokers are upgraded and the cluster version is \
+             raised; see synod cluster upgrade"
+        );
     }
     let mut logged = None;
     while context.image().topic(KV_TOPIC).is_none() {
@@ -112,7 +115,10 @@ async fn create_log(broker: Arc<Broker>) {
             use AdminErrorKind::{Busy, InvalidReplicationFactor, NotController, OutcomeUnknown};
             match error.kind {
                 Busy | InvalidReplicationFactor | NotController | OutcomeUnknown => {
-                    tracing::info!(reason = %error, "the KV store waits for more brokers to start");
+                    tracing::info!(
+                        reason = %error,
+                        "the KV store is waiting for more brokers to start"
+                    );
                 }
                 _ => tracing::warn!(%error, "cannot create the topic {KV_TOPIC}; retrying"),
             }

@@ -31,7 +31,7 @@ pub(super) fn budgets(out: &mut Encoder, budgets: &[BudgetSnapshot]) {
     };
     let help = "Estimated memory of state that clients created.";
     family("synod_memory_used_bytes", Kind::Gauge, help, |it| it.used);
-    let help = "The budget's setting in the memory section.";
+    let help = "Limit of a memory budget, as set in the memory section.";
     family("synod_memory_limit_bytes", Kind::Gauge, help, |it| it.limit);
     let help = "Requests rejected because of a memory budget.";
     family("synod_memory_rejections_total", Kind::Counter, help, |it| it.rejections);

@@ -27,13 +27,13 @@ pub(super) fn disk(out: &mut Encoder, disk: Option<DiskSpace>) {
     let Some(DiskSpace { total_size, free_size }) = disk else { return };
     let help = "Size of the file system that holds the data directory.";
     out.single("synod_disk_size_bytes", Kind::Gauge, help, total_size);
-    let help = "Bytes of that file system that the broker may still take.";
+    let help = "Bytes of the data directory's file system that are available to the broker.";
     out.single("synod_disk_free_bytes", Kind::Gauge, help, free_size);
 }
 
 /// Prometheus notes by its own clock when it read this, so the two can be compared.
 pub(super) fn clock(out: &mut Encoder) {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let help = "What the broker's clock shows, in seconds since the Unix epoch.";
+    let help = "The broker's clock, in seconds since the Unix epoch.";
     out.single("synod_time_seconds", Kind::Gauge, help, now.as_secs_f64());
 }

@@ -36,7 +36,7 @@ impl Metrics {
         out.family(
             "synod_long_turn_duration_seconds",
             Kind::Histogram,
-            "Times from a millisecond on for which one task kept a shard's thread from all others.",
+            "Time for which one task blocked a shard's thread, if at least a millisecond.",
         );
         out.histogram("", &self.long_turns);
         process(&mut out, &Process::read());
@@ -73,7 +73,7 @@ impl Metrics {
         out.family(
             "synod_request_errors_total",
             Kind::Counter,
-            "Error codes in responses; a response may hold several.",
+            "Error codes in responses; one response may contain several.",
         );
         for (labels, api) in &called {
             for (index, errors) in api.errors.get().into_iter().flatten().enumerate() {
@@ -143,21 +143,23 @@ impl Metrics {
             }),
             (
                 "synod_topic_sent_bytes_total",
-                "Bytes of record batches handed to consumers.",
+                "Bytes of record batches sent to consumers.",
                 |topic| topic.sent_size.value(),
             ),
             (
                 "synod_topic_refused_appends_total",
-                "Batches refused for want of space, of memory or of open files.",
+                "Batches rejected for lack of disk space, memory or file descriptors.",
                 |topic| topic.refused_appends.value(),
             ),
-            ("synod_topic_sent_records_total", "Records handed to consumers.", |topic| {
+            ("synod_topic_sent_records_total", "Records sent to consumers.", |topic| {
                 topic.sent_records.value()
             }),
-            ("synod_topic_produce_requests_total", "Partitions of Produce requests.", |topic| {
-                topic.produce_requests.value()
-            }),
-            ("synod_topic_fetch_requests_total", "Partitions of Fetch requests.", |topic| {
+            (
+                "synod_topic_produce_requests_total",
+                "Partitions named in Produce requests.",
+                |topic| topic.produce_requests.value(),
+            ),
+            ("synod_topic_fetch_requests_total", "Partitions named in Fetch requests.", |topic| {
                 topic.fetch_requests.value()
             }),
         ];
@@ -170,22 +172,18 @@ impl Metrics {
     }
 
     fn disk(&self, out: &mut Encoder) {
-        out.family(
-            "synod_sync_duration_seconds",
-            Kind::Histogram,
-            "Time that one sync of a file took.",
-        );
+        out.family("synod_sync_duration_seconds", Kind::Histogram, "Duration of one file sync.");
         out.histogram("", &self.syncs);
         out.family(
             "synod_journal_sync_duration_seconds",
             Kind::Histogram,
-            "Time that one write and sync of the journal of vows and durability marks took.",
+            "Duration of one write and sync of the journal of promises and durability marks.",
         );
         out.histogram("", &self.journal_syncs);
         out.single(
             "synod_sync_failures_total",
             Kind::Counter,
-            "Syncs that failed; the broker stops at the first.",
+            "Failed syncs; the broker exits after the first.",
             self.sync_failures.value(),
         );
     }
@@ -204,19 +202,19 @@ fn process(out: &mut Encoder, process: &Process) {
         float(process.resident_size),
     );
     gauge("process_virtual_memory_bytes", "Virtual memory.", float(process.virtual_size));
-    gauge("process_threads", "Threads.", float(process.threads));
+    gauge("process_threads", "Number of threads.", float(process.threads));
     gauge("process_open_fds", "Open file descriptors.", float(process.open_fds));
     gauge("process_max_fds", "Limit of open file descriptors.", float(process.max_fds));
     gauge(
         "process_start_time_seconds",
-        "Start of the process in seconds since the Unix epoch.",
+        "Start time of the process in seconds since the Unix epoch.",
         process.start_time_seconds,
     );
     if let Some(seconds) = process.cpu_seconds {
         out.single(
             "process_cpu_seconds_total",
             Kind::Counter,
-            "Processor time spent, user and system.",
+            "User and system CPU time.",
             seconds,
         );
     }
@@ -232,7 +230,7 @@ fn memory(out: &mut Encoder, snapshot: &Snapshot) {
     out.single(
         "synod_request_memory_limit_bytes",
         Kind::Gauge,
-        "Bytes of requests that may be held in memory.",
+        "Limit on the bytes of requests held in memory.",
         snapshot.memory_limit,
     );
 }
@@ -241,13 +239,13 @@ fn health(out: &mut Encoder, snapshot: &Snapshot) {
     out.single(
         "synod_majority_lost",
         Kind::Gauge,
-        "1 while this broker hears from no majority of the cluster's brokers.",
+        "1 while this broker cannot reach a majority of the cluster's brokers.",
         u8::from(snapshot.majority_lost),
     );
     out.family(
         "synod_impaired_replicas",
         Kind::Gauge,
-        "Replicas on this broker that do not do their part, by cause.",
+        "Replicas on this broker that are offline, corrupt or lagging, by cause.",
     );
     for (cause, count) in &snapshot.impaired_replicas {
         out.sample(&label("cause", cause), *count);
@@ -263,27 +261,35 @@ fn partitions(out: &mut Encoder, partitions: &[PartitionSnapshot]) {
     let partitions: Vec<_> = partitions.iter().map(|p| (partition_labels(p), p)).collect();
     type Pick = fn(&LogSnapshot) -> u64;
     let families: [(&str, &str, Pick); 7] = [
-        ("synod_partition_log_start_offset", "First offset that can be read.", |log| {
-            log.start_offset
-        }),
-        ("synod_partition_log_end_offset", "Offset of the next record.", |log| log.end_offset),
-        ("synod_partition_high_watermark", "First offset that is not decided.", |log| {
-            log.high_watermark
-        }),
+        (
+            "synod_partition_log_start_offset",
+            "Log start offset: the first offset that can be read.",
+            |log| log.start_offset,
+        ),
+        (
+            "synod_partition_log_end_offset",
+            "Log end offset: the offset of the next record.",
+            |log| log.end_offset,
+        ),
+        (
+            "synod_partition_high_watermark",
+            "High watermark: the first offset that is not decided.",
+            |log| log.high_watermark,
+        ),
         (
             "synod_partition_last_stable_offset",
-            "First offset that is not decided or belongs to an open transaction.",
+            "Last stable offset: the first that is undecided or in an open transaction.",
             |log| log.last_stable_offset,
         ),
         (
             "synod_partition_open_transactions",
-            "Producers with an open transaction that has records here.",
+            "Producers with an open transaction on this partition.",
             |log| log.open_transactions,
         ),
         ("synod_partition_size_bytes", "Bytes of record batches in the log.", |log| log.size),
         (
             "synod_partition_damaged_ranges",
-            "Ranges of offsets that this broker cannot read.",
+            "Corrupt offset ranges that this broker cannot read.",
             |log| log.damaged_count,
         ),
     ];
@@ -295,7 +301,7 @@ fn partitions(out: &mut Encoder, partitions: &[PartitionSnapshot]) {
             }
         }
     }
-    out.family("synod_partition_leader_epoch", Kind::Gauge, "Round of the present leader.");
+    out.family("synod_partition_leader_epoch", Kind::Gauge, "Current leader epoch.");
     for (labels, partition) in &partitions {
         out.sample(labels, partition.leader_epoch);
     }
@@ -333,21 +339,21 @@ fn kafka_exporter(out: &mut Encoder, snapshot: &Snapshot, counts: &BTreeMap<Arc<
         ("kafka_topic_partition_oldest_offset", "Log start offset.", |p| {
             p.log.map(|log| log.start_offset as i64)
         }),
-        ("kafka_topic_partition_leader", "Broker id of the leader; -1 without one.", |p| {
+        ("kafka_topic_partition_leader", "Broker id of the leader; -1 if there is none.", |p| {
             Some(p.leader.map_or(-1, i64::from))
         }),
         (
             "kafka_topic_partition_leader_is_preferred",
-            "Whether the leader is the first replica.",
+            "1 if the leader is the preferred replica.",
             |p| Some(i64::from(p.is_preferred_leader)),
         ),
-        ("kafka_topic_partition_replicas", "Replicas.", |p| Some(p.replica_count.into())),
-        ("kafka_topic_partition_in_sync_replica", "Replicas in sync.", |p| {
+        ("kafka_topic_partition_replicas", "Number of replicas.", |p| Some(p.replica_count.into())),
+        ("kafka_topic_partition_in_sync_replica", "Number of in-sync replicas.", |p| {
             Some(p.in_sync_count.into())
         }),
         (
             "kafka_topic_partition_under_replicated_partition",
-            "Whether some replica is not in sync.",
+            "1 if the partition is under-replicated.",
             |p| Some(i64::from(p.in_sync_count < p.replica_count)),
         ),
     ];

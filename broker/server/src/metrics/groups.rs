@@ -79,12 +79,14 @@ pub(super) fn groups(out: &mut Encoder, snapshot: &GroupsSnapshot) {
     type Pick = fn(&GroupOffsetSnapshot) -> Option<f64>;
     let families: [(&str, &str, Pick); 3] = [
         ("kafka_consumergroup_current_offset", "Committed offset.", |one| Some(one.offset as f64)),
-        ("kafka_consumergroup_lag", "Records between the committed offset and the end.", |one| {
-            one.lag.map(|lag| lag as f64)
-        }),
+        (
+            "kafka_consumergroup_lag",
+            "Consumer lag: records between the committed offset and the end.",
+            |one| one.lag.map(|lag| lag as f64),
+        ),
         (
             "synod_group_lag_seconds",
-            "Age of the oldest record that was not consumed; 0 if there is none.",
+            "Age of the oldest unconsumed record; 0 if there is none.",
             |one| one.lag_seconds,
         ),
     ];
@@ -103,10 +105,10 @@ pub(super) fn groups(out: &mut Encoder, snapshot: &GroupsSnapshot) {
 fn sums(out: &mut Encoder, groups: &[(String, &GroupSnapshot)]) {
     type Pick = fn(&GroupOffsetSnapshot) -> i64;
     let families: [(&str, &str, Pick); 2] = [
-        ("kafka_consumergroup_current_offset_sum", "Committed offsets of a topic.", |one| {
+        ("kafka_consumergroup_current_offset_sum", "Sum of a topic's committed offsets.", |one| {
             one.offset
         }),
-        ("kafka_consumergroup_lag_sum", "Lag of a topic.", |one| {
+        ("kafka_consumergroup_lag_sum", "Sum of a topic's consumer lag.", |one| {
             one.lag.map_or(0, |lag| i64::try_from(lag).unwrap_or(i64::MAX))
         }),
     ];
@@ -126,7 +128,7 @@ fn sums(out: &mut Encoder, groups: &[(String, &GroupSnapshot)]) {
 }
 
 fn rebalances(out: &mut Encoder, rebalances: &[RebalanceSnapshot]) {
-    out.family("synod_group_rebalances_total", Kind::Counter, "Rebalances that ended, by cause.");
+    out.family("synod_group_rebalances_total", Kind::Counter, "Completed rebalances, by cause.");
     for one in rebalances {
         out.sample(&label("cause", one.cause), one.count);
     }

@@ -43,14 +43,14 @@ impl KvMetrics {
 fn write_port(port: &PortMetrics, out: &mut Encoder) {
     let methods = Method::ALL.iter().map(|it| (*it as usize, label("method", it.name())));
     let used: Vec<_> = methods.filter(|(index, _)| port.latencies[*index].count() > 0).collect();
-    let help = "Time until a request of etcd's API was answered, or its stream began.";
+    let help = "Time until an etcd API request got its response, or its stream began.";
     out.family("synod_kv_request_duration_seconds", Kind::Histogram, help);
     used.iter().for_each(|(index, labels)| out.histogram(labels, &port.latencies[*index]));
-    out.family("synod_kv_errors_total", Kind::Counter, "Requests of etcd's API that failed.");
+    out.family("synod_kv_errors_total", Kind::Counter, "Failed etcd API requests.");
     used.iter().for_each(|(index, labels)| out.sample(labels, port.errors[*index].value()));
     for (name, help, gauge) in [
-        ("synod_kv_connections", "Connections of etcd's clients.", &port.connections),
-        ("synod_kv_watches", "Watches on this broker, those of waiting locks too.", &port.watches),
+        ("synod_kv_connections", "Open etcd client connections.", &port.connections),
+        ("synod_kv_watches", "Watches on this broker, including lock waiters.", &port.watches),
     ] {
         out.single(name, Kind::Gauge, help, gauge.value());
     }
@@ -58,19 +58,19 @@ fn write_port(port: &PortMetrics, out: &mut Encoder) {
 
 fn write_usage(usage: &Usage, out: &mut Encoder) {
     for (name, help, value) in [
-        ("synod_kv_revision", "The revision of the store.", usage.revision.unsigned_abs()),
-        ("synod_kv_compacted_revision", "Where history begins.", usage.compacted.unsigned_abs()),
-        ("synod_kv_keys", "Present keys.", usage.key_count as u64),
-        ("synod_kv_leases", "Leases.", usage.lease_count as u64),
-        ("synod_kv_used_bytes", "What present keys and leases count for.", usage.size),
-        ("synod_kv_limit_bytes", "The setting kv.store_size.", usage.max_size),
-        ("synod_kv_history_bytes", "What earlier versions count for.", usage.history_size),
+        ("synod_kv_revision", "Current revision of the KV store.", usage.revision.unsigned_abs()),
+        ("synod_kv_compacted_revision", "Compacted revision.", usage.compacted.unsigned_abs()),
+        ("synod_kv_keys", "Number of keys.", usage.key_count as u64),
+        ("synod_kv_leases", "Number of leases.", usage.lease_count as u64),
+        ("synod_kv_used_bytes", "Bytes counted for current keys and leases.", usage.size),
+        ("synod_kv_limit_bytes", "Size limit (kv.store_size).", usage.max_size),
+        ("synod_kv_history_bytes", "Bytes counted for earlier key versions.", usage.history_size),
     ] {
         out.single(name, Kind::Gauge, help, value);
     }
     let prefix = |prefix: &[u8]| label("prefix", &prefix.escape_ascii().to_string());
-    out.family("synod_kv_quota_used_bytes", Kind::Gauge, "What the keys of a prefix count for.");
+    out.family("synod_kv_quota_used_bytes", Kind::Gauge, "Bytes counted against a prefix's quota.");
     usage.quotas.iter().for_each(|quota| out.sample(&prefix(&quota.prefix), quota.used));
-    out.family("synod_kv_quota_limit_bytes", Kind::Gauge, "The quota of a prefix.");
+    out.family("synod_kv_quota_limit_bytes", Kind::Gauge, "Quota of a prefix, in bytes.");
     usage.quotas.iter().for_each(|quota| out.sample(&prefix(&quota.prefix), quota.limit));
 }

@@ -45,34 +45,31 @@ impl Metrics {
             .collect();
         type Pick = fn(&LinkMetrics) -> i64;
         let families: [(&str, Kind, &str, Pick); 5] = [
-            (
-                "synod_peer_connected",
-                Kind::Gauge,
-                "Whether the connection to a peer stands.",
-                |link| link.connected.value(),
-            ),
+            ("synod_peer_connected", Kind::Gauge, "1 if the connection to a peer is up.", |link| {
+                link.connected.value()
+            }),
             (
                 "synod_peer_connections_total",
                 Kind::Counter,
-                "How often the connection to a peer was made.",
+                "Connections established to a peer.",
                 |link| link.connections.value() as i64,
             ),
             (
                 "synod_peer_sent_frames_total",
                 Kind::Counter,
-                "Frames sent to a peer; each holds the messages of one turn.",
+                "Frames sent to a peer; each holds a batch of messages.",
                 |link| link.frames.value() as i64,
             ),
             (
                 "synod_peer_queued_bytes",
                 Kind::Gauge,
-                "Bytes that wait to be sent to a peer.",
+                "Bytes queued for sending to a peer.",
                 |link| link.queued_size.value(),
             ),
             (
                 "synod_peer_dropped_messages_total",
                 Kind::Counter,
-                "Messages to a peer dropped for want of a connection or of room.",
+                "Messages to a peer dropped because it was disconnected or its queue was full.",
                 |link| link.dropped.value() as i64,
             ),
         ];
@@ -85,7 +82,7 @@ impl Metrics {
         out.single(
             "synod_peer_frames_refused_total",
             Kind::Counter,
-            "Frames on the peer port that made no sense; each closed its connection.",
+            "Invalid frames on the peer port; each closed its connection.",
             self.peer_frames_refused.value(),
         );
     }

@@ -18,20 +18,20 @@ pub(crate) struct SecurityMetrics {
 impl SecurityMetrics {
     pub(super) fn write(&self, out: &mut Encoder) {
         for (name, help, counter) in [
-            ("synod_authentications_total", "Clients that passed TLS or SASL.", &self.logins),
+            (
+                "synod_authentications_total",
+                "Successful TLS or SASL authentications.",
+                &self.logins,
+            ),
             (
                 "synod_authentication_failures_total",
-                "Clients that failed TLS or SASL.",
+                "Failed TLS or SASL authentications.",
                 &self.failed_logins,
             ),
-            (
-                "synod_authorization_denials_total",
-                "Accesses that the rules did not allow.",
-                &self.denials,
-            ),
+            ("synod_authorization_denials_total", "Operations denied by ACLs.", &self.denials),
             (
                 "synod_throttled_total",
-                "Times that a client had to wait for its quota.",
+                "Times that a client was throttled by a quota.",
                 &self.throttled,
             ),
         ] {
@@ -40,13 +40,14 @@ impl SecurityMetrics {
         out.single(
             "synod_security_files_refused",
             Kind::Gauge,
-            "Certificates, keys or tokens that changed and cannot be used; the old ones are in force.",
+            "Changed certificate, key or token files that cannot be loaded; the previous ones stay \
+             in use.",
             self.files_refused.value(),
         );
         out.single(
             "synod_certificate_expiry_timestamp_seconds",
             Kind::Gauge,
-            "When the first of this broker's own certificates expires; 0 without any.",
+            "Earliest expiry time of this broker's own certificates; 0 if it has none.",
             self.certificate_expiry.value(),
         );
     }

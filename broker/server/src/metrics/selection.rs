@@ -31,7 +31,7 @@ pub(super) struct Omitted {
 
 impl Omitted {
     pub(super) fn write(&self, out: &mut Encoder) {
-        let help = "Partitions and groups whose series are left out because of memory.metrics.";
+        let help = "Partitions and groups whose series are omitted because of memory.metrics.";
         out.family("synod_metrics_omitted", Kind::Gauge, help);
         out.sample("kind=\"partitions\"", self.partition_count);
         out.sample("kind=\"groups\"", self.group_count);

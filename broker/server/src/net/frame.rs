@@ -31,19 +31,24 @@ pub(crate) struct InboundFrame {
 pub(crate) enum FrameError {
     #[error("{0}")]
     Io(#[from] io::Error),
-    #[error("a request of {size} bytes is over the limit of {limit}")]
+    #[error("a request of {size} bytes exceeds the limit of {limit}")]
     TooLarge { size: i64, limit: usize },
-    #[error("there is no memory for a request of {size} bytes")]
+    #[error("not enough memory for a request of {size} bytes")]
     NoMemory { size: usize },
-    #[error("these are the bytes of {0}, not of a Kafka client: is the port right?")]
+    #[error(
+        "received {0} instead of the Kafka protocol; check the client's port and security protocol"
+    )]
     OtherProtocol(&'static str),
-    #[error("a request was not complete {} s after its first byte", FRAME_READ_TIMEOUT.as_secs())]
+    #[error(
+        "a request was still incomplete {} s after its first byte",
+        FRAME_READ_TIMEOUT.as_secs()
+    )]
     SlowFrame,
-    #[error("a large request stopped in the middle while others waited for its memory")]
+    #[error("a large request stalled while other requests waited for its memory")]
     Stalled,
     #[error("no request for {} s", .0.as_secs())]
     Idle(Duration),
-    #[error("the client closed the connection within a request")]
+    #[error("the client closed the connection in the middle of a request")]
     Truncated,
 }
 
@@ -361,9 +366,9 @@ mod tests {
         for (bytes, expected) in [
             (&b"GET / HTTP/1.1\r\n"[..], "HTTP"),
             (&[0x16, 3, 1, 0, 200][..], "TLS"),
-            (&[0x7f, 0xff, 0xff, 0xff][..], "over the limit"),
-            (&[0xff, 0xff, 0xff, 0xff][..], "over the limit"),
-            (&[0, 0, 0, 9, 1][..], "within a request"),
+            (&[0x7f, 0xff, 0xff, 0xff][..], "exceeds the limit"),
+            (&[0xff, 0xff, 0xff, 0xff][..], "exceeds the limit"),
+            (&[0, 0, 0, 9, 1][..], "in the middle of a request"),
         ] {
             let (mut client, server) = pair().await;
             let (mut reader, _write, _) = reader(server, 1000);

@@ -27,9 +27,9 @@ struct Waiting {
 /// Why a stranger is sent away.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Dismissed {
-    #[error("no introduction in time")]
+    #[error("the handshake or authentication timed out")]
     Late,
-    #[error("too many connections without introduction")]
+    #[error("too many unauthenticated connections")]
     Crowded,
 }
 

@@ -8,8 +8,8 @@ use rustls::CertificateError::{
 };
 use rustls::Error::{InvalidCertificate, NoCertificatesPresented};
 
-const ALGORITHMS: &str = "a key or signature in the certificate chain is of an unsupported kind, \
-    such as SHA-1, MD5, DSA or Ed448; issue it again with SHA-256, and RSA, ECDSA or Ed25519";
+const ALGORITHMS: &str = "the certificate chain has an unsupported key or signature type, such as \
+    SHA-1, MD5, DSA or Ed448; reissue it with SHA-256, and RSA, ECDSA or Ed25519";
 
 /// The error of a handshake, explained if it is one of TLS.
 pub(super) fn explained(error: io::Error) -> io::Error {
@@ -30,7 +30,7 @@ pub(crate) fn explain_tls_error(error: &rustls::Error) -> String {
             "renew it, or correct the clock"
         }
         InvalidCertificate(BadSignature) => {
-            "another CA of the same name has signed it, or an RSA key has fewer than 2048 bits; \
+            "another CA with the same name signed it, or an RSA key has fewer than 2048 bits; \
              issue it again"
         }
         InvalidCertificate(InvalidPurpose) => {

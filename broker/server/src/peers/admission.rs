@@ -45,17 +45,24 @@ pub(super) async fn apply(
     let asked = ask(&seed.address, &hello, &registry.security, FrameDecoder::for_admission()).await;
     let (_, frame) = asked.map_err(|error| match error {
         DialError::Frame(_) => format!(
-            "{error}; is that a broker's port for peers (9192 unless set), and is peers.tls alike?"
+            "{error}; check that this is a broker's peer port (9192 by default) and that peers.tls \
+             matches"
         ),
         DialError::Io(it) if it.kind() == io::ErrorKind::ConnectionRefused => {
-            format!("{it}; does that broker run, with a peer_listen that other machines can reach?")
+            format!(
+                "{it}; check that the broker is running and that other machines can reach its \
+                 peer_listen"
+            )
         }
         _ => error.to_string(),
     })?;
     let Admission(outcome) =
-        decode(&frame, Kind::Admission).map_err(|_| "it is of an older version")?;
+        decode(&frame, Kind::Admission).map_err(|_| "it runs an older release")?;
     let (cluster, roster) = outcome?;
-    Ok((ClusterId(cluster), Roster::decode(roster.as_bytes()).ok_or("its roster makes no sense")?))
+    Ok((
+        ClusterId(cluster),
+        Roster::decode(roster.as_bytes()).ok_or("it sent an invalid cluster membership")?,
+    ))
 }
 
 /// The answer to whoever asks this broker.
@@ -121,7 +128,7 @@ async fn check_addresses(
     let dial = probe(address, registry.own(), from.node, &registry.security);
     let reason = match tokio::time::timeout(DIAL_BACK_TIMEOUT, dial).await {
         Ok(Ok(reply)) if reply.from.directory == from.directory => return Ok(()),
-        Ok(Ok(_)) => "another broker is there".to_owned(),
+        Ok(Ok(_)) => "another broker responded at that address".to_owned(),
         Ok(Err(error)) => error.to_string(),
         Err(_) => "no response".to_owned(),
     };

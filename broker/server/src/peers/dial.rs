@@ -27,7 +27,7 @@ pub(super) enum DialError {
     Io(#[from] io::Error),
     #[error("no connection within {} ms", DIAL_TIMEOUT.as_millis())]
     NoConnection,
-    #[error("no answer within {} s", HELLO_TIMEOUT.as_secs())]
+    #[error("no response within {} s", HELLO_TIMEOUT.as_secs())]
     NoAnswer,
     #[error("{0}")]
     Frame(FrameError),
@@ -41,10 +41,13 @@ pub(super) enum DialError {
 fn show_refusal(refusal: &Refusal) -> &'static str {
     match refusal {
         // Turned into `DialError::Mismatch` where it arrives.
-        Refusal::Mismatch(_) => "it says that the two of us do not fit together",
+        Refusal::Mismatch(_) => {
+            "it reports that its identity or cluster does not match this broker's"
+        }
         Refusal::Impostor => {
-            "another process answers at this broker's address in the cluster list: two processes \
-             run with one node id, or the list is wrong. Only the one at that address takes part"
+            "another process responds at this broker's address in the cluster list: two processes \
+             use the same node_id, or the list is wrong. Only the process at that address can \
+             participate"
         }
         Refusal::Unverified => {
             "it cannot reach this broker at its address in the cluster list and so cannot verify \
@@ -118,7 +121,9 @@ pub(super) async fn ask(
             read_introduction(&mut socket, decoder).await.map_err(DialError::Frame)?;
         // Whoever took the connection reads it from then on, and says so.
         if !ping::is_nothing_else(&rest) {
-            return Err(DialError::Frame(FrameError::Header("more follows the answer")));
+            return Err(DialError::Frame(FrameError::Header(
+                "unexpected bytes after the handshake response",
+            )));
         }
         Ok((socket, frame))
     };

@@ -103,7 +103,7 @@ impl Formation {
         reply: Result<HelloReply, DialError>,
         round: &mut Round,
     ) -> Result<Option<Membership>, FormationError> {
-        let place = format!("node {} at {}", voter.node_id, voter.address);
+        let place = format!("broker {} at {}", voter.node_id, voter.address);
         let reply = match reply {
             Ok(reply) => reply,
             Err(error @ DialError::Frame(FrameError::Version { .. })) => {
@@ -157,7 +157,8 @@ impl Formation {
 
     fn report(&mut self, round: &Round, report: &(dyn Fn(String) + Sync)) {
         let text = if round.missing.is_empty() {
-            "forming the cluster: all voters are there, they compare their lists".to_owned()
+            "forming the cluster: all voters are reachable and are comparing their cluster lists"
+                .to_owned()
         } else {
             format!("forming the cluster: waiting for {}", round.missing.join(", "))
         };
@@ -196,7 +197,7 @@ impl Round {
         if let Some(membership) = it.membership() {
             return match self.check_membership(&membership) {
                 Ok(()) => Ok(Some(membership)),
-                Err(problem) => Err(format!("{place} tells of a cluster {problem}")),
+                Err(problem) => Err(format!("{place} reports a cluster {problem}")),
             };
         }
         self.found.push((it.node, it.directory));
@@ -204,8 +205,8 @@ impl Round {
             && directory != own.directory
         {
             self.dispute = Some(format!(
-                "{place} finds data directory {} at this broker's address, not {}: another \
-                 broker runs as node {}, or the cluster list leads to another one",
+                "{place} finds data directory {} at this broker's address, not {}: another broker \
+                 uses node_id {}, or the address in the cluster list is wrong",
                 DirectoryId(directory),
                 DirectoryId(own.directory),
                 own.node
@@ -232,11 +233,11 @@ impl Round {
         let members = membership.members.iter();
         let list = members.map(|member| (member.node_id, member.directory.0)).collect();
         if membership_of(list) != *membership {
-            return Err("whose id is not that of its members");
+            return Err("whose id does not match its members");
         }
         let named = membership.members.iter().map(|member| member.node_id);
         if !named.eq(self.voters.iter().copied()) {
-            return Err("of other voters than the cluster list");
+            return Err("whose voters differ from the cluster list");
         }
         Ok(())
     }

@@ -65,22 +65,24 @@ pub(super) enum FrameError {
     #[error("{0}")]
     Io(#[from] io::Error),
     #[error(
-        "a frame of {size} bytes is beyond the limit of {limit}: these are not a broker's bytes"
+        "a frame of {size} bytes exceeds the limit of {limit}: the sender is not using the peer \
+         protocol"
     )]
     Size { size: usize, limit: usize },
-    #[error("a frame's checksum does not match")]
+    #[error("frame checksum mismatch")]
     Checksum,
     #[error(
-        "a frame of version {found} of the brokers' protocol; this build speaks {OLDEST_VERSION} and {VERSION}"
+        "unsupported peer protocol version {found}; this release supports {OLDEST_VERSION} and \
+         {VERSION}"
     )]
     Version { found: u8 },
-    #[error("a frame of unknown kind {0}")]
+    #[error("unknown frame kind {0}")]
     Kind(u8),
-    #[error("a frame's header cannot be understood: {0}")]
+    #[error("invalid frame header: {0}")]
     Header(&'static str),
-    #[error("a frame was repeated or is missing: number {found} came, {expected} was due")]
+    #[error("a frame is duplicated or missing: received number {found}, expected {expected}")]
     Sequence { found: u64, expected: u64 },
-    #[error("a frame of another connection came")]
+    #[error("received a frame that belongs to another connection")]
     Session,
 }
 
@@ -215,7 +217,7 @@ pub(super) fn encode_head(
 /// Why a frame cannot be made.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum EncodeError {
-    #[error("it would be larger than a frame may be")]
+    #[error("the message exceeds the maximum frame size")]
     TooLarge,
     #[error("{0}")]
     Header(postcard::Error),

@@ -142,54 +142,56 @@ impl Mismatch {
         };
         match self {
             Mismatch::WrongNode { meant } => format!(
-                "node {it} answers where node {meant} should; correct the cluster list or start \
-                 the brokers where it says"
+                "broker {it} responded at the address of broker {meant}; correct the cluster list, \
+                 or start the brokers at their listed addresses"
             ),
             Mismatch::Released => AdminError::released(me).message,
             Mismatch::Oneself => {
-                "the address leads back to this broker; correct the cluster list".to_owned()
+                "the address is this broker's own; correct the cluster list".to_owned()
             }
-            Mismatch::SameNode => format!(
-                "another broker runs as node {me}, too; give each broker a node id of its own"
-            ),
+            Mismatch::SameNode => {
+                format!("another broker also uses node_id {me}; give each broker a unique node_id")
+            }
             Mismatch::Lists => format!(
-                "node {it} was started with {}, this broker with {}; start all brokers with one \
-                 list",
+                "broker {it} was started with {}, this broker with {}; start all brokers with the \
+                 same list",
                 list(&other.voters),
                 list(&own.voters)
             ),
             Mismatch::Clusters => format!(
-                "node {it} belongs to cluster {}, this broker to cluster {}; one of them has the \
+                "broker {it} belongs to cluster {}, this broker to cluster {}; one of them has the \
                  wrong address or data directory",
                 show_cluster(other.cluster),
                 show_cluster(own.cluster)
             ),
             Mismatch::OtherDirectory if own.member(it.0).is_none() => {
-                format!("node {it} has not joined yet")
+                format!("broker {it} has not joined yet")
             }
             Mismatch::OwnDirectory if other.member(me.0).is_none() => {
-                format!("this broker has not joined the cluster of node {it} yet")
+                format!("this broker has not joined the cluster of broker {it} yet")
             }
             Mismatch::OtherDirectory => format!(
-                "node {it} comes with data directory {} instead of {}: it lost its data or runs \
-                 twice. It must not vote; give it back its data directory",
+                "broker {it} has data directory {} instead of {}: it lost its data or is running \
+                 twice. It must not vote; restore its data directory",
                 DirectoryId(other.directory),
                 show_directory(own.member(it.0)),
             ),
             Mismatch::OwnDirectory => format!(
-                "cluster {} knows node {me} with data directory {}, not {}: the data was lost or \
-                 the node id is taken. This broker must not vote; give it back its data directory",
+                "cluster {} has broker {me} registered with data directory {}, not {}: the data \
+                 was lost or the node_id is taken. This broker must not vote; restore its data \
+                 directory",
                 show_cluster(other.cluster),
                 show_directory(other.member(me.0)),
                 DirectoryId(own.directory),
             ),
             Mismatch::OtherCopy { start } => format!(
-                "node {it} comes with an older copy of its data directory: its start {start} has \
-                 gone further. It must not vote; start it with the newest copy"
+                "broker {it} is running on an older copy of its data directory: its incarnation \
+                 {start} used a newer one. It must not vote; start it with the newest copy"
             ),
             Mismatch::OwnCopy { start } => format!(
-                "this broker's data directory is an older copy: node {it} knows start {start}, \
-                 which has gone further. It must not vote; start it with the newest copy"
+                "this broker's data directory is an older copy: broker {it} has seen incarnation \
+                 {start}, which used a newer one. This broker must not vote; start it with the \
+                 newest copy"
             ),
         }
     }
@@ -401,8 +403,8 @@ pub(super) fn decode<'de, T: Deserialize<'de>>(
     }
     match postcard::take_from_bytes(&frame.header) {
         Ok((value, [])) => Ok(value),
-        Ok(_) => Err(FrameError::Header("bytes are left over")),
-        Err(_) => Err(FrameError::Header("it does not decode")),
+        Ok(_) => Err(FrameError::Header("it has trailing bytes")),
+        Err(_) => Err(FrameError::Header("it cannot be decoded")),
     }
 }
 

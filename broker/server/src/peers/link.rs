@@ -115,14 +115,14 @@ impl Carrier {
     /// Sends what is queued until the connection breaks; says how long it lasted.
     async fn carry(&self, dialed: Dialed) -> Duration {
         let began = Instant::now();
-        let (peer, channel) = (self.peer, self.channel);
-        tracing::debug!(peer, %channel, "connected");
+        let (peer, channel) = (BrokerId(self.peer).number(), self.channel);
+        tracing::debug!(peer, %channel, "connected to a peer");
         self.metrics.connections.add(1);
-        self.registry.presences.reached(NodeId(peer));
+        self.registry.presences.reached(NodeId(self.peer));
         let _connected = Connected::new(self);
         let error = self.send_all(dialed.socket, dialed.session).await;
-        self.registry.presences.lost(NodeId(peer));
-        tracing::info!(peer, %channel, %error, "the connection broke");
+        self.registry.presences.lost(NodeId(self.peer));
+        tracing::info!(peer, %channel, %error, "lost the connection to a peer; reconnecting");
         began.elapsed()
     }
 

@@ -93,7 +93,10 @@ impl Door {
                     tokio::spawn(self.stop.clone().run_until_cancelled_owned(meet));
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "cannot accept a peer's connection");
+                    tracing::warn!(
+                        %error,
+                        "cannot accept a peer connection; retrying (check the open file limit)"
+                    );
                     // Out of descriptors, most likely: trying again at once would only spin.
                     tokio::time::sleep(Duration::from_millis(100)).await;
                 }
@@ -151,7 +154,7 @@ impl Door {
     ) -> Result<Option<(Hello, Session)>, FrameError> {
         let (frame, rest) = read_introduction(socket, FrameDecoder::for_hello()).await?;
         if !rest.is_empty() {
-            return Err(FrameError::Header("more follows before the answer"));
+            return Err(FrameError::Header("unexpected bytes before the handshake response"));
         }
         let hello = Hello::decode(&frame)?;
         if let Some(certificate) = socket.certificate() {
@@ -249,7 +252,11 @@ impl Door {
                 let shard = &inbound.shards[usize::from(index) % inbound.shards.len()];
                 // A full queue closes the connection; the other side dials again.
                 if shard.try_send(introduced).is_err() {
-                    tracing::warn!(peer = from.0, %channel, "a shard takes no connection now");
+                    tracing::warn!(
+                        peer = BrokerId(from.0).number(), %channel,
+                        "closed a peer connection because the shard's queue is full; the peer will \
+                         reconnect"
+                    );
                 }
             }
         }
@@ -270,24 +277,29 @@ impl Door {
             // This broker is asking to join, and its address is being checked.
             return;
         }
+        let broker = BrokerId(node);
         let text = match refusal {
-            Refusal::Mismatch(Mismatch::Released) => AdminError::released(BrokerId(node)).message,
+            Refusal::Mismatch(Mismatch::Released) => AdminError::released(broker).message,
             Refusal::Mismatch(mismatch) => {
                 self.registry.note_copy(node, *mismatch);
                 mismatch.describe(&own, &hello.from)
             }
             Refusal::Impostor => format!(
-                "a process that says it is node {node} is not the one that answers at node \
-                 {node}'s address in the cluster list: two brokers run with one node id, or on \
-                 copies of one data directory. It is refused"
+                "a process claims to be broker {broker}, but another one responds at that \
+                 broker's address in the cluster list: two brokers use the same node_id, or \
+                 copies of the same data directory"
             ),
             Refusal::Unverified | Refusal::Forming | Refusal::NotServing => {
-                tracing::debug!(peer = node, ?refusal, "a connection is refused for now");
+                tracing::debug!(
+                    peer = broker.number(),
+                    ?refusal,
+                    "rejected a peer connection for now; the peer will retry"
+                );
                 return;
             }
         };
         if self.registry.log_limiter.is_due(&format!("connections of node {node}"), &text) {
-            tracing::warn!("refused a connection: {text}");
+            tracing::warn!("rejected a peer connection: {text}");
         }
     }
 

@@ -102,7 +102,7 @@ pub(super) fn pack(
             let again = header.messages.drain(..).map(|form| form.give(&mut payload)).collect();
             pack_halves(sequence, again, packed);
         }
-        Err(error) => tracing::error!(%error, "a message to a peer cannot be sent"),
+        Err(error) => tracing::error!(%error, "cannot encode a message to a peer; dropping it"),
     }
 }
 
@@ -139,9 +139,9 @@ pub(super) fn unpack(
         return Err(FrameError::Kind(frame.kind as u8));
     }
     let (header, rest): (Header, &[u8]) = postcard::take_from_bytes(&frame.header)
-        .map_err(|_| FrameError::Header("it does not decode"))?;
+        .map_err(|_| FrameError::Header("it cannot be decoded"))?;
     if !rest.is_empty() {
-        return Err(FrameError::Header("bytes are left over"));
+        return Err(FrameError::Header("it has trailing bytes"));
     }
     if header.session != sequence.session {
         return Err(FrameError::Session);

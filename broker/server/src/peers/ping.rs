@@ -36,13 +36,20 @@ pub(super) async fn lost(mut read: impl AsyncRead + Unpin) -> Error {
     let mut bytes = [0; 64];
     loop {
         match timeout(PEER_PING_TIMEOUT, read.read(&mut bytes)).await {
-            Ok(Ok(0)) => return Error::new(ErrorKind::ConnectionReset, "the peer closed it"),
+            Ok(Ok(0)) => {
+                return Error::new(ErrorKind::ConnectionReset, "the peer closed the connection");
+            }
             Ok(Ok(count)) if is_nothing_else(&bytes[..count]) => {}
             Ok(Ok(_)) => {
-                return Error::new(ErrorKind::InvalidData, "the peer answered out of turn");
+                return Error::new(ErrorKind::InvalidData, "the peer sent unexpected bytes");
             }
             Ok(Err(error)) => return error,
-            Err(_) => return Error::new(ErrorKind::TimedOut, "the peer gave no sign of reading"),
+            Err(_) => {
+                return Error::new(
+                    ErrorKind::TimedOut,
+                    "the peer did not acknowledge a ping in time",
+                );
+            }
         }
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use synod_log::batch::Batch;
+use synod_node::metadata::BrokerId;
 use synod_paxos::NodeId;
 use tokio::io::AsyncReadExt;
 use tokio::sync::mpsc;
@@ -61,17 +62,23 @@ impl Introduced {
         let (registry, from, channel) = (self.registry.clone(), self.from, self.channel);
         let replaced = self.replaced.clone();
         let _present = (channel == Channel::Control).then(|| Present::new(registry.clone(), from));
+        let peer = BrokerId(from.0).number();
         match replaced.run_until_cancelled(self.read_all(receiver)).await {
-            None => tracing::debug!(peer = from.0, %channel, "an older connection is closed"),
-            Some(Ok(())) => tracing::debug!(peer = from.0, %channel, "the peer disconnected"),
+            None => tracing::debug!(
+                peer, %channel,
+                "closed a peer connection that a newer one replaced"
+            ),
+            Some(Ok(())) => tracing::debug!(peer, %channel, "the peer disconnected"),
             Some(Err(FrameError::Io(error))) => {
-                tracing::debug!(peer = from.0, %channel, %error, "a peer's connection broke");
+                tracing::debug!(peer, %channel, %error, "lost a connection from a peer");
             }
             Some(Err(error)) => {
                 registry.metrics.peer_frames_refused.add(1);
                 if registry.log_limiter.is_due(&format!("frames of node {}", from.0), "") {
-                    let peer = from.0;
-                    tracing::warn!(peer, %channel, %error, "a peer's connection is closed");
+                    tracing::warn!(
+                        peer, %channel, %error,
+                        "closed a peer connection after an invalid frame"
+                    );
                 }
             }
         }
@@ -229,7 +236,11 @@ async fn to_shards(
             ControlMessage::Partition(message) => {
                 by_shard[shard_of(message.key, shards.len())].push(message);
             }
-            _ => return Err(FrameError::Header("a shard's connection carries partitions alone")),
+            _ => {
+                return Err(FrameError::Header(
+                    "a shard connection accepts only partition messages",
+                ));
+            }
         }
     }
     for (shard, messages) in shards.iter().zip(by_shard) {
@@ -244,7 +255,7 @@ async fn to_shards(
 }
 
 fn stopped() -> FrameError {
-    io::Error::new(io::ErrorKind::ConnectionAborted, "this broker stops").into()
+    io::Error::new(io::ErrorKind::ConnectionAborted, "this broker is stopping").into()
 }
 
 #[cfg(test)]

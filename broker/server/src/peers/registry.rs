@@ -268,7 +268,7 @@ impl PeerRegistry {
     /// A peer could not be reached, or does not fit: says so, and judges whether this broker can
     /// still take part.
     pub(super) fn failed(&self, voter: &Voter, error: &DialError) {
-        let text = format!("node {} at {}: {error}", BrokerId(voter.node_id), voter.address);
+        let text = format!("broker {} at {}: {error}", BrokerId(voter.node_id), voter.address);
         if let DialError::Mismatch { mismatch, .. } = error {
             if mismatch.may_be_stale_dns(&voter.address) {
                 return self.warn_of_stale_dns(voter.node_id, &text);
@@ -322,7 +322,7 @@ impl PeerRegistry {
     /// A peer's DNS name leads to the wrong broker, which is no reason to stop.
     pub(super) fn warn_of_stale_dns(&self, node: u32, text: &str) {
         if self.log_limiter.is_due(&subject(node), text) {
-            tracing::warn!("{text}. Its DNS name may be stale; trying again");
+            tracing::warn!("{text}. Its DNS record may be stale; retrying");
         }
     }
 
@@ -356,7 +356,7 @@ impl PeerRegistry {
     /// Something that only the operator can mend.
     fn give_up(&self, text: String) {
         if self.log_limiter.is_due("this broker", &text) {
-            tracing::error!("this broker cannot take part: {text}");
+            tracing::error!("this broker cannot participate in the cluster: {text}");
         }
         self.trouble.send_replace(Some(text));
     }

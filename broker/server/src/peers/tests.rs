@@ -194,7 +194,7 @@ async fn two_processes_of_one_node_are_told_apart_by_its_address() {
     let mut trouble = second.trouble();
     let text = timeout(PATIENCE, trouble.wait_for(Option::is_some)).await.expect("in time");
     let text = text.expect("open").clone().unwrap_or_default();
-    assert!(text.contains("another process answers at this broker's address"), "{text}");
+    assert!(text.contains("another process responds at this broker's address"), "{text}");
 }
 
 /// A snapshot of a running machine: no start since then gives it away, but what its peer heard.

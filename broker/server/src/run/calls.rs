@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_node::messages::ControlMessage;
+use synod_node::metadata::BrokerId;
 use synod_paxos::NodeId;
 use tokio::sync::mpsc;
 
@@ -33,7 +34,10 @@ pub(super) async fn serve(broker: Arc<Broker>, mut incoming: mpsc::Receiver<Rece
                     drop(share);
                 });
             }
-            _ => tracing::debug!(%from, "a message that is no call is dropped"),
+            _ => tracing::debug!(
+                from = %BrokerId(from.0),
+                "dropped an unexpected message on the channel for peer requests"
+            ),
         }
     }
 }
@@ -44,6 +48,9 @@ async fn answer(broker: &Arc<Broker>, from: NodeId, id: u64, body: Bytes) {
     match answer_peer(&context, body).await {
         Ok(answer) => broker.calls().answer(from, id, answer),
         // It asks again, or finds another way.
-        Err(error) => tracing::warn!(%from, %error, "a peer's request was not understood"),
+        Err(error) => tracing::warn!(
+            from = %BrokerId(from.0), %error,
+            "cannot handle a peer's request; dropping it"
+        ),
     }
 }

@@ -45,7 +45,8 @@ impl Entry {
         let config = Arc::new(config);
         if config.voter_count() == 2 {
             tracing::warn!(
-                "a cluster of 2 brokers stops while either is away; 3 survive one's loss"
+                "a cluster of 2 brokers is unavailable while either is down; use 3 to tolerate one \
+                 failure"
             );
         }
         if config.peers.allow_unauthenticated_join && config.peers.tls != PeerTls::Require {
@@ -126,7 +127,7 @@ impl Entry {
         let report = |text| self.health.set(Readiness::Starting(text));
         match self.peers.form(&report).await {
             Ok(membership) => {
-                tracing::info!("the cluster is {}", describe(&membership));
+                tracing::info!("formed the cluster: {}", describe(&membership));
                 self.claimed.join(membership.clone())?;
                 self.peers.join(&membership);
                 Ok(())
@@ -150,7 +151,7 @@ impl Entry {
             for seed in seeds {
                 match self.peers.apply(seed, only_replaces).await {
                     Ok(admitted) => return Ok(admitted),
-                    Err(reason) => reasons.push(format!("by {seed}: {reason}")),
+                    Err(reason) => reasons.push(format!("through {seed}: {reason}")),
                 }
             }
             Err(format!("waiting to join {}", reasons.join("; ")))
@@ -205,8 +206,8 @@ fn check_membership(claimed: &ClaimedDir, config: &Config) -> Result<(), ServeEr
     let reason = match (founders(config), claimed.membership()) {
         _ if claimed.roster().is_some() => return Ok(()),
         (None, None) if config.join.is_some() && claimed.is_alone() => {
-            "it holds the data of a broker that is its own cluster; others can join that, but it \
-             can join no other: start it without --join, or with an empty directory"
+            "it belongs to a single-broker cluster, which other brokers can join but which cannot \
+             join another: start the broker without --join, or with an empty directory"
                 .to_owned()
         }
         (None, None) => return Ok(()),
@@ -216,8 +217,8 @@ fn check_membership(claimed: &ClaimedDir, config: &Config) -> Result<(), ServeEr
             describe(membership)
         ),
         (Some(_), None) if claimed.is_alone() => {
-            "it holds the data of a broker that is its own cluster and cannot become part of \
-             another; start it without a cluster list, or with an empty directory"
+            "it belongs to a single-broker cluster, which cannot become part of another: start the \
+             broker without a cluster list, or with an empty directory"
                 .to_owned()
         }
         (Some(_), None) => return Ok(()),
@@ -227,7 +228,7 @@ fn check_membership(claimed: &ClaimedDir, config: &Config) -> Result<(), ServeEr
                 return Ok(());
             }
             format!(
-                "it belongs to a cluster of other nodes ({}) than the cluster list names \
+                "it belongs to a cluster ({}) whose brokers differ from the cluster list \
                  ({cluster}); correct the list",
                 describe(membership)
             )
@@ -239,5 +240,5 @@ fn check_membership(claimed: &ClaimedDir, config: &Config) -> Result<(), ServeEr
 fn describe(membership: &Membership) -> String {
     let nodes: Vec<String> =
         membership.members.iter().map(|member| member.node_id.to_string()).collect();
-    format!("id {}, nodes {}", membership.cluster_id, nodes.join(", "))
+    format!("id {}, brokers {}", membership.cluster_id, nodes.join(", "))
 }

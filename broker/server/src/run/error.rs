@@ -71,7 +71,7 @@ pub enum ServeError {
     #[error("{0}")]
     Security(String),
     /// The other brokers and this one do not fit together.
-    #[error("this broker cannot take part in its cluster: {0}")]
+    #[error("this broker cannot participate in the cluster: {0}")]
     Cluster(String),
     /// The system refused a thread.
     #[error("cannot start a thread: {0}; see ulimit -u and TasksMax")]
@@ -80,6 +80,6 @@ pub enum ServeError {
     #[error("{0}")]
     System(#[from] std::io::Error),
     /// The broker could not lead its metadata group or open its partitions in time.
-    #[error("not ready within {} s; the log above says why", START_TIMEOUT.as_secs())]
+    #[error("not ready within {} s; see the log above for the cause", START_TIMEOUT.as_secs())]
     NotReady,
 }

@@ -24,12 +24,23 @@ pub(super) async fn hand_over(broker: &Broker) {
     let request = ShutDown { broker: broker.id(), incarnation: broker.incarnation() };
     match timeout_at(deadline, broker.controller().shut_down(request)).await {
         Ok(Ok(())) => {}
-        Ok(Err(error)) => return tracing::warn!(%error, "leaderships are not handed over"),
-        Err(_) => return tracing::warn!("no controller took the leaderships in time"),
+        Ok(Err(error)) => {
+            return tracing::warn!(
+                %error,
+                "cannot transfer leaderships before shutdown; stopping anyway"
+            );
+        }
+        Err(_) => {
+            return tracing::warn!(
+                "timed out waiting for the controller to transfer leaderships; stopping anyway"
+            );
+        }
     }
     match timeout_at(deadline, wait_for_successors(broker, &led)).await {
-        Ok(()) => tracing::info!("leaderships are handed over"),
-        Err(_) => tracing::warn!("some partitions have no other leader yet"),
+        Ok(()) => tracing::info!("transferred leaderships to other brokers"),
+        Err(_) => {
+            tracing::warn!("timed out waiting for new leaders of some partitions; stopping anyway")
+        }
     }
 }
 

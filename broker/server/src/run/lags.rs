@@ -160,7 +160,10 @@ impl LagMonitor {
             ControlMessage::Standing(standing) => {
                 self.broker.standings().note(BrokerId(from.0), standing);
             }
-            _ => tracing::debug!(%from, "a message that is not about lag is dropped"),
+            _ => tracing::debug!(
+                from = %BrokerId(from.0),
+                "dropped an unexpected message on the channel for lag reports"
+            ),
         }
     }
 }

@@ -28,7 +28,7 @@ impl NewUsers {
             users.map(|it| it.map(|(user, credential)| Change::CredentialSet { user, credential }));
         users.collect::<Result<_, _>>().map(NewUsers).map_err(|error| {
             let (path, line) = (path.display(), error.line());
-            format!("{path}:{line} is damaged; remove the file and create the users again")
+            format!("{path}:{line} is corrupt; remove the file and create the users again")
         })
     }
 
@@ -41,7 +41,7 @@ impl NewUsers {
         let path = data_dir.join(NEW_USERS);
         let ask = || broker.controller().alter_security(vec![SecurityItem::Make(self.0.clone())]);
         while let Some(Err(error)) = ask().await.pop() {
-            tracing::warn!(%error, "the users in {} are not created yet", path.display());
+            tracing::warn!(%error, "cannot create the users in {} yet; retrying", path.display());
             tokio::time::sleep(RELOAD_INTERVAL).await;
         }
         for change in &self.0 {

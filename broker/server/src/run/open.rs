@@ -33,7 +33,8 @@ pub(super) fn open_storage(
     if let Some(reason) = data_dir.suspect() {
         tracing::warn!(
             reason,
-            "an earlier write or sync failed: everything is read from the device"
+            "a write or sync failed before this startup; dropping cached pages to read all data \
+             from the disk"
         );
         data_dir.evict()?;
         data_dir.clear_suspect()?;
@@ -57,7 +58,7 @@ pub(super) fn open_storage(
     )
     .map_err(|source| ServeError::Carrier { path: config.data_dir.clone(), source })?;
     if report.replayed_count > 0 || report.lost_count > 0 {
-        tracing::info!(?report, "carried appends are back in their logs");
+        tracing::info!(?report, "replayed the shared WAL into the partition logs");
     }
     let carries = note_carriers(&data_dir, config.storage.carrier_size.0 > 0)?;
     let pool = SyncPool::spawn(config.storage.sync_threads).map_err(ServeError::Thread)?;
@@ -93,7 +94,7 @@ fn warn_if_accessible(data_dir: &Path) {
 fn note_carriers(data_dir: &DataDir, carries: bool) -> Result<bool, ServeError> {
     match data_dir.set_carries(carries) {
         Err(DataDirError::Io { source, .. }) if source.kind() == ErrorKind::StorageFull => {
-            tracing::warn!("the disk is full: small appends are not carried before the next start");
+            tracing::warn!("the disk is full; the shared WAL is disabled until the next startup");
             Ok(false)
         }
         noted => Ok(noted.map(|()| carries)?),

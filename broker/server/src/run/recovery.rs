@@ -40,7 +40,7 @@ impl Recovery {
     /// The directory cannot be used, or the cluster has a safe way on.
     pub fn open(path: &Path, lost: &[i32]) -> Result<(Recovery, Remains)> {
         if !path.join("meta").exists() {
-            return Err(format!("{} is no broker's data directory", path.display()).into());
+            return Err(format!("{} is not a broker's data directory", path.display()).into());
         }
         let claimed = DataDir::claim(
             Arc::new(OsStorage),
@@ -55,7 +55,7 @@ impl Recovery {
         let (log, round) = open_log(&storage, METADATA_KEY)?;
         let mut image = fold_all(&log)?;
         if !image.has_level(GROWTH_LEVEL) {
-            return Err("the cluster's version was never raised to one that can do this".into());
+            return Err("the cluster version is too old for this recovery".into());
         }
         let founders = founders.into_iter().flat_map(|it| it.members);
         let founders = Roster::of(
@@ -115,15 +115,18 @@ fn without(before: &Roster, me: BrokerId, lost: &[i32]) -> Result<Roster> {
         match before.numbered(*number) {
             None => return Err(format!("the cluster has no broker {number}").into()),
             Some(it) if it.id == me => {
-                return Err(format!("this is broker {me}'s own directory").into());
+                return Err(format!(
+                    "this is the data directory of broker {me}, which is listed as lost"
+                )
+                .into());
             }
             Some(_) => roster.write_off(*number),
         }
     }
     if before.replica_set().is_quorum(|node| roster.member(BrokerId(node.0)).is_some()) {
-        return Err(
-            "most voters are left: start them, and give the command without --data-dir".into()
-        );
+        return Err("a majority of the voters remains: start them, and run the command without \
+             --data-dir"
+            .into());
     }
     Ok(roster)
 }

@@ -33,8 +33,8 @@ pub(super) async fn report(broker: Arc<Broker>) {
             continue;
         }
         match condition.is_well() {
-            true => tracing::info!("all is well again"),
-            false => tracing::warn!("{condition}"),
+            true => tracing::info!("the broker is healthy again"),
+            false => tracing::warn!("the broker is impaired: {condition}"),
         }
         told = now;
     }

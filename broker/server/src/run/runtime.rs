@@ -17,7 +17,7 @@ const KEEP_ALIVE: Duration = Duration::from_secs(u32::MAX as u64);
 pub(super) fn new(name: &str, blocking_threads: usize) -> io::Result<Runtime> {
     // The runtime would panic where it cannot start its first one.
     let probe = thread::Builder::new().name(name.to_owned()).spawn(|| ())?;
-    probe.join().map_err(|_| io::Error::other("a thread that does nothing has panicked"))?;
+    probe.join().map_err(|_| io::Error::other("a test thread panicked at startup"))?;
     let runtime = Builder::new_current_thread()
         .enable_all()
         // Tasks that other threads have woken come first. So all answers of a shard's batch are

@@ -22,8 +22,12 @@ pub(super) struct Certificate {
 impl Certificate {
     pub(super) fn check_date(&self, now: i64) -> Result<(), String> {
         match (self.not_before - now, now - self.not_after) {
-            (1.., _) => Err("by this machine's clock the certificate is not valid yet".into()),
-            (_, 1..) => Err("by this machine's clock the certificate has expired".into()),
+            (1.., _) => {
+                Err("the certificate is not valid yet, according to this machine's clock".into())
+            }
+            (_, 1..) => {
+                Err("the certificate has expired, according to this machine's clock".into())
+            }
             _ => Ok(()),
         }
     }
@@ -36,7 +40,7 @@ pub(super) fn read(der: &[u8]) -> Result<Certificate, String> {
             skip_rest(parts).map(|()| certificate)
         })
     });
-    read.map_err(|_| "the certificate is not well formed".into())
+    read.map_err(|_| "malformed certificate".into())
 }
 
 /// The name that principal mapping rules start from: the subject, or else the first URI or DNS

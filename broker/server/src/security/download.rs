@@ -47,7 +47,7 @@ impl Downloader {
                 None if status.is_success() => {
                     return Ok(to_bytes(Body::new(response.into_body()), SECURITY_FILE_SIZE).await?);
                 }
-                None => return Err(format!("the response is {status}").into()),
+                None => return Err(format!("the server responded with {status}").into()),
             }
         }
         Err(format!("more than {MAX_REDIRECTS} redirects; configure the final URL").into())
@@ -92,9 +92,7 @@ async fn tunnel(proxy: &Intercept, url: &Uri) -> Result<TcpStream> {
     let request = request(Method::CONNECT, &target, url, Some(proxy))?;
     let response = send(connect(proxy).await?, request).await?;
     if !response.status().is_success() {
-        return Err(
-            format!("the response of proxy {} is {}", proxy.uri(), response.status()).into()
-        );
+        return Err(format!("proxy {} responded with {}", proxy.uri(), response.status()).into());
     }
     let tunnel = hyper::upgrade::on(response).await?.downcast::<TokioIo<TcpStream>>();
     Ok(tunnel.map_err(|_| "the tunnel is not a TCP connection")?.io.into_inner())
@@ -152,7 +150,7 @@ fn redirected(from: &Uri, location: &str) -> Result<Uri> {
     let to: Uri = to.parse()?;
     match is_https(&to) || to.scheme() == from.scheme() {
         true => Ok(to),
-        false => Err(format!("a redirect to {to} is not followed, since that is not https").into()),
+        false => Err(format!("not following a redirect to {to}, which is not https").into()),
     }
 }
 

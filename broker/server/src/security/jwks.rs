@@ -49,7 +49,10 @@ impl Jwks {
         let tls = match place.split_once("://") {
             Some(("https", _)) => Ok(trusting(config)?),
             Some(("http", _)) => {
-                tracing::warn!("oauth.jwks is fetched without TLS: the network can forge the keys");
+                tracing::warn!(
+                    "oauth.jwks is fetched without TLS, so an attacker on the network can forge \
+                     the keys; use an https URL"
+                );
                 // It may redirect to https.
                 trusting(config)
             }
@@ -58,7 +61,8 @@ impl Jwks {
                 return watcher.watch_file(path, Keys::parse).map(Jwks::File);
             }
         };
-        let url = place.parse().map_err(|error| format!("oauth.jwks is no URL: {error}"))?;
+        let url =
+            place.parse().map_err(|error| format!("oauth.jwks is not a valid URL: {error}"))?;
         let known = ArcSwap::from_pointee((Arc::default(), Instant::now()));
         let next_fetch = Arc::new(Mutex::new(Instant::now()));
         let downloader = Downloader { tls, proxies: proxies(|name| std::env::var(name).ok()) };
@@ -93,7 +97,10 @@ impl Remote {
             match fetched.unwrap_or_else(|late| Err(late.into())) {
                 Ok(keys) => self.known.store(Arc::new((keys.into(), Instant::now()))),
                 Err(error) => {
-                    tracing::error!(%error, "cannot fetch oauth.jwks; known keys stay in force")
+                    tracing::error!(
+                        %error,
+                        "cannot fetch oauth.jwks; the keys fetched earlier, if any, stay in use"
+                    )
                 }
             }
             drop(next_fetch);

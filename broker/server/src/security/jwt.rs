@@ -11,7 +11,7 @@ use synod_node::config::OAuthConfig;
 /// By how many seconds the issuer's clock may differ.
 const CLOCK_SKEW: f64 = 30.0;
 
-const MALFORMED: &str = "the token is no JSON Web Token";
+const MALFORMED: &str = "malformed JWT";
 
 /// An issuer's keys for signing, as RFC 7517 has them.
 #[derive(Debug, Default)]
@@ -19,7 +19,8 @@ pub(super) struct Keys(Vec<Value>);
 
 impl Keys {
     pub(super) fn parse(text: &str) -> Result<Keys, String> {
-        let set: Value = serde_json::from_str(text).map_err(|error| format!("no JSON: {error}"))?;
+        let set: Value =
+            serde_json::from_str(text).map_err(|error| format!("invalid JSON: {error}"))?;
         let signs = |key: &&Value| {
             key["use"] != "enc" && matches!(key["kty"].as_str(), Some("RSA" | "EC" | "OKP"))
         };
@@ -80,21 +81,28 @@ impl Token<'_> {
     ) -> Result<(String, Duration), &'static str> {
         let ensure = |holds: bool, reason| holds.then_some(()).ok_or(reason);
         let is_signed = keys.named(self.key_id()).any(|key| self.check_signature(key).is_some());
-        ensure(is_signed, "no key of oauth.jwks has signed the token")?;
-        ensure(self.header["crit"].is_null(), "the token needs an extension")?;
+        ensure(is_signed, "the token is not signed by any key in oauth.jwks")?;
+        ensure(
+            self.header["crit"].is_null(),
+            "the token requires an unsupported extension (crit)",
+        )?;
         let claims = json(self.claims)?;
         let ahead = |claim: &str| Some(claims[claim].as_f64()? - now_ms as f64 / 1000.0);
-        let (issued, left) = ahead("iat").zip(ahead("exp")).ok_or("the token lacks iat or exp")?;
-        ensure(left > -CLOCK_SKEW, "by this machine's clock the token has expired")?;
+        let (issued, left) =
+            ahead("iat").zip(ahead("exp")).ok_or("the token has no iat or no exp claim")?;
+        ensure(left > -CLOCK_SKEW, "the token has expired, according to this machine's clock")?;
         let begins = ahead("nbf").unwrap_or(issued).max(issued);
-        ensure(begins <= CLOCK_SKEW, "by this machine's clock the token is not valid yet")?;
+        ensure(
+            begins <= CLOCK_SKEW,
+            "the token is not valid yet, according to this machine's clock",
+        )?;
         let is_issuer = config.issuer.as_deref().is_some_and(|it| claims["iss"] == it);
-        ensure(is_issuer, "the token is not from oauth.issuer")?;
+        ensure(is_issuer, "the token's issuer does not match oauth.issuer")?;
         check_audience(&claims["aud"], config)?;
         let user = claims[&*config.subject_claim].as_str().filter(|user| !user.is_empty());
         // A token that only the skew lets pass is good for a moment, not for no time at all.
         let left = Duration::from_secs_f64(left.clamp(2.0, u32::MAX.into()));
-        Ok((user.ok_or("the token lacks oauth.subject_claim")?.into(), left))
+        Ok((user.ok_or("the token lacks the claim named by oauth.subject_claim")?.into(), left))
     }
 
     fn check_signature(&self, key: &Value) -> Option<()> {
@@ -134,7 +142,7 @@ fn check_audience(claim: &Value, config: &OAuthConfig) -> Result<(), &'static st
         Value::Null if config.allow_missing_audience => Ok(()),
         Value::Null => Err("the token has no aud claim; see oauth.allow_missing_audience"),
         _ if ours.any(|ours| named.iter().any(|it| it == ours)) => Ok(()),
-        _ => Err("the token is not for oauth.audience"),
+        _ => Err("the token's audience does not match oauth.audience"),
     }
 }
 
@@ -166,7 +174,9 @@ mod tests {
             assert!(verify(token, &signed, 10_000 + 3600).unwrap_err().contains("has expired"));
             assert!(verify(token, &signed, 10_000 - 3600).unwrap_err().contains("not valid yet"));
             let changed = token.replacen(".ey", ".ICAgey", 1);
-            assert!(verify(&changed, &signed, 10_000).unwrap_err().starts_with("no key"));
+            assert!(
+                verify(&changed, &signed, 10_000).unwrap_err().contains("not signed by any key")
+            );
         }
     }
 

@@ -67,14 +67,18 @@ impl Security {
 fn warn_of_gaps(config: &Config) {
     let acl = &config.acl;
     if acl.enabled && acl.super_users.is_empty() && !acl.allow_without_rules {
-        tracing::warn!("acl.super_users is empty: only whom a rule allows to can change the rules");
+        tracing::warn!(
+            "acl.super_users is empty: only principals with Alter on the cluster can change ACLs"
+        );
     }
     let is_guarded = acl.enabled || config.listeners.iter().any(|it| it.protocol.has_sasl());
     if is_guarded
         && (config.voter_count() > 1 || config.join.is_some())
         && config.peers.tls != PeerTls::Require
     {
-        tracing::warn!("clients are checked and brokers are not: see peers.tls = require");
+        tracing::warn!(
+            "clients are authenticated or authorized, but brokers are not; set peers.tls = require"
+        );
     }
 }
 
@@ -117,7 +121,7 @@ impl Listener {
         let Some(shown) = shown else { return Ok(ANONYMOUS.into()) };
         let subject = certificate::name(shown).map_err(|reason| Failure::new("", reason))?;
         let user = self.principal_rules.apply(&subject);
-        user.ok_or_else(|| Failure::new(&subject, "none of tls.principal_rules fits"))
+        user.ok_or_else(|| Failure::new(&subject, "no rule in tls.principal_rules matches"))
     }
 }
 
@@ -153,6 +157,6 @@ fn read_tokens(text: &str) -> Result<Vec<String>, String> {
     let tokens: Vec<String> = lines.map(Into::into).collect();
     match !tokens.is_empty() && tokens.concat().bytes().all(|byte| byte.is_ascii_graphic()) {
         true => Ok(tokens),
-        false => Err("expected a token in each line, of ASCII without blanks".into()),
+        false => Err("expected one token per line, in ASCII without spaces".into()),
     }
 }

@@ -12,6 +12,7 @@ use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, ServerConfig, SignatureScheme,
 };
 use synod_node::config::{Config, PeerTls};
+use synod_node::metadata::BrokerId;
 use webpki::{EndEntityCert, KeyUsage};
 
 use super::tls::{self, Identity};
@@ -46,9 +47,9 @@ impl PeerSecurity {
         match (&self.0, first == TLS_HANDSHAKE) {
             (Some((_, sides)), true) => Ok(Some(sides.current().0.clone())),
             (Some((PeerTls::Require, _)), false) => {
-                Err("it speaks no TLS, and peers.tls = require")
+                Err("the peer does not use TLS, but peers.tls = require")
             }
-            (None, true) => Err("it speaks TLS, and peers.tls = off"),
+            (None, true) => Err("the peer uses TLS, but peers.tls = off"),
             (_, false) => Ok(None),
         }
     }
@@ -63,8 +64,8 @@ impl PeerSecurity {
     pub(crate) fn check_node(certificate: &CertificateDer<'_>, node: u32) -> Result<(), String> {
         let name = name_of(node);
         check_name(certificate, &name).map_err(|_| {
-            let name = name.to_str();
-            format!("node {node} needs a certificate for the name {name}, without a wildcard")
+            let (node, name) = (BrokerId(node), name.to_str());
+            format!("broker {node} needs a certificate for the name {name}, without a wildcard")
         })
     }
 }
@@ -146,7 +147,7 @@ fn check_as_peers_will(identity: &Identity) -> Result<(), String> {
 }
 
 fn name_of(node: u32) -> ServerName<'static> {
-    let node = synod_node::metadata::BrokerId(node).number();
+    let node = BrokerId(node).number();
     format!("node-{node}.synod.internal").try_into().expect("letters, digits and dots")
 }
 

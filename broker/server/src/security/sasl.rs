@@ -57,8 +57,8 @@ impl Exchange {
         listener: &Listener,
         security: &SecurityImage,
     ) -> Result<(String, Step), Failure> {
-        let token =
-            str::from_utf8(token).map_err(|_| Failure::new("", "the message is no text"))?;
+        let token = str::from_utf8(token)
+            .map_err(|_| Failure::new("", "the message is not valid UTF-8"))?;
         let done = |user| Step::Done { user, lifetime: None };
         match self {
             Exchange::Begun(Mechanism::Plain) => {
@@ -131,7 +131,9 @@ async fn oauth(message: &str, listener: &Listener) -> Result<(String, Step), Fai
 fn check_acts_as(acts_as: &str, user: &str) -> Result<(), Failure> {
     match acts_as.is_empty() || acts_as == user {
         true => Ok(()),
-        false => Err(Failure::new(user, "it wants to act as another user")),
+        false => {
+            Err(Failure::new(user, "the authorization id differs from the authenticated user"))
+        }
     }
 }
 

@@ -48,7 +48,9 @@ impl Content {
         let limit = SECURITY_FILE_SIZE as u64 + 1;
         match File::open(path).and_then(|file| file.take(limit).read_to_end(&mut bytes)) {
             Ok(..=SECURITY_FILE_SIZE) => Ok(Content { path: path.into(), bytes }),
-            Ok(_) => Err(format!("{}: it has more than {} MiB", path.display(), limit >> 20)),
+            Ok(_) => {
+                Err(format!("{}: the file is larger than {} MiB", path.display(), limit >> 20))
+            }
             Err(error) => Err(format!("{}: {error}", path.display())),
         }
     }
@@ -131,7 +133,7 @@ impl Watch {
     fn look(&mut self) {
         let refusal = self.reload().err();
         if let Some(error) = refusal.as_ref().filter(|_| refusal != self.refusal) {
-            tracing::error!("{error}; what was read before stays in force");
+            tracing::error!("{error}; the previously loaded files stay in use");
         }
         self.refusal = refusal;
     }
@@ -141,7 +143,7 @@ impl Watch {
         let files: Vec<_> = files.collect::<Result<_, _>>()?;
         if let Some((changed, _)) = files.iter().zip(&self.in_force).find(|(new, old)| new != old) {
             self.expiry = (self.replace)(&files)?;
-            tracing::info!("{} has changed and is in force", changed.path.display());
+            tracing::info!("reloaded {} after it changed", changed.path.display());
             self.in_force = files;
         }
         Ok(())

@@ -202,7 +202,7 @@ fn a_refused_copy_stays_refused() {
     disk.crash();
     for _ in 0..3 {
         let refused = claim(&disk).expect_err("an older copy").to_string();
-        assert!(refused.starts_with("/var/data is an older copy: start 7 of"), "{refused}");
+        assert!(refused.starts_with("/var/data is an older copy: incarnation 7 of"), "{refused}");
     }
 }
 

@@ -130,7 +130,10 @@ impl Recovery<'_> {
     fn set_aside(&self, base: u64) -> LogResult<()> {
         let path = self.dir.join(file_name(base, LOG_SUFFIX));
         let aside = path.with_extension("log.corrupt");
-        tracing::error!(path = %aside.display(), "a segment that cannot be read is set aside");
+        tracing::error!(
+            path = %aside.display(),
+            "cannot read a segment; renaming it to keep it out of the log; check the disk"
+        );
         self.storage.rename(&path, &aside).map_err(LogError::io(&path))
     }
 
@@ -325,7 +328,11 @@ impl Recovery<'_> {
             walker.seek(*position, header.base_offset());
             if let Err(damage) = walker.check(header) {
                 let faulty = header.base_offset()..header.end_offset();
-                tracing::error!(dir = %self.dir.display(), ?faulty, %damage, "corrupt below the mark");
+                tracing::error!(
+                    dir = %self.dir.display(), ?faulty, %damage,
+                    "found corruption in acknowledged records; they must be repaired before they \
+                     can be read"
+                );
                 self.report.faulty.push(faulty);
             }
         }
@@ -345,7 +352,7 @@ impl Recovery<'_> {
         if let Some(damage) = bad {
             tracing::warn!(
                 path = %segment.path().display(), position = rest.start, %damage,
-                "cut what was never acknowledged"
+                "discarding an incomplete, unacknowledged write at the end of the log"
             );
             self.report.cut_size += near.end - near.start;
         }

@@ -135,7 +135,10 @@ impl Tree {
     fn checked(&self, read: io::Result<Entry>) -> Option<Entry> {
         read.inspect_err(|error| {
             if !self.is_damaged.swap(true, Ordering::AcqRel) {
-                tracing::warn!(%error, "a checkpoint of the keys cannot be read");
+                tracing::warn!(
+                    %error,
+                    "cannot read the KV store's checkpoint; rebuilding it from the log"
+                );
             }
         })
         .ok()

@@ -219,5 +219,5 @@ fn ending(checksum: u32) -> String {
 }
 
 fn damaged(name: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, format!("{name} is damaged"))
+    io::Error::new(io::ErrorKind::InvalidData, format!("{name} is corrupt"))
 }

@@ -63,14 +63,14 @@ fn place(image: &MetadataImage, roster: &Roster, request: &Admit) -> Result<Brok
             Ok(it.id)
         }
         (Some(Member { id, .. }), _) => Err(refused(format!(
-            "the cluster knows broker {id} with another data directory; give it back its data \
-             directory, or, if that is lost, run: synod cluster replace {id}"
+            "broker {id} is registered with another data directory; restore that directory or, if \
+             it is lost, run: synod cluster replace {id}"
         ))),
         (None, Some(it)) => {
-            Err(refused(format!("{} is the address of broker {}", it.address, it.id)))
+            Err(refused(format!("{} is already the address of broker {}", it.address, it.id)))
         }
         _ if request.only_replaces => {
-            Err(refused("the cluster has no broker of this id: start it with --join"))
+            Err(refused("the cluster has no broker with this id: start it with --join"))
         }
         _ if roster.members.len() >= MOST_MEMBERS => {
             Err(refused(format!("a cluster has at most {MOST_MEMBERS} brokers")))

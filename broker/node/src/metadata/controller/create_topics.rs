@@ -197,7 +197,7 @@ pub(super) fn place(
     placement.place(topic, leaders, added, replicas).ok_or_else(|| {
         let message = format!(
             "Unable to replicate the partition {replicas} time(s): only {} broker(s) are \
-             registered, and a majority of the replicas must be on brokers that are there.",
+             registered, and a majority of the replicas must be on registered brokers.",
             placement.broker_count()
         );
         AdminError::new(Kind::InvalidReplicationFactor, message)

@@ -47,8 +47,7 @@ pub fn shut_down(
 ) -> (Vec<MetadataRecord>, Result<(), AdminError>) {
     let (broker, incarnation) = (request.broker, request.incarnation);
     let Some(known) = image.broker(broker).filter(|it| it.incarnation == incarnation) else {
-        let message =
-            format!("this incarnation of broker {broker} is not the one that is registered");
+        let message = format!("another incarnation of broker {broker} is registered");
         return (Vec::new(), Err(AdminError::new(Kind::StaleIncarnation, message)));
     };
     let mut records = relieve(image, broker, connectivity);
@@ -134,7 +133,7 @@ fn elect(
         (Some(first).filter(|_| able), (Kind::PreferredLeaderNotAvailable, message))
     } else {
         let other = || leadership.choose(&known.replicas, Some(known.leader));
-        let message = "No replica that reaches a majority of the replicas was available.";
+        let message = "No replica that can reach a majority of the replicas was available.";
         let chosen = if leads { Some(known.leader) } else { other() };
         (chosen, (Kind::EligibleLeadersNotAvailable, message))
     };
@@ -143,6 +142,7 @@ fn elect(
         let message = "Leader election not needed for topic partition.";
         return Err(AdminError::new(Kind::ElectionNotNeeded, message));
     }
-    let used_up = || AdminError::new(Kind::LimitExceeded, "The partition's rounds are used up.");
+    let used_up =
+        || AdminError::new(Kind::LimitExceeded, "The partition's leader epochs are exhausted.");
     leadership.appoint(topic.id.partition(index), known, chosen, 0).ok_or_else(used_up)
 }

@@ -23,7 +23,7 @@ pub fn begin_control(
     context: &ControllerContext,
 ) -> Answer<()> {
     if image.controller_round().is_some_and(|round| round >= request.round) {
-        let message = "the metadata group is in this round or a newer one already";
+        let message = "the metadata group has already reached this round or a newer one";
         return (Vec::new(), Err(AdminError::new(Kind::NotController, message)));
     }
     let mut records = Vec::new();
@@ -64,7 +64,7 @@ pub fn register_broker(image: &MetadataImage, request: &RegisterBroker) -> Answe
     }
     if request.level < image.least_level() {
         let message = format!(
-            "the cluster has version {}, this broker knows {}: upgrade it",
+            "the cluster version is {}, but this broker supports only up to {}: upgrade the broker",
             image.version(),
             request.level
         );
@@ -78,8 +78,8 @@ pub fn register_broker(image: &MetadataImage, request: &RegisterBroker) -> Answe
     };
     if let Some(known) = image.broker(broker).filter(|known| is_of_copy(known)) {
         let message = format!(
-            "start {} of broker {broker} is registered, which was made from a newer copy of its \
-             data directory than this start {}",
+            "incarnation {} of broker {broker} is registered, and used a newer copy of the data \
+             directory than this incarnation {}",
             known.start, request.start
         );
         return (Vec::new(), Err(AdminError::new(Kind::StaleIncarnation, message)));
@@ -123,7 +123,7 @@ pub fn allocate_producer_ids(
             Ok(ProducerIdBlock { start, count }),
         ),
         _ => {
-            let message = format!("cannot allocate {count} producer ids from {start} on");
+            let message = format!("cannot allocate {count} producer ids starting at {start}");
             (Vec::new(), Err(AdminError::new(Kind::LimitExceeded, message)))
         }
     }

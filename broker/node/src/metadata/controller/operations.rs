@@ -94,7 +94,7 @@ fn replace(image: &MetadataImage, roster: &Roster, member: &Member, request: &Op
     if !needed.is_empty() {
         return Err(refused(format!(
             "Broker {id} may have the last copy of records of {}. Start the other brokers that \
-             have them; if their disks are lost as well, see synod cluster unsafe-recover.",
+             have replicas; if their disks are lost too, see synod cluster unsafe-recover.",
             named_all(needed)
         )));
     }
@@ -103,8 +103,8 @@ fn replace(image: &MetadataImage, roster: &Roster, member: &Member, request: &Op
     };
     if let Some((topic, index, other)) = request.unverified.iter().find(is_shared) {
         return Err(refused(format!(
-            "{} is corrupt or out of service on broker {other}, so broker {id} may have its last \
-             good copy. Wait for the repair, or see synod cluster unsafe-recover.",
+            "{} is corrupt or offline on broker {other}, so broker {id} may have its last intact \
+             copy. Wait for the repair, or see synod cluster unsafe-recover.",
             named(topic.partition(*index))
         )));
     }
@@ -125,7 +125,8 @@ fn remove(image: &MetadataImage, roster: &Roster, id: BrokerId, dry_run: bool) -
         |it: &&Member| it.id != id && it.votes != Some(false) && !image.is_drained(it.id);
     if votes && roster.members.iter().filter(may_vote).count() < LEAST_VOTERS {
         return Err(refused(format!(
-            "Broker {id} votes on the metadata, which takes three. Add a broker, or stop this one."
+            "Broker {id} is a metadata voter, and the cluster needs three. Add a broker, or stop \
+             this one."
         )));
     }
     if dry_run && (count > 0 || votes) {
@@ -133,12 +134,14 @@ fn remove(image: &MetadataImage, roster: &Roster, id: BrokerId, dry_run: bool) -
     }
     if count > 0 {
         return Err(refused(format!(
-            "Broker {id} has {count} replicas; synod cluster remove {id} moves them first."
+            "Broker {id} has {count} replicas; synod cluster decommission {id} reassigns them \
+             first."
         )));
     }
     if votes {
         return Err(refused(format!(
-            "Broker {id} votes on the metadata. Stop it, or drain it so that another takes its vote."
+            "Broker {id} is a metadata voter. Stop it, or drain it so that another broker becomes \
+             a voter."
         )));
     }
     let mut next = roster.next();
@@ -152,16 +155,16 @@ fn vote(image: &MetadataImage, roster: &Roster, member: &Member, votes: bool) ->
         (true, true) => {
             return Err(AdminError::new(
                 Kind::DuplicateVoter,
-                format!("Broker {id} votes already."),
+                format!("Broker {id} is already a voter."),
             ));
         }
         (false, false) if member.votes == Some(false) => {
-            return Err(AdminError::new(Kind::NoVoter, format!("Broker {id} does not vote.")));
+            return Err(AdminError::new(Kind::NoVoter, format!("Broker {id} is not a voter.")));
         }
         _ => {}
     }
     if !roster.old_voters.is_empty() || votes && !image.is_live(id) {
-        let message = format!("Broker {id} is down, or the voters are being changed.");
+        let message = format!("Broker {id} is down, or a change of voters is in progress.");
         return Err(AdminError::new(Kind::OutcomeUnknown, message));
     }
     let mut next = roster.next();
@@ -172,7 +175,9 @@ fn vote(image: &MetadataImage, roster: &Roster, member: &Member, votes: bool) ->
     let (wanted, willing) = (count(Some(true)), count(Some(true)) + count(None));
     let seats = if willing >= MOST_VOTERS { MOST_VOTERS } else { LEAST_VOTERS };
     if willing < seats || wanted > seats || votes && image.is_drained(id) {
-        return Err(refused("A cluster has 3 or 5 voters, and none of them is drained."));
+        return Err(refused(
+            "A cluster must have 3 or 5 voters, and a drained broker cannot be a voter.",
+        ));
     }
     Ok(vec![next.into()])
 }
@@ -182,10 +187,13 @@ fn upgrade(image: &MetadataImage, roster: &Roster, version: u16) -> Records {
     let problem = match roster.ids().find(|id| level(*id) < version) {
         _ if version == image.version() => return Ok(Vec::new()),
         _ if version < image.version() => {
-            format!("The cluster has version {}, which never falls.", image.version())
+            format!("The cluster version is {} and cannot be lowered.", image.version())
         }
         Some(id) => {
-            format!("Broker {id} knows only version {}; start it with a newer binary.", level(id))
+            format!(
+                "Broker {id} supports only cluster version {}; restart it with a newer binary.",
+                level(id)
+            )
         }
         None => return Ok(vec![MetadataRecord::VersionRaised { version }]),
     };
@@ -197,7 +205,7 @@ fn check_majority(image: &MetadataImage, roster: &Roster) -> Result<(), AdminErr
     let mut sets = [&roster.voters, &roster.old_voters].into_iter();
     match sets.all(|it| it.is_empty() || image.has_live_majority(it)) {
         true => Ok(()),
-        false => Err(refused("Too few of the brokers that vote are running; start them first.")),
+        false => Err(refused("Too few metadata voters are running; start them first.")),
     }
 }
 
@@ -208,7 +216,9 @@ pub(super) fn check_sole_maintenance(
     number: i32,
 ) -> Result<(), AdminError> {
     match roster.ids().find(|it| image.is_in_maintenance(*it) && it.as_wire() != number) {
-        Some(other) => Err(refused(format!("Broker {other} is in maintenance; end that first."))),
+        Some(other) => {
+            Err(refused(format!("Broker {other} is in maintenance; end its maintenance first.")))
+        }
         None => Ok(()),
     }
 }
@@ -216,7 +226,7 @@ pub(super) fn check_sole_maintenance(
 fn check_down(image: &MetadataImage, id: BrokerId) -> Result<(), AdminError> {
     match image.is_live(id) {
         true => Err(refused(format!(
-            "Broker {id} is running with its data directory; stop it first, or drain it."
+            "Broker {id} is still running with its data directory; stop it first, or drain it."
         ))),
         false => Ok(()),
     }
@@ -225,7 +235,9 @@ fn check_down(image: &MetadataImage, id: BrokerId) -> Result<(), AdminError> {
 pub(super) fn check_level(image: &MetadataImage) -> Result<(), AdminError> {
     match image.has_level(GROWTH_LEVEL) {
         true => Ok(()),
-        false => Err(refused("The cluster still has an older version; run: synod cluster upgrade")),
+        false => Err(refused(
+            "The cluster version is too old for this operation; run: synod cluster upgrade",
+        )),
     }
 }
 

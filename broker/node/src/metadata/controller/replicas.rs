@@ -30,7 +30,7 @@ pub fn change_replicas(
     let (mut records, mut seen) = (Vec::new(), BTreeSet::new());
     let outcomes = request.partitions.iter().map(|item| {
         if !seen.insert((&item.topic, item.partition)) {
-            let message = "The partition is named twice.";
+            let message = "The partition is listed more than once.";
             return Err(AdminError::new(Kind::InvalidRequest, message));
         }
         records.extend(change(image, &leadership, item, request.may_change_count)?);
@@ -51,7 +51,8 @@ fn change(
     let index = u32::try_from(item.partition).map_err(|_| unknown())?;
     let known = topic.partition(index).ok_or_else(unknown)?;
     if !image.has_level(REPLICAS_LEVEL) {
-        let message = "Replicas can move when all registered brokers run a version that knows how.";
+        let message = "Reassignment is not available until all registered brokers run a release \
+            that supports it.";
         return Err(AdminError::new(Kind::InvalidRequest, message));
     }
     let present = known.origin();
@@ -75,7 +76,7 @@ fn change(
         return Err(AdminError::new(Kind::InvalidReplicationFactor, message));
     }
     aim(leadership, topic.id.partition(index), known, target).map(Some).ok_or_else(|| {
-        AdminError::new(Kind::EligibleLeadersNotAvailable, "No replica can lead at present.")
+        AdminError::new(Kind::EligibleLeadersNotAvailable, "No replica is currently able to lead.")
     })
 }
 
@@ -140,15 +141,15 @@ fn checked(image: &MetadataImage, target: &[i32]) -> Result<Vec<BrokerId>, Admin
             return refused(format!("Broker {id} is not registered."));
         };
         if checked.contains(&broker) {
-            return refused(format!("Broker {id} is named twice."));
+            return refused(format!("Broker {id} is listed more than once."));
         }
         if checked.len() == MAX_VOTERS {
-            return refused(format!("A partition has at most {MAX_VOTERS} replicas."));
+            return refused(format!("A partition can have at most {MAX_VOTERS} replicas."));
         }
         checked.push(broker);
     }
     if checked.is_empty() {
-        return refused("A partition needs a replica.".into());
+        return refused("A partition needs at least one replica.".into());
     }
     Ok(checked)
 }

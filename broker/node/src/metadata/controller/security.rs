@@ -23,12 +23,13 @@ pub fn alter_security(
     let (mut all, mut size) = (Vec::new(), image.security().size());
     let outcomes = request.items.iter().map(|item| {
         if !image.has_level(SECURITY_LEVEL) {
-            let message = "Not all registered brokers run a version with users, rules and quotas.";
+            let message = "Users, ACLs and quotas are not available until all registered brokers \
+                run a release that supports them.";
             return Err(AdminError::new(AdminErrorKind::InvalidRequest, message));
         }
         let changes = changes_of(image.security(), item)?;
         if all.len() + changes.len() > CHANGES_PER_REQUEST {
-            let message = format!("One request makes at most {CHANGES_PER_REQUEST} changes.");
+            let message = format!("One request can make at most {CHANGES_PER_REQUEST} changes.");
             return Err(AdminError::new(AdminErrorKind::LimitExceeded, message));
         }
         // Removals do not count: two items may remove the same thing.

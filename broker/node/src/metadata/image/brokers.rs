@@ -78,8 +78,11 @@ impl MetadataImage {
     }
 
     pub(super) fn raise_version(&mut self, version: u16) -> Applied {
-        ensure(version > self.version, "versions go up")?;
-        ensure(self.brokers().all(|it| it.level >= version), "a broker is of an older version")?;
+        ensure(version > self.version, "the cluster version must increase")?;
+        ensure(
+            self.brokers().all(|it| it.level >= version),
+            "a broker does not support this cluster version",
+        )?;
         self.version = version;
         Ok(())
     }
@@ -87,7 +90,10 @@ impl MetadataImage {
     /// Forgets released directories. Their settings go to their successors.
     pub(super) fn set_roster(&mut self, roster: &Arc<Roster>) -> Applied {
         let is_newer = self.roster().is_none_or(|known| known.version < roster.version);
-        ensure(is_newer && roster.is_sound(), "rosters follow each other")?;
+        ensure(
+            is_newer && roster.is_sound(),
+            "the membership must be valid and newer than the previous one",
+        )?;
         Arc::make_mut(&mut self.brokers).retain(|id, _| roster.member(*id).is_some());
         let configs = self
             .broker_configs
@@ -109,7 +115,7 @@ impl MetadataImage {
             known.incarnation == incarnation,
             "another incarnation of the broker is registered",
         )?;
-        ensure(known.lost != lost, "the broker is lost, or is not, already")?;
+        ensure(known.lost != lost, "the broker is already in that liveness state")?;
         if let Some(broker) = Arc::make_mut(&mut self.brokers).get_mut(&id) {
             broker.lost = lost;
             broker.since = self.end;

@@ -103,10 +103,10 @@ fn a_broker_is_lost_and_returns_in_one_incarnation_and_a_new_incarnation_is_not_
     let returned = |incarnation| MetadataRecord::BrokerReturned { broker: ONE, incarnation };
     let steps = [
         (registered(INCARNATION), Ok(true)),
-        (returned(INCARNATION), Err("the broker is lost, or is not, already")),
+        (returned(INCARNATION), Err("the broker is already in that liveness state")),
         (lost(NEXT_INCARNATION), Err("another incarnation of the broker is registered")),
         (lost(INCARNATION), Ok(false)),
-        (lost(INCARNATION), Err("the broker is lost, or is not, already")),
+        (lost(INCARNATION), Err("the broker is already in that liveness state")),
         (returned(INCARNATION), Ok(true)),
         (lost(INCARNATION), Ok(false)),
         (registered(NEXT_INCARNATION), Ok(true)),

@@ -301,7 +301,7 @@ async fn a_protection_that_would_only_be_kept_is_refused() {
     with_broker(config, async |context| {
         let name = "ssl.client.auth";
         let (code, text) = alter(context, (BROKER, "1"), &[(name, 0, Some("required"))]).await;
-        assert!(code != 0 && text.contains("own configuration"), "{code}: {text}");
+        assert!(code != 0 && text.contains("static configuration"), "{code}: {text}");
         let described = describe(context, 4, (BROKER, "1"), Some(&[name])).await;
         assert_eq!(told(&described), [(name, Some("requested"), 4)]);
     })

@@ -296,7 +296,10 @@ async fn answer(
     }
     let (view, round) = lookup.led(topic, index, epoch).await?;
     if i64::from(wanted.last_fetched_epoch) > i64::from(round) {
-        tracing::debug!(partition = %named(view.key()), "a client read in a round yet to come");
+        tracing::debug!(
+            partition = %named(view.key()),
+            "a fetch names a leader epoch newer than the current one"
+        );
         return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
     }
     let preferred = match limits.rack {
@@ -364,7 +367,10 @@ async fn read(
             Ok(answer)
         }
         Err(error) => {
-            tracing::warn!(partition = %named(view.key()), from, %error, "cannot read");
+            tracing::warn!(
+                partition = %named(view.key()), from, %error,
+                "cannot read the log for a fetch; returning an error to the client"
+            );
             // Others hold it and will lead in a moment, while this replica is repaired: a code
             // after which clients ask again.
             let heals = matches!(error, LogError::Corrupt { .. }) && view.in_sync_count() > 1;

@@ -30,14 +30,16 @@ impl Claims {
         let Some(lock) = view.config().fence_lock.clone() else { return Ok(None) };
         let refuse = |code: ErrorCode, text| Refusal { message: Some(text), ..code.into() };
         let token = call.header.client_id.as_deref().and_then(token_of).ok_or_else(|| {
-            let text = format!("the lock {lock} fences this topic: put fence-TOKEN into client.id");
+            let text =
+                format!("this topic is fenced by the lock {lock}: add fence-TOKEN to client.id");
             refuse(ErrorCode::POLICY_VIOLATION, text)
         })?;
         let round = view.leading_round().ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
         let mut claim = Claim { fence: Fence { lock: lock.clone(), round, token }, holds: false };
         if claim.is_above(view.fence().as_deref()) {
             // Producers try again after this code.
-            let unknown = || refuse(ErrorCode::NOT_ENOUGH_REPLICAS, format!("cannot read {lock}"));
+            let unknown =
+                || refuse(ErrorCode::NOT_ENOUGH_REPLICAS, format!("cannot read the lock {lock}"));
             let holder = Box::pin(self.holder(call, &lock)).await.ok_or_else(unknown)?;
             claim.handle_holder(&holder);
         }

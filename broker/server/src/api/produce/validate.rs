@@ -136,7 +136,7 @@ fn check_size(batch: &Batch, config: &TopicConfig) -> Result<(), Refusal> {
         ("segment.bytes", config.segment_size, ErrorCode::RECORD_LIST_TOO_LARGE),
     ] {
         if size > limit as usize {
-            let message = format!("a batch of {size} bytes, more than {name} = {limit}");
+            let message = format!("the batch has {size} bytes, more than {name} = {limit}");
             return Err(Refusal::new(code, message));
         }
     }
@@ -145,7 +145,7 @@ fn check_size(batch: &Batch, config: &TopicConfig) -> Result<(), Refusal> {
 
 /// Where the broker's time is wanted, a producer that claims to have set it is told off.
 fn claims_append_time(record_count: i32) -> Refusal {
-    let message = "only the broker sets the append time";
+    let message = "producers may not set the timestamp type to LogAppendTime";
     let named = record_count.min(i32::try_from(NAMED_RECORDS).unwrap_or(i32::MAX));
     let records = (0..named).map(|place| (place, message.to_owned())).collect();
     Refusal { records, ..Refusal::of_content(ErrorCode::INVALID_TIMESTAMP, message) }
@@ -182,7 +182,7 @@ fn check_attributes(batch: &Batch, version: i16) -> Result<(), Refusal> {
         4 if version < ZSTD_FROM => return Err(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE.into()),
         4 => {}
         codec => {
-            let message = format!("compression codec {codec} does not exist");
+            let message = format!("unknown compression codec {codec}");
             return Err(Refusal::new(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE, message));
         }
     }
@@ -197,7 +197,8 @@ fn check_counts(batch: &Batch) -> Result<(), Refusal> {
     let header = batch.header();
     let (count, last) = (header.record_count(), header.last_offset_delta());
     if count < 1 || i64::from(last) + 1 != i64::from(count) {
-        let message = format!("{count} records with a last offset delta of {last}");
+        let message =
+            format!("the record count {count} does not match the last offset delta {last}");
         return Err(Refusal::of_content(ErrorCode::INVALID_RECORD, message));
     }
     if header.base_offset() != 0 {
@@ -243,14 +244,16 @@ fn check_records(
         }
         if own_time && !is_timely(record.timestamp, config, now) && untimely.len() < NAMED_RECORDS {
             let time = record.timestamp;
-            untimely.push((place, format!("timestamp {time} is too far from the broker's {now}")));
+            untimely
+                .push((place, format!("timestamp {time} is too far from the broker's time {now}")));
         }
     }
     for (code, records) in
         [(ErrorCode::INVALID_RECORD, keyless), (ErrorCode::INVALID_TIMESTAMP, untimely)]
     {
         if let Some((_, first)) = records.first() {
-            let message = format!("{} record(s) refused, the first because {first}", records.len());
+            let message =
+                format!("{} record(s) rejected, the first because {first}", records.len());
             return Err(Refusal { records, ..Refusal::of_content(code, message) });
         }
     }

@@ -135,7 +135,7 @@ async fn different_lists_are_told_on_both_sides() {
     let mut listeners = bound.into_iter().map(|(listener, _)| listener);
     let mut first = start(listeners.next().expect("three"), own(1, 10, &all));
     let mut second = start(listeners.next().expect("three"), own(2, 20, &two));
-    let words = ["was started with the cluster list", &all, &two, "one list"];
+    let words = ["was started with the cluster list", &all, &two, "the same list"];
     refusal(&mut first, &words).await;
     refusal(&mut second, &words).await;
 }
@@ -149,7 +149,7 @@ async fn a_list_that_leads_to_the_wrong_places_is_told() {
     let list = list(&[address_1, address_2]);
     let mut voters = [start(second, own(1, 10, &list)), start(first, own(2, 20, &list))];
     for voter in &mut voters {
-        refusal(voter, &["leads back to this broker"]).await;
+        refusal(voter, &["the address is this broker's own"]).await;
     }
 }
 
@@ -175,7 +175,7 @@ async fn two_brokers_with_one_node_id_do_not_form_a_cluster() {
     let mut second = start(listeners.next().expect("two"), own(2, 20, &list));
     let membership = result(&mut first).await.expect("formed");
     assert_eq!(result(&mut second).await.expect("formed"), membership);
-    refusal(&mut second_self, &["node 1", "node id is taken"]).await;
+    refusal(&mut second_self, &["broker 1", "node_id is taken"]).await;
 }
 
 #[test]

@@ -103,7 +103,7 @@ impl ShardThread {
     pub(in crate::run) fn join(self) {
         drop(self.connections);
         if self.thread.join().is_err() {
-            tracing::error!("a shard's thread had panicked");
+            tracing::error!("a shard thread panicked");
         }
     }
 }
@@ -150,12 +150,16 @@ async fn timed<T>(broker: Arc<Broker>, task: impl Future<Output = T>) -> T {
 /// durable; the next start finds the note and reads everything from the device.
 fn die(storage: &Storage, reason: &str) -> ! {
     if let Err(error) = storage.data_dir.mark_suspect(reason) {
-        tracing::error!(%error, "cannot mark the data directory as suspect");
+        tracing::error!(
+            %error,
+            "cannot record the failure in the data directory; reboot the machine before restarting \
+             the broker, so that it does not read unsynced data from the page cache"
+        );
     }
     end(reason)
 }
 
 fn end(reason: &str) -> ! {
-    eprintln!("synod: the broker cannot go on and ends now: {reason}");
+    eprintln!("synod: fatal error, exiting: {reason}");
     std::process::exit(1)
 }
