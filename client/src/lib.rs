@@ -60,3 +60,8 @@ pub use synod_wire::batch::Compression;
 #[cfg(doctest)]
 #[doc = include_str!("../../README.md")]
 struct Readme;
+
+/// The quickstart's examples compile.
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/quickstart.md")]
+struct Quickstart;

@@ -52,9 +52,9 @@ impl Drop for Running {
 #[test]
 #[ignore = "interop: needs kcat"]
 fn the_examples_of_the_manual_print_what_it_says() {
-    let (_, page) = include_str!("../../../docs/keys.md").split_once("## Fencing").expect("it");
+    let (_, page) = include_str!("../../../docs/kv-store.md").split_once("## Fencing").expect("it");
     let blocks: Vec<_> = page.split("```").filter_map(|it| it.strip_prefix("sh\n")).collect();
-    assert_eq!(blocks.len(), 9);
+    assert_eq!(blocks.len(), 10);
     let (script, broker) = (blocks.concat(), start(&[]).0);
     for variable in ["SYNOD_BROKERS", "ETCDCTL_"] {
         assert!(!script.contains(variable), "only the test's shell sets {variable}");

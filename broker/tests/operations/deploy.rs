@@ -35,10 +35,20 @@ fn metric_words(text: &str) -> BTreeSet<&str> {
 #[test]
 fn dashboards_alerts_and_docs_name_metrics_that_exist() {
     let families = families();
-    let crates = ["synod_broker", "kafka_exporter"];
-    for path in ["deploy/grafana.json", "deploy/alerts.yml", "docs/operations.md"] {
+    let crates = ["synod_server", "kafka_exporter"];
+    for path in [
+        "deploy/grafana.json",
+        "deploy/alerts.yml",
+        "docs/deployment.md",
+        "docs/groups-and-transactions.md",
+        "docs/memory.md",
+        "docs/monitoring.md",
+        "docs/recovery.md",
+        "docs/security.md",
+    ] {
         let text = read(path);
-        let words = metric_words(&text);
+        // The generated table of metrics has a test of its own.
+        let words = metric_words(text.split("<!-- generated").next().unwrap_or_default());
         assert!(!words.is_empty(), "{path} names no metric");
         for word in words {
             let base = ["_bucket", "_count", "_sum"]

@@ -36,11 +36,11 @@ fn round_trip(brokers: &[&str]) -> String {
 
 #[test]
 #[ignore = "interop: needs ip, and root or user namespaces"]
-fn the_readme_founds_a_cluster_on_three_machines_and_adds_a_fourth() {
-    let readme = include_str!("../../../README.md");
-    let join = readme.split('`').find(|it| it.starts_with("synod serve --join")).expect("a line");
+fn the_manual_forms_a_cluster_on_three_machines_and_adds_a_fourth() {
+    let page = include_str!("../../../docs/deployment.md");
+    let join = page.split('`').find(|it| it.starts_with("synod serve --join")).expect("a line");
     // Debian and Ubuntu resolve a machine's own name to loopback.
-    let founders = commands_of(readme).join("\n").replace(
+    let founders = commands_of(page).join("\n").replace(
         "serve b ",
         r#"sed 's/10.0.0.2/127.0.1.1/' hosts > b/hosts
            serve b unshare --mount sh -c 'mount --bind hosts /etc/hosts && exec "$@"' - "#,
@@ -52,9 +52,8 @@ fn the_readme_founds_a_cluster_on_three_machines_and_adds_a_fourth() {
 #[test]
 #[ignore = "interop: needs ip, and root or user namespaces"]
 fn the_manual_grows_one_broker_to_three_machines() {
-    let [a, b, c] = &commands_of(include_str!("../../../docs/operations.md"))[..] else {
-        unreachable!()
-    };
+    let page = include_str!("../../../docs/cluster-operations.md");
+    let [a, b, c] = &commands_of(page)[..] else { unreachable!() };
     let check = round_trip(&["a", "c", "b"]);
     on_machines(&format!(
         "{a}\n{b}\nready a b

@@ -25,9 +25,8 @@ fn port() -> Port {
 }
 
 #[test]
-fn six_lines_start_three_secured_brokers() {
-    let [lines] = blocks(include_str!("../../../docs/security.md"), "Three secured brokers");
-    assert_eq!(lines.lines().count(), 6);
+fn the_manual_starts_three_secured_brokers() {
+    let [lines] = blocks(include_str!("../../../docs/security.md"), "Start a secured cluster");
     let ports = ["9091", "9092", "9093", "9191", "9192", "9193"].map(|it| (it, port()));
     // In two steps: a new number may have an old one in it.
     let lines =
@@ -101,8 +100,8 @@ async fn write(config: ClientConfig, mut next: u64) -> (oneshot::Sender<()>, Joi
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn an_open_cluster_is_closed_while_a_client_writes() {
-    let page = include_str!("../../../docs/operations.md");
-    let [first, commands, second, third] = blocks(page, "Closing an open cluster");
+    let page = include_str!("../../../docs/security.md");
+    let [first, commands, second, third] = blocks(page, "Enable TLS, SASL and ACLs on a running");
     let site = Site::new();
     let mut nodes =
         [1, 2, 3].map(|id| Node { id, plain: port(), secure: port(), peer: port(), process: None });
