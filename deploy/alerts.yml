@@ -5,16 +5,16 @@ groups:
         expr: up{job="synod"} == 0
         for: 1m
         annotations:
-          summary: "{{ $labels.instance }} does not respond"
+          summary: "{{ $labels.instance }} is down or cannot be scraped"
       - alert: SynodMajorityLost
         expr: synod_majority_lost == 1
         for: 15s
         annotations:
-          summary: "{{ $labels.instance }} cannot reach a majority of the brokers: nothing can be written"
+          summary: "{{ $labels.instance }} cannot reach a majority of the brokers; writes are unavailable"
       - alert: SynodRestarting
         expr: changes(process_start_time_seconds{job="synod"}[15m]) > 2
         annotations:
-          summary: "{{ $labels.instance }} has started more than twice in 15 minutes"
+          summary: "{{ $labels.instance }} has restarted more than twice in 15 minutes"
       - alert: SynodSlowDisk
         expr: >
           histogram_quantile(0.99, sum by (instance, le)
@@ -26,17 +26,17 @@ groups:
         expr: synod_impaired_replicas{cause="shortage"} > 0
         for: 1m
         annotations:
-          summary: "{{ $value }} replicas on {{ $labels.instance }} are out of disk space or file descriptors"
+          summary: "{{ $value }} replicas on {{ $labels.instance }} are stopped: out of disk space or file descriptors"
       - alert: SynodDamaged
         expr: synod_impaired_replicas{cause="damaged"} > 0
         for: 15m
         annotations:
-          summary: "{{ $value }} replicas on {{ $labels.instance }} are corrupt and not repaired"
+          summary: "{{ $value }} replicas on {{ $labels.instance }} are corrupt and have not been repaired"
       - alert: SynodClientsHeldBack
         expr: synod_request_memory_used_bytes / synod_request_memory_limit_bytes > 0.9
         for: 5m
         annotations:
-          summary: "{{ $labels.instance }} has no memory left for requests and reads slowly"
+          summary: "{{ $labels.instance }} is near its request memory limit (limits.in_flight_size) and is slowing clients down"
       - alert: SynodPartitionWithoutLeader
         expr: max by (topic, partition) (kafka_topic_partition_leader) == -1
         for: 1m
@@ -53,39 +53,39 @@ groups:
           and changes(synod_partition_last_stable_offset[5m]) == 0
         for: 20m
         annotations:
-          summary: "Readers of committed records of {{ $labels.topic }}-{{ $labels.partition }} wait for a transaction that does not end"
+          summary: "A hanging transaction blocks read_committed consumers of {{ $labels.topic }}-{{ $labels.partition }}"
       - alert: SynodDescriptorsRunningOut
         expr: process_open_fds{job="synod"} / process_max_fds{job="synod"} > 0.4
         annotations:
-          summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its files open; from 50 % on it refuses connections"
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors; at 50 % it refuses new connections"
       - alert: SynodDiskFillingUp
         expr: synod_disk_free_bytes / synod_disk_size_bytes < 0.1
         for: 5m
         annotations:
-          summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its disk left"
+          summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its disk space free"
       - alert: SynodAppendsRefused
         expr: sum by (instance, topic) (rate(synod_topic_refused_appends_total[5m])) > 0
         annotations:
-          summary: "{{ $labels.instance }} is out of space for records of {{ $labels.topic }}"
+          summary: "{{ $labels.instance }} is out of disk space, memory or file descriptors and rejects writes to {{ $labels.topic }}"
       - alert: SynodMemoryLimitReached
         expr: increase(synod_memory_rejections_total[5m]) > 0
         annotations:
-          summary: "{{ $labels.instance }} rejects new state at its limit memory.{{ $labels.budget }}"
+          summary: "{{ $labels.instance }} has reached the limit memory.{{ $labels.budget }} and rejects new state"
       - alert: SynodMetricsOmitted
         expr: synod_metrics_omitted > 0
         for: 10m
         annotations:
-          summary: "{{ $labels.instance }} leaves {{ $value }} {{ $labels.kind }} out of its metrics; raise memory.metrics"
+          summary: "{{ $labels.instance }} omits {{ $value }} {{ $labels.kind }} from its metrics; raise memory.metrics"
       - alert: SynodClockOff
         expr: abs(synod_time_seconds - timestamp(synod_time_seconds)) > 2
         for: 5m
         annotations:
-          summary: "The clock of {{ $labels.instance }} and that of Prometheus differ by {{ $value }} s"
+          summary: "The clock of {{ $labels.instance }} differs from the clock of Prometheus by {{ $value }} s"
       - alert: SynodSecurityFileRefused
         expr: synod_security_files_refused > 0
         for: 1m
         annotations:
-          summary: "{{ $labels.instance }} cannot use a new certificate, key or token, and keeps the old one; see its log"
+          summary: "{{ $labels.instance }} cannot load a new certificate, key or token and keeps using the old one; see its log"
       - alert: SynodCertificateExpires
         expr: (synod_certificate_expiry_timestamp_seconds > 0) - time() < 7 * 86400
         annotations:

@@ -1,4 +1,4 @@
-# Scrape of Synod brokers; merge into your Prometheus configuration.
+# Scrape configuration for Synod brokers; merge it into your Prometheus configuration.
 rule_files:
   - alerts.yml
 

@@ -19,8 +19,9 @@ pub(crate) struct Broker {
 impl Broker {
     /// Returns when its ready line has come.
     pub(crate) fn start(data_dir: &Path) -> Result<Self, BenchError> {
-        let broken = |reason: &str| BenchError::Process(format!("the broker: {reason}"));
-        let binary = std::env::current_exe().map_err(BenchError::io("cannot find this binary"))?;
+        let broken = |reason: &str| BenchError::Process(format!("broker process: {reason}"));
+        let binary = std::env::current_exe()
+            .map_err(BenchError::io("cannot find the path of this binary"))?;
         let mut command = Command::new(binary);
         command.arg("serve").arg("--data-dir").arg(data_dir);
         for listener in ["--listen", "--peer-listen", "--http-listen"] {
@@ -66,7 +67,7 @@ impl Broker {
         let ended = ended.map_err(io::Error::from).and_then(|()| self.child.wait());
         match ended.map_err(BenchError::io("cannot stop the broker"))? {
             status if status.success() => Ok(()),
-            status => Err(BenchError::Process(format!("the broker: {status}"))),
+            status => Err(BenchError::Process(format!("the broker exited with {status}"))),
         }
     }
 

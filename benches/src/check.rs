@@ -119,7 +119,7 @@ pub(crate) async fn last_before(
     while !open.is_empty() {
         let records = consumer.poll(PATIENCE).await?;
         if records.is_empty() {
-            let reason = format!("the last records of {} partitions cannot be read", open.len());
+            let reason = format!("cannot read the last records of {} partitions", open.len());
             return Err(BenchError::Process(reason));
         }
         for record in records {

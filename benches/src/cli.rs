@@ -19,30 +19,30 @@ Examples:
   synod bench produce --format perf-test -n 1000000
   synod bench consume --size 1024 -n 5000000 --json
 
-Any Kafka-compatible cluster can be measured. Every run ends by reading back what was acknowledged,
-and fails if it is not there.";
+The benchmarks work with any Kafka-compatible cluster. Every run ends by
+reading back the acknowledged records, and fails if any are missing.";
 
 /// A measurement.
 #[derive(Debug, Subcommand)]
 #[command(after_help = EXAMPLES)]
 pub enum BenchCommand {
-    /// How fast records are written
+    /// Measure produce throughput
     Produce(commands::ProduceArgs),
-    /// How fast records are read
+    /// Measure consume throughput
     Consume(commands::ConsumeArgs),
-    /// How long acknowledgements take under a steady load (open loop)
+    /// Measure acknowledgement latency at a fixed rate (open loop)
     Latency(commands::LatencyArgs),
-    /// How many transactions are committed, and how long a commit takes
+    /// Measure transaction throughput and commit latency
     Transactions(commands::TransactionsArgs),
-    /// How long a record takes from its producer to a consumer that waits for it (open loop)
+    /// Measure latency from a producer to a waiting consumer (open loop)
     EndToEnd(commands::EndToEndArgs),
-    /// The same load on topics of more and more partitions
+    /// Run the same load on topics with increasing partition counts
     Partitions(commands::PartitionsArgs),
-    /// Many consumers that wait for records that do not come
+    /// Measure the cost of many idle consumer connections
     Connections(commands::ConnectionsArgs),
-    /// How long partitions cannot be written when a broker is killed
+    /// Measure how long partitions are unavailable when a broker is killed
     Failover(commands::FailoverArgs),
-    /// How long a broker started here takes from kill -9 to ready
+    /// Start a local broker and measure its recovery time after kill -9
     Recovery(commands::RecoveryArgs),
 }
 

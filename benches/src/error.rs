@@ -17,12 +17,12 @@ pub(crate) enum BenchError {
     Transaction(#[from] synod_client::producer::TransactionError),
     /// What was acknowledged is not there as it was written.
     #[error(
-        "the check failed: of {} acknowledged records {} are lost, {} repeated, {} reordered, \
-         {} damaged", .0.acked, .0.lost, .0.repeated, .0.reordered, .0.damaged
+        "verification failed: of {} acknowledged records, {} are lost, {} duplicated, {} \
+         reordered, {} corrupt", .0.acked, .0.lost, .0.repeated, .0.reordered, .0.damaged
     )]
     Unsound(Findings),
     /// Too many records failed for a measurement.
-    #[error("{count} records failed, the last one thus: {last}")]
+    #[error("{count} records failed; last error: {last}")]
     Failing { count: u64, last: Box<synod_client::Error> },
     /// A broker process that was started here did something unexpected.
     #[error("{0}")]

@@ -108,8 +108,8 @@ impl Plan {
         let mut last_error = None;
         for task in tasks {
             let joined = task.await;
-            let (collected, lateness) =
-                joined.map_err(|error| BenchError::Process(format!("a producer: {error}")))??;
+            let (collected, lateness) = joined
+                .map_err(|error| BenchError::Process(format!("a producer failed: {error}")))??;
             let Collected { lanes: its, latencies, last_ack, pauses, last_error: its_error } =
                 collected;
             lanes.extend(its);
@@ -152,7 +152,7 @@ impl OneProducer {
     /// Hands records over until it is enough; then waits until all are settled.
     async fn generate(self, queue: mpsc::Sender<Vec<Sent>>) -> Result<Latencies, BenchError> {
         let plan = &self.plan;
-        let mut ticker = Ticker::new().map_err(BenchError::io("cannot make a timer"))?;
+        let mut ticker = Ticker::new().map_err(BenchError::io("cannot create a timer"))?;
         let mut lateness = Latencies::new();
         let mut arena = BytesMut::new();
         let mut turn = Turn::new(plan, self.index);

@@ -21,40 +21,40 @@ const MAX_LANES: u64 = 1_000_000;
 /// What is measured, and where.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct Target {
-    #[command(flatten)]
-    access: Access,
-    #[command(flatten)]
-    pub(crate) connect: Connect,
-    /// Write to this topic; made if it does not exist. Without it, a topic is made for the run
+    /// Topic to use, created if it does not exist [default: a temporary topic]
     #[arg(short, long, value_name = "TOPIC", help_heading = "Topic")]
     pub(crate) topic: Option<String>,
-    /// Replicas of a topic that is made; the broker's default if not given
+    /// Replication factor, if the topic is created [default: the broker's default]
     #[arg(long, value_name = "N", help_heading = "Topic")]
     pub(crate) replicas: Option<i16>,
-    /// A setting of a topic that is made; may be given several times
+    /// Topic setting, if the topic is created; may be repeated
     #[arg(long = "topic-config", value_name = "KEY=VALUE", value_parser = parse_setting,
         help_heading = "Topic")]
     pub(crate) topic_config: Vec<(String, String)>,
-    /// Keep the topic that was made
+    /// Keep the created topic after the run
     #[arg(long, help_heading = "Topic")]
     pub(crate) keep: bool,
-    /// Processes of the brokers, to measure their processor time and memory, separated by commas
+    /// Comma-separated process ids of the brokers, to measure their CPU time and memory
     #[arg(long, value_name = "PID", value_delimiter = ',')]
     pub(crate) pid: Vec<u32>,
     #[command(flatten)]
     pub(crate) output: OutputArgs,
+    #[command(flatten)]
+    access: Access,
+    #[command(flatten)]
+    pub(crate) connect: Connect,
 }
 
 /// How results are printed.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct OutputArgs {
-    /// How to print the result
+    /// Output format
     #[arg(long, value_enum, default_value_t, value_name = "FORMAT", help_heading = "Output")]
     pub(crate) format: Format,
-    /// Print JSON: the same as --format json
+    /// Print JSON; same as --format json
     #[arg(long, help_heading = "Output")]
     json: bool,
-    /// Figures of synod-ceiling --json, to tell what share of them was reached
+    /// Output of synod-ceiling --json; results are also reported as ratios to it
     #[arg(long, value_name = "FILE", help_heading = "Output")]
     pub(crate) ceiling: Option<PathBuf>,
 }
@@ -62,12 +62,12 @@ pub(crate) struct OutputArgs {
 /// Forms of a result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
 pub(crate) enum Format {
-    /// For people
+    /// Print a human-readable table
     #[default]
     Table,
-    /// For programs
+    /// Print JSON
     Json,
-    /// The line that kafka-producer-perf-test prints
+    /// Print the summary line of kafka-producer-perf-test
     PerfTest,
 }
 
@@ -86,52 +86,52 @@ impl Target {
 /// What is written, and how.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct LoadArgs {
-    /// Bytes of a record's value
+    /// Size of each record's value in bytes
     #[arg(short, long, value_name = "BYTES", default_value_t = 1024,
         value_parser = clap::value_parser!(u64).range(NAME_SIZE as u64..=MAX_RECORD_SIZE))]
     size: u64,
-    /// Stop after so many records
+    /// Stop after this many records
     #[arg(short = 'n', long, value_name = "N", conflicts_with = "seconds",
         value_parser = clap::value_parser!(u64).range(1..))]
     records: Option<u64>,
-    /// Stop after this time; 10 seconds if nothing else is given
+    /// Stop after this many seconds [default: 10, unless --records is set]
     #[arg(long, value_name = "SECONDS", value_parser = parse_seconds)]
     seconds: Option<Duration>,
-    /// Write for so long before anything is measured
+    /// Produce for this many seconds before measuring
     #[arg(long, value_name = "SECONDS", default_value = "0", value_parser = parse_seconds)]
     pub(crate) warmup: Duration,
-    /// Producers, each with connections of its own
+    /// Number of producers, each with its own connections
     #[arg(long, value_name = "N", default_value_t = 1,
         value_parser = clap::value_parser!(u32).range(1..=1000))]
     pub(crate) producers: u32,
-    /// Who must have a record before it counts as written: all, 1 or 0
+    /// Acknowledgements required for each write
     #[arg(long, value_name = "ACKS", default_value = "all", allow_negative_numbers = true,
         value_parser = ["all", "-1", "1", "0"], help_heading = "Producer")]
     acks: String,
-    /// Allow retries to repeat or reorder records
+    /// Disable idempotence, so that retries may duplicate or reorder records
     #[arg(long, help_heading = "Producer")]
     no_idempotence: bool,
-    /// Bytes at which a batch is full
+    /// Maximum batch size in bytes
     #[arg(long, value_name = "BYTES", default_value_t = 1_000_000, help_heading = "Producer",
         value_parser = clap::value_parser!(u64).range(1..=MAX_RECORD_SIZE))]
     batch_size: u64,
-    /// Most bytes of batches in one request
+    /// Maximum bytes of batches in one request
     #[arg(long, value_name = "BYTES", default_value_t = 1_000_000, help_heading = "Producer",
         value_parser = clap::value_parser!(u64).range(1024..=2 * MAX_RECORD_SIZE))]
     max_request_size: u64,
-    /// Bytes of records under way in each producer
+    /// Maximum bytes of unacknowledged records per producer
     #[arg(long, value_name = "BYTES", default_value_t = 32 << 20, help_heading = "Producer",
         value_parser = clap::value_parser!(u64).range(1024..=512 << 20))]
     buffer_size: u64,
-    /// Time that a record may wait for company
+    /// Seconds to wait for more records before sending a batch
     #[arg(long, value_name = "SECONDS", default_value = "0", value_parser = parse_seconds,
         help_heading = "Producer")]
     linger: Duration,
-    /// Requests under way to one broker, 1 to 5
+    /// Maximum requests in flight per broker, 1 to 5
     #[arg(long, value_name = "N", default_value_t = 5, help_heading = "Producer",
         value_parser = clap::value_parser!(u8).range(1..=5))]
     in_flight: u8,
-    /// Compression: none, gzip, snappy, lz4 or zstd
+    /// Compression codec: none, gzip, snappy, lz4 or zstd
     #[arg(
         short = 'z',
         long,
@@ -140,7 +140,7 @@ pub(crate) struct LoadArgs {
         help_heading = "Producer"
     )]
     compression: Compression,
-    /// Bytes written to a partition before the next has its turn; a batch if not given
+    /// Bytes to write to one partition before switching to the next [default: one batch]
     #[arg(long, value_name = "BYTES", help_heading = "Producer")]
     stick: Option<u64>,
 }
@@ -200,7 +200,8 @@ impl LoadArgs {
     pub(crate) fn check_lanes(&self, partitions: u32) -> Result<(), BenchError> {
         match u64::from(self.producers) * u64::from(partitions) {
             lanes if lanes > MAX_LANES => Err(BenchError::usage(format!(
-                "{} producers for {partitions} partitions are too many; at most {MAX_LANES} pairs",
+                "too many producers ({}) for {partitions} partitions; their product must be at \
+                 most {MAX_LANES}",
                 self.producers
             ))),
             _ => Ok(()),
@@ -216,20 +217,22 @@ pub(crate) fn pace(rate: Option<f64>) -> Result<Pace, BenchError> {
     match rate {
         None => Ok(Pace::Unlimited),
         Some(rate) if (0.001..=1e8).contains(&rate) => Ok(Pace::PerSecond(rate)),
-        Some(_) => Err(BenchError::usage("a rate is a number of records a second up to 1e8")),
+        Some(_) => Err(BenchError::usage(
+            "the rate must be a positive number of records per second, at most 1e8",
+        )),
     }
 }
 
 pub(crate) fn parse_seconds(text: &str) -> Result<Duration, String> {
     match text.parse::<f64>() {
         Ok(seconds) if (0.0..=86_400.0).contains(&seconds) => Ok(Duration::from_secs_f64(seconds)),
-        _ => Err("give a number of seconds from 0 to 86400".into()),
+        _ => Err("expected a number of seconds from 0 to 86400".into()),
     }
 }
 
 fn parse_setting(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((key, value)) => Ok((key.trim().to_owned(), value.to_owned())),
-        None => Err("write it as KEY=VALUE, such as retention.ms=60000".into()),
+        None => Err("expected KEY=VALUE, such as retention.ms=60000".into()),
     }
 }

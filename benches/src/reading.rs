@@ -51,7 +51,7 @@ pub(crate) async fn read_to(
             }
         }
         if !open.is_empty() && heard_at.elapsed() >= PATIENCE {
-            let reason = format!("{} partitions cannot be read to their end", open.len());
+            let reason = format!("cannot read {} partitions to their end", open.len());
             return Err(BenchError::Process(reason));
         }
     }

@@ -119,7 +119,7 @@ pub(crate) fn print(report: &impl Report, output: &OutputArgs) -> Result<(), Ben
             text.map_err(BenchError::output)? + "\n"
         }
         Format::PerfTest => report.perf_test_line().ok_or_else(|| {
-            BenchError::usage("--format perf-test is for produce and latency only")
+            BenchError::usage("--format perf-test is only supported by produce and latency")
         })?,
     };
     let mut out = io::stdout().lock();
@@ -146,17 +146,17 @@ impl Report for ProduceReport {
             row("latency", percentiles_text(&self.latency_us)),
         ];
         if let Some(lateness) = &self.lateness_us {
-            rows.push(row("sent late by", percentiles_text(lateness)));
+            rows.push(row("send delay", percentiles_text(lateness)));
         }
         if self.failed > 0 {
             rows.push(row("failed", format!("{} records", self.failed)));
         }
         rows.push(row("longest pause", format!("{:.1} ms", self.longest_pause_ms)));
         if let Some(share) = self.of_ceiling {
-            rows.push(row("of the ceiling", format!("{share:.2}")));
+            rows.push(row("ratio to ceiling", format!("{share:.2}")));
         }
         if let Some(ratio) = self.latency_over_ceiling {
-            rows.push(row("p50 over ceiling's", format!("{ratio:.2}")));
+            rows.push(row("p50 ratio to ceiling", format!("{ratio:.2}")));
         }
         if let Some(brokers) = &self.brokers {
             rows.push(row("brokers", brokers_text(brokers)));
@@ -215,7 +215,7 @@ pub(crate) fn brokers_text(brokers: &BrokerUse) -> String {
 pub(crate) fn check_text(check: &Check) -> String {
     let speed = check.bytes as f64 / 1e6 / check.seconds.max(1e-9);
     format!(
-        "{} acknowledged, {} read back at {speed:.0} MB/s: all there",
+        "{} acknowledged, {} read back at {speed:.0} MB/s: none missing",
         check.findings.acked, check.findings.read
     )
 }

@@ -90,7 +90,7 @@ struct Tail {
 
 impl Tail {
     fn find(dir: &Path) -> io::Result<Self> {
-        let none = || io::Error::other(format!("{} has no batch to go on from", dir.display()));
+        let none = || io::Error::other(format!("{} has no batch to continue from", dir.display()));
         let path = segments(dir)?.pop().ok_or_else(none)?;
         let file = OpenOptions::new().read(true).write(true).open(path)?;
         let mut tail = Self { file, position: 0, offset: 0, leader_epoch: -1 };

@@ -97,7 +97,7 @@ impl BenchTopic {
         if self.is_temporary
             && let Err(error) = self.admin.delete_topic(&self.name).await
         {
-            eprintln!("synod: topic {} stays: {error}", self.name);
+            eprintln!("synod: cannot delete topic {}: {error}", self.name);
         }
     }
 }

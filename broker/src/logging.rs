@@ -19,7 +19,7 @@ use tracing_subscriber::{EnvFilter, Layer, Registry};
 pub enum LoggingError {
     /// `SYNOD_LOG` is no filter.
     #[error(
-        "SYNOD_LOG = {filter:?}: expected levels such as info or warn,synod_broker::net=debug: \
+        "SYNOD_LOG = {filter:?}: expected levels such as info or warn,synod_server::net=debug: \
          {reason}"
     )]
     Filter {
@@ -32,7 +32,7 @@ pub enum LoggingError {
     #[error("cannot open {} (audit.file): {}", .0.display(), .1)]
     Audit(PathBuf, io::Error),
     /// Something else in this process receives the events already.
-    #[error("logging has been started already")]
+    #[error("logging is already initialized")]
     Started,
 }
 

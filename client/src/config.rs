@@ -122,7 +122,9 @@ impl ClientConfig {
     /// Checks what can be checked without a network.
     pub(crate) fn validate(&self) -> Result<(), Error> {
         if self.brokers.is_empty() {
-            return Err(Error::config("no brokers given: name at least one as host:port"));
+            return Err(Error::config(
+                "no brokers are configured: specify at least one as host:port",
+            ));
         }
         for address in &self.brokers {
             let port = address.rsplit_once(':').filter(|(host, _)| !host.is_empty());

@@ -138,7 +138,7 @@ impl Coordinator {
             if !error.is_retriable() || Instant::now() + pause >= deadline {
                 return Err(error);
             }
-            tracing::debug!(group = %self.group, %error, "asking the coordinator again");
+            tracing::debug!(group = %self.group, %error, "coordinator request failed; retrying");
             sleep(pause).await;
         }
     }

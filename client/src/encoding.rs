@@ -43,7 +43,9 @@ pub(crate) fn utf8_of_utf16(bytes: &[u8], encoding: Encoding) -> io::Result<Stri
     let (pairs, rest) = bytes.as_chunks();
     let units: Vec<u16> = pairs.iter().map(|pair| unit(*pair)).collect();
     let text = String::from_utf16(&units).ok().filter(|_| rest.is_empty());
-    text.ok_or_else(|| invalid("not valid UTF-16, although it is marked as such".into()))
+    text.ok_or_else(|| {
+        invalid("not valid UTF-16, although it starts with a UTF-16 byte order mark".into())
+    })
 }
 
 fn invalid(reason: String) -> io::Error {

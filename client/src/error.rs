@@ -52,7 +52,7 @@ pub enum Error {
         reason: Box<str>,
     },
     /// No answer in time. A request that changes something may have taken effect.
-    #[error("no answer from {address} within {} ms", .after.as_millis())]
+    #[error("no response from {address} within {} ms", .after.as_millis())]
     Timeout {
         /// The broker's address.
         address: Box<str>,
@@ -68,7 +68,7 @@ pub enum Error {
         reason: Box<str>,
     },
     /// The broker has no version of a request that this client knows.
-    #[error("{address} has no version of {api} that this client speaks")]
+    #[error("{address} supports no version of {api} that this client supports")]
     Unsupported {
         /// The broker's address.
         address: Box<str>,
@@ -86,7 +86,7 @@ pub enum Error {
         message: Box<str>,
     },
     /// A record is larger than the producer may send.
-    #[error("the record takes {size} bytes, the limit is {limit}")]
+    #[error("the record has {size} bytes, which exceeds the limit of {limit}")]
     RecordTooLarge {
         /// Size in a batch, in bytes.
         size: usize,
@@ -97,7 +97,7 @@ pub enum Error {
     #[error(
         "{topic}-{partition}: not delivered within {} ms{}{}",
         .after.as_millis(),
-        if *.sent { ", may or may not be written" } else { "" },
+        if *.sent { ", may or may not have been written" } else { "" },
         .last.as_ref().map(|last| format!("; last error: {last}")).unwrap_or_default()
     )]
     Expired {
@@ -124,7 +124,7 @@ pub enum Error {
     #[error("the client is closed")]
     Closed,
     /// One side does not accept the other's certificate, or only one speaks TLS.
-    #[error("no TLS with {address}: {reason}")]
+    #[error("TLS connection to {address} failed: {reason}")]
     Tls {
         /// The broker's address.
         address: Box<str>,
@@ -132,7 +132,7 @@ pub enum Error {
         reason: Box<str>,
     },
     /// The broker refuses the login, or has not proved itself in it.
-    #[error("cannot log in at {address}: {reason}")]
+    #[error("cannot authenticate to {address}: {reason}")]
     Authentication {
         /// The broker's address.
         address: Box<str>,

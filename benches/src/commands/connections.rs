@@ -28,15 +28,15 @@ const GRACE: Duration = Duration::from_secs(30);
 /// Arguments of `bench connections`.
 #[derive(Debug, Args)]
 pub struct ConnectionsArgs {
-    #[command(flatten)]
-    target: Target,
-    /// Connections, each with one fetch that waits for records that do not come
+    /// Number of connections, each with one fetch waiting on an empty partition
     #[arg(long, value_name = "N", default_value_t = 1000,
         value_parser = clap::value_parser!(u32).range(1..=60_000))]
     count: u32,
-    /// How long the fetches are parked
+    /// How long the fetches wait, in seconds
     #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = parse_seconds)]
     seconds: Duration,
+    #[command(flatten)]
+    target: Target,
 }
 
 /// Result of many connections that wait.
@@ -68,7 +68,7 @@ impl Report for ConnectionsReport {
         let mut rows = vec![
             row("connections", self.connections.to_string()),
             row("opened", format!("{:.2} s ({rate:.0}/s)", self.open_seconds)),
-            row("parked", format!("{:.1} s, {} answered", self.parked_seconds, self.answered)),
+            row("parked", format!("{:.1} s, {} responses", self.parked_seconds, self.answered)),
         ];
         if let Some(parked) = &self.brokers {
             let text = format!(
@@ -206,10 +206,12 @@ fn allow_descriptors(count: u64) -> Result<(), BenchError> {
         return Ok(());
     }
     if limit.maximum.is_some_and(|maximum| maximum < count) {
-        let reason = format!("{count} open files are needed and the system allows fewer");
+        let reason = format!(
+            "{count} open files are needed, which exceeds the limit; raise it with ulimit -n"
+        );
         return Err(BenchError::usage(reason));
     }
     limit.current = Some(count);
     let raised = setrlimit(Resource::Nofile, limit).map_err(std::io::Error::from);
-    raised.map_err(BenchError::io("cannot raise the limit of open files"))
+    raised.map_err(BenchError::io("cannot raise the open file limit"))
 }

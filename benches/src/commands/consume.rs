@@ -22,23 +22,23 @@ use crate::report::{BrokerUse, Report, Speed, brokers_text, print, row, speed_te
 #[derive(Debug, Args)]
 pub struct ConsumeArgs {
     #[command(flatten)]
-    target: Target,
-    #[command(flatten)]
     load: LoadArgs,
-    /// Partitions of a topic that is made
+    /// Number of partitions, if the topic is created
     #[arg(short, long, value_name = "N", default_value_t = 1,
         value_parser = clap::value_parser!(u32).range(1..=100_000))]
     partitions: u32,
-    /// Read what the topic holds; write nothing
+    /// Read the topic's existing records and write nothing
     #[arg(long, requires = "topic")]
     as_is: bool,
-    /// Most bytes of one fetch from one partition
+    /// Maximum bytes per partition in one fetch
     #[arg(long, value_name = "BYTES", default_value_t = 1 << 20,
         value_parser = clap::value_parser!(i32).range(1024..))]
     fetch_size: i32,
-    /// Whether records of unfinished and aborted transactions are read
+    /// Isolation level: whether to read records of open and aborted transactions
     #[arg(long, value_enum, default_value = "read-committed")]
     isolation: Isolation,
+    #[command(flatten)]
+    target: Target,
 }
 
 /// Result of reading a topic.
@@ -90,7 +90,7 @@ pub(crate) async fn consume(mut args: ConsumeArgs) -> Result<(), BenchError> {
     if !is_named && !args.target.keep {
         let admin = synod_client::admin::Admin::new(cluster);
         if let Err(error) = admin.delete_topic(&name).await {
-            eprintln!("synod: topic {name} stays: {error}");
+            eprintln!("synod: cannot delete topic {name}: {error}");
         }
     }
     print(&read?, &args.target.output)

@@ -27,12 +27,12 @@ const PATIENCE: Duration = Duration::from_secs(30);
 #[derive(Debug, Args)]
 pub struct EndToEndArgs {
     #[command(flatten)]
-    target: Target,
-    #[command(flatten)]
     load: LoadArgs,
-    /// Records a second, by the clock
+    /// Records per second
     #[arg(long, value_name = "N", default_value_t = 1000.0)]
     rate: f64,
+    #[command(flatten)]
+    target: Target,
 }
 
 /// Result of a run with a consumer that waits.
@@ -58,7 +58,7 @@ impl Report for EndToEndReport {
             row("records", what),
             row("end to end", percentiles_text(&self.end_to_end_us)),
             row("acknowledged", percentiles_text(&self.ack_us)),
-            row("sent late by", percentiles_text(&self.lateness_us)),
+            row("send delay", percentiles_text(&self.lateness_us)),
             row("check", "every record was read once, in order, byte for byte"),
         ]
     }
@@ -67,7 +67,9 @@ impl Report for EndToEndReport {
 /// Runs `bench end-to-end`: one producer and one consumer on one partition.
 pub(crate) async fn end_to_end(args: EndToEndArgs) -> Result<(), BenchError> {
     if !(0.001..=1e6).contains(&args.rate) {
-        return Err(BenchError::usage("a rate is a number of records a second up to 1e6"));
+        return Err(BenchError::usage(
+            "the rate must be a positive number of records per second, at most 1e6",
+        ));
     }
     let client = args.target.client_config()?;
     let cluster = Cluster::connect(client).await?;
@@ -138,7 +140,7 @@ async fn send(
     let cluster = Cluster::connect(args.target.client_config()?).await?;
     led_partitions(&cluster, &topic.name).await?;
     let producer = Producer::new(cluster, args.load.producer_config())?;
-    let mut ticker = Ticker::new().map_err(BenchError::io("cannot make a timer"))?;
+    let mut ticker = Ticker::new().map_err(BenchError::io("cannot create a timer"))?;
     let mut lateness = Latencies::new();
     let mut arena = BytesMut::new();
     let (queue, mut deliveries) = tokio::sync::mpsc::unbounded_channel();
@@ -186,13 +188,14 @@ async fn read(
         let records = consumer.poll(PATIENCE).await?;
         let now = Instant::now();
         if records.is_empty() {
-            return Err(BenchError::Process(format!("record {next} did not come")));
+            return Err(BenchError::Process(format!("record {next} did not arrive")));
         }
         for record in records {
             let value = record.value.as_deref().unwrap_or_default();
             if payload.recognise(value) != Content::Record(Place { lane: 0, sequence: next }) {
                 let offset = record.offset;
-                let reason = format!("at offset {offset} is another record than number {next}");
+                let reason =
+                    format!("expected record number {next} at offset {offset}, but found another");
                 return Err(BenchError::Process(reason));
             }
             if next >= schedule.measure_from {

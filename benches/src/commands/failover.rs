@@ -19,34 +19,34 @@ const HIT_FACTOR: f64 = 3.0;
 #[derive(Debug, Args)]
 pub struct FailoverArgs {
     #[command(flatten)]
-    target: Target,
-    #[command(flatten)]
     load: LoadArgs,
-    /// Partitions of a topic that is made
+    /// Number of partitions, if the topic is created
     #[arg(short, long, value_name = "N", default_value_t = 12,
         value_parser = clap::value_parser!(u32).range(1..=100_000))]
     partitions: u32,
-    /// Records a second to each partition: how finely its outage is seen
+    /// Records per second to each partition; this sets the resolution of the measurement
     #[arg(long, value_name = "N", default_value_t = 20.0)]
     rate: f64,
-    /// Process of the broker that is to go; without it, end one by hand
+    /// Process id of the broker to kill; without it, stop a broker yourself
     #[arg(long, value_name = "PID", value_parser = clap::value_parser!(i32).range(2..))]
     kill: Option<i32>,
-    /// How the process is ended
+    /// Signal to send to the process
     #[arg(long, value_enum, default_value_t, value_name = "SIGNAL")]
     signal: How,
-    /// When it is ended, counted from the end of the warm-up
+    /// Seconds between the end of the warm-up and the signal
     #[arg(long, value_name = "SECONDS", default_value = "3", value_parser = parse_seconds)]
     after: Duration,
+    #[command(flatten)]
+    target: Target,
 }
 
 /// How a broker is ended.
 #[derive(Debug, Clone, Copy, Default, ValueEnum)]
 enum How {
-    /// At once, as by kill -9
+    /// Kill the broker immediately (SIGKILL)
     #[default]
     Kill,
-    /// Politely: it may hand over what it leads
+    /// Stop the broker gracefully, so that it can transfer leadership (SIGTERM)
     Term,
 }
 
@@ -110,10 +110,10 @@ pub(crate) async fn failover(args: FailoverArgs) -> Result<(), BenchError> {
 }
 
 fn process(pid: i32) -> Result<Pid, BenchError> {
-    Pid::from_raw(pid).ok_or_else(|| BenchError::usage(format!("{pid} is no process")))
+    Pid::from_raw(pid).ok_or_else(|| BenchError::usage(format!("{pid} is not a valid process id")))
 }
 
 fn end(pid: Pid, signal: Signal) -> Result<(), BenchError> {
     let ended = kill_process(pid, signal).map_err(std::io::Error::from);
-    ended.map_err(BenchError::io("cannot end the process"))
+    ended.map_err(BenchError::io("cannot send the signal to the process"))
 }

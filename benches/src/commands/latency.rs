@@ -12,19 +12,19 @@ use crate::report::print;
 #[derive(Debug, Args)]
 pub struct LatencyArgs {
     #[command(flatten)]
-    target: Target,
-    #[command(flatten)]
     load: LoadArgs,
-    /// Partitions of a topic that is made
+    /// Number of partitions, if the topic is created
     #[arg(short, long, value_name = "N", default_value_t = 1,
         value_parser = clap::value_parser!(u32).range(1..=100_000))]
     partitions: u32,
-    /// Records a second, by the clock: a late one counts from when it was due
+    /// Records per second; latency is measured from each record's scheduled send time
     #[arg(long, value_name = "N", default_value_t = 1000.0)]
     rate: f64,
-    /// Send each record when the one before it is acknowledged, at no fixed rate
+    /// Send each record after the previous one is acknowledged, instead of at a fixed rate
     #[arg(long, conflicts_with = "rate")]
     one_by_one: bool,
+    #[command(flatten)]
+    target: Target,
 }
 
 /// Runs `bench latency`.

@@ -12,16 +12,16 @@ use crate::report::{ProduceReport, Report, print};
 #[derive(Debug, Args)]
 pub struct PartitionsArgs {
     #[command(flatten)]
-    target: Target,
-    #[command(flatten)]
     load: LoadArgs,
-    /// Numbers of partitions, each with a topic of its own and the same load
+    /// Partition counts to compare; each gets its own topic and the same load
     #[arg(long, value_name = "N,...", value_delimiter = ',', default_value = "1,10,100,1000,10000",
         value_parser = clap::value_parser!(u32).range(1..=100_000))]
     counts: Vec<u32>,
-    /// Records a second, by the clock; as many as possible if not given
+    /// Records per second [default: unlimited]
     #[arg(long, value_name = "N")]
     rate: Option<f64>,
+    #[command(flatten)]
+    target: Target,
 }
 
 /// Results for each number of partitions.
@@ -52,7 +52,7 @@ impl Report for PartitionsReport {
 /// Runs `bench partitions`: the same load on topics of more and more partitions.
 pub(crate) async fn partitions(args: PartitionsArgs) -> Result<(), BenchError> {
     if args.target.topic.is_some() {
-        return Err(BenchError::usage("partitions makes its own topics: leave --topic out"));
+        return Err(BenchError::usage("bench partitions creates its own topics; remove --topic"));
     }
     let pace = pace(args.rate)?;
     let mut runs = Vec::new();

@@ -22,16 +22,16 @@ use crate::topic::{BenchTopic, run_number};
 #[derive(Debug, Args)]
 pub struct ProduceArgs {
     #[command(flatten)]
-    target: Target,
-    #[command(flatten)]
     load: LoadArgs,
-    /// Partitions of a topic that is made
+    /// Number of partitions, if the topic is created
     #[arg(short, long, value_name = "N", default_value_t = 1,
         value_parser = clap::value_parser!(u32).range(1..=100_000))]
     partitions: u32,
-    /// Records a second, by the clock; as many as possible if not given
+    /// Records per second [default: unlimited]
     #[arg(long, value_name = "N")]
     rate: Option<f64>,
+    #[command(flatten)]
+    target: Target,
 }
 
 /// Runs `bench produce`.

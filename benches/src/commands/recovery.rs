@@ -31,21 +31,21 @@ const SEAL_POLL: Duration = Duration::from_millis(100);
 /// Arguments of `bench recovery`.
 #[derive(Debug, Args)]
 pub struct RecoveryArgs {
-    /// Directory for the broker's data; must not exist, and is removed at the end
+    /// Data directory for the broker; it must not exist, and is deleted at the end
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
-    /// Partitions that are filled evenly
+    /// Number of partitions, which are filled evenly
     #[arg(short, long, value_name = "N", default_value_t = 100,
         value_parser = clap::value_parser!(u32).range(1..=100_000))]
     partitions: u32,
-    /// How often the broker is killed and started again
+    /// Number of times to kill and restart the broker
     #[arg(long, value_name = "N", default_value_t = 3,
         value_parser = clap::value_parser!(u32).range(1..=1000))]
     restarts: u32,
-    /// Bytes of batches of zeros to be there before, spread evenly; they take hardly any room
+    /// Bytes of zero-filled batches to add first, spread evenly; they use almost no disk space
     #[arg(long, value_name = "BYTES", default_value_t = 0)]
     sparse: u64,
-    /// The topic's segment.bytes
+    /// Value of segment.bytes for the topic
     #[arg(long, value_name = "BYTES", default_value_t = 1 << 30,
         value_parser = clap::value_parser!(u64).range(1 << 20..=1 << 30))]
     segment_size: u64,
@@ -87,10 +87,10 @@ impl Report for RecoveryReport {
         vec![
             row("data", data),
             row("start to ready", list(&self.ready_ms)),
-            row("to all ends known", list(&self.answer_ms)),
+            row("to all end offsets", list(&self.answer_ms)),
             row("to last records", list(&self.read_ms)),
-            row("memory", format!("{:.0} MiB resident after the last", self.resident_mib)),
-            row("check", "what was acknowledged is there after the last start"),
+            row("memory", format!("{:.0} MiB resident after the last restart", self.resident_mib)),
+            row("check", "all acknowledged records are present after the last restart"),
         ]
     }
 }
@@ -99,11 +99,13 @@ impl Report for RecoveryReport {
 pub(crate) async fn recovery(args: RecoveryArgs) -> Result<(), BenchError> {
     let path = args.data_dir.display();
     if args.data_dir.exists() {
-        return Err(BenchError::usage(format!("{path} exists; give a path that does not")));
+        return Err(BenchError::usage(format!(
+            "{path} already exists; specify a path that does not exist"
+        )));
     }
     let result = measure(&args).await;
     if let Err(error) = std::fs::remove_dir_all(&args.data_dir) {
-        eprintln!("synod: {path} stays: {error}");
+        eprintln!("synod: cannot delete {path}: {error}");
     }
     print(&result?, &args.output)
 }
@@ -192,7 +194,7 @@ async fn make_sparse(
     let count = args.sparse / partitions / zeros.size();
     if count == 0 {
         let least = partitions * zeros.size();
-        return Err(BenchError::usage(format!("give --sparse {least} or more")));
+        return Err(BenchError::usage(format!("--sparse must be at least {least}")));
     }
     // They go on from a batch that a broker wrote, whose leader epoch it knows.
     write(&one_each(args.partitions), args, broker).await?;
@@ -235,7 +237,10 @@ fn partition_dir(data_dir: &Path, topic: &BenchTopic, partition: u32) -> PathBuf
 async fn check_zeros(cluster: &Cluster, topic: &BenchTopic) -> Result<(), BenchError> {
     for record in check::last_before(cluster, &topic.starts).await? {
         if !is_zeros(record.value.as_deref().unwrap_or_default()) {
-            let reason = format!("partition {} at {}: no zeros", record.partition, record.offset);
+            let reason = format!(
+                "partition {}, offset {}: expected a zero-filled record",
+                record.partition, record.offset
+            );
             return Err(BenchError::Process(reason));
         }
     }

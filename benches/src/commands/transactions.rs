@@ -27,30 +27,30 @@ use crate::topic::{BenchTopic, run_number};
 /// Arguments of `bench transactions`.
 #[derive(Debug, Args)]
 pub struct TransactionsArgs {
-    #[command(flatten)]
-    target: Target,
-    /// Records of each transaction
+    /// Records per transaction
     #[arg(long, value_name = "N", default_value_t = 100,
         value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     each: u32,
-    /// Bytes of a record's value
+    /// Size of each record's value in bytes
     #[arg(short, long, value_name = "BYTES", default_value_t = 1024,
         value_parser = clap::value_parser!(u64).range(NAME_SIZE as u64..=MAX_RECORD_SIZE))]
     size: u64,
-    /// Partitions of a topic that is made; the records of a transaction go to them in turn
+    /// Number of partitions, if the topic is created; records are assigned round-robin
     #[arg(short, long, value_name = "N", default_value_t = 3,
         value_parser = clap::value_parser!(u32).range(1..=1000))]
     partitions: u32,
-    /// Producers, each with a transactional id and connections of its own
+    /// Number of producers, each with its own transactional id and connections
     #[arg(long, value_name = "N", default_value_t = 1,
         value_parser = clap::value_parser!(u32).range(1..=1000))]
     producers: u32,
-    /// Stop after this time
+    /// Stop after this many seconds
     #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = parse_seconds)]
     seconds: Duration,
-    /// Commit for so long before anything is measured
+    /// Run for this many seconds before measuring
     #[arg(long, value_name = "SECONDS", default_value = "0", value_parser = parse_seconds)]
     warmup: Duration,
+    #[command(flatten)]
+    target: Target,
 }
 
 /// Result of a run of transactions.
@@ -78,7 +78,7 @@ struct TransactionsReport {
 impl Report for TransactionsReport {
     fn rows(&self) -> Vec<(String, String)> {
         let each = format!("{} of {} B", self.records_each, self.record_size);
-        let commits = format!("{:.1}/s, {} in all", self.commits_per_second, self.commits);
+        let commits = format!("{:.1}/s, {} in total", self.commits_per_second, self.commits);
         let mut rows = vec![
             row("topic", format!("{}, {} partitions", self.topic, self.partitions)),
             row("records each", each),
@@ -175,7 +175,10 @@ async fn work(workers: Vec<Worker>, time: Duration) -> Result<Vec<Worker>, Bench
     let mut workers = Vec::new();
     for task in tasks {
         let joined = task.await;
-        workers.push(joined.map_err(|error| BenchError::Process(format!("a producer: {error}")))??);
+        workers.push(
+            joined
+                .map_err(|error| BenchError::Process(format!("a producer failed: {error}")))??,
+        );
     }
     Ok(workers)
 }

@@ -29,25 +29,27 @@ const AUTHORITY_DAYS: u32 = 3650;
 const EXAMPLES: &str = "\
 Examples:
   synod cert certs --nodes 1,2,3 --hosts mq1.lan,mq2.lan,mq3.lan
-  synod cert certs --users alice,bob             signed by the authority that is there
+  synod cert certs --users alice,bob    # signed by the existing CA
 
-Everybody needs ca.pem. Whoever has ca.key can be anybody: keep it off the brokers.";
+Every broker and client needs ca.pem. Anyone with ca.key can impersonate any
+user or broker, so do not copy it to the brokers.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct CertArgs {
-    /// Where the files go; ca.pem and ca.key are kept if they are there, others are replaced
+    /// Output directory; an existing ca.pem and ca.key are kept, other files are replaced
     dir: PathBuf,
-    /// Brokers that get node-ID.pem and node-ID.key [default: 1, unless only users are named]
+    /// Broker ids to create node-ID.pem and node-ID.key for [default: 1, unless only --users is
+    /// set]
     #[arg(long, value_name = "ID", value_delimiter = ',')]
     nodes: Vec<u32>,
-    /// Names and addresses by which clients reach these brokers, beside localhost
+    /// Host names and IP addresses that clients use for these brokers, in addition to localhost
     #[arg(long, value_name = "HOST", value_delimiter = ',', value_parser = parse_host)]
     hosts: Vec<String>,
-    /// Users that get NAME.pem and NAME.key; their principal is User:CN=NAME
+    /// Users to create NAME.pem and NAME.key for; their principal is User:CN=NAME
     #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = parse_user)]
     users: Vec<String>,
-    /// For how many days the certificates are valid
+    /// Validity of the certificates in days
     #[arg(long, default_value = "365", value_parser = clap::value_parser!(u32).range(1..=3650))]
     days: u32,
     /// Print JSON
@@ -69,7 +71,7 @@ impl CertArgs {
             let made = made.map(|it| json!({ "name": it.0, "certificate": it.1, "key": it.2 }));
             format!("{:#}\n", made.collect::<serde_json::Value>())
         } else {
-            made.map(|(_, certificate, key)| format!("made {certificate} and {key}\n")).collect()
+            made.map(|(_, certificate, key)| format!("created {certificate} and {key}\n")).collect()
         };
         output::print(text.as_bytes())
     }
@@ -96,9 +98,9 @@ impl CertArgs {
             params.use_authority_key_identifier_extension = true;
             let key = KeyPair::generate()?;
             let certificate = params.signed_by(&key, &issuer)?;
-            verifier
-                .verify_client_cert(certificate.der(), &[], UnixTime::now())
-                .map_err(|_| "ca.pem and ca.key are not a pair that synod cert has made")?;
+            verifier.verify_client_cert(certificate.der(), &[], UnixTime::now()).map_err(
+                |_| "ca.pem and ca.key are not a pair created by synod cert; use another directory",
+            )?;
             self.write(&name, &certificate, &key)?;
             made.push(name);
         }
@@ -132,7 +134,7 @@ impl CertArgs {
 /// The name follows from the key: two authorities differ in it, and a later run finds it again.
 fn authority(key: &KeyPair) -> CertificateParams {
     let mark = key.public_key_raw().iter().rev().take(4).map(|byte| format!("{byte:02x}"));
-    let name = format!("Synod test authority {}", mark.collect::<String>());
+    let name = format!("Synod test CA {}", mark.collect::<String>());
     let mut params = subject(&name, AUTHORITY_DAYS);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
@@ -153,19 +155,19 @@ fn subject(name: &str, days: u32) -> CertificateParams {
 fn parse_host(text: &str) -> Result<String, &'static str> {
     let host = text.trim().trim_matches(['[', ']']).to_ascii_lowercase();
     if host.trim_end_matches('.').ends_with(".synod.internal") {
-        return Err("brokers tell each other apart by these names; each gets its own by --nodes");
+        return Err("these names are reserved for broker identities; use --nodes to assign them");
     }
     let is_host = ServerName::try_from(host.strip_prefix("*.").unwrap_or(&host)).is_ok();
-    is_host.then_some(host).ok_or("give a host name or an address, without a port")
+    is_host.then_some(host).ok_or("expected a host name or an IP address, without a port")
 }
 
 fn parse_user(text: &str) -> Result<String, &'static str> {
     let name = text.trim();
     let lower = name.to_lowercase();
     if lower == "ca" || lower.strip_prefix("node-").is_some_and(|id| id.parse::<u32>().is_ok()) {
-        return Err("the authority or a broker has this name");
+        return Err("this name is reserved for the CA or a broker");
     }
     let is_plain = name.chars().all(|c| c.is_alphanumeric() || "._-@ ".contains(c));
     let fits = is_plain && (1..=64).contains(&name.len());
-    fits.then(|| name.to_owned()).ok_or("give 1 to 64 letters, digits, spaces and . _ - @")
+    fits.then(|| name.to_owned()).ok_or("expected 1 to 64 letters, digits, spaces and . _ - @")
 }

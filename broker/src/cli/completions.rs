@@ -17,7 +17,7 @@ pub(super) fn print(shell: clap_complete::Shell) -> ExitCode {
     let name = shell.to_string();
     let written = match Shells::builtins().completer(&name) {
         Some(shell) => shell.write_registration(VARIABLE, "synod", "synod", "synod", &mut script),
-        None => Err(std::io::Error::other("no completions for this shell")),
+        None => Err(std::io::Error::other("completions are not supported for this shell")),
     };
     match written {
         Ok(()) => output::print(&script),

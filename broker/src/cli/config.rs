@@ -9,7 +9,7 @@ use std::process::ExitCode;
 /// What to do with configurations.
 #[derive(Debug, Subcommand)]
 pub(super) enum ConfigCommand {
-    /// Check file, environment and flags as serve would; print the outcome and where it came from
+    /// Validate the file, environment and flags, and print each effective value with its source
     #[command(after_help = "Example:\n  synod config check --config synod.toml --json")]
     Check {
         #[command(flatten)]
@@ -18,7 +18,7 @@ pub(super) enum ConfigCommand {
         #[arg(short = 'J', long)]
         json: bool,
     },
-    /// Print a commented file with every setting at its default
+    /// Print a commented configuration file with all default values
     #[command(after_help = "Example:\n  synod config show-default > synod.toml")]
     ShowDefault,
 }

@@ -9,12 +9,13 @@ use super::output;
 use crate::demo::{self, Summary};
 
 const ABOUT: &str = "\
-It starts three brokers of its own on free ports and a temporary directory, kills the leader of a \
-partition with SIGKILL, cuts a link, brings both back, and checks that every acknowledged record is \
-there once and in order. It takes some 20 seconds and removes everything. A cluster that runs \
-already is not touched.
+The demo starts three brokers on free ports in a temporary directory, kills a
+partition leader with SIGKILL, cuts a network link and restores both. It then
+checks that every acknowledged record is present exactly once and in order.
+It takes about 20 seconds, deletes its files, and does not affect any running
+cluster.
 
-Exit code 1 when a record is lost, repeated or out of order.";
+The exit code is 1 if a record is lost, duplicated or reordered.";
 
 /// The demonstration ends after this time, whatever happens.
 const LIMIT: Duration = Duration::from_secs(30);
@@ -31,7 +32,9 @@ impl DemoArgs {
     pub(super) fn run(self) -> ExitCode {
         let binary = match std::env::current_exe() {
             Ok(binary) => binary,
-            Err(error) => return output::fail(format_args!("cannot find its own binary: {error}")),
+            Err(error) => {
+                return output::fail(format_args!("cannot find the path of this binary: {error}"));
+            }
         };
         let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
             Ok(runtime) => runtime,
@@ -83,8 +86,9 @@ fn tell(summary: &Summary) -> ExitCode {
     let printed = output::print(text.as_bytes());
     match &summary.evidence {
         None => printed,
-        Some(path) => {
-            output::fail(format_args!("the cluster broke a promise; its data: {}", path.display()))
-        }
+        Some(path) => output::fail(format_args!(
+            "the cluster violated a guarantee; its data is kept in {}",
+            path.display()
+        )),
     }
 }

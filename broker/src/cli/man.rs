@@ -12,7 +12,7 @@ Examples:
   synod man > /usr/local/share/man/man1/synod.1
   synod man topic apply | man -l -")]
 pub(super) struct ManArgs {
-    /// The command it is about; the whole program if none is named
+    /// Command to print the page for [default: the whole program]
     #[arg(value_name = "COMMAND")]
     command: Vec<String>,
 }

@@ -25,8 +25,8 @@ const EXIT_USAGE: u8 = 2;
 
 const EXAMPLES: &str = "\
 Examples:
-  synod serve                                    a broker with its data in ./synod-data
-  synod serve --data-dir /var/lib/synod --listen 0.0.0.0:9092 --advertise mq1.lan:9092
+  synod serve                     # run a broker with its data in ./synod-data
+  synod serve --listen 0.0.0.0:9092 --advertise mq1.lan:9092
   echo hello | synod produce greetings
   synod consume greetings -o beginning -e
   synod topic create orders --partitions 6 --config retention.ms=86400000
@@ -35,7 +35,7 @@ Examples:
 /// A message-queue broker that speaks the Kafka protocol, and its tools.
 #[derive(Debug, Parser)]
 #[command(name = "synod", version, propagate_version = true, after_help = EXAMPLES)]
-#[command(arg_required_else_help = true, infer_long_args = false, max_term_width = 100)]
+#[command(arg_required_else_help = true, infer_long_args = false, max_term_width = 80)]
 struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -45,9 +45,9 @@ struct Cli {
 enum Command {
     /// Run a broker until SIGTERM or SIGINT
     Serve(serve::ServeArgs),
-    /// Show a cluster that survives: three brokers, a killed leader, a cut link
+    /// Demonstrate failover on a temporary three-broker cluster
     Demo(demo::DemoArgs),
-    /// Check a configuration, or print one to start from
+    /// Validate a configuration, or print the default one
     #[command(subcommand)]
     Config(config::ConfigCommand),
     #[command(flatten)]
@@ -56,18 +56,18 @@ enum Command {
     Store(Box<StoreCommand>),
     #[command(flatten)]
     Security(Box<SecurityCommand>),
-    /// Make an authority and certificates for brokers and users, to try TLS with
+    /// Create a test CA and TLS certificates for brokers and users
     Cert(cert::CertArgs),
-    /// Measure a cluster
+    /// Benchmark a cluster
     #[command(subcommand)]
     Bench(Box<BenchCommand>),
-    /// Inspect and repair log files of a broker that is not running
+    /// Inspect and repair the log files of a stopped broker
     #[command(subcommand)]
     Log(log::LogCommand),
-    /// Print what makes a shell complete commands, and the names of topics and groups
+    /// Print a shell completion script for commands, topics and groups
     #[command(after_help = "Example, for ~/.bashrc:\n  source <(synod completions bash)")]
     Completions {
-        /// The shell
+        /// Shell to print the script for
         shell: clap_complete::Shell,
     },
     /// Print a manual page

@@ -11,13 +11,12 @@ use synod_server::ServeError;
 const EXAMPLES: &str = "\
 Examples:
   synod serve
-  synod serve --data-dir /var/lib/synod --listen '[::]:9092' --advertise mq1.lan:9092
+  synod serve --listen '[::]:9092' --advertise mq1.lan:9092
   synod serve --config /etc/synod.toml --set limits.connections=500
-  SYNOD_LOGGING_FORMAT=json synod serve
+  SYNOD_LOGGING_FORMAT=json synod serve --data-dir /var/lib/synod
 
-When clients can connect, one line on stdout says where:
-  synod ready node=1 kafka=127.0.0.1:9092 peer=127.0.0.1:9192 http=127.0.0.1:9644 \
-data=/var/lib/synod";
+When the broker accepts clients, it prints its addresses in one line on stdout:
+  synod ready node=1 kafka=127.0.0.1:9092 peer=127.0.0.1:9192 http=... data=...";
 
 /// Arguments of `serve`.
 #[derive(Debug, Args)]
@@ -31,52 +30,52 @@ pub(super) struct ServeArgs {
 /// they fail with the same words as in a file.
 #[derive(Debug, Default, Args)]
 pub(super) struct ConfigArgs {
-    /// Configuration file (TOML); also SYNOD_CONFIG
+    /// Configuration file (TOML) [env: SYNOD_CONFIG]
     #[arg(long, short, value_name = "FILE")]
     config: Option<String>,
-    /// This broker's id, from 0
+    /// Broker id, 0 or greater
     #[arg(long, value_name = "N")]
     node_id: Option<String>,
-    /// Directory of the logs and the journal; created when absent
+    /// Directory for the logs and the journal; created if it does not exist
     #[arg(long, value_name = "DIR")]
     data_dir: Option<String>,
-    /// Where Kafka clients connect; port 0 picks a free one
+    /// Listen address for Kafka clients; port 0 picks a free port
     #[arg(long, value_name = "HOST:PORT")]
     listen: Option<String>,
-    /// The address clients are told; unset: the one they connected to
+    /// Address advertised to clients [default: the address that the client connected to]
     #[arg(long, value_name = "HOST:PORT")]
     advertise: Option<String>,
-    /// Where other brokers connect
+    /// Listen address for other brokers
     #[arg(long, value_name = "HOST:PORT")]
     peer_listen: Option<String>,
-    /// Where /metrics, /healthz and /readyz are served
+    /// Listen address for /metrics, /healthz and /readyz
     #[arg(long, value_name = "HOST:PORT")]
     http_listen: Option<String>,
-    /// Where etcd's clients connect, for keys, leases and locks; unset: nowhere
+    /// Listen address for the key-value store (etcd API) [default: disabled]
     #[arg(long, value_name = "HOST:PORT")]
     kv_listen: Option<String>,
-    /// The brokers that found the cluster, the same list on each
+    /// Initial brokers of the cluster; use the same list on each of them
     #[arg(long, value_name = "ID@HOST:PORT,...")]
     cluster: Option<String>,
-    /// Join a running cluster by the peer ports of some of its brokers; the id is allotted if unset
+    /// Join a running cluster through these peer addresses; without --node-id, an id is assigned
     #[arg(long, value_name = "HOST:PORT,...")]
     join: Option<String>,
-    /// Failure domain of this broker
+    /// Rack (failure domain) of this broker
     #[arg(long, value_name = "NAME")]
     rack: Option<String>,
-    /// Event loops that own partitions; unset: one per core
+    /// Number of event loops that own partitions [default: one per core]
     #[arg(long, value_name = "N")]
     shards: Option<String>,
-    /// Whether asking for a topic may create it
+    /// Create a topic automatically when a client requests it
     #[arg(long, value_name = "true|false")]
     auto_create_topics: Option<String>,
-    /// error, warn, info, debug or trace
+    /// Log level: error, warn, info, debug or trace
     #[arg(long, value_name = "LEVEL")]
     log_level: Option<String>,
-    /// text or json
+    /// Log format: text or json
     #[arg(long, value_name = "FORMAT")]
     log_format: Option<String>,
-    /// Any setting by its key in the file; may be repeated
+    /// Override any setting by its key in the configuration file; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = parse_set)]
     set: Vec<(String, String)>,
 }
@@ -84,7 +83,7 @@ pub(super) struct ConfigArgs {
 fn parse_set(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((key, value)) => Ok((key.trim().to_owned(), value.to_owned())),
-        None => Err("write it as KEY=VALUE, such as limits.connections=500".into()),
+        None => Err("expected KEY=VALUE, such as limits.connections=500".into()),
     }
 }
 

@@ -54,7 +54,7 @@ fn mistakes_are_one_line_that_says_what_to_do() {
         ),
         (
             "synod serve --set x",
-            "invalid value 'x' for '--set <KEY=VALUE>': write it as KEY=VALUE, such as \
+            "invalid value 'x' for '--set <KEY=VALUE>': expected KEY=VALUE, such as \
              limits.connections=500; see synod serve --help",
         ),
         (
@@ -76,7 +76,51 @@ fn every_command_has_help_and_serve_an_example() {
     visit(&Cli::command());
     let help = parse("synod serve --help").expect_err("help").render().to_string();
     assert!(help.contains("synod ready node=1 kafka=127.0.0.1:9092"), "{help}");
-    assert!(help.lines().all(|line| line.len() <= 100), "{help}");
+}
+
+/// Every command and subcommand, with its full name in its usage line.
+fn all_commands() -> Vec<clap::Command> {
+    let mut program = Cli::command();
+    program.build();
+    let (mut all, mut pending) = (Vec::new(), vec![program]);
+    while let Some(command) = pending.pop() {
+        pending.extend(command.get_subcommands().filter(|it| it.get_name() != "help").cloned());
+        all.push(command);
+    }
+    assert!(all.len() > 80, "only {} commands were found", all.len());
+    all
+}
+
+#[test]
+fn help_fits_80_columns() {
+    for mut command in all_commands() {
+        // Clap would wrap a long example in the middle, so the source text must fit as well.
+        let examples = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+        let (short, long) = (command.render_help(), command.render_long_help());
+        for line in format!("{examples}\n{short}\n{long}").lines() {
+            assert!(line.chars().count() <= 80, "{}: {line}", command.get_name());
+        }
+    }
+}
+
+#[test]
+fn help_lists_connection_flags_last_under_their_own_headings() {
+    let is_common = |heading: &&str| ["Security:", "Connection:"].contains(heading);
+    for mut command in all_commands() {
+        let help = command.render_help().to_string();
+        let examples = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+        let flags = help.lines().take(help.lines().count() - examples.lines().count());
+        let headings = flags.filter(|line| !line.starts_with(' ') && line.ends_with(':'));
+        assert!(headings.skip_while(|it| !is_common(it)).all(|it| is_common(&it)), "{help}");
+        for flag in command.get_arguments() {
+            let expected = match flag.get_id().as_str() {
+                "command_config" | "tls" | "password_file" => "Security",
+                "timeout" | "endpoints" => "Connection",
+                _ => continue,
+            };
+            assert_eq!(flag.get_help_heading(), Some(expected), "{help}");
+        }
+    }
 }
 
 #[test]

@@ -66,7 +66,7 @@ impl fmt::Display for Problem {
             }
             Problem::UnknownKey { at, key, nearest: None } => write!(
                 f,
-                "{at}: unknown key {key:?}; `synod config show-default` lists the known ones"
+                "{at}: unknown key {key:?}; `synod config show-default` lists all settings"
             ),
             Problem::BadValue { at, key, value, expected } => {
                 write!(f, "{at}: {key} = {value:?}: expected {expected}")

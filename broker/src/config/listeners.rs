@@ -114,7 +114,7 @@ impl Listeners {
 
     fn note(&mut self, name: &str, key: &'static str, written: Written) -> Result<(), Problem> {
         if name.is_empty() || !name.chars().all(|c| c.is_ascii_alphanumeric() || "_-".contains(c)) {
-            return Err(written.refuse("a listener whose name has letters, digits, _ and -"));
+            return Err(written.refuse("a listener name that consists of letters, digits, _ and -"));
         }
         self.by_name.entry(name.to_uppercase()).or_default().insert(key, written);
         Ok(())
@@ -161,10 +161,10 @@ fn listener(all: &Config, name: &str, values: &Values) -> Result<Option<Listener
         return stray
             .map_or(Ok(None), |it| Err(it.refuse(format!("an address for listener {name}"))));
     };
-    let needs = |what: &str| address.refuse(format!("{what}, for listener {name}"));
+    let needs = |what: &str| address.refuse(format!("{what} for listener {name}"));
     let protocol: Protocol = match values.get(PROTOCOL) {
         Some(it) => it.value.trim().to_uppercase().parse().map_err(|_| it.refuse(PROTOCOLS))?,
-        None => name.parse().map_err(|_| needs(&format!("a protocol beside it ({PROTOCOLS})")))?,
+        None => name.parse().map_err(|_| needs(&format!("a protocol ({PROTOCOLS}) to be set")))?,
     };
     let mut config = Config { advertise: None, ..all.clone() };
     if protocol.has_sasl() {
@@ -196,7 +196,7 @@ fn listener(all: &Config, name: &str, values: &Values) -> Result<Option<Listener
     let missing: Vec<&str> = missing.iter().filter(|it| it.1).map(|it| it.0).collect();
     match missing.is_empty() {
         true => Ok(Some(listener)),
-        false => Err(needs(&format!("{} beside it", missing.join(" and ")))),
+        false => Err(needs(&format!("{} to be set", missing.join(" and ")))),
     }
 }
 

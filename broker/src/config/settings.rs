@@ -139,33 +139,38 @@ pub(super) static SETTINGS: &[Setting] = &[
     setting!(
         node_id,
         0..=i32::MAX as u32,
-        "This broker's id. A data directory remembers it; another id is refused."
+        "Broker id. It is stored in the data directory, and the broker does not start with \
+         another id."
     ),
-    setting!(data_dir, "Directory of the logs and the journal; created when absent."),
+    setting!(
+        data_dir,
+        "Directory for the logs and the journal. It is created if it does not exist."
+    ),
     setting!(
         listen,
-        "Where Kafka clients connect in plain text; 0 picks a port. The list `listeners` replaces it."
+        "Plaintext listen address for Kafka clients; port 0 picks a free port. `listeners` \
+         replaces it."
     ),
     setting!(
         advertise,
-        "The address that clients are told. Unset: the address a client connected to."
+        "Address advertised to clients. Unset: the address that the client connected to."
     ),
     setting!(
         peer_listen,
-        "Where other brokers connect. Default in a cluster: the list's address, or one that reaches them."
+        "Listen address for other brokers. Default in a cluster: this broker's address in \
+         `cluster`, or a local address that can reach the other brokers."
     ),
-    setting!(http_listen, "Where /metrics, /healthz and /readyz are served."),
-    setting!(
-        kv_listen,
-        "Where etcd's clients connect, for keys, leases and locks. Unset: nowhere."
-    ),
+    setting!(http_listen, "Listen address for /metrics, /healthz and /readyz."),
+    setting!(kv_listen, "Listen address for the key-value store (etcd API). Unset: disabled."),
     setting!(
         cluster,
-        "The brokers that found the cluster, the same list on each. Unset: this one alone."
+        "Initial brokers of the cluster; use the same list on each of them. Unset: a single \
+         broker."
     ),
     Setting {
         key: "join",
-        doc: "The peer ports of brokers of a running cluster, for an empty data directory to join it.",
+        doc: "Peer addresses of a running cluster, which a broker with an empty data directory \
+             joins.",
         expected: || <Vec<Seed>>::EXPECTED.to_owned(),
         set: |config, text| {
             let mut seeds = <Option<Vec<Seed>>>::read(text)?.into_iter().flatten();
@@ -176,84 +181,96 @@ pub(super) static SETTINGS: &[Setting] = &[
     },
     setting!(
         peer_advertise,
-        "Where other brokers are told to connect. Unset: the list's address, or peer_listen."
+        "Address advertised to other brokers. Unset: this broker's address in `cluster`, or \
+         peer_listen."
     ),
-    setting!(rack, "Failure domain of this broker; replicas are spread over them."),
+    setting!(rack, "Rack (failure domain) of this broker. Replicas are spread across racks."),
     setting!(
         replica_selector_class,
-        "What sends consumers to other replicas than the leader, as with Kafka. Unset: nothing does."
+        "Replica selector that lets consumers fetch from followers, as in Kafka. Unset: consumers \
+         fetch from the leader."
     ),
     setting!(
         shards,
         1..=256,
-        "Event loops that own partitions. Default: one per core, and per 128MiB of memory.total."
+        "Number of event loops that own partitions. Default: one per core, but at most one per \
+         128MiB of memory.total."
     ),
     setting!(
         auto_create_topics,
-        "Whether asking for a topic that does not exist creates it, as with Kafka."
+        "Whether a topic is created automatically when a client requests it, as in Kafka."
     ),
-    setting!(num_partitions, 1..=10_000, "Partitions of a topic whose creator names no number."),
+    setting!(num_partitions, 1..=10_000, "Default number of partitions of a new topic."),
     setting!(
         default_replication_factor,
         1..=7,
-        "Replicas of a partition whose creator names no number. Default: 3 from three brokers on."
+        "Default replication factor of a new topic. Default: 3 in a cluster of three or more \
+         brokers."
     ),
     setting!(
         producer_id_expiration,
         SECOND..=DAY * 365,
-        "How long an idempotent producer that writes nothing is remembered."
+        "How long the state of an inactive idempotent producer is kept."
     ),
     setting!(
         broker_replacement_delay,
         Duration::ZERO..=DAY * 365,
-        "How long a broker is silent before its replicas are copied to others. 0: they never are."
+        "How long a broker may be unreachable before its replicas are reassigned. 0: never \
+         reassign."
     ),
     setting!(
         auto_rebalance,
-        "Whether new brokers take their share, and a skewed cluster evens out, without being asked."
+        "Whether replicas are rebalanced automatically when brokers are added or load is uneven."
     ),
     setting!(
         upgrade_delay,
         Duration::ZERO..=DAY * 365,
-        "How long all brokers run a newer version before there is no way back. 0: until asked."
+        "How long all brokers must run a newer release before the cluster version is raised, \
+         which prevents a rollback. 0: only on `synod cluster upgrade`."
     ),
     setting!(
         limits.frame_size,
         ByteSize(KIB)..=ByteSize(synod_node::limits::FRAME_SIZE_CEILING as u64),
-        "Largest request. A client that announces a larger one is disconnected."
+        "Maximum request size. A client that announces a larger request is disconnected."
     ),
     setting!(
         limits.in_flight_size,
         ByteSize(KIB)..=ByteSize(1024 * GIB),
-        "Bytes of requests in memory at once; beyond it sockets are not read."
+        "Maximum total size of requests in memory. At the limit, the broker stops reading from \
+         sockets."
     ),
-    setting!(limits.connections, 1..=1_000_000, "Client connections at once."),
+    setting!(limits.connections, 1..=1_000_000, "Maximum number of client connections."),
     setting!(
         limits.connections_per_address,
         1..=1_000_000,
-        "Client connections at once from one IP address."
+        "Maximum number of client connections from one IP address."
     ),
     setting!(
         limits.idle_timeout,
         SECOND..=DAY * 365,
-        "A connection without a request for this long is closed."
+        "How long a connection may be idle before it is closed."
     ),
     setting!(
         limits.authentication_timeout,
         SECOND..=DAY,
-        "How long a client may take for TLS and SASL."
+        "Timeout for a client's TLS handshake and SASL authentication."
     ),
-    setting!(limits.partitions_per_request, 1..=10_000_000, "Partitions named in one request."),
-    setting!(limits.partitions, 1..=10_000_000, "Partitions in the cluster."),
+    setting!(
+        limits.partitions_per_request,
+        1..=10_000_000,
+        "Maximum number of partitions in one request."
+    ),
+    setting!(limits.partitions, 1..=10_000_000, "Maximum number of partitions in the cluster."),
     setting!(
         limits.fetch_size,
         ByteSize(KIB)..=ByteSize(GIB),
-        "Bytes of records in one Fetch response, whatever the client asks for."
+        "Maximum bytes of records in one Fetch response, regardless of the client's own limit."
     ),
     setting!(
         memory.total,
         Some(ByteSize(GIB / 16))..=Some(ByteSize(1024 * 1024 * GIB)),
-        "Memory that the defaults of limits are fitted to. Default: the cgroup's limit, or the RAM."
+        "Memory size from which the default limits are derived. Default: the cgroup limit, or the \
+         RAM."
     ),
     setting!(
         memory.producers,
@@ -288,161 +305,194 @@ pub(super) static SETTINGS: &[Setting] = &[
     setting!(
         memory.metrics,
         MEMORY_RANGE,
-        "Bytes of topic and group series in /metrics. Default: 1/32 of memory.total, 32MiB at most."
+        "Maximum size of the topic and group series in /metrics. Default: 1/32 of memory.total, \
+         at most 32MiB."
     ),
     setting!(
         storage.retention_check_interval,
         SECOND..=DAY * 365,
-        "Time between two applications of retention.ms and retention.bytes."
+        "How often retention.ms and retention.bytes are enforced."
     ),
-    setting!(storage.sync_threads, 1..=256, "Threads that sync files."),
+    setting!(storage.sync_threads, 1..=256, "Number of threads that sync files to disk."),
     setting!(
         storage.carrier_size,
         ByteSize(0)..=ByteSize(GIB),
-        "Size of each of a shard's two files of small appends, which share a sync. 0: no such files."
+        "Size of each of a shard's two shared write-ahead log (WAL) files, which let small \
+         appends share one sync. 0: no WAL."
     ),
     setting!(
         groups.offsets_partitions,
         1..=10_000,
-        "Partitions of __consumer_offsets when it is created; groups are spread over them."
+        "Number of partitions of __consumer_offsets. Applies when the topic is created."
     ),
     setting!(
         groups.offsets_replication_factor,
         1..=7,
-        "Replicas of __consumer_offsets and __synod_kv. Default: 3 from three brokers on."
+        "Replication factor of __consumer_offsets and __synod_kv. Default: 3 in a cluster of \
+         three or more brokers."
     ),
     setting!(
         groups.min_session_timeout,
         Duration::from_millis(1)..=DAY,
-        "Shortest session time-out that a group member may ask for."
+        "Minimum session timeout that a group member may request."
     ),
     setting!(
         groups.max_session_timeout,
         Duration::from_millis(1)..=DAY,
-        "Longest session time-out that a group member may ask for."
+        "Maximum session timeout that a group member may request."
     ),
     setting!(
         groups.initial_rebalance_delay,
         Duration::ZERO..=DAY,
         "How long the first rebalance of an empty group waits for more members."
     ),
-    setting!(groups.max_size, 1..=i32::MAX as usize, "Members of one group."),
+    setting!(groups.max_size, 1..=i32::MAX as usize, "Maximum number of members in one group."),
     setting!(
         groups.offset_metadata_size,
         0..=16_384,
-        "Longest remark beside a committed offset, in characters."
+        "Maximum length of the metadata of a committed offset, in characters."
     ),
     setting!(
         groups.offsets_retention,
         Duration::from_secs(60)..=DAY * 3650,
-        "How long the offsets of a group without members are kept."
+        "How long the committed offsets of an empty group are kept."
     ),
     setting!(
         groups.offsets_retention_check_interval,
         Duration::from_millis(1)..=DAY,
-        "Time between two looks for offsets that are older than that."
+        "How often expired offsets are deleted."
     ),
     setting!(
         transactions.state_partitions,
         1..=10_000,
-        "Partitions of __transaction_state when it is created; transactional ids are spread over them."
+        "Number of partitions of __transaction_state. Applies when the topic is created."
     ),
     setting!(
         transactions.state_replication_factor,
         1..=7,
-        "Replicas of __transaction_state. Default: 3 from three brokers on."
+        "Replication factor of __transaction_state. Default: 3 in a cluster of three or more \
+         brokers."
     ),
     setting!(
         transactions.max_timeout,
         Duration::from_millis(1)..=DAY,
-        "Longest time-out that a producer may ask for its transactions."
+        "Maximum transaction timeout that a producer may request."
     ),
     setting!(
         transactions.id_expiration,
         SECOND..=DAY * 365,
-        "How long a transactional id that nobody uses is remembered."
+        "How long an unused transactional id is kept."
     ),
-    setting!(kv.advertise, "The address of kv_listen that clients are told."),
+    setting!(kv.advertise, "Address of kv_listen that is advertised to clients."),
     setting!(
         kv.protocol,
-        "What guards kv_listen. Needed where other clients are checked. Unset: PLAINTEXT."
+        "Security protocol of kv_listen. Required if Kafka clients are authenticated or \
+         authorized. Unset: PLAINTEXT."
     ),
     setting!(
         kv.client_auth,
-        "Whether KV clients show a certificate. Unset: with SSL as on the strictest listener, else none."
+        "Whether KV clients must present a certificate (mTLS). Unset: with SSL, the same as the \
+         strictest listener; otherwise none."
     ),
     setting!(
         kv.store_size,
         ByteSize(KIB)..=ByteSize(1024 * GIB),
-        "What present keys and leases may take. Each replica keeps them in memory."
+        "Maximum size of the current keys and leases. Each replica keeps them in memory."
     ),
     setting!(
         kv.history_size,
         ByteSize(0)..=ByteSize(1024 * GIB),
-        "What earlier versions of keys may take; beyond it the oldest revisions are compacted."
+        "Maximum size of earlier key versions. Above it, the oldest revisions are compacted."
     ),
     setting!(
         kv.watch_progress_interval,
         Duration::from_millis(100)..=DAY,
-        "Time between two progress notifications to an idle watch that has requested them."
+        "Interval between progress notifications to an idle watch that has requested them."
     ),
     setting!(
         tls.certificate,
-        "This broker's certificate with its chain, in PEM. Read again when it changes."
+        "PEM file with this broker's certificate and its chain. It is reloaded when it changes."
     ),
-    setting!(tls.key, "Its private key, in PEM. Unset: in the certificate's file."),
     setting!(
-        tls.authority,
-        "The authorities that sign certificates of clients and brokers, in PEM."
+        tls.key,
+        "PEM file with the private key of tls.certificate. Unset: the certificate file."
     ),
-    setting!(tls.client_auth, "Whether the clients of an SSL listener show a certificate."),
+    setting!(tls.authority, "PEM file with the CA certificates that verify clients and brokers."),
+    setting!(
+        tls.client_auth,
+        "Whether clients of an SSL listener must present a certificate (mTLS)."
+    ),
     setting!(
         tls.principal_rules,
-        "What makes a user's name of a certificate's subject: RULE:REGEX/REPLACEMENT/[L|U],... or DEFAULT."
+        "Mapping from a certificate subject to a user name: RULE:REGEX/REPLACEMENT/[L|U],... or \
+         DEFAULT."
     ),
-    setting!(sasl.mechanisms, "How the clients of a SASL listener may log in."),
+    setting!(sasl.mechanisms, "SASL mechanisms that SASL listeners accept."),
     setting!(
         sasl.session_lifetime,
         Duration::ZERO..=DAY * 365,
-        "After this time a client has to log in again. 0: only when its token expires."
+        "Time after which a client must reauthenticate. 0: only when its token expires."
     ),
-    setting!(oauth.jwks, "File or URL with the keys that sign tokens."),
+    setting!(oauth.jwks, "File or URL of the JSON Web Key Set (JWKS) that verifies tokens."),
     setting!(
         oauth.authority,
-        "Who signs the certificate of that URL. Unset: whom the system trusts."
+        "PEM file with the CA certificates that verify the oauth.jwks URL. Unset: the system's \
+         CAs."
     ),
-    setting!(oauth.issuer, "Whom a token has to name as its issuer."),
-    setting!(oauth.audience, "Audiences, separated by commas; a token has to be for one of them."),
+    setting!(oauth.issuer, "Required issuer (iss claim) of tokens."),
+    setting!(
+        oauth.audience,
+        "Comma-separated audiences. A token's aud claim must contain one of them."
+    ),
     setting!(
         oauth.allow_missing_audience,
-        "Whether tokens without aud are accepted. Any service that receives one can use it here."
+        "Whether tokens without aud are accepted. Any service that receives such a token can use \
+         it here."
     ),
-    setting!(oauth.subject_claim, "The claim of a token that has the user's name."),
-    setting!(acl.enabled, "Whether clients may do only what an access rule allows."),
-    setting!(acl.super_users, "Who may do everything, whatever the rules say."),
-    setting!(acl.allow_without_rules, "Whether what has no rule at all is open to everybody."),
+    setting!(oauth.subject_claim, "Token claim that contains the user name."),
+    setting!(acl.enabled, "Whether ACLs are enforced."),
+    setting!(acl.super_users, "Principals that may perform any operation, regardless of ACLs."),
+    setting!(
+        acl.allow_without_rules,
+        "Whether a resource without any ACL is accessible to all users."
+    ),
     setting!(
         peers.tls,
-        "Mutual TLS between brokers. A running cluster goes through the values one by one."
+        "Mutual TLS (mTLS) between brokers. In a running cluster, roll out the values one at a \
+         time, in order."
     ),
     setting!(
         peers.certificate,
-        "The certificate for other brokers, for the name node-ID.synod.internal. Unset: tls.certificate."
+        "PEM certificate presented to other brokers, issued for node-ID.synod.internal. Unset: \
+         tls.certificate."
     ),
-    setting!(peers.key, "The private key of peers.certificate. Unset: in its file."),
-    setting!(peers.authority, "Who signs the certificates of brokers. Unset: tls.authority."),
+    setting!(
+        peers.key,
+        "PEM file with the private key of peers.certificate. Unset: the certificate file."
+    ),
+    setting!(
+        peers.authority,
+        "PEM file with the CA certificates that verify other brokers. Unset: tls.ca_file."
+    ),
     setting!(
         peers.allow_unauthenticated_join,
         "Whether a broker that authenticates clients admits new brokers without mTLS."
     ),
-    setting!(http.tls, "Whether the HTTP port speaks TLS, with tls.certificate."),
-    setting!(http.token_file, "Bearer tokens, one in a line; all but /healthz asks for one."),
-    setting!(audit.file, "Where the audit log is appended. Unset: stderr."),
+    setting!(http.tls, "Whether the HTTP port uses TLS, with tls.certificate."),
+    setting!(
+        http.token_file,
+        "File with bearer tokens, one per line. Every endpoint except /healthz then requires one."
+    ),
+    setting!(audit.file, "File that the audit log is appended to. Unset: stderr."),
     setting!(
         audit.level,
-        "info: denials, failed logins, changes; debug: grants and logins, too; trace: listings, too."
+        "Audit log level. info: denials, failed authentications and changes; debug: also allowed \
+         requests and successful authentications; trace: also listings."
     ),
-    setting!(audit.format, "One line of text or one JSON object each. Unset: as logging.format."),
-    setting!(logging.level, "Least important level that is written to stderr."),
-    setting!(logging.format, "One line of text or one JSON object per event."),
+    setting!(
+        audit.format,
+        "Format of the audit log, one line per event. Unset: the same as logging.format."
+    ),
+    setting!(logging.level, "Minimum level of the log messages written to stderr."),
+    setting!(logging.format, "Format of the log, one line per event."),
 ];

@@ -14,8 +14,8 @@ pub fn show_default() -> String {
     small.memory.total = Some(ByteSize(64 << 20));
     small.derive_defaults(|_| false);
     let mut text = String::from(
-        "# Synod's configuration, every setting at its default.\n\
-         # Flags win over SYNOD_... environment variables, which win over this file.\n",
+        "# Synod configuration, with every setting at its default.\n# Flags override SYNOD_... \
+         environment variables, which override this file.\n",
     );
     let mut section = "";
     for setting in SETTINGS {
@@ -24,7 +24,7 @@ pub fn show_default() -> String {
             section = this_section;
             let _ = write!(text, "\n[{section}]\n");
         }
-        let _ = write!(text, "\n# {}\n# Takes {}.", setting.doc, (setting.expected)());
+        let _ = write!(text, "\n# {}\n# Expects {}.", setting.doc, (setting.expected)());
         let _ = writeln!(text, " Variable: {}", setting.env_name());
         let _ = match (setting.show)(&config) {
             Some(value)
@@ -40,10 +40,10 @@ pub fn show_default() -> String {
         };
     }
     text.push_str(
-        "\n# Any number of listeners, each with tls., sasl. and oauth. settings of its own:\n\
+        "\n# Named listeners. Each can override the tls.*, sasl.* and oauth.* settings:\n\
          # [listener.secure]\n# address = \"0.0.0.0:9093\"\n# protocol = \"SASL_SSL\"\n\
          \n[topic_defaults]\n\n\
-         # Kafka's topic settings for topics that do not set their own, for example:\n\
+         # Defaults for Kafka's topic settings, for example:\n\
          # retention.ms = 604800000\n# segment.bytes = 1073741824\n",
     );
     text

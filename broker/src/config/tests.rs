@@ -147,8 +147,8 @@ fn unknown_keys_name_the_nearest_with_file_and_line() {
     assert_eq!(
         problems(&file("node_id = 1\nlisten_address = \"x\"\n\n[limits]\nframe_sise = 1\n")),
         [
-            "synod.toml:2: unknown key \"listen_address\"; `synod config show-default` lists the \
-             known ones",
+            "synod.toml:2: unknown key \"listen_address\"; `synod config show-default` lists all \
+             settings",
             r#"synod.toml:5: unknown key "limits.frame_sise"; did you mean "limits.frame_size"?"#,
         ]
     );
@@ -217,13 +217,13 @@ fn bad_values_name_key_value_and_what_is_expected() {
         ("data_dir", "", "a path"),
         ("auto_create_topics", "yes", "true or false"),
         ("shards", "0", "a whole number from 1 to 256"),
-        ("rack", "a b", "a word of 1 to 249 letters, digits and . _ -"),
+        ("rack", "a b", "a name of 1 to 249 letters, digits and . _ -"),
         ("replica_selector_class", "leader", ReplicaSelector::RACK_AWARE),
         ("default_replication_factor", "8", "a whole number from 1 to 7"),
         (
             "producer_id_expiration",
             "1 week",
-            "a time such as 500ms, 30s, 10m, 1h or 7d from 1s to 365d",
+            "a duration such as 500ms, 30s, 10m, 1h or 7d from 1s to 365d",
         ),
         ("limits.frame_size", "1KB", "a size such as 65536, 64KiB or 100MiB from 1KiB to 1GiB"),
         (

@@ -49,7 +49,7 @@ parsed! {
 }
 
 impl Value for Box<str> {
-    const EXPECTED: &'static str = "a text";
+    const EXPECTED: &'static str = "a string";
 
     fn read(text: &str) -> Result<Box<str>, NotAValue> {
         if text.trim().is_empty() { Err(NotAValue) } else { Ok(text.trim().into()) }
@@ -61,7 +61,8 @@ impl Value for Box<str> {
 }
 
 impl Value for Vec<Seed> {
-    const EXPECTED: &'static str = "peer ports as HOST:PORT or ID@HOST:PORT, such as a:9192,b:9192";
+    const EXPECTED: &'static str =
+        "peer addresses as HOST:PORT or ID@HOST:PORT, such as a:9192,b:9192";
 
     fn read(text: &str) -> Result<Vec<Seed>, NotAValue> {
         text.split(',').map(str::parse).collect()
@@ -116,7 +117,7 @@ impl<T: Value> Value for Option<T> {
 }
 
 impl Value for String {
-    const EXPECTED: &'static str = "a word of 1 to 249 letters, digits and . _ -";
+    const EXPECTED: &'static str = "a name of 1 to 249 letters, digits and . _ -";
 
     fn read(text: &str) -> Result<String, NotAValue> {
         let is_word = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
@@ -160,7 +161,7 @@ impl Value for bool {
 }
 
 impl Value for Duration {
-    const EXPECTED: &'static str = "a time such as 500ms, 30s, 10m, 1h or 7d";
+    const EXPECTED: &'static str = "a duration such as 500ms, 30s, 10m, 1h or 7d";
 
     fn read(text: &str) -> Result<Duration, NotAValue> {
         parse_duration(text)

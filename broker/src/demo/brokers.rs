@@ -50,7 +50,7 @@ pub enum BrokerError {
         source: io::Error,
     },
     /// It ended instead of becoming ready.
-    #[error("broker {node} ended with {status}:\n{log}")]
+    #[error("broker {node} exited with {status}:\n{log}")]
     Ended {
         /// Which broker.
         node: u32,

@@ -209,7 +209,7 @@ impl Sending {
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
     /// The client gave up.
-    #[error("reading: {0}")]
+    #[error("cannot read the records: {0}")]
     Client(#[from] Error),
     /// Not everything came in time.
     #[error("{partition} was read up to {position} of {end} after {} s", .after.as_secs())]
@@ -224,7 +224,7 @@ pub enum ReadError {
         after: Duration,
     },
     /// The ends of the partitions were not told in time.
-    #[error("{partition}: its end is unknown: {source}")]
+    #[error("{partition}: cannot get the end offset: {source}")]
     EndUnknown {
         /// The partition.
         partition: TopicPartition,

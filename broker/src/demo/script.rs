@@ -72,7 +72,7 @@ pub enum DemoError {
     #[error("partition 0 of topic {TOPIC} has no leader")]
     NoLeader,
     /// It takes too long.
-    #[error("not done after {} s", .0.as_secs())]
+    #[error("the demo did not finish within {} s", .0.as_secs())]
     Late(Duration),
 }
 
@@ -155,7 +155,7 @@ impl Demo {
         client: &Cluster,
     ) -> Result<(Report, Duration, Duration), DemoError> {
         let mut workload = self.workload().await?;
-        self.tell("three idempotent producers write, a consumer reads");
+        self.tell("three idempotent producers write and one consumer reads");
         self.watch(CALM).await;
 
         let victim = leader(client).await?;
@@ -165,7 +165,7 @@ impl Demo {
         self.states.insert(victim, BrokerState::Killed);
         self.watch(WITHOUT_LEADER).await;
         let returned = Instant::now();
-        self.tell(&format!("broker {victim} is started again"));
+        self.tell(&format!("broker {victim} is restarted"));
         self.start(&[victim]).await?;
         self.watch(RETURNED).await;
 
@@ -182,7 +182,7 @@ impl Demo {
         self.cut = None;
         self.watch(HEALED).await;
 
-        self.tell("the producers stop; every record is read once more and checked");
+        self.tell("the producers stop; every record is read again and verified");
         let acks = workload.stop_senders().await?;
         let judgement = workload.judge(DRAIN_TIMEOUT).await?;
         let failover = acks.first().map(|acks| silence(acks, killed, returned));

@@ -25,7 +25,7 @@ pub enum WorkloadError {
     #[error(transparent)]
     Read(#[from] ReadError),
     /// A client panicked.
-    #[error("a client ended early: {0}")]
+    #[error("a client stopped early: {0}")]
     Ended(#[from] JoinError),
 }
 

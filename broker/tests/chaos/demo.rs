@@ -34,7 +34,7 @@ async fn the_demo_shows_a_failover_and_leaves_nothing_behind() {
     for words in [
         "starting 3 brokers",
         "kill -9 of broker",
-        "is started again",
+        "is restarted",
         "is cut",
         "the link is up again",
         "failover after kill -9",

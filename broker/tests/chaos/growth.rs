@@ -182,7 +182,7 @@ async fn drain_or_remove_that_cannot_complete_changes_nothing() {
     cluster.create_on("everywhere", &[1, 2, 3, 4]).await;
     cluster.create_on("movable", &[4]).await;
     for line in ["cluster drain 4", "cluster drain 4 --wait=60", "cluster remove 4"] {
-        cluster.refused(line, "the cluster needs another broker");
+        cluster.refused(line, "add a broker, or lower the replication factor");
         assert_eq!(cluster.ask("cluster moves"), serde_json::json!([]), "{line}");
     }
     let movable = cluster.admin().await.topic("movable").await.expect("the topic");
@@ -197,7 +197,7 @@ async fn waiting_drain_goes_on_after_a_timeout_and_ends_when_it_cannot_complete(
     cluster.kill(3);
     cluster.wait_lost("3");
     let is_drained = |it: &mut TestCluster| it.ask("cluster brokers")[2]["drained"] == true;
-    cluster.refused("cluster drain 3 --wait=0.1", "goes on until: synod cluster undrain 3");
+    cluster.refused("cluster drain 3 --wait=0.1", "to cancel it, run synod cluster undrain 3");
     assert!(is_drained(&mut cluster));
     cluster.run("cluster undrain 3");
 

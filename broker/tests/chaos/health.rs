@@ -53,7 +53,7 @@ async fn cluster_survives_the_next_loss_once_it_is_healthy_after_a_replace() {
     cluster.lose_disk(2);
     cluster.wait_lost("2");
     cluster.run("cluster replace 2");
-    cluster.refused("cluster health", "broker 2: it has not come yet");
+    cluster.refused("cluster health", "broker 2: has not joined the cluster yet");
     cluster.restart(2);
     cluster.run("cluster health --wait=60");
     cluster.kill(1);

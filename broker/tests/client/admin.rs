@@ -42,7 +42,7 @@ fn a_file_is_applied_once_and_then_nothing_is_left_to_do() {
     let plan = format!(
         "+ topic {new}\n    + partitions 3\n    + retention.ms 1000\n\
          ~ topic {old}\n    ~ partitions 2 -> 3\n    + cleanup.policy compact\n    - segment.ms 7200000\n\
-         1 to create, 1 to change, 0 as they shall be, 0 impossible\n"
+         1 to create, 1 to change, 0 unchanged, 0 impossible\n"
     );
     assert_eq!(printed(&broker, &apply(&wanted, &["--dry-run"])), plan);
     assert!(!printed(&broker, &["topic", "list"]).contains(&new), "only looked at");
@@ -68,8 +68,8 @@ fn nothing_is_changed_unless_all_can_be() {
     let broker = Broker::external_or_start();
     let (new, old) = (unique("apply-new"), topic(&broker, "apply-old", "3"));
     let bad = [
-        (format!("[topic.{old}]\npartitions = 2\n"), "none can be taken away"),
-        (format!("[topic.{old}]\nreplicas = 7\n"), "apply does not change"),
+        (format!("[topic.{old}]\npartitions = 2\n"), "cannot reduce the number of partitions"),
+        (format!("[topic.{old}]\nreplicas = 7\n"), "apply cannot change"),
         (format!("[topic.{old}]\nconfig.retention.ms = 'soon'\n"), "INVALID_CONFIG"),
         ("[topic.'a b']\n".to_owned(), "INVALID_TOPIC_EXCEPTION"),
     ];
@@ -163,7 +163,7 @@ fn groups_that_do_not_exist_are_mistakes() {
     let cases: [(&[&str], i32, &str); 5] = [
         (&["group", "describe", "no-such-group"], 1, "no such group"),
         (&["group", "delete", "no-such-group"], 1, "GROUP_ID_NOT_FOUND"),
-        (&["group", "reset", "no-such-group", "--to-earliest"], 1, "committed nothing"),
+        (&["group", "reset", "no-such-group", "--to-earliest"], 1, "has no committed offsets"),
         (&["group", "reset", "g", "-t", &named, "--to-earliest"], 1, "no partition 3"),
         (&["group", "reset", "g", "-t", "t:x", "--to-latest"], 2, "'t:x'"),
     ];
@@ -189,7 +189,7 @@ fn a_person_is_asked_before_topics_are_deleted() {
         child.stdin.take().expect("a pipe").write_all(answer).expect("it reads");
         let output = child.wait_with_output().expect("it ends");
         let said = String::from_utf8_lossy(&output.stdout).into_owned();
-        assert!(said.contains(&format!("Delete {topic} with all records? [y/N]")), "{said}");
+        assert!(said.contains(&format!("Delete {topic} and all records? [y/N]")), "{said}");
         output.status.code()
     };
     assert_eq!(answer(b"n\n"), Some(1));
@@ -378,7 +378,7 @@ fn the_doctor_and_health_find_the_one_broker_of_a_cluster_that_is_not_well() {
     let [(_, status, detail)] = &by_broker(&diagnosis, "pairs")[..] else {
         panic!("{diagnosis:#}")
     };
-    assert!(status == "warning" && detail.ends_with("either is away: two"), "{detail}");
+    assert!(status == "warning" && detail.ends_with("either broker is down: two"), "{detail}");
 
     let (_open, _silent, closed) = silent_and_closed();
     brokers.kill(2);
@@ -407,7 +407,7 @@ fn the_doctor_and_health_find_the_one_broker_of_a_cluster_that_is_not_well() {
     assert_eq!(until(&["doctor"], &is_lost).0, Some(1));
     let (code, health) = look(&["cluster", "health"]);
     assert_eq!(code, Some(1));
-    assert!(health["problems"].to_string().contains("broker 2: the controller hears nothing"));
+    assert!(health["problems"].to_string().contains("broker 2: unreachable from the controller"));
 }
 
 #[test]
@@ -466,12 +466,12 @@ fn damage_before_sound_batches_is_told_by_all_who_look() {
     let output = check();
     let told = String::from_utf8_lossy(&output.stdout);
     assert_eq!(output.status.code(), Some(1), "{told}");
-    assert!(told.contains("DAMAGED offsets=0..4 "), "{told}");
+    assert!(told.contains("CORRUPT offsets=0..4 "), "{told}");
 
     broker.restart();
     let (code, diagnosis) = doctor(&broker, &[]);
     let found = finding(&diagnosis, "damage", "problem").expect("it is found");
-    let wanted = format!("1 replica is damaged ({topic}-0)");
+    let wanted = format!("1 replica is corrupt ({topic}-0)");
     assert_eq!((code, &found["detail"]), (Some(1), &wanted.as_str().into()), "{diagnosis}");
     let output = run(&broker, &["cluster", "health"]);
     let told = String::from_utf8_lossy(&output.stdout);
@@ -522,7 +522,7 @@ fn damage_that_a_reader_or_a_start_finds_is_told_everywhere() {
             }
             assert!(Instant::now() < deadline, "nobody tells; stopped: {stopped}");
         };
-        assert_eq!(told, "broker 1: 1 replica is damaged (orders-0)\n");
+        assert_eq!(told, "broker 1: 1 replica is corrupt (orders-0)\n");
         let (code, diagnosis) = doctor(&broker, &[]);
         let found = finding(&diagnosis, "damage", "problem").expect("it is found");
         assert_eq!((code, &found["subject"]), (Some(1), &"broker 1".into()), "{diagnosis:#}");
@@ -539,8 +539,8 @@ fn replicas_are_moved_by_command() {
     let topic = topic(&broker, "moved", "2");
     let to = |ids: &'static str| ["topic", "move", &topic, "--to", ids];
     let done = printed(&broker, &[&to("1")[..], &["--wait"]].concat());
-    assert_eq!(done, format!("topic {topic} is on [1] now\n"));
-    assert_eq!(printed(&broker, &["cluster", "moves"]), "no replica is on the move\n");
+    assert_eq!(done, format!("topic {topic} is now on [1]\n"));
+    assert_eq!(printed(&broker, &["cluster", "moves"]), "no reassignment is in progress\n");
     assert_eq!(json(&printed(&broker, &["cluster", "moves", "--json"])), Value::Array(vec![]));
     for (args, named) in [
         (&to("1,9")[..], "INVALID_REPLICA_ASSIGNMENT"),

@@ -160,7 +160,7 @@ fn a_file_that_is_not_all_written_says_from_where_to_go_on() {
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{stderr}");
     assert!(stderr.starts_with(&format!("synod: {path}, line 3: ")), "{stderr}");
-    assert!(stderr.ends_with("; the 2 before it are written\n"), "{stderr}");
+    assert!(stderr.ends_with("; the 2 before it were written\n"), "{stderr}");
     assert_eq!(printed(&broker, &["consume", &topic, "-e"]), "a\nb\n");
 }
 

@@ -81,7 +81,7 @@ fn a_transaction_that_no_coordinator_knows_is_found_and_aborted_alone() {
         forgotten.send(record(&topic, 1, "hangs")).await.expect("taken");
         forgotten.flush().await;
         assert_eq!(hanging(), json("[]"));
-        assert!(refused(&broker, &abort).1.contains("no transaction hangs"));
+        assert!(refused(&broker, &abort).1.contains("no hanging transaction"));
 
         printed(&broker, &["topic", "delete", "__transaction_state"]);
         let found = hanging();

@@ -82,7 +82,7 @@ fn commands_tell_results_and_mistakes() {
         synod kv delete --prefix ''   # deleted 1
         fails synod lease keep-alive ff   # synod: requested lease not found
         synod lock l -- sh -c 'exit 7' || echo "code $?"   # code 7
-        fails synod lock l -- synod lock l --wait 0.1 -- true   # synod: lock l: held by another
+        fails synod lock l -- synod lock l --wait 0.1 -- true   # synod: lock l: held by another client
         fails synod lock l -- ./none   # No such file or directory (os error 2)
         synod lease list --json   # []
         lease=$(synod lease grant 600); synod kv put leased 1 --lease $lease

@@ -70,9 +70,9 @@ fn a_range_above_64_mib_is_streamed_and_other_large_responses_are_logged() {
         head -c 1000000 /dev/zero | tr '\0' v >value
         for key in $(seq 10 79); do etcdctl put k/$key <value; done
         etcdctl get --prefix k/ --limit 69 --print-value-only | uniq -c | cut -c1-11   # 69 vvv
-        fails etcdctl get --prefix k/ --order DESCEND   # ask for fewer keys at a time"#;
+        fails etcdctl get --prefix k/ --order DESCEND   # request fewer keys at a time"#;
     transcript(&Site::new(), &broker, script);
-    assert!(broker.stderr().contains("ask for fewer keys at a time"), "{}", broker.stderr());
+    assert!(broker.stderr().contains("request fewer keys at a time"), "{}", broker.stderr());
 
     let mut unread = gateway.send("kv/range", "{key:'k/',range_end:'k0'}");
     assert_eq!(unread.status(), 200);

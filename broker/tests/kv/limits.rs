@@ -26,7 +26,7 @@ fn bad_requests_get_clear_errors() {
         ("kv/put", "{key:".into(), "malformed"),
         ("kv/put", "[]".into(), "malformed"),
         ("kv/put", "{key:\"*\"}".into(), "not base64"),
-        ("kv/range", "{key:'a',limit:1e99}".into(), "not a whole number"),
+        ("kv/range", "{key:'a',limit:1e99}".into(), "not a 64-bit integer"),
         ("kv/range", "{key:'a',sort_order:9}".into(), "not one of NONE ASCEND DESCEND"),
         ("auth/enable", String::new(), "not served"),
     ] {

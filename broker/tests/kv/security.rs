@@ -42,7 +42,7 @@ fn users_log_in_over_tls_and_rules_bind_them() {
         bob="--user bob:$(cat password)"
         synod user create bob --new-password-file password
         fails etcdctl get a   # Error: etcdserver: user name is empty
-        fails synod kv get a $own   # asks for a user and a password (--user)
+        fails synod kv get a $own   # requires a user and a password; pass --user
         fails etcdctl get a --user bob:wrong   # invalid user ID or password
         fails etcdctl get a $bob   # Error: etcdserver: permission denied
         synod acl allow bob -o read --topic __synod_kv

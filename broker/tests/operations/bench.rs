@@ -150,7 +150,7 @@ fn recovery_goes_on_from_batches_that_take_no_room() {
     let output = bench(&[&args[..], &["--sparse", "1", "--data-dir"], &[data_dir]].concat());
     let errors = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(2), "{errors}");
-    assert!(errors.contains("give --sparse 300"), "{errors}");
+    assert!(errors.contains("--sparse must be at least 300"), "{errors}");
 }
 
 #[test]
@@ -183,7 +183,7 @@ fn a_cluster_that_loses_acknowledged_records_is_found_out() {
     let output = run.wait_with_output().expect("a child");
     let text = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{text}");
-    assert!(text.contains("5 are lost, 0 repeated"), "{text}");
+    assert!(text.contains("5 are lost, 0 duplicated"), "{text}");
 }
 
 #[test]

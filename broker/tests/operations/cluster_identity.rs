@@ -246,7 +246,7 @@ fn an_older_copy_never_votes_however_often_it_is_started() {
         brokers[1] = second.join().expect("started");
     });
     records.check(&brokers[1]);
-    unhealthy(&brokers[1], "; its data directory is an older copy, which the others refuse");
+    unhealthy(&brokers[1], "; its data directory is an older copy, which the other brokers reject");
     // Nobody is needed any more to tell that it is the wrong one.
     drop(brokers);
     refused(place.try_start(3, &used, &[]), &["older copy", "the newest copy"]);

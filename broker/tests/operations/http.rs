@@ -309,7 +309,7 @@ fn a_cluster_is_told_once_and_so_is_what_ails_it() {
     let (code, lines) = dying.run(&["cluster", "health"]);
     assert_eq!((code, lines.len()), (Some(1), 1), "{lines:?}");
     assert!(
-        lines[0].starts_with("broker 1: the controller hears nothing from it, and 6 partitions"),
+        lines[0].starts_with("broker 1: unreachable from the controller, and 6 partitions"),
         "{lines:?}"
     );
 

@@ -63,7 +63,10 @@ fn check_fails_for_each_missing_or_cut_file() {
         assert!(code == Some(1) && text.contains(words), "{what:?}: {text}");
     };
     for (path, words) in [
-        (orders.clone(), "the directory is missing, acknowledged up to 3"),
+        (
+            orders.clone(),
+            "the directory is missing, although records were acknowledged up to offset 3",
+        ),
         (orders.join(SEGMENT), "acknowledged up to 3"),
         (dir.join(METADATA), "the directory is missing"),
         (dir.join("partitions"), "has lost its partitions"),

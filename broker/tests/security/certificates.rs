@@ -75,7 +75,7 @@ async fn a_new_certificate_cuts_no_connection_and_a_bad_one_changes_nothing() {
     let open = enter("tls").await.unwrap();
     assert!(metric(&broker, "synod_certificate_expiry_timestamp_seconds") > 0);
     for (change, reason) in [
-        ("cat next/node-1.pem tls/node-1.key > own.pem", "does not go with the certificate"),
+        ("cat next/node-1.pem tls/node-1.key > own.pem", "does not match the certificate"),
         ("cat old.{pem,key} > own.pem", "has expired"),
         ("rm own.pem", "No such file"),
     ] {
@@ -97,7 +97,7 @@ fn a_start_with_files_that_cannot_be_used_names_them_and_leaves_nothing() {
     for (settings, words) in [
         ("listeners=SSL://127.0.0.1:0 tls.key=~absent", "absent: No such file"),
         ("listeners=SSL://127.0.0.1:0 tls.certificate=/dev/zero", "larger than 4 MiB"),
-        ("http.tls=true tls.key=~tls/alice.key", "alice.key: this key does not go with"),
+        ("http.tls=true tls.key=~tls/alice.key", "alice.key: this key does not match"),
         ("http.token_file=/dev/null", "expected one token"),
         ("peers.tls=require node_id=2", "for the name node-2.synod.internal"),
         ("tls.principal_rules=RULE:(/x/", "tls.principal_rules"),

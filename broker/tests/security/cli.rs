@@ -91,7 +91,7 @@ fn a_token_gets_in_and_what_has_no_rule_is_open_if_that_is_asked_for() {
     site.write("token", &format!("{}\r\n", issuer.token("carol")));
     site.write("forged", &Issuer::new().token("carol"));
     site.run("echo hi | synod produce open --token-file token");
-    fails(&site, "echo hi | synod produce open --token-file forged", 1, "cannot log in");
+    fails(&site, "echo hi | synod produce open --token-file forged", 1, "cannot authenticate");
     site.run("synod acl allow bob --producer -t open");
     let produce = "echo hi | synod produce open --token-file token";
     fails(&site, produce, 1, "TOPIC_AUTHORIZATION_FAILED");
@@ -146,8 +146,8 @@ fn users_rules_and_quotas_come_and_go() {
 
     assert_eq!(count("synod acl list -t shop.a -J"), 6);
     assert_eq!(count("synod acl delete -t shop.a -J"), 2, "not those of the prefix");
-    fails(&site, "synod acl delete -t shop.a", 1, "no rule says exactly that");
-    fails(&site, "synod acl delete", 2, "name a principal");
+    fails(&site, "synod acl delete -t shop.a", 1, "no ACL matches exactly");
+    fails(&site, "synod acl delete", 2, "specify a principal");
     fails(&site, "synod acl allow bob -o read -t 'shop.*'", 2, "--prefixed");
     assert_eq!(count("synod acl delete User:bob -J"), 5);
 
@@ -160,7 +160,7 @@ fn users_rules_and_quotas_come_and_go() {
     assert_eq!(count("synod quota list -J"), 1);
 
     site.run("synod user delete bob nobody --if-exists");
-    fails(&site, &bob("topic list"), 1, "cannot log in");
+    fails(&site, &bob("topic list"), 1, "cannot authenticate");
 }
 
 #[test]
@@ -202,7 +202,7 @@ fn replacing_a_password_or_deleting_the_last_super_user_warns_and_asks() {
     site.write("other", "another");
     assert!(!site.run("synod user create root < password 2>&1").contains("warning"));
     let replace = "synod user create root --new-password-file other";
-    assert!(on_terminal(&site, "n", replace).contains("nothing is changed"));
+    assert!(on_terminal(&site, "n", replace).contains("nothing was changed"));
     assert_eq!(json(&site.run(&format!("{replace} --if-not-exists -J")))["outcome"], "exists");
     site.run("synod user list --user root --password-file password");
     let said = site.run(&format!("{replace} -J 2>&1"));
@@ -213,7 +213,7 @@ fn replacing_a_password_or_deleting_the_last_super_user_warns_and_asks() {
     site.run("synod user list --user root --password-file other; synod user create bob < other");
 
     let said = on_terminal(&site, "n", "synod user delete admin root");
-    assert!(said.contains("last super user") && said.contains("nothing is changed"), "{said}");
+    assert!(said.contains("last super user") && said.contains("nothing was changed"), "{said}");
     assert_eq!(site.run("synod user delete root 2>&1"), "deleted user root\n");
     let said = site.run("synod user delete admin 2>&1");
     assert!(said.contains("last super user") && said.contains("deleted user admin"), "{said}");
@@ -243,7 +243,7 @@ fn cas_in_ssl_cert_dir_are_trusted() {
     site.run("synod cert other; mkdir -p cas/folder; cd cas; ln -s ../tls/ca.pem 1.0; mkfifo pipe; echo > x");
     let list =
         format!("SSL_CERT_FILE=other/ca.pem synod topic list --tls -b {}", broker.listener("SSL"));
-    fails(&site, &list, 1, "unknown authority");
+    fails(&site, &list, 1, "unknown CA");
     site.run(&format!("SSL_CERT_DIR=absent:cas {list}"));
 }
 
@@ -258,13 +258,13 @@ fn the_doctor_explains_failed_handshakes_and_gets_into_a_closed_http_port() {
         (broker.kafka(), broker.listener("SASL_SSL"), broker.listener("SSL"));
     let eve = "--tls-authority tls/ca.pem --tls-certificate other/eve.pem --tls-key other/eve.key";
     for (address, flags, words) in [
-        (sasl, "", "this port speaks TLS"),
-        (plain, "--tls-authority tls/ca.pem", "does not speak TLS"),
-        (sasl, "--tls-authority tls/ca.pem", "wants SASL (SCRAM"),
-        (plain, "--user admin --password-file password", "has no SASL"),
-        (sasl, "--tls-authority other/ca.pem", "unknown authority"),
+        (sasl, "", "this port uses TLS"),
+        (plain, "--tls-authority tls/ca.pem", "does not use TLS"),
+        (sasl, "--tls-authority tls/ca.pem", "requires SASL (SCRAM"),
+        (plain, "--user admin --password-file password", "does not use SASL"),
+        (sasl, "--tls-authority other/ca.pem", "unknown CA"),
         (mutual, "--tls-authority tls/ca.pem", "needs a client certificate"),
-        (mutual, eve, "does not trust the authority"),
+        (mutual, eve, "does not trust the CA"),
     ] {
         fails(&site, &format!("synod doctor -b {address} {flags}"), 1, words);
     }
@@ -278,9 +278,9 @@ fn certificates_of_another_time_or_host_are_explained() -> Result<(), Box<dyn st
     for (years, flags, words) in [
         ([2000, 2001], "own.pem", "expired"),
         ([2000, 2001], "own.pem --command-config any", "expired"),
-        ([2998, 2999], "own.pem", "the clock here"),
+        ([2998, 2999], "own.pem", "the local clock"),
         ([2000, 2999], "own.pem", "is for mq.lan, not 127.0.0.1"),
-        ([2000, 2999], "tls/ca.pem --command-config any", "unknown authority"),
+        ([2000, 2999], "tls/ca.pem --command-config any", "unknown CA"),
         // The handshake is all that this server does.
         ([2000, 2999], "own.pem --command-config any", "ended"),
     ] {

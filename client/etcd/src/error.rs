@@ -66,16 +66,16 @@ errors! {
     DUPLICATE_WATCH = Unknown "mvcc: duplicate watch ID provided on the WatchStream";
     MALFORMED = InvalidArgument "synod: the message is malformed or incomplete";
     UNKNOWN_METHOD = Unimplemented "synod: this part of etcd's API is not served";
-    COMPRESSED = Unimplemented "synod: compressed messages are not taken";
-    ANSWER_TOO_LARGE = ResourceExhausted "synod: the answer is too large: ask for fewer keys at a time";
-    TOO_MANY_KEYS = ResourceExhausted "synod: too many keys for one request: take a smaller range";
+    COMPRESSED = Unimplemented "synod: compressed messages are not supported";
+    ANSWER_TOO_LARGE = ResourceExhausted "synod: the response is too large: request fewer keys at a time";
+    TOO_MANY_KEYS = ResourceExhausted "synod: too many keys for one request: use a smaller range";
     LEASE_FULL = ResourceExhausted "synod: too many keys for one lease";
-    TOO_MANY_QUOTAS = ResourceExhausted "synod: too many quotas, or too long a prefix";
+    TOO_MANY_QUOTAS = ResourceExhausted "synod: too many quotas, or the prefix is too long";
     TOO_MANY_WATCHES = ResourceExhausted "synod: too many watches";
     /// Nothing was done.
     UNREADABLE = Unavailable "synod: keys cannot be read from the leader's disk at the moment";
     /// The request was carried out.
-    ANSWER_DROPPED = Unavailable "synod: the answer was dropped, since too many wait to be read";
+    ANSWER_DROPPED = Unavailable "synod: the response was dropped because too many responses are unread";
     /// Nothing was done.
     RESTORING = Unavailable
         "synod: a snapshot is being restored; if that was interrupted, run synod kv snapshot restore again";

@@ -68,7 +68,7 @@ macro_rules! numbers {
 
             fn read(value: &Value, _: &mut Budget) -> Result<Self, Error> {
                 let number = value.$as_number().or_else(|| value.as_str()?.parse().ok());
-                number.ok_or_else(|| expected("a whole number of 64 bits"))
+                number.ok_or_else(|| expected("a 64-bit integer"))
             }
         }
     )+};

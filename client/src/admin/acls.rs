@@ -11,7 +11,7 @@ use synod_wire::{ErrorCode, Str};
 use super::{Admin, answered};
 use crate::Error;
 
-const CONTEXT: &str = "access rules";
+const CONTEXT: &str = "ACLs";
 
 impl Admin {
     /// All access rules, in order.
@@ -30,7 +30,7 @@ impl Admin {
         let resources = asked.await?.resources;
         let acls = resources.iter().flat_map(|on| on.acls.iter().map(move |rule| acl(on, rule)));
         let mut acls: Vec<Acl> = acls.collect::<Option<_>>().ok_or_else(|| {
-            let message = "one is of a kind that this client does not know";
+            let message = "an ACL has a type that this client does not support";
             Error::broker(ErrorCode::UNSUPPORTED_VERSION, CONTEXT, Some(message))
         })?;
         acls.sort();

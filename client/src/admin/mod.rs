@@ -106,7 +106,7 @@ impl Admin {
                 answer = connection.send(request) => answer,
                 () = self.lost(controller) => Err(Error::Disconnected {
                     address: connection.address().into(),
-                    reason: "it keeps silent and has left the cluster".into(),
+                    reason: "the broker is not responding and has left the cluster".into(),
                 }),
             };
             match answer {
@@ -158,7 +158,7 @@ impl Admin {
 fn only<T>(items: Vec<T>, what: &str) -> Result<T, Error> {
     items.into_iter().next().ok_or_else(|| {
         let code = ErrorCode::UNKNOWN_SERVER_ERROR;
-        Error::broker(code, what, Some("the broker's answer is empty"))
+        Error::broker(code, what, Some("the broker's response is empty"))
     })
 }
 

@@ -364,7 +364,7 @@ impl Admin {
 
 pub(super) fn read<'a, T: Deserialize<'a>>(text: &'a str) -> Result<T, Error> {
     serde_json::from_str(text).map_err(|_| {
-        let message = "this is no broker of Synod's, or one of another version";
+        let message = "this is not a Synod broker, or it runs an incompatible version";
         Error::broker(ErrorCode::UNSUPPORTED_VERSION, "broker", Some(message))
     })
 }

@@ -88,7 +88,7 @@ impl Admin {
     /// [`Error::Broker`], with `RESOURCE_NOT_FOUND` when there is no such user.
     pub async fn delete_user(&self, user: &str) -> Result<(), Error> {
         let unknown = ErrorCode::RESOURCE_NOT_FOUND;
-        let mut result = Err(Error::broker(unknown, format!("user {user}"), Some("there is none")));
+        let mut result = Err(Error::broker(unknown, format!("user {user}"), Some("no such user")));
         for mechanism in ScramMechanism::ALL.map(ScramMechanism::code) {
             let deletions = vec![ScramCredentialDeletion { name: user.into(), mechanism }];
             match self.alter_user(user, &AlterRequest { deletions, upsertions: Vec::new() }).await {

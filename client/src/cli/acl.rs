@@ -14,7 +14,7 @@ const EXAMPLES: &str = "\
 Examples:
   synod acl allow alice --producer --topic orders
   synod acl allow bob --consumer --topic orders --group billing
-  synod acl allow CN=carol --operation read,describe-configs --topic logs. --prefixed
+  synod acl allow CN=carol --operation read,describe --topic logs. --prefixed
   synod acl deny '*' --operation all --topic '*' --host 10.0.0.7
   synod acl list --topic orders
   synod acl delete bob --group billing";
@@ -23,13 +23,13 @@ Examples:
 #[derive(Debug, Subcommand)]
 #[command(after_help = EXAMPLES)]
 pub enum AclCommand {
-    /// Add rules that allow something
+    /// Add ACLs that allow operations
     Allow(AddArgs),
-    /// Add rules that deny something, whatever others allow
+    /// Add ACLs that deny operations; they take precedence over ACLs that allow them
     Deny(AddArgs),
-    /// List the rules that bear on what is named, by * or a prefix too; or all
+    /// List all ACLs, or those that apply to the filters, including wildcard and prefixed ACLs
     List(ListArgs),
-    /// Delete the rules that say exactly what is named
+    /// Delete the ACLs that match the filters exactly
     Delete(DeleteArgs),
 }
 
@@ -39,10 +39,11 @@ pub enum AclCommand {
 pub struct AddArgs {
     #[command(flatten)]
     named: Named,
-    /// What a producer does: write, describe and create topics, write with transactional ids
+    /// Use a producer's operations: write, describe and create topics, and write with transactional
+    /// ids
     #[arg(long, requires = "topic")]
     producer: bool,
-    /// What a consumer does: read and describe topics, read groups
+    /// Use a consumer's operations: read and describe topics, and read groups
     #[arg(long, requires = "topic")]
     consumer: bool,
     #[command(flatten)]
@@ -63,10 +64,10 @@ pub struct ListArgs {
 pub struct DeleteArgs {
     #[command(flatten)]
     named: Named,
-    /// Only rules that allow, or only those that deny
+    /// Match only ACLs with this permission
     #[arg(long, value_name = "allow|deny")]
     permission: Option<Permission>,
-    /// Do not ask, even on a terminal
+    /// Do not ask for confirmation
     #[arg(short, long)]
     yes: bool,
     #[command(flatten)]
@@ -75,29 +76,29 @@ pub struct DeleteArgs {
 
 #[derive(Debug, Args)]
 struct Named {
-    /// Whom the rules are for: alice or User:alice, CN=alice for a certificate, '*' for everybody
+    /// Principal: alice or User:alice, CN=alice for a certificate, or '*' for all users
     #[arg(value_parser = parse_principal)]
     principal: Option<String>,
-    /// all, read, write, create, delete, alter, describe, describe-configs, alter-configs,
-    /// cluster-action or idempotent-write; several are separated by commas
+    /// Comma-separated operations: all, read, write, create, delete, alter, describe,
+    /// describe-configs, alter-configs, cluster-action or idempotent-write
     #[arg(short, long, value_delimiter = ',')]
     operation: Vec<Operation>,
-    /// A topic, or '*' for all; may be given several times
+    /// Topic name, or '*' for all topics; may be repeated
     #[arg(short, long, value_delimiter = ',', add = complete::topics())]
     topic: Vec<String>,
-    /// A group, likewise
+    /// Group id, or '*' for all groups; may be repeated
     #[arg(short, long, add = complete::groups())]
     group: Vec<String>,
-    /// A transactional id, likewise
+    /// Transactional id, or '*' for all ids; may be repeated
     #[arg(long, value_name = "ID")]
     transactional_id: Vec<String>,
-    /// The cluster as a whole
+    /// Select the cluster resource
     #[arg(long)]
     cluster: bool,
-    /// The names stand for all that begin so
+    /// Treat the resource names as prefixes
     #[arg(long)]
     prefixed: bool,
-    /// Only for clients at this IP address
+    /// Apply only to clients at this IP address
     #[arg(long, value_name = "ADDRESS", value_parser = parse_host)]
     host: Option<String>,
 }
@@ -131,19 +132,21 @@ impl AddArgs {
     }
 
     fn rules(&self, permission: Permission) -> Result<Vec<Acl>, String> {
-        let principal = self.named.principal.as_ref().ok_or("say whom the rules are for")?;
+        let principal =
+            self.named.principal.as_ref().ok_or("specify the principal that the ACLs apply to")?;
         let user = principal.strip_prefix("User:").map(principal::to_store);
         let principal = user.map_or_else(|| principal.clone(), |name| format!("User:{name}"));
         let mut rules = Vec::new();
         for (resource_type, pattern_type, name) in self.named.resources() {
             // Such a rule would be taken, and never fit anything.
             if name.ends_with('*') && (name != "*" || self.named.prefixed) {
-                return Err(format!("'{name}': give '*' alone, or a beginning and --prefixed"));
+                return Err(format!("'{name}': use '*' alone, or a prefix with --prefixed"));
             }
             let operations = self.operations(resource_type, permission);
             if operations.is_empty() {
                 return Err(format!(
-                    "say what to {permission} on the {resource_type}: --operation"
+                    "specify the operations to {permission} on the {resource_type} with \
+                     --operation"
                 ));
             }
             rules.extend(operations.into_iter().map(|operation| Acl {
@@ -157,7 +160,9 @@ impl AddArgs {
             }));
         }
         if rules.is_empty() {
-            return Err("name a --topic, a --group, a --transactional-id or the --cluster".into());
+            return Err(
+                "specify a resource with --topic, --group, --transactional-id or --cluster".into(),
+            );
         }
         Ok(rules)
     }
@@ -182,18 +187,21 @@ impl DeleteArgs {
     async fn delete(&mut self) -> Result<Vec<Acl>, Failure> {
         let Self { named, permission, .. } = self;
         if named.principal.is_none() && named.host.is_none() && named.resources().is_empty() {
-            return Err(Failure::usage("name a principal, a host or what the rules are about"));
+            return Err(Failure::usage("specify a principal, a host or a resource"));
         }
         let admin = self.admin.admin().await?;
         let mut rules = admin.acls().await?;
         named.respell(&rules);
         rules.retain(|it| named.fits(it, false) && permission.is_none_or(|p| p == it.permission));
         if rules.is_empty() {
-            return Err(Failure::failed("no rule says exactly that; see synod acl list"));
+            return Err(Failure::failed("no ACL matches exactly; see synod acl list"));
         }
         let listed: String = rules.iter().map(|rule| format!("{rule}\n")).collect();
-        if !self.yes && ask::is_possible() && !ask::is_agreed(&format!("{listed}Delete these?"))? {
-            return Err(Failure::failed("nothing is deleted"));
+        if !self.yes
+            && ask::is_possible()
+            && !ask::is_agreed(&format!("{listed}Delete these ACLs?"))?
+        {
+            return Err(Failure::failed("nothing was deleted"));
         }
         admin.delete_acls(&rules).await?;
         Ok(rules)
@@ -263,6 +271,6 @@ fn parse_host(text: &str) -> Result<String, &'static str> {
         Ok(IpAddr::V4(ip)) => Ok(ip.to_string()),
         Ok(IpAddr::V6(ip)) => Ok(ip.segments().map(|part| format!("{part:x}")).join(":")),
         Err(_) if text == "*" => Ok(text.to_owned()),
-        Err(_) => Err("give one IP address; brokers know clients by no name or range"),
+        Err(_) => Err("expected one IP address; host names and ranges are not supported"),
     }
 }

@@ -23,7 +23,8 @@ pub(super) fn is_agreed(question: &str) -> Result<bool, Failure> {
 
 /// Asks for a password, which is not shown as it is typed.
 pub(super) fn secret(question: &str) -> Result<String, String> {
-    let line = unseen(question).map_err(|error| format!("cannot ask for a password: {error}"))?;
+    let line =
+        unseen(question).map_err(|error| format!("cannot prompt for a password: {error}"))?;
     match line.trim_end_matches(['\r', '\n']) {
         "" => Err("the password is empty".into()),
         password => Ok(password.to_owned()),

@@ -18,45 +18,49 @@ use crate::admin::LogDir;
 /// What to ask the cluster.
 #[derive(Debug, Subcommand)]
 pub enum ClusterCommand {
-    /// Show the cluster's id, controller, brokers and disk use
+    /// Show the cluster id, controller, brokers and disk usage
     Info(InfoArgs),
-    /// Show every broker, also those that are down: addresses, starts, what it holds and leads
+    /// List all brokers, including offline ones, with addresses, incarnations, replicas and leaders
     Brokers(BrokersArgs),
-    /// Show each replica's role, ballots, ends and lag
+    /// Show each replica's Paxos role, ballots, end offsets and lag
     Paxos(PaxosArgs),
-    /// Show the partitions whose replicas are on the move, and what they still lack
+    /// List partition reassignments in progress, with the data left to copy
     Moves(MovesArgs),
-    /// Have all replicas of a broker moved to others
+    /// Reassign all replicas of a broker to other brokers
     Drain(BrokerArgs),
-    /// Let a broker have replicas again
+    /// Allow replicas on a drained broker again
     Undrain(BrokerArgs),
-    /// Give up a broker's lost data directory, so that an empty one gets its replicas
+    /// Replace a broker's lost data directory, so that its replicas are copied to an empty one
     Replace(BrokerArgs),
-    /// Drain a broker, wait for that, and take it out of the cluster
+    /// Drain a broker, wait until it is empty, and remove it from the cluster
     Remove(BrokerArgs),
-    /// Have a broker lead nothing, and keep its replicas however long it is away
+    /// Move leadership off a broker, and keep its replicas assigned while it is offline
     Maintenance(MaintenanceArgs),
-    /// Even out replicas, bytes and leaders over all brokers
+    /// Balance replicas, data and leaders across all brokers
     Rebalance(OperateArgs),
-    /// Have a broker be one of the three or five that vote on the metadata
+    /// Make a broker one of the three or five voters of the metadata quorum
     Voter(VoterArgs),
-    /// Put the brokers' newest version in force; older binaries cannot return after that
+    /// Raise the cluster version to the newest that the brokers support; this prevents a rollback
     Upgrade(OperateArgs),
-    /// Go on without a lost majority, and without the records that only it had
+    /// Recover from the permanent loss of a majority, losing the records that only it had
     UnsafeRecover(RecoverArgs),
-    /// Say whether every broker answers and every partition is whole; the exit code says it too
+    /// Check that every broker responds and every partition is fully replicated
     Health(HealthArgs),
 }
 
 /// Arguments of `cluster health`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Example, for a rolling restart:
-  for host in a b c; do ssh $host systemctl restart synod; synod cluster health --wait || break; done
+Example of a rolling restart:
+  for host in a b c; do
+    ssh $host systemctl restart synod
+    synod cluster health --wait || break
+  done
 
-Exit code 0: all is well; 1: something is wrong, which is told once for each cause.")]
+The exit code is 0 if the cluster is healthy and 1 otherwise. Each cause is
+reported once.")]
 pub struct HealthArgs {
-    /// Look again until all is well, for so many seconds at most (300 if none are given)
+    /// Wait until the cluster is healthy, for at most SECONDS (300 if omitted)
     #[arg(
         long,
         value_name = "SECONDS",
@@ -80,7 +84,7 @@ pub struct BrokersArgs {
 /// Arguments of `cluster paxos`.
 #[derive(Debug, Args)]
 pub struct PaxosArgs {
-    /// Show this topic only; the metadata group's own is __cluster_metadata
+    /// Show only this topic; the metadata log is __cluster_metadata
     pub topic: Option<String>,
     #[command(flatten)]
     pub(super) admin: AdminArgs,

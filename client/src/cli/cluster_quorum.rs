@@ -26,7 +26,7 @@ async fn ask(admin: &Admin) -> Result<Vec<Asked>, Failure> {
     let asked = brokers.into_iter().zip(answers).map(|(status, answer)| {
         let answer = answer.map(|replicas| replicas.into_iter().collect());
         let answer = answer.map_err(|error| match status.broker.lost {
-            true => format!("the cluster does not hear from it: {error}"),
+            true => format!("unreachable from the other brokers: {error}"),
             false => error.to_string(),
         });
         Asked { status, answer }
@@ -98,7 +98,7 @@ pub(super) async fn brokers(args: BrokersArgs) -> Result<(), Failure> {
         ]
     });
     let heading =
-        ["BROKER", "KAFKA", "PEER", "HTTP", "RACK", "START", "REPLICAS", "LEADS", "STATE"];
+        ["BROKER", "KAFKA", "PEER", "HTTP", "RACK", "INCARNATION", "REPLICAS", "LEADS", "STATE"];
     print_table(heading, &rows.collect::<Vec<_>>())?;
     name_silent(&asked);
     Ok(())

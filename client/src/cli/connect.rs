@@ -47,7 +47,7 @@ impl AdminArgs {
 /// Options for reaching the cluster; every command has them.
 #[derive(Debug, Clone, Args)]
 pub struct Connect {
-    /// Brokers to ask first, as HOST:PORT, separated by commas
+    /// Comma-separated bootstrap brokers
     #[arg(
         short = 'b',
         long = "brokers",
@@ -60,7 +60,7 @@ pub struct Connect {
     )]
     pub brokers: Vec<String>,
 
-    /// Seconds to wait for an answer before giving up
+    /// Timeout for connections and requests, in seconds
     #[arg(
         long,
         value_name = "SECONDS",
@@ -76,7 +76,7 @@ pub(super) fn parse_timeout(text: &str) -> Result<Duration, String> {
         Ok(seconds) if (0.001..=86_400.0).contains(&seconds) => {
             Ok(Duration::from_secs_f64(seconds))
         }
-        _ => Err("give a number of seconds from 0.001 to 86400".into()),
+        _ => Err("expected a number of seconds from 0.001 to 86400".into()),
     }
 }
 

@@ -25,13 +25,13 @@ const POLL_WAIT: Duration = Duration::from_millis(500);
 /// Arguments of `consume`.
 #[derive(Debug, Args)]
 pub struct ConsumeArgs {
-    /// The topic
+    /// Topic to consume
     #[arg(required_unless_present = "topic_option", add = complete::topics())]
     pub topic: Option<String>,
-    /// More topics
+    /// Additional topics
     #[arg(value_name = "TOPIC", add = complete::topics())]
     pub more_topics: Vec<String>,
-    /// The topic, as kcat takes it
+    /// Topic to consume, in kcat's syntax
     #[arg(
         short = 't',
         long = "topic",
@@ -40,7 +40,8 @@ pub struct ConsumeArgs {
         conflicts_with = "topic"
     )]
     pub topic_option: Option<String>,
-    /// Read as a member of this group, from where it left off; -o tells where a new group begins
+    /// Join this consumer group and resume from its committed offsets; -o sets where a new group
+    /// starts
     #[arg(
         short = 'g',
         long,
@@ -49,12 +50,12 @@ pub struct ConsumeArgs {
         add = complete::groups()
     )]
     pub group: Option<String>,
-    /// Only these partitions; may be given several times
+    /// Read only this partition; may be repeated
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(0..))]
     pub partition: Vec<i32>,
-    /// Where to begin: beginning, end, an offset, -N for the last N of each partition, or a time:
-    /// @ and seconds or ms since 1970, -1h for an hour ago, 2026-01-31, 2026-01-31T12:00:00 (UTC
-    /// unless Z or +01:00 follows)
+    /// Start position: beginning, end, an offset, -N for the last N records of each partition, or a
+    /// time: @SECONDS or @MILLISECONDS since 1970, -1h for an hour ago, 2026-01-31,
+    /// 2026-01-31T12:00:00 (UTC unless Z or +01:00 follows)
     #[arg(
         short,
         long,
@@ -63,32 +64,32 @@ pub struct ConsumeArgs {
         allow_hyphen_values = true
     )]
     pub offset: String,
-    /// Stop at the end of every partition instead of waiting for more
+    /// Exit at the end of all partitions instead of waiting for more records
     #[arg(short = 'e', long)]
     pub exit: bool,
-    /// Stop at the end, or before it at this place: an offset or a time, as -o takes them
+    /// Stop before this offset or time (same syntax as -o), or at the end if that comes first
     #[arg(long, value_name = "OFFSET", allow_hyphen_values = true, conflicts_with = "group")]
     pub until: Option<String>,
     /// Stop after this many records
     #[arg(short = 'c', long, value_name = "N")]
     pub count: Option<u64>,
-    /// How to print a record: %t topic, %p partition, %o offset, %T timestamp, %k key, %K its size,
-    /// %s value, %S its size, %h headers, %% a percent sign, \n \r \t \xNN
+    /// Output format: %t topic, %p partition, %o offset, %T timestamp, %k key, %K key size, %s
+    /// value, %S value size, %h headers, %% percent sign, \n \r \t \xNN
     #[arg(short, long, value_name = "FORMAT", conflicts_with_all = ["json", "key_delimiter", "delimiter"])]
     pub format: Option<String>,
     /// Print one JSON object per record
     #[arg(short = 'J', long)]
     pub json: bool,
-    /// Print the key and this in front of the value
+    /// Print the key and this delimiter before the value
     #[arg(short = 'K', long, value_name = "DELIMITER")]
     pub key_delimiter: Option<String>,
-    /// What to print after each record; \n if not given
+    /// Print this delimiter after each record [default: \n]
     #[arg(short = 'D', long, value_name = "DELIMITER")]
     pub delimiter: Option<String>,
     /// Print null keys and values as NULL
     #[arg(short = 'Z', long)]
     pub null: bool,
-    /// Whether records of unfinished and aborted transactions are read
+    /// Isolation level: whether to read records of open and aborted transactions
     #[arg(long, value_enum, default_value = "read-committed")]
     pub isolation: Isolation,
     #[allow(missing_docs)]
@@ -102,10 +103,10 @@ pub struct ConsumeArgs {
 /// Which transactional records to read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Isolation {
-    /// Only those of committed transactions
+    /// Skip records of open and aborted transactions
     #[value(alias = "read_committed")]
     ReadCommitted,
-    /// All
+    /// Read all records
     #[value(alias = "read_uncommitted")]
     ReadUncommitted,
 }
@@ -162,7 +163,7 @@ pub(super) async fn run(args: ConsumeArgs) -> Result<(), Failure> {
     };
     tokio::select! {
         left = leave(consumer) => result.and(left),
-        () = stop::asked() => Err(Failure::failed("interrupted before it had left in good order")),
+        () = stop::asked() => Err(Failure::failed("interrupted before the consumer shut down cleanly")),
     }
 }
 
@@ -172,7 +173,7 @@ async fn leave(mut consumer: Consumer) -> Result<(), Failure> {
     consumer.close().await;
     committed.map_err(|error| {
         Failure::failed(format!(
-            "the last records will be read again, they are not committed: {error}"
+            "cannot commit offsets, so the last records will be read again: {error}"
         ))
     })
 }
@@ -187,7 +188,11 @@ fn as_member(
     let reset = match start {
         Start::Beginning => OffsetReset::Beginning,
         Start::End => OffsetReset::End,
-        _ => return Err(Failure::usage("a group begins at the beginning or the end")),
+        _ => {
+            return Err(Failure::usage(
+                "with --group, the start position must be beginning or end",
+            ));
+        }
     };
     let config = config.offset_reset(reset).group(GroupConfig::new(group));
     // What is not printed must not be committed.

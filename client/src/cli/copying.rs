@@ -64,14 +64,16 @@ pub(super) async fn follow(
             as u64;
         let text = summary(&outlook, left, rate);
         if patience.is_over() {
-            return Err(Failure::failed(format!("not done yet: {text}; see synod cluster moves")));
+            return Err(Failure::failed(format!(
+                "not finished yet: {text}; see synod cluster reassignments"
+            )));
         }
         for it in &outlook.moves {
             if let Some(reason) =
                 it.stuck.as_ref().filter(|reason| reasons.insert(reason.to_string()))
             {
                 progress.clear();
-                complain(&format!("{}-{} waits: {reason}", it.topic, it.partition));
+                complain(&format!("{}-{} is blocked: {reason}", it.topic, it.partition));
             }
         }
         let work = left + outlook.move_count as u64;
@@ -84,7 +86,7 @@ pub(super) async fn follow(
 }
 
 fn summary(outlook: &Outlook, left: u64, rate: u64) -> String {
-    let mut text = format!("{} moves, {} left", outlook.move_count, bytes(Some(left)));
+    let mut text = format!("{} reassignments, {} left", outlook.move_count, bytes(Some(left)));
     if let Some(seconds) = left.checked_div(rate) {
         text += &format!(", {}/s, {}:{:02} min", bytes(Some(rate)), seconds / 60, seconds % 60);
     }

@@ -60,7 +60,7 @@ fn sentence(outcome: Outcome, kind: &str, name: &str) -> String {
     let name = Escaped(name);
     match outcome {
         Outcome::Created => format!("created {kind} {name}\n"),
-        Outcome::Exists => format!("{kind} {name} exists already\n"),
+        Outcome::Exists => format!("{kind} {name} already exists\n"),
         Outcome::Deleted => format!("deleted {kind} {name}\n"),
         Outcome::Missing => format!("{kind} {name} does not exist\n"),
     }

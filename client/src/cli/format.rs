@@ -176,12 +176,18 @@ pub(super) fn unescape(text: &str) -> Result<Vec<u8>, String> {
             Some('x') => {
                 let digits: String = rest.by_ref().take(2).collect();
                 let byte = u8::from_str_radix(&digits, 16).ok().filter(|_| digits.len() == 2);
-                out.push(byte.ok_or_else(|| format!("\\x{digits} is not \\x and two hex digits"))?);
+                out.push(byte.ok_or_else(|| {
+                    format!("invalid escape \\x{digits}: expected two hex digits after \\x")
+                })?);
             }
             Some(other) => {
                 return Err(format!("unknown escape \\{other}: use \\n \\r \\t \\0 \\\\ \\xNN"));
             }
-            None => return Err("the text ends in a backslash: write \\\\ for one".into()),
+            None => {
+                return Err(
+                    "the text ends in a backslash: write \\\\ for a literal backslash".into()
+                );
+            }
         }
     }
     Ok(out)

@@ -8,15 +8,16 @@ use super::connect::AdminArgs;
 /// What to do with consumer groups.
 #[derive(Debug, Subcommand)]
 pub enum GroupCommand {
-    /// List all groups
+    /// List consumer groups
     List(ListArgs),
     /// Show a group's members, and its lag in records and seconds
     Describe(DescribeArgs),
-    /// Move the committed offsets of a group without members
+    /// Reset the committed offsets of an empty group
+    #[command(override_usage = "synod group reset [OPTIONS] <--to-*|--shift <N>> <GROUP>")]
     Reset(ResetArgs),
-    /// Delete groups without members, with their committed offsets
+    /// Delete empty groups and their committed offsets
     Delete(DeleteArgs),
-    /// Delete committed offsets of topics
+    /// Delete a group's committed offsets for topics
     OffsetDelete(OffsetDeleteArgs),
 }
 
@@ -30,7 +31,7 @@ pub struct ListArgs {
 /// Arguments of `group describe`.
 #[derive(Debug, Args)]
 pub struct DescribeArgs {
-    /// The groups
+    /// Group ids
     #[arg(required = true, add = complete::groups())]
     pub groups: Vec<String>,
     #[command(flatten)]
@@ -40,15 +41,15 @@ pub struct DescribeArgs {
 /// Arguments of `group reset`.
 #[derive(Debug, Args)]
 pub struct ResetArgs {
-    /// The group
+    /// Group id
     #[arg(add = complete::groups())]
     pub group: String,
-    /// Topics to move, as TOPIC or TOPIC:0,1; all that the group has committed if not given
+    /// Topics to reset, as TOPIC or TOPIC:0,1 [default: all with committed offsets]
     #[arg(short = 't', long = "topic", value_name = "TOPIC[:N,…]", add = complete::topics())]
     pub topics: Vec<String>,
     #[command(flatten)]
     pub(super) to: ResetTo,
-    /// Show what would be committed, and change nothing
+    /// Show the new offsets without committing them
     #[arg(long)]
     pub dry_run: bool,
     #[command(flatten)]
@@ -59,20 +60,20 @@ pub struct ResetArgs {
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
 pub(super) struct ResetTo {
-    /// To the first record there is
+    /// Reset to the earliest offset
     #[arg(long)]
     pub to_earliest: bool,
-    /// To the end
+    /// Reset to the latest offset
     #[arg(long)]
     pub to_latest: bool,
-    /// To this offset, or the nearest one there is
+    /// Reset to this offset, or to the nearest valid one
     #[arg(long, value_name = "OFFSET", value_parser = clap::value_parser!(i64).range(0..))]
     pub to_offset: Option<i64>,
-    /// To the first record of this time or later: @ and seconds or ms since 1970, -1h for an hour
-    /// ago, 2026-01-31, 2026-01-31T12:00:00 (UTC unless Z or +01:00 follows)
+    /// Reset to the first record at or after this time: @SECONDS or @MILLISECONDS since 1970, -1h
+    /// for an hour ago, 2026-01-31, 2026-01-31T12:00:00 (UTC unless Z or +01:00 follows)
     #[arg(long, value_name = "TIME", value_parser = super::time::parse, allow_hyphen_values = true)]
     pub to_datetime: Option<i64>,
-    /// By this many records, backwards if negative
+    /// Shift by this many records, backwards if negative
     #[arg(long, visible_alias = "shift-by", value_name = "N", allow_hyphen_values = true)]
     pub shift: Option<i64>,
 }
@@ -80,7 +81,7 @@ pub(super) struct ResetTo {
 /// Arguments of `group delete`.
 #[derive(Debug, Args)]
 pub struct DeleteArgs {
-    /// The groups
+    /// Group ids
     #[arg(required = true, add = complete::groups())]
     pub groups: Vec<String>,
     #[command(flatten)]
@@ -90,7 +91,7 @@ pub struct DeleteArgs {
 /// Arguments of `group offset-delete`.
 #[derive(Debug, Args)]
 pub struct OffsetDeleteArgs {
-    /// The group
+    /// Group id
     #[arg(add = complete::groups())]
     pub group: String,
     /// Topics whose offsets to delete, as TOPIC or TOPIC:0,1

@@ -53,11 +53,13 @@ async fn list(args: ListArgs) -> Result<(), Failure> {
         print_table(["GROUP", "STATE", "TYPE", "COORDINATOR"], &rows)
     })?;
     let silent = found.silent.into_iter().map(|(broker, error)| {
-        format!("coordinator {broker} did not answer, its groups are missing: {error}")
+        format!("coordinator {broker} did not respond, so its groups are missing: {error}")
     });
     let leaderless = (!found.leaderless.is_empty()).then(|| {
         let count = found.leaderless.len();
-        format!("{count} partitions of __consumer_offsets have no leader, their groups are missing")
+        format!(
+            "{count} partitions of __consumer_offsets have no leader, so their groups are missing"
+        )
     });
     all_well(silent.chain(leaderless))
 }
@@ -207,14 +209,17 @@ async fn reset(args: ResetArgs) -> Result<(), Failure> {
     let partitions = match args.topics.is_empty() {
         false => named(&admin, &args.topics).await?,
         true if offsets.is_empty() => {
-            let reason = format!("group {group} has committed nothing: name topics with --topic");
+            let reason =
+                format!("group {group} has no committed offsets: specify topics with --topic");
             return Err(Failure::failed(reason));
         }
         true => offsets.keys().cloned().collect(),
     };
     if !admin.group(group).await?.members.is_empty() {
-        let reason =
-            format!("group {group} has members: stop them first, they would go on where they are");
+        let reason = format!(
+            "group {group} has members: stop them first, or they will overwrite the new \
+                 offsets"
+        );
         return Err(Failure::failed(reason));
     }
     let targets = targets(&admin, &args.to, &partitions, &offsets).await?;
@@ -271,7 +276,7 @@ async fn targets(
             ResetTo { shift: Some(shift), .. } => match offsets.get(partition) {
                 Some(committed) => committed.offset.saturating_add(*shift),
                 None => {
-                    let reason = format!("{partition}: nothing is committed that could be shifted");
+                    let reason = format!("{partition}: there is no committed offset to shift");
                     return Err(Failure::failed(reason));
                 }
             },

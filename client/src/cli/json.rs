@@ -114,7 +114,7 @@ pub(super) fn is_record(line: &[u8]) -> Result<bool, String> {
     }
     let listed = || serde_json::from_slice::<Vec<Fields>>(line).unwrap_or_default();
     if line == b"[" || listed().iter().any(|fields| fields.contains_key("value")) {
-        return Err("a JSON array; write one record a line, as `jq -c .[]` does".into());
+        return Err("found a JSON array; write one record per line, as `jq -c .[]` does".into());
     }
     Ok(false)
 }
@@ -131,7 +131,7 @@ fn explain(error: serde_json::Error) -> String {
     let (text, column) = (error.to_string(), error.column());
     // There is but one line, whose number the caller knows.
     let reason = text.split(" at line ").next().unwrap_or_default();
-    format!("not a record as consume --json prints it: {reason}, column {column}")
+    format!("not a record in the format of consume --json: {reason}, column {column}")
 }
 
 #[derive(serde::Deserialize)]

@@ -75,20 +75,20 @@ pub enum ClientCommand {
     /// Create, inspect, change and delete topics
     #[command(subcommand)]
     Topic(TopicCommand),
-    /// Write records: one per line of standard input or of a file
+    /// Produce records, one per line of standard input or of a file
     Produce(ProduceArgs),
-    /// Read records and print them
+    /// Consume records and print them
     Consume(ConsumeArgs),
-    /// List, inspect, move and delete consumer groups
+    /// List, inspect, reset and delete consumer groups
     #[command(subcommand)]
     Group(GroupCommand),
     /// List, inspect and abort transactions
     #[command(subcommand)]
     Transaction(TransactionCommand),
-    /// Look at the cluster; drain, replace and remove brokers
+    /// Inspect the cluster; drain, replace and decommission brokers
     #[command(subcommand)]
     Cluster(ClusterCommand),
-    /// Look for what is wrong: dials every advertised address, compares clocks, disks and versions
+    /// Diagnose problems with advertised addresses, clocks, disks and versions
     Doctor(DoctorArgs),
 }
 
@@ -113,16 +113,16 @@ impl ClientCommand {
 #[derive(Debug, Subcommand)]
 #[non_exhaustive]
 pub enum SecurityCommand {
-    /// Create, list and delete users that log in with a password
+    /// Manage SCRAM users and their passwords
     #[command(subcommand)]
     User(UserCommand),
-    /// Allow and deny what users do
+    /// Manage ACLs
     #[command(subcommand)]
     Acl(AclCommand),
-    /// Limit the rates of users, clients and addresses
+    /// Manage quotas for users, client ids and IP addresses
     #[command(subcommand)]
     Quota(QuotaCommand),
-    /// Keep brokers, TLS and login under a name
+    /// Manage named connection profiles (brokers, TLS and credentials)
     #[command(arg_required_else_help = true)]
     Profile(ProfileArgs),
 }

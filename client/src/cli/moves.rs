@@ -20,26 +20,25 @@ use crate::cluster::TopicPartition;
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  synod topic move orders --to 4,2,3        all partitions; broker 4 is the preferred leader
-  synod topic move orders -p 0 --to 4,2,3 --wait
-  synod topic move orders --cancel          as long as copying goes on
+  synod topic reassign orders --to 4,2,3    # broker 4 is the preferred leader
+  synod topic reassign orders -p 0 --to 4,2,3 --wait
+  synod topic reassign orders --cancel      # while replicas are being copied
 
-More or fewer brokers than before change the number of replicas.")]
+To change the replication factor, list more or fewer brokers than before.")]
 pub struct MoveArgs {
-    /// The topic
+    /// Topic name
     #[arg(add = complete::topics())]
     pub topic: String,
-    /// Only this partition; may be given several times
+    /// Reassign only this partition; may be repeated
     #[arg(short, long, value_name = "N")]
     pub partition: Vec<i32>,
-    /// Ids of the brokers that are to have the replicas, the preferred leader first
+    /// Ids of the brokers that will hold the replicas, the preferred leader first
     #[arg(long, value_name = "IDS", value_delimiter = ',', required_unless_present = "cancel")]
     pub to: Vec<i32>,
-    /// Take back what is under way
+    /// Cancel the reassignments in progress
     #[arg(long, conflicts_with = "to")]
     pub cancel: bool,
-    /// End when the replicas are where they belong, after so many seconds at most (a day if none
-    /// are given)
+    /// Wait until the reassignment is complete, for at most SECONDS (one day if omitted)
     #[arg(
         long,
         value_name = "SECONDS",
@@ -56,10 +55,10 @@ pub struct MoveArgs {
 /// Arguments of `cluster moves`.
 #[derive(Debug, Args)]
 pub struct MovesArgs {
-    /// Do not wait. This command changes nothing in any case
+    /// Do not wait; this command never changes anything
     #[arg(long)]
     pub dry_run: bool,
-    /// Show progress until nothing moves, for so many seconds at most (a day if none are given)
+    /// Show progress until all reassignments are complete, for at most SECONDS (one day if omitted)
     #[arg(long, value_name = "SECONDS", num_args = 0..=1, require_equals = true)]
     #[arg(default_missing_value = "86400", value_parser = parse_timeout)]
     pub wait: Option<Duration>,
@@ -97,7 +96,8 @@ pub(super) async fn change(args: MoveArgs) -> Result<(), Failure> {
                 }
             }
             if patience.is_over() {
-                let message = "the replicas are still on the move: see synod cluster moves";
+                let message =
+                    "the reassignment is still in progress: see synod cluster reassignments";
                 return Err(Failure::failed(message));
             }
             patience.pause().await;
@@ -106,9 +106,11 @@ pub(super) async fn change(args: MoveArgs) -> Result<(), Failure> {
     let moved = Moved { topic: args.topic, partitions, replicas };
     args.admin.show(&moved, |moved| {
         let what = match &moved.replicas {
-            None => "stays where it was".to_owned(),
-            Some(ids) if args.wait.is_some() => format!("is on {ids:?} now"),
-            Some(ids) => format!("moves to {ids:?}; synod cluster moves tells how far it is"),
+            None => "keeps its previous replicas".to_owned(),
+            Some(ids) if args.wait.is_some() => format!("is now on {ids:?}"),
+            Some(ids) => format!(
+                "is being reassigned to {ids:?}; synod cluster reassignments shows the progress"
+            ),
         };
         print(&format!("topic {} {what}\n", moved.topic))
     })
@@ -120,7 +122,7 @@ async fn why_stuck(admin: &Admin, named: &[TopicPartition]) -> Vec<String> {
     outlook.moves.retain(|it| named.contains(&TopicPartition::new(&*it.topic, it.partition)));
     explain(admin, &mut outlook).await;
     let line =
-        |it: PlannedMove| Some(format!("{}-{} waits: {}", it.topic, it.partition, it.stuck?));
+        |it: PlannedMove| Some(format!("{}-{} is blocked: {}", it.topic, it.partition, it.stuck?));
     outlook.moves.into_iter().filter_map(line).collect()
 }
 
@@ -156,7 +158,7 @@ pub(super) async fn list(args: MovesArgs) -> Result<(), Failure> {
     tell_what_is_left(&admin, &mut moves).await;
     args.admin.show(&moves, |moves| {
         if moves.is_empty() {
-            return print("no replica is on the move\n");
+            return print("no reassignment is in progress\n");
         }
         let row = |it: &Move| {
             let left = it.records_left.map_or("-".into(), |left| left.to_string());

@@ -27,11 +27,11 @@ const SHOWN_MOVES: usize = 20;
 /// Arguments that all these commands have.
 #[derive(Debug, Args)]
 pub struct OperateArgs {
-    /// Only tell what would happen
+    /// Show what would happen, and change nothing
     #[arg(long)]
     pub dry_run: bool,
-    /// Show progress until it is done, for so many seconds at most (a day if none are given). The
-    /// cluster goes on by itself if the command is interrupted
+    /// Show progress until the operation is complete, for at most SECONDS (one day if omitted). The
+    /// operation continues if the command is interrupted
     #[arg(long, value_name = "SECONDS", num_args = 0..=1, require_equals = true)]
     #[arg(default_missing_value = "86400", value_parser = parse_timeout)]
     pub wait: Option<Duration>,
@@ -42,7 +42,7 @@ pub struct OperateArgs {
 /// Arguments of a command about one broker.
 #[derive(Debug, Args)]
 pub struct BrokerArgs {
-    /// The broker's id; it need not be up
+    /// Broker id; the broker may be offline
     pub broker: i32,
     #[command(flatten)]
     pub(super) how: OperateArgs,
@@ -53,7 +53,7 @@ pub struct BrokerArgs {
 pub struct MaintenanceArgs {
     #[command(flatten)]
     pub(super) of: BrokerArgs,
-    /// Let it lead again
+    /// End maintenance, so that the broker can lead partitions again
     #[arg(long)]
     pub end: bool,
 }
@@ -63,7 +63,7 @@ pub struct MaintenanceArgs {
 pub struct VoterArgs {
     #[command(flatten)]
     pub(super) of: BrokerArgs,
-    /// Have it not vote, now or later
+    /// Exclude the broker from voting, now and in the future
     #[arg(long)]
     pub never: bool,
 }
@@ -205,15 +205,17 @@ fn stranded_on(outlook: &Outlook, id: i32) -> usize {
 
 fn no_room(stuck: usize) -> String {
     format!(
-        "no other broker can take {stuck} of the replicas: the cluster needs another broker, or \
-         topics fewer replicas"
+        "no other broker can take {stuck} of the replicas: add a broker, or lower the replication \
+         factor of the topics"
     )
 }
 
 /// Adds to a failure that the drain stays in force, and how to end it.
 fn drain_goes_on(failure: Failure, id: i32) -> Failure {
     let Failure::Failed(reason) = failure else { return failure };
-    Failure::failed(format!("{reason}; the drain goes on until: synod cluster undrain {id}"))
+    Failure::failed(format!(
+        "{reason}; the drain continues; to cancel it, run synod cluster undrain {id}"
+    ))
 }
 
 fn is_refusal(error: &crate::Error) -> bool {
@@ -230,8 +232,8 @@ async fn check_copies(admin: &Admin, lost: i32) -> Result<(), Failure> {
                 topics.iter().filter(|it| *it.name == *at.topic).flat_map(|it| &it.partitions);
             if partitions.any(|it| it.index == at.partition && it.replicas.contains(&lost)) {
                 return Err(Failure::failed(format!(
-                    "{at} is damaged on broker {}, so broker {lost} may have its last good copy: \
-                     wait for the repair, or see synod cluster unsafe-recover",
+                    "{at} is corrupt on broker {}, so broker {lost} may have its last intact \
+                     copy: wait for the repair, or see synod cluster unsafe-recover",
                     broker.id
                 )));
             }
@@ -248,28 +250,28 @@ fn tell(
         _ if broker.as_ref().is_some_and(|it| it.stuck > 0) => "cannot be",
         (true, _) => "would be",
         (false, 0) => "is",
-        (false, _) => "is to be",
+        (false, _) => "will be",
     };
     print(&match operation {
         Operation::Drain(id) => format!("broker {id} {is} drained\n"),
-        Operation::Undrain(id) => format!("broker {id} {is} open to replicas again\n"),
+        Operation::Undrain(id) => format!("broker {id} {is} available for replicas again\n"),
         Operation::Replace(id) => format!("the data directory of broker {id} {is} replaced\n"),
         Operation::Remove(id) => format!("broker {id} {is} removed\n"),
         Operation::BeginMaintenance(id) => format!(
-            "broker {id} {is} in maintenance; {} partitions have yet to get other leaders\n",
+            "broker {id} {is} in maintenance; {} partitions still need a new leader\n",
             outlook.leaderships
         ),
         Operation::EndMaintenance(id) => format!("broker {id} {is} back in service\n"),
-        Operation::Vote(id, true) => format!("broker {id} {is} wanted as a voter\n"),
-        Operation::Vote(id, false) => format!("broker {id} {is} kept from voting\n"),
-        Operation::Upgrade(_) => format!("the cluster's version {is} {}\n", outlook.version),
+        Operation::Vote(id, true) => format!("broker {id} {is} selected as a voter\n"),
+        Operation::Vote(id, false) => format!("broker {id} {is} excluded from voting\n"),
+        Operation::Upgrade(_) => format!("the cluster version {is} {}\n", outlook.version),
         _ => format!("the cluster {is} balanced\n"),
     })?;
     if outlook.move_count == 0 {
         return Ok(());
     }
     print(&format!(
-        "{} partitions to move, {} stuck, about {} to copy\n",
+        "{} partitions to reassign, {} stuck, about {} to copy\n",
         outlook.move_count,
         outlook.stuck_count,
         bytes(Some(outlook.bytes))

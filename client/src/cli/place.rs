@@ -23,7 +23,10 @@ pub(super) fn parse(text: &str) -> Result<Start, String> {
     }
     time::parse(text).map(Start::Timestamp).map_err(|_| {
         let forms = time::FORMS;
-        format!("'{text}' is no place: give beginning, end, an offset, -N for the last N, {forms}")
+        format!(
+            "'{text}' is not a valid position: expected beginning, end, an offset, -N for the \
+             last N records, {forms}"
+        )
     })
 }
 

@@ -25,10 +25,10 @@ const MAX_UNSETTLED: usize = 100_000;
 /// Arguments of `produce`.
 #[derive(Debug, Args)]
 pub struct ProduceArgs {
-    /// The topic
+    /// Topic to produce to
     #[arg(required_unless_present = "topic_option", add = complete::topics())]
     pub topic: Option<String>,
-    /// The topic, as kcat takes it
+    /// Topic to produce to, in kcat's syntax
     #[arg(
         short = 't',
         long = "topic",
@@ -37,23 +37,24 @@ pub struct ProduceArgs {
         conflicts_with = "topic"
     )]
     pub topic_option: Option<String>,
-    /// Read this file instead of standard input. Text may be UTF-8 or, if marked as such, UTF-16
+    /// Read this file instead of standard input. Text may be UTF-8, or UTF-16 with a byte order
+    /// mark
     #[arg(short = 'l', long, value_name = "FILE")]
     pub file: Option<PathBuf>,
-    /// The key of every record
+    /// Key for every record
     #[arg(short, long, value_name = "KEY", conflicts_with = "key_delimiter")]
     pub key: Option<String>,
-    /// Each line holds key and value with this between them; \t and \xNN are understood
+    /// Split each line into key and value at this delimiter; \t and \xNN are supported
     #[arg(short = 'K', long, value_name = "DELIMITER")]
     pub key_delimiter: Option<String>,
-    /// What ends a record, all other bytes being taken as they are; if not given, each line of text
-    /// is a record, whether it ends in \n or \r\n
+    /// Split records at this delimiter and keep all other bytes unchanged [default: one record per
+    /// line, ending in \n or \r\n]
     #[arg(short = 'D', long, value_name = "DELIMITER", default_value = LINE_END, hide_default_value = true)]
     pub delimiter: String,
-    /// A header of every record; may be given several times
+    /// Add this header to every record; may be repeated
     #[arg(short = 'H', long, value_name = "NAME=VALUE")]
     pub header: Vec<String>,
-    /// The partition; chosen by key if not given
+    /// Partition to produce to [default: chosen by key]
     #[arg(
         short,
         long,
@@ -62,10 +63,10 @@ pub struct ProduceArgs {
         value_parser = clap::value_parser!(i32).range(-1..)
     )]
     pub partition: Option<i32>,
-    /// Compression: none, gzip, snappy, lz4 or zstd
+    /// Compression codec: none, gzip, snappy, lz4 or zstd
     #[arg(short = 'z', long, value_name = "CODEC", default_value = "none")]
     pub compression: String,
-    /// Who must have the record before it counts as written: all, 1 or 0
+    /// Acknowledgements required for each write: all, 1 or 0
     #[arg(long, value_name = "ACKS", default_value = "all", allow_negative_numbers = true,
         value_parser = ["all", "-1", "1", "0"])]
     pub acks: String,
@@ -75,8 +76,9 @@ pub struct ProduceArgs {
     /// Stop after this many records
     #[arg(short = 'c', long, value_name = "N")]
     pub count: Option<u64>,
-    /// Print where each record went, one JSON object per line. What consume --json has printed is
-    /// taken as records: keys, headers, timestamps and, without -p, partitions
+    /// Print each record's partition and offset as one JSON object per line. Input in the format of
+    /// consume --json is read as records, with keys, headers, timestamps and (without -p)
+    /// partitions
     #[arg(short = 'J', long)]
     pub json: bool,
     #[allow(missing_docs)]
@@ -95,16 +97,18 @@ pub(super) async fn run(args: ProduceArgs) -> Result<(), Failure> {
     let producer = Producer::new(args.access.cluster(&args.connect).await?, config)?;
     let in_bytes = input.size.filter(|_| args.count.is_none());
     let progress = progress(&args, in_bytes);
-    let pieces = input.read(cut).map_err(|error| Failure::failed(format!("no thread: {error}")))?;
+    let pieces = input
+        .read(cut)
+        .map_err(|error| Failure::failed(format!("cannot start a thread: {error}")))?;
     let mut source = Source { pieces, progress, in_bytes: in_bytes.is_some() };
     let mut sent = Sent::new(args.json);
     let limit = args.count.unwrap_or(u64::MAX);
     let is_interrupted = send(&producer, &mut source, limit, &mut shape, &mut sent).await?;
     let interrupted =
-        |count, more| Failure::failed(format!("interrupted: {count} records are written{more}"));
+        |count, more| Failure::failed(format!("interrupted: {count} records were written{more}"));
     tokio::select! {
         settled = sent.settle_all() => settled?,
-        () = stop::asked() => return Err(interrupted(sent.written, ", perhaps more")),
+        () = stop::asked() => return Err(interrupted(sent.written, ", possibly more")),
     }
     producer.close().await;
     drop(source);
@@ -262,9 +266,9 @@ impl Sent {
         let before = number - 1;
         let behind = match self.written.saturating_sub(before) {
             0 => String::new(),
-            count => format!(", and {count} behind it"),
+            count => format!(", as were {count} after it"),
         };
-        Some(format!("{place} {number}: {reason}; the {before} before it are written{behind}"))
+        Some(format!("{place} {number}: {reason}; the {before} before it were written{behind}"))
     }
 }
 
@@ -414,9 +418,9 @@ mod tests {
         sent.fail(8, "first".into());
         sent.fail(10, "last".into());
         sent.written = 7;
-        let expected = "f.txt, line 8: first; the 7 before it are written";
+        let expected = "f.txt, line 8: first; the 7 before it were written";
         assert_eq!(sent.failure("f.txt, line").unwrap(), expected);
         sent.written = 9;
-        assert_eq!(sent.failure("f.txt, line").unwrap(), format!("{expected}, and 2 behind it"));
+        assert_eq!(sent.failure("f.txt, line").unwrap(), format!("{expected}, as were 2 after it"));
     }
 }

@@ -10,12 +10,13 @@ use super::output::{Failure, print, print_json, print_table, shown};
 
 const EXAMPLES: &str = "\
 Examples:
-  synod profile set prod -b mq1.lan:9093 --tls-authority ca.pem --user alice --password-file pw
+  synod profile set prod -b mq1.lan:9093 --tls-ca ca.pem \\
+    --user alice --password-file pw
   synod topic list --profile prod
   synod profile use prod
 
-Profiles are in ~/.config/synod/profiles.toml, or where SYNOD_PROFILES says. They hold the paths of
-passwords and keys, never these themselves.";
+Profiles are stored in ~/.config/synod/profiles.toml, or in the file named by
+SYNOD_PROFILES. They contain only the paths of passwords and private keys.";
 
 /// Arguments of `profile`.
 #[derive(Debug, Args)]
@@ -30,13 +31,13 @@ pub struct ProfileArgs {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Make a profile, or change what is given of one
-    #[command(after_help = "Only flags are stored, no variables.")]
+    /// Create a profile, or update the specified settings of an existing one
+    #[command(after_help = "Only flags are stored; environment variables are not.")]
     Set {
-        /// The profile
+        /// Profile name
         #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
         name: String,
-        /// Brokers to ask first, separated by commas
+        /// Comma-separated bootstrap brokers
         #[arg(short, long, alias = "bootstrap-server", value_name = "HOST:PORT")]
         #[arg(value_delimiter = ',')]
         brokers: Option<Vec<String>>,
@@ -47,21 +48,21 @@ enum Action {
     List,
     /// Show a profile
     Show {
-        /// The profile; the one in use if not given
+        /// Profile name [default: the active profile]
         name: Option<String>,
     },
-    /// Take a profile for all commands that name none, and no other brokers
+    /// Set the default profile, for commands that specify no profile and no other brokers
     Use {
-        /// The profile
+        /// Profile name
         #[arg(required_unless_present = "none")]
         name: Option<String>,
-        /// Take none any more
+        /// Clear the default profile
         #[arg(long, conflicts_with = "name")]
         none: bool,
     },
     /// Delete a profile
     Delete {
-        /// The profile
+        /// Profile name
         name: String,
     },
 }
@@ -124,7 +125,8 @@ fn list(profiles: &Profiles, json: bool) -> Result<(), Failure> {
 
 fn show(profiles: &Profiles, name: Option<String>, json: bool) -> Result<(), Failure> {
     let name = name.or_else(|| profiles.used.clone());
-    let name = name.ok_or_else(|| Failure::usage("no profile is in use: name one"))?;
+    let name =
+        name.ok_or_else(|| Failure::usage("no profile is in use: specify a profile name"))?;
     let settings = profiles.settings(&name).map_err(Failure::Failed)?;
     match json {
         true => print_json(&listed(profiles, &name, &settings)),

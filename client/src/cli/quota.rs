@@ -21,23 +21,25 @@ const KEYS: [&str; 5] = [
 
 const EXAMPLES: &str = "\
 Examples:
-  synod quota set --for-user alice producer_byte_rate=10MB consumer_byte_rate=20MiB
+  synod quota set --for-user alice producer_byte_rate=10MB
+  synod quota set --each-client consumer_byte_rate=20MiB
   synod quota set --each-ip connection_creation_rate=50
   synod quota delete --for-user alice producer_byte_rate
 
-Quotas, each for one second on one broker:
-  producer_byte_rate, consumer_byte_rate    bytes written, bytes read
-  request_percentage                        time spent on requests; 100 is one thread
-  controller_mutation_rate                  partitions created or deleted
-  connection_creation_rate                  new connections; only this one is for addresses";
+Quotas, per second and per broker:
+  producer_byte_rate         bytes produced
+  consumer_byte_rate         bytes consumed
+  request_percentage         time spent on requests; 100 is one thread
+  controller_mutation_rate   partitions created or deleted
+  connection_creation_rate   new connections; the only quota for IP addresses";
 
 /// What to do with quotas.
 #[derive(Debug, Subcommand)]
 #[command(after_help = EXAMPLES)]
 pub enum QuotaCommand {
-    /// Set quotas for a user, a client id, both, or an address
+    /// Set quotas for a user, a client id, both, or an IP address
     Set(SetArgs),
-    /// List the quotas of whoever is named, or all
+    /// List all quotas, or those of the specified user, client id or IP address
     List(Whose),
     /// Delete quotas
     Delete(DeleteArgs),
@@ -47,7 +49,7 @@ pub enum QuotaCommand {
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct SetArgs {
-    /// The quotas
+    /// Quotas to set
     #[arg(required = true, value_name = "KEY=VALUE", value_parser = parse_quota)]
     quotas: Vec<(&'static str, f64)>,
     #[command(flatten)]
@@ -57,7 +59,7 @@ pub struct SetArgs {
 /// Arguments of `quota delete`.
 #[derive(Debug, Args)]
 pub struct DeleteArgs {
-    /// Which; all if none is given
+    /// Quotas to delete [default: all]
     #[arg(value_name = "KEY", value_parser = parse_key)]
     keys: Vec<&'static str>,
     #[command(flatten)]
@@ -67,22 +69,22 @@ pub struct DeleteArgs {
 /// Whom quotas are for, and in which cluster.
 #[derive(Debug, Args)]
 pub struct Whose {
-    /// For this user
+    /// Select this user
     #[arg(long, value_name = "NAME", value_parser = super::user::parse_name)]
     for_user: Option<String>,
-    /// For each user that has none of its own
+    /// Select the default for users without their own quota
     #[arg(long, conflicts_with = "for_user")]
     each_user: bool,
-    /// For clients with this id
+    /// Select this client id
     #[arg(long, value_name = "ID")]
     for_client: Option<String>,
-    /// For each client id that has none of its own
+    /// Select the default for client ids without their own quota
     #[arg(long, conflicts_with = "for_client")]
     each_client: bool,
-    /// For this IP address
+    /// Select this IP address
     #[arg(long, value_name = "ADDRESS", value_parser = parse_ip)]
     for_ip: Option<String>,
-    /// For each address that has none of its own
+    /// Select the default for IP addresses without their own quota
     #[arg(long, conflicts_with = "for_ip")]
     each_ip: bool,
     #[command(flatten)]
@@ -162,31 +164,35 @@ impl Whose {
         if self.each_ip || self.for_ip.is_some() {
             entity = entity.ip(self.for_ip.as_deref());
         }
-        let nobody = "say for whom: --for-user, --for-client, --for-ip, or --each-user and so on";
+        let nobody =
+            "specify --for-user, --for-client, --for-ip, --each-user, --each-client or --each-ip";
         if entity == QuotaEntity::default() { Err(Failure::usage(nobody)) } else { Ok(entity) }
     }
 }
 
 /// As it is typed: brokers find a quota by its text.
 fn parse_ip(text: &str) -> Result<String, &'static str> {
-    text.parse::<IpAddr>().map(|_| text.to_owned()).map_err(|_| "give one IP address")
+    text.parse::<IpAddr>().map(|_| text.to_owned()).map_err(|_| "expected one IP address")
 }
 
 fn parse_key(text: &str) -> Result<&'static str, String> {
     let key = KEYS.into_iter().find(|key| *key == text.trim().replace(['-', '.'], "_"));
-    key.ok_or_else(|| format!("the quotas are {}", KEYS.join(", ")))
+    key.ok_or_else(|| format!("valid quotas are {}", KEYS.join(", ")))
 }
 
 fn parse_quota(text: &str) -> Result<(&'static str, f64), String> {
-    let (key, value) = text.split_once('=').ok_or("write it as in producer_byte_rate=10MB")?;
+    let (key, value) =
+        text.split_once('=').ok_or("expected NAME=VALUE, such as producer_byte_rate=10MB")?;
     let (key, value) = (parse_key(key)?, value.to_lowercase());
     let (value, is_bytes) = (value.trim().trim_end_matches("/s"), key.ends_with("byte_rate"));
     let (number, size) = if is_bytes { split_unit(value) } else { (value.trim().to_owned(), 1) };
     let value = number.parse().map(|number: f64| number * size as f64);
     match value.map(|value| if is_bytes { value.round() } else { value }) {
-        Ok(..=0.0) => Err("a quota is above 0; synod acl deny shuts somebody out".into()),
+        Ok(..=0.0) => {
+            Err("a quota must be greater than 0; to block a client, use synod acl deny".into())
+        }
         Ok(value) if value.is_finite() => Ok((key, value)),
-        _ => Err("give a number; one of bytes may end in kB, MB, GB, KiB, MiB or GiB".into()),
+        _ => Err("expected a number; byte rates may end in kB, MB, GB, KiB, MiB or GiB".into()),
     }
 }
 

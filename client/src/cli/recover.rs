@@ -17,21 +17,25 @@ use crate::{Cluster, Error};
 /// Arguments of `cluster unsafe-recover`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Only for disks that are gone for good; synod cluster replace loses nothing.
+Use this command only if the disks are permanently lost. While a majority
+survives, use synod cluster replace, which loses no data.
 
-If most voters are among the lost, stop all survivors, run it with --data-dir and --dry-run on each,
-then without --dry-run on the one whose metadata goes furthest, and start all.")]
+If a majority of the voters is lost:
+  1. Stop all surviving brokers.
+  2. Run this command with --data-dir and --dry-run on each of them.
+  3. Run it without --dry-run on the broker with the most recent metadata.
+  4. Start all brokers.")]
 pub struct RecoverArgs {
-    /// The brokers whose data directories are lost
+    /// Ids of the brokers whose data directories are lost
     #[arg(required = true, value_name = "IDS", value_delimiter = ',')]
     pub lost: Vec<i32>,
-    /// The data directory of a stopped survivor, if the cluster has no controller any more
+    /// Data directory of a stopped surviving broker, if the cluster no longer has a controller
     #[arg(long, value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
-    /// Only tell what would be lost
+    /// Show what would be lost, and change nothing
     #[arg(long)]
     dry_run: bool,
-    /// Agree to the loss without being asked
+    /// Confirm the data loss without a prompt
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
@@ -49,7 +53,8 @@ impl RecoverArgs {
             if is_agreed {
                 carry_out().map_err(Failure::failed)?;
                 complain(
-                    "written off: start the survivors, and the lost brokers with empty directories",
+                    "recovery recorded: start the surviving brokers, and start the lost brokers \
+                     with empty data directories",
                 );
             }
             Ok(())
@@ -65,11 +70,13 @@ impl RecoverArgs {
             remains.metadata.map(|(round, end)| json!({"round": round, "lost_from": end}));
         let report = json!({"metadata": metadata, "partitions": partitions.collect::<Vec<_>>()});
         self.admin.show(&report, |_| tell(remains))?;
-        if self.dry_run || self.yes || ask::is_possible() && ask::is_agreed("Lose that for ever?")?
+        if self.dry_run
+            || self.yes
+            || ask::is_possible() && ask::is_agreed("Lose this data permanently?")?
         {
             return Ok(!self.dry_run);
         }
-        Err(Failure::failed("nothing was done; --yes agrees to the loss"))
+        Err(Failure::failed("nothing was changed; pass --yes to confirm the data loss"))
     }
 }
 
@@ -80,13 +87,13 @@ fn tell(remains: &Remains) -> Result<(), Failure> {
         ))?;
     }
     if remains.partitions.is_empty() {
-        return print("no partition loses a record\n");
+        return print("no partition loses any records\n");
     }
     let rows = remains.partitions.iter().map(|(it, end)| {
         let lost = match end {
             _ if it.survivors.is_empty() => "all records".to_owned(),
             Some(end) => format!("any record from offset {end} on"),
-            None => "any record that the survivors lack".to_owned(),
+            None => "any record that the surviving brokers do not have".to_owned(),
         };
         [format!("{}-{}", it.topic, it.partition), ids(&it.survivors), lost]
     });
@@ -106,7 +113,7 @@ fn suggest_data_dir(error: Error) -> Failure {
 
 pub(super) async fn run(args: RecoverArgs) -> Result<(), Failure> {
     if args.data_dir.is_some() {
-        return Err(Failure::usage("only the broker's own binary can open a data directory"));
+        return Err(Failure::usage("--data-dir is only supported by the synod broker binary"));
     }
     let config = args.admin.access.client_config(&args.admin.connect)?;
     let admin = Admin::new(Cluster::connect(config).await.map_err(suggest_data_dir)?);
@@ -128,7 +135,7 @@ pub(super) async fn run(args: RecoverArgs) -> Result<(), Failure> {
     });
     if args.is_agreed(&Remains { metadata: None, partitions: partitions.collect() })? {
         admin.operate(&operation, false).await?;
-        complain("written off: start the lost brokers with empty directories");
+        complain("recovery recorded: start the lost brokers with empty data directories");
     }
     Ok(())
 }

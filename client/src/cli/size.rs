@@ -23,7 +23,7 @@ pub(super) fn split_unit(text: &str) -> (String, u64) {
 pub(super) fn parse_size(text: &str) -> Result<u64, &'static str> {
     let (number, unit) = split_unit(text);
     let size = number.parse().ok().and_then(|number: u64| number.checked_mul(unit));
-    size.ok_or("give a size such as 65536, 64MB or 100MiB")
+    size.ok_or("expected a size such as 65536, 64MB or 100MiB")
 }
 
 #[cfg(test)]

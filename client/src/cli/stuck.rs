@@ -54,8 +54,8 @@ fn reason(it: &PlannedMove, reports: &BTreeMap<i32, Report>) -> Option<String> {
         && let Some(offsets) = replica(&only).and_then(|it| it.unreadable.first())
     {
         return Some(format!(
-            "the only replica is corrupt at offset {}; to give up the corrupt batches, stop broker \
-             {only} and run synod log repair",
+            "the only replica is corrupt at offset {}; to discard the corrupt batches, stop \
+             broker {only} and run synod log repair",
             offsets.start
         ));
     }
@@ -63,7 +63,7 @@ fn reason(it: &PlannedMove, reports: &BTreeMap<i32, Report>) -> Option<String> {
     let corrupt: Vec<_> = it.from.iter().filter(|id| has(id, ReplicaTrouble::Damaged)).collect();
     if is_majority(&corrupt) {
         return Some(
-            "its replicas are corrupt and wait for repair; see synod cluster health".into(),
+            "its replicas are corrupt and waiting for repair; see synod cluster health".into(),
         );
     }
     let lacks_space = |id: &&i32| {
@@ -111,6 +111,6 @@ mod tests {
         assert!(only.contains("at offset 5") && only.contains("synod log repair"), "{only}");
         assert_eq!(reason_of(&[1, 2, 3], [(1, corrupt())]), None);
         let most = reason_of(&[1, 2, 3], [(1, corrupt()), (3, corrupt())]).expect("stuck");
-        assert!(most.contains("wait for repair"), "{most}");
+        assert!(most.contains("waiting for repair"), "{most}");
     }
 }

@@ -27,8 +27,8 @@ pub(super) const MOST_NAMED: usize = 5;
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Why a broker is missing that was set back.
-const OLDER_COPY: &str =
-    "its data directory is an older copy, which the others refuse: start it with the newest one";
+const OLDER_COPY: &str = "its data directory is an older copy, which the other brokers reject: \
+                          start it with the newest copy";
 
 /// What was seen.
 #[derive(Debug)]
@@ -183,10 +183,10 @@ impl Survey {
             return problems;
         }
         for &id in &gone {
-            let mut detail = "the controller hears nothing from it".to_owned();
+            let mut detail = "unreachable from the controller".to_owned();
             let count = self.partitions().filter(|(_, it)| it.replicas.contains(&id)).count();
             if count > 0 {
-                detail += &format!(", and {} short of a replica", partitions(count));
+                detail += &format!(", and {} under-replicated", partitions(count));
             }
             if self.is_older_copy(id) {
                 detail += &format!("; {OLDER_COPY}");
@@ -195,7 +195,9 @@ impl Survey {
         }
         let members = self.voters.iter().chain(&self.observers);
         let missing = members.filter(|id| !self.brokers.contains_key(id) && !gone.contains(id));
-        problems.extend(missing.map(|id| Problem::of(*id, "state", "it has not come yet".into())));
+        problems.extend(
+            missing.map(|id| Problem::of(*id, "state", "has not joined the cluster yet".into())),
+        );
         problems.extend(self.silent_and_unheard());
         problems.extend(self.metadata_faults());
         if self.cluster.controller.is_none() {
@@ -244,7 +246,8 @@ impl Survey {
         self.brokers.iter().filter_map(|(id, broker)| match &broker.answer {
             Err(error) if !broker.lost => Some(Problem::of(*id, "address", error.clone())),
             Ok(_) if broker.lost => {
-                let detail = "it answers, but the other brokers do not hear it".into();
+                let detail =
+                    "responds to clients, but is unreachable from the other brokers".into();
                 Some(Problem::of(*id, "state", detail))
             }
             _ => None,
@@ -300,12 +303,13 @@ impl Survey {
 fn warnings(status: &BrokerStatus) -> impl Iterator<Item = Problem> {
     let id = status.broker.id;
     let drained = status.drained.then(|| {
-        let detail =
-            format!("it is drained and takes no replicas until: synod cluster undrain {id}");
+        let detail = format!(
+            "drained, so it gets no replicas; to undo this, run synod cluster undrain {id}"
+        );
         Problem::of(id, "drain", detail)
     });
     let maintenance = status.maintenance.then(|| {
-        let detail = format!("it is in maintenance until: synod cluster maintenance {id} --end");
+        let detail = format!("in maintenance; to end it, run synod cluster maintenance {id} --end");
         Problem::of(id, "maintenance", detail)
     });
     drained.into_iter().chain(maintenance)
@@ -339,14 +343,14 @@ fn trouble(
     let known = match standing {
         Some(None) => return Some(("replicas", "not open")),
         Some(Some(standing)) => standing,
-        None => return (!in_sync).then_some(("replicas", "behind")),
+        None => return (!in_sync).then_some(("replicas", "out of sync")),
     };
     match known.trouble {
-        Some(ReplicaTrouble::Shortage) => Some(("disk", "stopped for want of space or files")),
-        Some(ReplicaTrouble::Damaged) => Some(("damage", "damaged")),
-        _ if known.faulty_end.is_some() => Some(("damage", "damaged")),
+        Some(ReplicaTrouble::Shortage) => Some(("disk", "out of disk space or file descriptors")),
+        Some(ReplicaTrouble::Damaged) => Some(("damage", "corrupt")),
+        _ if known.faulty_end.is_some() => Some(("damage", "corrupt")),
         _ if known.role == ReplicaRole::Stopped => Some(("replicas", "stopped")),
-        _ => (!in_sync).then_some(("replicas", "behind")),
+        _ => (!in_sync).then_some(("replicas", "out of sync")),
     }
 }
 
@@ -413,7 +417,7 @@ mod tests {
             let brokers = [1, 2, 3].map(broker).into();
             let problems = survey(cluster, topics, brokers, Vec::new()).problems();
             assert_eq!(
-                problems.iter().any(|it| it.detail.contains("behind")),
+                problems.iter().any(|it| it.detail.contains("out of sync")),
                 is_told,
                 "{problems:?}"
             );
@@ -452,9 +456,13 @@ mod tests {
         let brokers = [1, 2].map(there).into();
         let survey = survey(cluster, Vec::new(), brokers, vec![1, 2, 3]);
         let problems: Vec<String> = survey.problems().iter().map(Problem::text).collect();
-        assert_eq!(problems, ["broker 3: it has not come yet"]);
+        assert_eq!(problems, ["broker 3: has not joined the cluster yet"]);
         let survey = Survey { voters: vec![1], observers: vec![2, 4], ..survey };
         let problems: Vec<String> = survey.problems().iter().map(Problem::text).collect();
-        assert_eq!(problems, ["broker 4: it has not come yet"], "admitted and not registered");
+        assert_eq!(
+            problems,
+            ["broker 4: has not joined the cluster yet"],
+            "admitted and not registered"
+        );
     }
 }

@@ -20,7 +20,8 @@ const FIRST_MICROS: i64 = 1000 * FIRST_MILLIS;
 /// `@`, a time ago as `-1h`, a date, or a date and time; without a zone in UTC, as Kafka's tools
 /// have it.
 pub(super) fn parse(text: &str) -> Result<i64, String> {
-    since_1970(text, Timestamp::now()).ok_or_else(|| format!("'{text}' is no time: give {FORMS}"))
+    since_1970(text, Timestamp::now())
+        .ok_or_else(|| format!("'{text}' is not a valid time: expected {FORMS}"))
 }
 
 fn since_1970(text: &str, now: Timestamp) -> Option<i64> {

@@ -37,13 +37,13 @@ pub fn mistake_in_toml(text: &str, error: &toml::de::Error) -> (usize, String) {
 
 fn look_alike(found: char) -> Option<&'static str> {
     Some(match found {
-        '\u{a0}' | '\u{202f}' => "a no-break space where TOML wants a plain one",
+        '\u{a0}' | '\u{202f}' => "a no-break space where TOML requires a plain space",
         '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}' => "an invisible character",
-        '\u{2018}'..='\u{201f}' | '«' | '»' => "a typographic quote where TOML wants ' or \"",
-        '\u{2010}'..='\u{2015}' | '\u{2212}' => "a dash where TOML wants -",
-        '＝' => "a wide equals sign where TOML wants =",
+        '\u{2018}'..='\u{201f}' | '«' | '»' => "a typographic quote where TOML requires ' or \"",
+        '\u{2010}'..='\u{2015}' | '\u{2212}' => "a dash where TOML requires -",
+        '＝' => "a wide equals sign where TOML requires =",
         other if other.is_whitespace() && !other.is_ascii() => {
-            "an unusual space where TOML wants a plain one"
+            "an unusual space where TOML requires a plain space"
         }
         _ => return None,
     })
@@ -58,7 +58,11 @@ mod tests {
     #[test]
     fn characters_that_look_right_are_named() {
         for (text, line, word) in [
-            ("a = 1\nb\u{a0}= 2\nc = 3", 2, "no-break space where TOML wants a plain one (U+00A0)"),
+            (
+                "a = 1\nb\u{a0}= 2\nc = 3",
+                2,
+                "no-break space where TOML requires a plain space (U+00A0)",
+            ),
             ("a =\u{a0}1", 1, "no-break space"),
             ("a = 1\u{a0}", 1, "no-break space"),
             ("\u{a0}a = 1", 1, "no-break space"),

@@ -13,19 +13,19 @@ pub enum TopicCommand {
     Create(CreateArgs),
     /// List topics
     List(ListArgs),
-    /// Show partitions, leaders, offsets and settings of topics
+    /// Show the partitions, leaders, offsets and settings of topics
     Describe(DescribeArgs),
-    /// Change settings of a topic
+    /// Change the settings of a topic
     Alter(AlterArgs),
-    /// Give a topic more partitions
+    /// Add partitions to a topic
     AddPartitions(AddPartitionsArgs),
-    /// Give partitions to other brokers, or to more or fewer of them
+    /// Reassign partitions to other brokers, or change the replication factor
     Move(MoveArgs),
     /// Delete topics and all their records
     Delete(DeleteArgs),
     /// Delete the records before an offset
     Trim(TrimArgs),
-    /// Make topics what a file says: shows what it would change, then asks
+    /// Create and update topics from a file, after showing the changes for confirmation
     Apply(ApplyArgs),
 }
 
@@ -35,10 +35,10 @@ pub struct CreateArgs {
     /// Names of the new topics
     #[arg(required = true, value_name = "TOPIC")]
     pub topics: Vec<String>,
-    /// Number of partitions; the broker's default if not given
+    /// Number of partitions [default: the broker's default]
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     pub partitions: Option<i32>,
-    /// Number of replicas of each partition; the broker's default if not given
+    /// Number of replicas of each partition [default: the broker's default]
     #[arg(
         short,
         long,
@@ -47,10 +47,10 @@ pub struct CreateArgs {
         value_parser = clap::value_parser!(i16).range(1..)
     )]
     pub replicas: Option<i16>,
-    /// A setting, such as retention.ms=86400000; may be given several times
+    /// Topic setting, such as retention.ms=86400000; may be repeated
     #[arg(short, long, value_name = "NAME=VALUE", value_parser = parse_setting)]
     pub config: Vec<(String, String)>,
-    /// A topic that exists already is no mistake
+    /// Succeed if the topic already exists
     #[arg(long, visible_alias = "if-not-exist")]
     pub if_not_exists: bool,
     #[command(flatten)]
@@ -60,7 +60,7 @@ pub struct CreateArgs {
 /// Arguments of `topic list`.
 #[derive(Debug, Args)]
 pub struct ListArgs {
-    /// Also list topics that belong to the cluster itself
+    /// Include internal topics
     #[arg(short, long)]
     pub internal: bool,
     #[command(flatten)]
@@ -70,10 +70,10 @@ pub struct ListArgs {
 /// Arguments of `topic describe`.
 #[derive(Debug, Args)]
 pub struct DescribeArgs {
-    /// Topics to describe; all if none is named
+    /// Topics to describe [default: all]
     #[arg(value_name = "TOPIC", add = complete::topics())]
     pub topics: Vec<String>,
-    /// Also show settings that have their default value
+    /// Include settings that have their default value
     #[arg(short, long)]
     pub all: bool,
     #[command(flatten)]
@@ -84,16 +84,16 @@ pub struct DescribeArgs {
 #[derive(Debug, Args)]
 #[group(id = "change", required = true, multiple = true, args = ["set", "unset"])]
 pub struct AlterArgs {
-    /// The topic
+    /// Topic name
     #[arg(add = complete::topics())]
     pub topic: String,
-    /// A setting and its new value; may be given several times
+    /// Set a setting to this value; may be repeated
     #[arg(short, long, value_name = "NAME=VALUE", value_parser = parse_setting)]
     pub set: Vec<(String, String)>,
-    /// A setting to put back to its default; may be given several times
+    /// Reset a setting to its default; may be repeated
     #[arg(short, long, value_name = "NAME")]
     pub unset: Vec<String>,
-    /// Check only, change nothing
+    /// Validate the changes without applying them
     #[arg(long)]
     pub dry_run: bool,
     #[command(flatten)]
@@ -104,13 +104,13 @@ pub struct AlterArgs {
 #[derive(Debug, Args)]
 #[group(id = "count", required = true, multiple = false, args = ["num", "to"])]
 pub struct AddPartitionsArgs {
-    /// The topic
+    /// Topic name
     #[arg(add = complete::topics())]
     pub topic: String,
-    /// How many partitions to add
+    /// Number of partitions to add
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     pub num: Option<i32>,
-    /// How many partitions the topic shall have in the end
+    /// New total number of partitions
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(1..))]
     pub to: Option<i32>,
     #[command(flatten)]
@@ -123,10 +123,10 @@ pub struct DeleteArgs {
     /// Topics to delete
     #[arg(required = true, value_name = "TOPIC", add = complete::topics())]
     pub topics: Vec<String>,
-    /// A topic that does not exist is no mistake
+    /// Succeed if the topic does not exist
     #[arg(long)]
     pub if_exists: bool,
-    /// Do not ask; only a person at a terminal is asked at all
+    /// Do not ask for confirmation; the prompt appears only on a terminal
     #[arg(short, long)]
     pub yes: bool,
     #[command(flatten)]
@@ -136,14 +136,15 @@ pub struct DeleteArgs {
 /// Arguments of `topic trim`.
 #[derive(Debug, Args)]
 pub struct TrimArgs {
-    /// The topic
+    /// Topic name
     #[arg(add = complete::topics())]
     pub topic: String,
-    /// Delete the records before this place: an offset, `end`, or a time: @ and seconds or ms since
-    /// 1970, -1h for an hour ago, 2026-01-31, 2026-01-31T12:00:00 (UTC unless Z or +01:00 follows)
+    /// Delete the records before this position: an offset, `end`, or a time: @SECONDS or
+    /// @MILLISECONDS since 1970, -1h for an hour ago, 2026-01-31, 2026-01-31T12:00:00 (UTC unless Z
+    /// or +01:00 follows)
     #[arg(short, long, value_name = "OFFSET", allow_hyphen_values = true)]
     pub offset: String,
-    /// Only these partitions; may be given several times
+    /// Trim only this partition; may be repeated
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(0..))]
     pub partition: Vec<i32>,
     #[command(flatten)]
@@ -154,13 +155,13 @@ pub struct TrimArgs {
 #[derive(Debug, Args)]
 #[command(after_help = APPLY_HELP)]
 pub struct ApplyArgs {
-    /// The file; - for standard input
+    /// TOML file with the topics, or - for standard input
     #[arg(short, long, value_name = "FILE")]
     pub file: String,
-    /// Show what would change, let the cluster check it, and change nothing
+    /// Show and validate the changes without applying them
     #[arg(long, conflicts_with = "yes")]
     pub dry_run: bool,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(short, long)]
     pub yes: bool,
     #[command(flatten)]
@@ -168,20 +169,21 @@ pub struct ApplyArgs {
 }
 
 const APPLY_HELP: &str = "\
-A file:
-  [defaults]                # for topics that do not say otherwise
+Example file:
+  [defaults]                # for topics that do not set their own value
   replicas = 3
   [topic.orders]
   partitions = 12
   config.retention.ms = 86400000
 
-Topics that the file does not name stay as they are, and none is deleted. Of those that it names,
-settings that it leaves out go back to their defaults. Nothing is changed unless all can be.";
+Topics that are not in the file are neither changed nor deleted. For topics in
+the file, omitted settings are reset to their defaults. If any change is
+invalid, nothing is changed.";
 
 /// `NAME=VALUE`, the value may be empty.
 fn parse_setting(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
-        _ => Err("give NAME=VALUE".into()),
+        _ => Err("expected NAME=VALUE".into()),
     }
 }

@@ -72,9 +72,9 @@ async fn create(args: CreateArgs) -> Result<(), Failure> {
 }
 
 async fn delete(args: DeleteArgs) -> Result<(), Failure> {
-    let question = format!("Delete {} with all records?", args.topics.join(", "));
+    let question = format!("Delete {} and all records?", args.topics.join(", "));
     if !args.yes && ask::is_possible() && !ask::is_agreed(&question)? {
-        return Err(Failure::failed("nothing is deleted"));
+        return Err(Failure::failed("nothing was deleted"));
     }
     let admin = args.admin.admin().await?;
     for_each(args.admin.json, "topic", &args.topics, |name| {
@@ -343,14 +343,14 @@ async fn add_partitions(args: AddPartitionsArgs) -> Result<(), Failure> {
         (None, added) => {
             let now = admin.topic(&args.topic).await?.partitions.len();
             let now = i32::try_from(now).unwrap_or(i32::MAX);
-            let too_many = || Failure::usage("that is more partitions than there can be");
+            let too_many = || Failure::usage("the total number of partitions is too large");
             now.checked_add(added.unwrap_or(0)).ok_or_else(too_many)?
         }
     };
     admin.create_partitions(&args.topic, total).await?;
     let grown = Grown { topic: args.topic, partitions: total };
     args.admin.show(&grown, |grown| {
-        print(&format!("topic {} has {} partitions now\n", grown.topic, grown.partitions))
+        print(&format!("topic {} now has {} partitions\n", grown.topic, grown.partitions))
     })
 }
 
@@ -366,7 +366,9 @@ fn trim_point(text: &str) -> Result<Start, Failure> {
         // Kafka's own tool means the end by -1, others the last one.
         Ok(Start::Beginning | Start::Last(_)) | Err(_) => {
             let forms = time::FORMS;
-            Err(Failure::usage(format!("'{text}' is no place: give an offset, end, {forms}")))
+            Err(Failure::usage(format!(
+                "'{text}' is not a valid position: expected an offset, end, {forms}"
+            )))
         }
         Ok(point) => Ok(point),
     }

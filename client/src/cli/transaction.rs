@@ -14,22 +14,22 @@ use crate::cluster::TopicPartition;
 /// What to do with transactions.
 #[derive(Debug, Subcommand)]
 pub enum TransactionCommand {
-    /// List all transactional ids, and how the last transaction of each stands
+    /// List transactional ids and the state of their latest transaction
     List(ListArgs),
-    /// Show how long a transaction has been open, and what it writes to
+    /// Show how long a transaction has been open, and its partitions
     Describe(DescribeArgs),
-    /// Abort the open transaction of an id, whose producer cannot go on; or those that hang in a
-    /// partition
+    /// Abort a transactional id's open transaction and fence its producer, or abort the hanging
+    /// transactions of a partition
     Abort(AbortArgs),
 }
 
 /// Arguments of `transaction list`.
 #[derive(Debug, Args)]
 pub struct ListArgs {
-    /// Only those that are open or being ended
+    /// List only transactions that are open or completing
     #[arg(long)]
     pub open: bool,
-    /// Instead those that a partition has open and no coordinator knows
+    /// List hanging transactions: open in a partition, but unknown to any coordinator
     #[arg(long, conflicts_with = "open")]
     pub hanging: bool,
     #[command(flatten)]
@@ -39,7 +39,7 @@ pub struct ListArgs {
 /// Arguments of `transaction describe`.
 #[derive(Debug, Args)]
 pub struct DescribeArgs {
-    /// The transactional id
+    /// Transactional id
     pub id: String,
     #[command(flatten)]
     pub(super) admin: AdminArgs,
@@ -48,13 +48,13 @@ pub struct DescribeArgs {
 /// Arguments of `transaction abort`.
 #[derive(Debug, Args)]
 pub struct AbortArgs {
-    /// The transactional id
+    /// Transactional id
     #[arg(required_unless_present = "topic", conflicts_with_all = ["topic", "partition"])]
     pub id: Option<String>,
-    /// The topic in which transactions hang, as `list --hanging` shows it
+    /// Topic with hanging transactions, as shown by `list --hanging`
     #[arg(short, long, requires = "partition")]
     pub topic: Option<String>,
-    /// Its partition
+    /// Partition with hanging transactions
     #[arg(short, long, requires = "topic")]
     pub partition: Option<i32>,
     #[command(flatten)]
@@ -154,7 +154,7 @@ async fn describe(args: DescribeArgs) -> Result<(), Failure> {
     args.admin.show(&described, |it| {
         let open = it.open_seconds.map(|seconds| format!("{seconds:.1} s"));
         print(&format!(
-            "{}  state {}  open for {}  at most {} s  producer {} epoch {}  coordinator {}\n",
+            "{}  state {}  open for {}  timeout {} s  producer {} epoch {}  coordinator {}\n",
             Escaped(&it.id),
             it.state,
             shown(open),
@@ -199,13 +199,14 @@ async fn abort(args: AbortArgs) -> Result<(), Failure> {
         let partition = TopicPartition::new(topic, partition);
         let aborted = admin.abort_hanging_transactions(partition.clone()).await?;
         if aborted.is_empty() {
-            let hint = "`synod transaction list --open` shows those to abort by their id";
-            return Err(Failure::failed(format!("no transaction hangs in {partition}: {hint}")));
+            let hint =
+                "`synod transaction list --open` shows transactions that can be aborted by id";
+            return Err(Failure::failed(format!("no hanging transaction in {partition}: {hint}")));
         }
         return show_hanging(&args.admin, &aborted, "ABORTED FROM");
     }
     let aborted = Aborted { id: args.id.unwrap_or_default() };
     admin.abort_transaction(&aborted.id).await?;
     args.admin
-        .show(&aborted, |it| print(&format!("{}: nothing is open any more\n", Escaped(&it.id))))
+        .show(&aborted, |it| print(&format!("{}: no transaction is open now\n", Escaped(&it.id))))
 }

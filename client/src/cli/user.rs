@@ -25,19 +25,21 @@ const DENIED: ErrorCode = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
 
 const EXAMPLES: &str = "\
 Examples:
-  synod user create admin --data-dir /var/lib/synod        the first one, before the broker starts
-  synod user create alice --user admin --tls               asks for both passwords
+  # Create the first user before the broker starts.
+  synod user create admin --data-dir /var/lib/synod
+  # Prompt for both passwords.
+  synod user create alice --user admin --tls
   synod user create bob --new-password-file bob.txt --profile prod";
 
 /// What to do with users.
 #[derive(Debug, Subcommand)]
 #[command(after_help = EXAMPLES)]
 pub enum UserCommand {
-    /// Make a user, or give one a new password
+    /// Create a user, or change a user's password
     Create(CreateArgs),
-    /// List all users that have a password
+    /// List the users that have a password
     List(AdminArgs),
-    /// Delete users; their access rules and quotas stay
+    /// Delete users; their ACLs and quotas are kept
     Delete(DeleteArgs),
 }
 
@@ -45,13 +47,13 @@ pub enum UserCommand {
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct CreateArgs {
-    /// The user; in access rules it is User:NAME
+    /// User name; its principal in ACLs is User:NAME
     #[arg(value_parser = parse_name)]
     name: String,
-    /// Its password; else that is read from standard input, or asked for
+    /// Read the new password from this file instead of standard input or a prompt
     #[arg(long, value_name = "FILE")]
     new_password_file: Option<PathBuf>,
-    /// How often the password is hashed, 4096 to 16384
+    /// Number of SCRAM iterations, 4096 to 16384
     #[arg(long, value_name = "N", default_value = "4096",
         value_parser = clap::value_parser!(u16).range(4096..=16384))]
     iterations: u16,
@@ -61,7 +63,7 @@ pub struct CreateArgs {
     /// Replace the password of an existing user without asking, even on a terminal
     #[arg(short, long)]
     yes: bool,
-    /// Ask no broker: leave the user in this data directory, for its broker's next start
+    /// Write the user to this data directory for the broker's next startup, without connecting
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
     #[command(flatten)]
@@ -71,10 +73,10 @@ pub struct CreateArgs {
 /// Arguments of `user delete`.
 #[derive(Debug, Args)]
 pub struct DeleteArgs {
-    /// The users
+    /// User names
     #[arg(required = true, value_name = "NAME")]
     names: Vec<String>,
-    /// It is no mistake if one does not exist
+    /// Succeed if a user does not exist
     #[arg(long)]
     if_exists: bool,
     /// Delete the last super user without asking, even on a terminal
@@ -98,7 +100,8 @@ async fn create(args: CreateArgs) -> Result<(), Failure> {
     let (result, text) = if let Some(dir) = &args.data_dir {
         let failed = |error| Failure::failed(format!("{}: {error}", dir.join(NEW_USERS).display()));
         leave(dir, name, &password, args.iterations.into()).map_err(failed)?;
-        let text = "has this password from the broker's next start, replacing any earlier one";
+        let text =
+            "will have this password from the broker's next startup, replacing any earlier one";
         (json!({ "name": name, "outcome": "pending" }), text)
     } else {
         let admin = args.admin.admin().await?;
@@ -117,7 +120,7 @@ async fn create(args: CreateArgs) -> Result<(), Failure> {
                 )?;
             }
             admin.set_password(name, &password, args.iterations).await?;
-            (json!({ "name": name, "outcome": "set", "replaced": exists }), "has this password now")
+            (json!({ "name": name, "outcome": "set", "replaced": exists }), "now has this password")
         }
     };
     args.admin.show(&result, |_| print(&format!("user {name} {text}\n")))
@@ -128,7 +131,7 @@ fn confirm(warning: &str, is_agreed: bool) -> Result<(), Failure> {
     complain(&format!("warning: {warning}"));
     match is_agreed || !ask::is_possible() || ask::is_agreed("Continue?")? {
         true => Ok(()),
-        false => Err(Failure::failed("nothing is changed")),
+        false => Err(Failure::failed("nothing was changed")),
     }
 }
 
@@ -137,14 +140,14 @@ fn new_password(args: &CreateArgs) -> Result<String, String> {
         return Source::File(path.clone()).secret();
     }
     if ask::is_possible() {
-        let password = ask::secret(&format!("New password of {}", args.name))?;
-        let is_same = ask::secret("Once more")? == password;
-        return is_same.then_some(password).ok_or_else(|| "the two passwords differ".into());
+        let password = ask::secret(&format!("New password for {}", args.name))?;
+        let is_same = ask::secret("Repeat the password")? == password;
+        return is_same.then_some(password).ok_or_else(|| "the passwords do not match".into());
     }
     let mut bytes = Vec::new();
     let read = io::stdin().take(1 << 20).read_to_end(&mut bytes).map_err(|it| it.to_string());
     read.and_then(|_| secret(&bytes))
-        .map_err(|why| format!("the password on standard input: {why}"))
+        .map_err(|why| format!("invalid password on standard input: {why}"))
 }
 
 /// Adds a user to those that wait in a data directory, in place of one with the same name.
@@ -187,7 +190,7 @@ async fn delete(args: DeleteArgs) -> Result<(), Failure> {
     let admin = &args.admin.admin().await?;
     if let Some(last) = last_deleted(admin, &args.names).await {
         let remedy =
-            "to get back in, run synod user create NAME --data-dir DIR and restart that broker";
+            "to regain access, run synod user create NAME --data-dir DIR and restart that broker";
         confirm(&format!("this deletes the last {last} with a password; {remedy}"), args.yes)?;
     }
     let delete = |name: String| async move {
@@ -225,5 +228,9 @@ async fn super_users(admin: &Admin) -> Option<String> {
 pub(super) fn parse_name(text: &str) -> Result<String, &'static str> {
     let name = text.strip_prefix("User:").unwrap_or(text);
     let is_bad = name.is_empty() || name == "*" || name.contains(Escaped::is_needed);
-    if is_bad { Err("give one name, of visible characters") } else { Ok(name.to_owned()) }
+    if is_bad {
+        Err("expected one name that consists of visible characters")
+    } else {
+        Ok(name.to_owned())
+    }
 }

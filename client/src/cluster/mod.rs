@@ -311,7 +311,7 @@ impl Cluster {
             if !error.is_retriable() || Instant::now() + pause >= deadline {
                 return Err(error);
             }
-            tracing::debug!(%error, "trying again");
+            tracing::debug!(%error, "request failed; retrying");
             sleep(pause).await;
             if error.remedy() != Remedy::Retry {
                 // If nobody answers, the next attempt finds out too.

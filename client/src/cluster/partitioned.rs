@@ -145,7 +145,7 @@ impl Cluster {
                     Err(error) => Err(Error::clone(error)),
                     Ok(answers) => answers.remove(&partition).unwrap_or_else(|| {
                         let code = ErrorCode::UNKNOWN_SERVER_ERROR;
-                        let message = "the broker's answer leaves this partition out";
+                        let message = "the broker's response omits this partition";
                         Err(Error::broker(code, partition.to_string(), Some(message)))
                     }),
                 };

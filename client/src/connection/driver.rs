@@ -74,12 +74,12 @@ impl Driver {
             && !self.is_served
         {
             *reason = format!(
-                "{reason} before its first answer; a port with SASL does so \
-                 unless a user or a token is given"
+                "{reason} before its first response; if the port requires SASL, specify a user or \
+                 a token"
             )
             .into();
         }
-        tracing::debug!(broker = %self.socket.address, %error, "connection ended");
+        tracing::debug!(broker = %self.socket.address, %error, "connection to the broker closed");
         self.queue.close();
         let unsent = self.held.into_iter().chain(std::iter::from_fn(|| self.queue.try_recv().ok()));
         for expected in self.in_flight.into_iter().chain(unsent.filter_map(|it| it.expected)) {

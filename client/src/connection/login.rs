@@ -40,7 +40,7 @@ impl Login {
         let Some(sasl) = socket.config.sasl.clone() else { return Ok(None) };
         sasl.validate()?;
         let version = versions.choose::<SaslAuthenticateRequest>(&socket.address);
-        let version = version.map_err(|_| refused(socket, "this broker has no SASL"))?;
+        let version = version.map_err(|_| refused(socket, "this broker does not support SASL"))?;
         let mut login = Self { sasl, version, answered: Instant::now(), good_for: None };
         login.run(socket).await?;
         Ok(Some(login))
@@ -75,10 +75,10 @@ impl Login {
             }
             Method::Token(source) => {
                 let token = timeout(socket.config.connect_timeout, source()).await;
-                let token = token.unwrap_or_else(|_| Err("it has not come in time".into()));
+                let token = token.unwrap_or_else(|_| Err("the token provider timed out".into()));
                 let first = token.and_then(bearer).map_err(|reason| Error::Connect {
                     address: (*socket.address).into(),
-                    reason: format!("no token to log in with: {reason}").into(),
+                    reason: format!("cannot get a token to authenticate with: {reason}").into(),
                 })?;
                 let objection = self.step(socket, first).await?;
                 if objection.is_empty() {
@@ -87,7 +87,7 @@ impl Login {
                 // The broker waits for this before it counts the login as failed.
                 let _ = self.step(socket, "\x01".into()).await;
                 let objection = String::from_utf8_lossy(&objection);
-                Err(refused(socket, &format!("the token is refused: {objection}")))
+                Err(refused(socket, &format!("the token was rejected: {objection}")))
             }
         }
     }
@@ -101,10 +101,10 @@ impl Login {
             ErrorCode::NONE => return Ok(()),
             ErrorCode::UNSUPPORTED_SASL_MECHANISM => {
                 let others: Vec<&str> = answer.mechanisms.iter().map(|name| &**name).collect();
-                format!("this port takes the mechanisms {}, not {mechanism}", others.join(", "))
+                format!("this port accepts the mechanisms {}, not {mechanism}", others.join(", "))
             }
             ErrorCode::ILLEGAL_SASL_STATE if self.good_for.is_none() => {
-                "this port has no SASL: leave out the user or token, or take another port".into()
+                "this port does not use SASL: remove the user or token, or use another port".into()
             }
             code => code.message().into(),
         };
@@ -132,7 +132,7 @@ fn bearer(token: String) -> Result<String, String> {
     let token = token.trim();
     let is_token = token.chars().all(|c| c.is_ascii_alphanumeric() || "-._~+/=".contains(c));
     if token.is_empty() || !is_token {
-        return Err("give the token alone, without quotes or JSON around it".into());
+        return Err("expected only the token, without quotes or JSON around it".into());
     }
     Ok(format!("n,,\x01auth=Bearer {token}\x01\x01"))
 }

@@ -31,7 +31,7 @@ use crate::Error;
 /// # Ok(())
 /// # }
 /// ```
-#[must_use = "the answer comes only to who waits for it"]
+#[must_use = "the response is only received if this is awaited"]
 pub struct Pending<R> {
     answer: oneshot::Receiver<Answer>,
     version: i16,

@@ -51,7 +51,7 @@ impl Socket {
         let within = config.connect_timeout;
         let late = |what| failed(format!("no {what} within {} ms", within.as_millis()));
         let stream = timeout(within, TcpStream::connect(address)).await;
-        let stream = stream.map_err(|_| late("answer"))?.map_err(|error| match error.kind() {
+        let stream = stream.map_err(|_| late("response"))?.map_err(|error| match error.kind() {
             // The plain reason without the operating system's error number.
             ErrorKind::ConnectionRefused => failed("connection refused".into()),
             _ => failed(error.to_string()),
@@ -116,9 +116,11 @@ impl Socket {
         self.is_greeted = true;
         let reason = match (frame.first_chunk().copied().map(i32::from_be_bytes), awaited) {
             (Some(id), Some(awaited)) if id == awaited => return Ok(frame),
-            (Some(id), Some(awaited)) => format!("answer {id} instead of {awaited}"),
-            (Some(_), None) => "an answer that nobody asked for".into(),
-            (None, _) => format!("an answer of {} bytes", frame.len()),
+            (Some(id), Some(awaited)) => {
+                format!("received correlation id {id} instead of {awaited}")
+            }
+            (Some(_), None) => "received a response without a request".into(),
+            (None, _) => format!("received a response of only {} bytes", frame.len()),
         };
         Err(Error::Protocol { address: (*self.address).into(), reason: reason.into() })
     }
@@ -131,15 +133,18 @@ impl Socket {
         let address = (*self.address).into();
         if error.get_ref().is_some_and(|inner| inner.is::<LengthDelimitedCodecError>()) {
             let reason = match self.reader.read_buffer().starts_with(b"HTTP") {
-                true => "this port speaks HTTP".into(),
-                false => format!("an answer of more than {} bytes", self.config.max_response_size),
+                true => "this port uses HTTP".into(),
+                false => format!(
+                    "received a response of more than {} bytes",
+                    self.config.max_response_size
+                ),
             };
             return Error::Protocol { address, reason: reason.into() };
         }
         let reason = match error.kind() {
             ErrorKind::UnexpectedEof => "the broker closed it".into(),
             // The codec's word for bytes left over at the end of the stream.
-            ErrorKind::Other => "the broker closed it in the middle of an answer".into(),
+            ErrorKind::Other => "the broker closed it in the middle of a response".into(),
             _ => error.to_string().into(),
         };
         Error::Disconnected { address, reason }
@@ -150,7 +155,7 @@ impl Socket {
             Some(tls) => explain::refusal(&self.address, tls, error),
             None => explain::is_alert(self.reader.read_buffer()).then(|| Error::Tls {
                 address: (*self.address).into(),
-                reason: "this port speaks TLS, which is not turned on in this client".into(),
+                reason: "this port uses TLS, which is not enabled in this client".into(),
             }),
         }
     }

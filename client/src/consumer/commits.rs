@@ -169,7 +169,7 @@ impl Consumer {
         self.commits.is_under_way = false;
         match done {
             Ok(()) => self.commits.note(offsets),
-            Err(error) => tracing::warn!(%error, "offsets are not committed"),
+            Err(error) => tracing::warn!(%error, "cannot commit offsets"),
         }
         if last {
             self.handle_let_go();
@@ -214,7 +214,7 @@ impl Commits {
 }
 
 pub(super) fn no_group() -> Error {
-    Error::config("the consumer has no group: name one in its configuration")
+    Error::config("the consumer has no group: set one in its configuration")
 }
 
 async fn commit_all(

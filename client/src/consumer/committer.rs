@@ -239,13 +239,17 @@ impl CommitTask {
         let Some(membership) = &self.membership else { return Ok(Shared::new().identity()) };
         let identity = membership.identity();
         // The coordinator might not refuse it: a group without members takes commits from anybody.
-        if identity.generation < 0 { Err(self.changed("the membership")) } else { Ok(identity) }
+        if identity.generation < 0 {
+            Err(self.changed("the group membership"))
+        } else {
+            Ok(identity)
+        }
     }
 
     /// What a coordinator says to a member of an older generation.
     fn changed(&self, what: &str) -> Error {
         let Some(coordinator) = &self.coordinator else { return no_group() };
-        let reason = format!("{what} was given up meanwhile");
+        let reason = format!("{what} was lost before the commit");
         let context = format!("group {}", coordinator.group());
         Error::broker(ErrorCode::ILLEGAL_GENERATION, context, Some(&reason))
     }

@@ -256,7 +256,10 @@ impl Consumer {
                 connection.start(&request, client.request_timeout).await.map(drop)
             };
             if !matches!(timeout(client.suspect_after, telling).await, Ok(Ok(()))) {
-                tracing::debug!(leader, "the fetch session is left to end by itself");
+                tracing::debug!(
+                    leader,
+                    "cannot close the fetch session; it will expire on the broker"
+                );
             }
         }
     }
@@ -405,7 +408,11 @@ impl Consumer {
     /// are allowed.
     fn go_back(&mut self, asked: &Asked, end: i64) -> Result<(), Error> {
         let partition = &asked.partition;
-        tracing::warn!(%partition, offset = end, "records that were read have been taken back");
+        tracing::warn!(
+            %partition,
+            offset = end,
+            "the log was truncated below records that were already consumed"
+        );
         self.refetch(partition);
         if let Some(position) = self.partitions.get_mut(partition)
             && position.offset > end
@@ -418,7 +425,9 @@ impl Consumer {
                     position.shared_epoch = -1;
                     position.postpone(Instant::now());
                     let code = ErrorCode::OFFSET_OUT_OF_RANGE;
-                    let reason = format!("the records from offset {end} on were taken back");
+                    let reason = format!(
+                        "the log was truncated at offset {end}, after later records were consumed"
+                    );
                     return Err(Error::broker(code, partition.to_string(), Some(&reason)));
                 }
             }
@@ -443,7 +452,11 @@ impl Consumer {
             }
             return Ok(());
         }
-        tracing::info!(partition = %asked.partition, offset = asked.offset, "offset is gone");
+        tracing::info!(
+            partition = %asked.partition,
+            offset = asked.offset,
+            "fetch offset is out of range"
+        );
         if let Some(position) = self.current(asked) {
             position.is_resetting = true;
         }
@@ -492,7 +505,7 @@ impl Consumer {
             Remedy::RefreshMetadata | Remedy::Reconnect => self.wants_refresh = true,
             Remedy::Fix | Remedy::GiveUp => return Err(error),
         }
-        tracing::debug!(%error, "fetching again");
+        tracing::debug!(%error, "fetch failed; retrying");
         Ok(())
     }
 

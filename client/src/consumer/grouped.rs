@@ -197,7 +197,7 @@ impl Consumer {
         if self.config.group.as_ref().is_some_and(|group| group.auto_commit.is_some())
             && let Err(error) = self.commit().await
         {
-            tracing::warn!(%error, "the last offsets are not committed");
+            tracing::warn!(%error, "cannot commit the final offsets");
         }
         self.pattern = None;
         let Some(membership) = self.membership.take() else { return };
@@ -329,7 +329,11 @@ impl Consumer {
                 }
             }
             News::Lost(error) => {
-                tracing::warn!(group = %membership.config.id, %error, "lost the membership");
+                tracing::warn!(
+                    group = %membership.config.id,
+                    %error,
+                    "the consumer lost its group membership"
+                );
                 self.lose_all();
                 self.let_go(BTreeSet::new());
             }

@@ -74,13 +74,18 @@ impl Consumer {
         pattern.look_at = Some(next_look(&self.cluster));
         let matched = match listed {
             Ok(metadata) => pattern.matching(&metadata),
-            Err(error) => return tracing::debug!(%error, "the topics are not known anew"),
+            Err(error) => {
+                return tracing::debug!(
+                    %error,
+                    "cannot refresh the topics of the pattern subscription"
+                );
+            }
         };
         if matched != pattern.matched {
             pattern.matched.clone_from(&matched);
             if let Err(error) = self.subscribe_to(matched) {
                 // It was subscribed before, so there is a group.
-                tracing::error!(%error, "cannot subscribe anew");
+                tracing::error!(%error, "cannot update the pattern subscription");
             }
         }
     }

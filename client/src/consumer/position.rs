@@ -226,9 +226,9 @@ pub(super) async fn committed(
         OffsetReset::Fail => {
             return match fresh.into_iter().next() {
                 None => Ok(found),
-                Some(partition) => {
-                    Err(Error::config(format!("{partition}: no committed offset, and no reset")))
-                }
+                Some(partition) => Err(Error::config(format!(
+                    "{partition}: no committed offset and no offset reset policy"
+                ))),
             };
         }
     };
@@ -247,7 +247,7 @@ async fn at_time(
     isolation: Isolation,
 ) -> Result<Option<i64>, Error> {
     if timestamp < 0 {
-        return Err(Error::config("a time must not lie before 1970"));
+        return Err(Error::config("the timestamp must not be before 1970"));
     }
     let spec = OffsetSpec::Timestamp(timestamp);
     let found = cluster.list_offsets([partition.clone()], spec, isolation).await;

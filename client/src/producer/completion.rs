@@ -149,7 +149,7 @@ impl State {
 /// # Ok(())
 /// # }
 /// ```
-#[must_use = "a record's fate is known only to who waits for it"]
+#[must_use = "the delivery result is only known if this is awaited"]
 pub struct Delivery {
     completion: Arc<Completion>,
     index: u32,

@@ -158,10 +158,12 @@ impl ProducerConfig {
             return Err(Error::config("max_in_flight must be 1 to 5"));
         }
         if self.batch_size == 0 || self.max_request_size < 1024 {
-            return Err(Error::config("batch_size must not be 0, max_request_size not under 1024"));
+            return Err(Error::config(
+                "batch_size must not be 0, and max_request_size must be at least 1024",
+            ));
         }
         if self.buffer_size < self.max_request_size || self.buffer_size > 512 << 20 {
-            return Err(Error::config("buffer_size must be max_request_size to 512 MiB"));
+            return Err(Error::config("buffer_size must be between max_request_size and 512 MiB"));
         }
         if self.delivery_timeout < self.linger || self.delivery_timeout.is_zero() {
             return Err(Error::config("delivery_timeout must be longer than linger"));

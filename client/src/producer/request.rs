@@ -145,7 +145,7 @@ impl Answers {
             None => Err(Error::broker(
                 ErrorCode::UNKNOWN_SERVER_ERROR,
                 format!("{}-{}", key.0, key.1),
-                Some("the broker's answer leaves this partition out"),
+                Some("the broker's response omits this partition"),
             )),
         }
     }

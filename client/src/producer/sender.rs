@@ -147,7 +147,11 @@ impl Sender {
                     earliest(wake_at, Some(at));
                 }
                 Suspicion::Abandon => {
-                    tracing::info!(broker, "silent, and superseded: going on without its answers");
+                    tracing::info!(
+                        broker,
+                        "the broker is not responding and is no longer the leader; abandoning its \
+                         in-flight requests"
+                    );
                     if let Some(silent) = link.abandon() {
                         self.channel.discard(broker, &silent);
                     }
@@ -211,7 +215,7 @@ impl Sender {
         let (code, what) = match (leader, &self.producer) {
             (None, _) => (ErrorCode::LEADER_NOT_AVAILABLE, "waiting for a leader".into()),
             (_, Producer::Unknown | Producer::Asking) => {
-                (ErrorCode::REQUEST_TIMED_OUT, "asking for a producer id".into())
+                (ErrorCode::REQUEST_TIMED_OUT, "requesting a producer id".into())
             }
             (Some(id), _) if is_reached(id) => return None,
             (Some(id), _) => (ErrorCode::NETWORK_EXCEPTION, format!("connecting to broker {id}")),
@@ -334,7 +338,7 @@ impl Sender {
             Outcome::Connected(broker, result) => {
                 let Some(link) = self.links.get_mut(&broker) else { return };
                 if let Err(error) = &result {
-                    tracing::debug!(broker, %error, "cannot connect");
+                    tracing::debug!(broker, %error, "cannot connect to the broker");
                     // The partitions may have a leader elsewhere by now.
                     self.wants_refresh = true;
                 }
@@ -433,7 +437,7 @@ impl Sender {
                 }
                 Err(error) => error,
             };
-            tracing::debug!(topic = %key.0, partition = key.1, %error, "batch failed");
+            tracing::debug!(topic = %key.0, partition = key.1, %error, "cannot produce a batch");
             batch.last_error = Some(Arc::new(error.clone()));
             if matches!(error.remedy(), Remedy::RefreshMetadata | Remedy::Reconnect) {
                 self.wants_refresh = true;

@@ -50,7 +50,7 @@ pub enum TransactionError {
     Unknown(#[source] Error),
     /// The producer cannot go on: another one took over its transactional id, or the cluster does
     /// not let it have transactions.
-    #[error("the producer cannot go on: {0}")]
+    #[error("the producer cannot continue: {0}")]
     Fatal(#[source] Error),
 }
 

@@ -21,7 +21,7 @@ pub fn certified_key(
     let is_own = |certificate: &CertificateDer<'_>| {
         key.public_key().is_none_or(|own| certificate.windows(own.len()).any(|it| *it == *own))
     };
-    let own = chain.iter().position(is_own).ok_or("this key does not go with the certificate")?;
+    let own = chain.iter().position(is_own).ok_or("this key does not match the certificate")?;
     chain[..=own].rotate_right(1);
     for at in 1..chain.len() {
         if let Some(issuer) = chain[at..].iter().position(|it| has_issued(it, &chain[at - 1])) {

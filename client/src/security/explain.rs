@@ -20,7 +20,9 @@ pub(crate) fn handshake(address: &str, tls: &Tls, error: &io::Error) -> Error {
         // A broker that stops or is full hangs up too, so this is worth another try.
         let reason = match error.kind() {
             ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe => {
-                "it hung up on the TLS handshake, as a port does that does not speak TLS".into()
+                "the connection was closed during the TLS handshake; the port probably does not \
+                 use TLS"
+                    .into()
             }
             _ => error.to_string().into(),
         };
@@ -35,7 +37,7 @@ pub(crate) fn refusal(address: &str, tls: &Tls, error: &io::Error) -> Option<Err
         rustls::Error::InvalidCertificate(error) => theirs(error),
         rustls::Error::AlertReceived(alert) => ours(*alert, tls.has_identity())?.into(),
         rustls::Error::InvalidMessage(InvalidMessage::InvalidContentType) => {
-            "this port does not speak TLS".into()
+            "this port does not use TLS".into()
         }
         error @ rustls::Error::PeerIncompatible(_) => error.to_string(),
         _ => return None,
@@ -48,14 +50,16 @@ fn theirs(error: &CertificateError) -> String {
     match error {
         CertificateError::ExpiredContext { time, not_after } => {
             let span = span(*not_after, *time);
-            format!("its certificate expired {span} ago: renew it, unless the clock here is ahead")
+            format!("its certificate expired {span} ago: renew it, or check the local clock")
         }
         CertificateError::NotValidYetContext { time, not_before } => format!(
-            "its certificate is not valid for another {}: the clock here or its maker's is off",
+            "its certificate is not valid for another {}: check the local clock and the issuer's \
+             clock",
             span(*time, *not_before)
         ),
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {
-            "its certificate is from an unknown authority: name the one that signed it".into()
+            "its certificate is signed by an unknown CA: specify the CA certificate that signed it"
+                .into()
         }
         CertificateError::NotValidForNameContext { expected, presented } => {
             // They come as `DnsName("a")` and `IpAddress(::1)`.
@@ -68,14 +72,14 @@ fn theirs(error: &CertificateError) -> String {
             format!("wrong host name: its certificate is for {names}, not {}", expected.to_str())
         }
         other if other.to_string().contains("CaUsedAsEndEntity") => {
-            "its certificate is that of an authority, as self-signed ones often are: \
-             it needs one with CA:FALSE"
+            "its certificate is a CA certificate, as self-signed ones often are: it needs one \
+             with CA:FALSE"
                 .into()
         }
         other if other.to_string().contains("UnsupportedCertVersion") => {
-            "its certificate is of X.509 version 1: it needs one with a subjectAltName".into()
+            "its certificate is X.509 version 1: it needs one with a subjectAltName".into()
         }
-        other => format!("its certificate is refused: {other}"),
+        other => format!("its certificate was rejected: {other}"),
     }
 }
 
@@ -83,23 +87,23 @@ fn theirs(error: &CertificateError) -> String {
 fn ours(alert: Alert, has_identity: bool) -> Option<&'static str> {
     Some(match (alert, has_identity) {
         (Alert::CertificateRequired | Alert::BadCertificate, false) => {
-            "it needs a client certificate, and none is given"
+            "it needs a client certificate, and none is configured"
         }
         (Alert::HandshakeFailure, false) => {
             "it needs a client certificate, or has no cipher in common with this client"
         }
         (Alert::HandshakeFailure | Alert::ProtocolVersion | Alert::InsufficientSecurity, _) => {
-            "it has no version of TLS or no cipher in common with this client"
+            "it has no TLS version or no cipher in common with this client"
         }
         (Alert::CertificateExpired, _) => {
-            "by its clock the client certificate has expired or is not valid yet"
+            "according to its clock, the client certificate has expired or is not valid yet"
         }
         (Alert::UnknownCA | Alert::DecryptError, true) => {
-            "it does not trust the authority of the client certificate"
+            "it does not trust the CA of the client certificate"
         }
         (Alert::BadCertificate | Alert::CertificateUnknown | Alert::CertificateRequired, _)
         | (Alert::UnsupportedCertificate | Alert::CertificateRevoked | Alert::AccessDenied, _) => {
-            "it refuses the client certificate; its audit log has the cause"
+            "it rejected the client certificate; see its audit log for the cause"
         }
         _ => return None,
     })

@@ -60,7 +60,7 @@ pub fn private_key(file: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
 pub fn authorities(file: &[u8]) -> Result<RootCertStore, String> {
     let mut store = RootCertStore::empty();
     for (number, certificate) in (1..).zip(certificates(file)?) {
-        store.add(certificate).map_err(|_| format!("certificate {number} in it is damaged"))?;
+        store.add(certificate).map_err(|_| format!("certificate {number} in it is corrupt"))?;
     }
     Ok(store)
 }
@@ -92,7 +92,8 @@ fn authorities_in(file: Option<PathBuf>, directories: &OsStr) -> Result<RootCert
     store.add_parsable_certificates(files.flat_map(read).flatten());
     match store.is_empty() {
         true => {
-            Err("this system has no CA certificates, nor has SSL_CERT_DIR; name the CA to trust"
+            Err("no CA certificates found on this system or in SSL_CERT_DIR; specify the CA to \
+                 trust"
                 .into())
         }
         false => Ok(store),
@@ -111,12 +112,14 @@ fn sections(text: &str) -> Result<Vec<(String, &str)>, String> {
         let label = label.split_whitespace().collect::<Vec<_>>().join(" ");
         Some((label, rest.split_once("-----END")?.0))
     });
-    sections.collect::<Option<_>>().ok_or_else(|| "it is cut short: a BEGIN has no END".into())
+    sections
+        .collect::<Option<_>>()
+        .ok_or_else(|| "it is truncated: a BEGIN line has no END line".into())
 }
 
 fn decode(body: &str) -> Result<Vec<u8>, String> {
     let letters: String = body.split_whitespace().collect();
-    STANDARD.decode(letters).map_err(|_| "it is damaged between BEGIN and END".into())
+    STANDARD.decode(letters).map_err(|_| "it is corrupt between BEGIN and END".into())
 }
 
 /// What a file is that does not have what is wanted, and how to get that out of it.
@@ -175,12 +178,12 @@ mod tests {
             (b"\x30\x81\x87\x02\x01\x00", "openssl pkey -inform DER"),
             (BOTH.replace("PRIVATE", "ENCRYPTED PRIVATE").as_bytes(), "encrypted"),
             (BOTH.replace("PRIVATE", "PUBLIC").as_bytes(), "no private key"),
-            (BOTH.replace("a2V5", "a2?5").as_bytes(), "damaged"),
-            (&BOTH.as_bytes()[..46], "cut short"),
+            (BOTH.replace("a2V5", "a2?5").as_bytes(), "corrupt"),
+            (&BOTH.as_bytes()[..46], "truncated"),
         ] {
             let error = private_key(file).unwrap_err();
             assert!(error.contains(word), "{word}: {error}");
         }
-        assert_eq!(authorities(BOTH.as_bytes()).unwrap_err(), "certificate 1 in it is damaged");
+        assert_eq!(authorities(BOTH.as_bytes()).unwrap_err(), "certificate 1 in it is corrupt");
     }
 }

@@ -32,13 +32,16 @@ impl Proof {
     /// Takes the broker's first message; gives its salt and iterations.
     pub(crate) fn handle_challenge(&mut self, message: &[u8]) -> Result<(Vec<u8>, u32), String> {
         let message = str::from_utf8(message).unwrap_or_default();
-        let (nonce, salt, iterations) = challenge(message).ok_or("its challenge is not SCRAM")?;
+        let (nonce, salt, iterations) =
+            challenge(message).ok_or("the broker sent a malformed SCRAM challenge")?;
         if nonce.strip_prefix(&self.nonce).is_none_or(str::is_empty) {
-            return Err("its challenge is not for this login".into());
+            return Err("the broker's SCRAM challenge has the wrong nonce".into());
         }
         if !ITERATIONS.contains(&iterations) {
             let (least, most) = ITERATIONS.into_inner();
-            return Err(format!("it asks for {iterations} iterations, not {least} to {most}"));
+            return Err(format!(
+                "the broker requests {iterations} iterations; expected {least} to {most}"
+            ));
         }
         self.said = format!("{},{message},c=biws,r={nonce}", self.said);
         self.nonce = nonce.to_owned();
@@ -62,7 +65,7 @@ impl Proof {
         match message.split(',').next().and_then(|first| first.split_once('=')) {
             Some(("v", theirs)) if theirs == signature => Ok(()),
             Some(("e", reason)) => Err(reason.to_owned()),
-            _ => Err("its signature is wrong, so it may be an impostor".into()),
+            _ => Err("the broker's SCRAM signature is wrong, so it may be an impostor".into()),
         }
     }
 }
@@ -110,10 +113,10 @@ mod tests {
         for (challenge, word) in [
             (format!("r={NONCE},s=c2FsdA==,i=4095"), "4095 iterations"),
             (format!("r={NONCE},s=c2FsdA==,i=65537"), "65537 iterations"),
-            (format!("r=x{NONCE},s=c2FsdA==,i=4096"), "not for this login"),
-            (format!("r={},s=c2FsdA==,i=4096", &NONCE[..20]), "not for this login"),
-            (format!("r={NONCE},s=,i=4096"), "not SCRAM"),
-            (format!("m=more,r={NONCE},s=c2FsdA==,i=4096"), "not SCRAM"),
+            (format!("r=x{NONCE},s=c2FsdA==,i=4096"), "wrong nonce"),
+            (format!("r={},s=c2FsdA==,i=4096", &NONCE[..20]), "wrong nonce"),
+            (format!("r={NONCE},s=,i=4096"), "malformed SCRAM challenge"),
+            (format!("m=more,r={NONCE},s=c2FsdA==,i=4096"), "malformed SCRAM challenge"),
         ] {
             let error = begin("user").0.handle_challenge(challenge.as_bytes()).unwrap_err();
             assert!(error.contains(word), "{challenge}: {error}");

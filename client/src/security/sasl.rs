@@ -97,7 +97,7 @@ impl Sasl {
     pub(crate) fn validate(&self) -> Result<(), Error> {
         let is_bad = |text: &str| text.is_empty() || text.contains('\0');
         if self.account().is_some_and(|it| is_bad(&it.user) || is_bad(&it.password)) {
-            return Err(Error::config("user and password must not be empty or have a NUL"));
+            return Err(Error::config("the user and password must not be empty or contain NUL"));
         }
         Ok(())
     }

@@ -50,7 +50,9 @@ pub fn credential(
 pub(crate) fn random() -> Result<[u8; 24], Error> {
     let mut bytes = [0; 24];
     let filled = SystemRandom::new().fill(&mut bytes);
-    filled.map(|()| bytes).map_err(|_| Error::config("the system gives no random numbers"))
+    filled
+        .map(|()| bytes)
+        .map_err(|_| Error::config("cannot get random numbers from the operating system"))
 }
 
 fn keyed(mechanism: ScramMechanism) -> ring::hmac::Algorithm {

@@ -50,7 +50,7 @@ impl Tls {
     /// # Errors
     /// [`Error::Config`] when it has no certificate.
     pub fn with_authority(pem: &[u8]) -> Result<Self, Error> {
-        Self::trusting(pem::authorities(pem).map_err(unfit("authority"))?)
+        Self::trusting(pem::authorities(pem).map_err(unfit("CA certificate"))?)
     }
 
     /// Shows this certificate, with the chain that follows it, to brokers that ask for one. Both
@@ -97,7 +97,7 @@ impl Tls {
         let provider = provider();
         let verifier =
             WebPkiServerVerifier::builder_with_provider(authorities.into(), provider.clone());
-        let verifier = verifier.build().map_err(unfit("authority"))?;
+        let verifier = verifier.build().map_err(unfit("CA certificate"))?;
         let mut config = rustls::ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .map_err(unfit("version"))?
@@ -130,7 +130,7 @@ pub fn provider() -> Arc<rustls::crypto::CryptoProvider> {
 }
 
 fn unfit<E: fmt::Display>(what: &str) -> impl FnOnce(E) -> Error {
-    move |reason| Error::config(format!("the TLS {what}: {reason}"))
+    move |reason| Error::config(format!("invalid TLS {what}: {reason}"))
 }
 
 /// Checks all but the name.

@@ -202,7 +202,7 @@ async fn bootstrap_passes_over_brokers_that_are_stopped_or_gone() {
     let config = world.config().connect_timeout(Duration::from_millis(50));
     let error = in_time(Cluster::connect(config)).await.unwrap_err();
     assert!(matches!(error, Error::NoBroker { .. }) && error.is_retriable(), "{error}");
-    for reason in ["connection refused", "no answer from"] {
+    for reason in ["connection refused", "no response from"] {
         assert!(error.to_string().contains(reason), "{error}");
     }
 }
@@ -298,7 +298,7 @@ async fn a_reader_that_must_not_be_moved_is_told_of_records_that_were_taken_back
         let (_world, mut consumer) = after_an_unclean_election(older, 5, OffsetReset::Fail).await;
         for _ in 0..2 {
             let error = in_time(consumer.next()).await.unwrap_err();
-            assert!(error.to_string().contains("from offset 5 on were taken back"), "{error}");
+            assert!(error.to_string().contains("the log was truncated at offset 5,"), "{error}");
         }
         let partition = TopicPartition::new("t", 0);
         in_time(consumer.seek(&partition, Start::Offset(5))).await.unwrap();

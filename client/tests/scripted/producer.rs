@@ -219,7 +219,7 @@ async fn a_record_nobody_answers_for_expires_with_its_fate_unknown() {
     let delivery = producer.send(ProducerRecord::new("t").value("x")).await.unwrap();
     let error = delivery.await.unwrap_err();
     assert!(matches!(error, Error::Expired { sent: true, .. }), "{error}");
-    assert!(error.to_string().contains("may or may not be written"), "{error}");
+    assert!(error.to_string().contains("may or may not have been written"), "{error}");
 }
 
 #[tokio::test(start_paused = true)]

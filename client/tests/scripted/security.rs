@@ -51,7 +51,7 @@ async fn a_session_is_renewed_with_a_new_token_until_one_is_refused() {
             break error;
         }
     };
-    assert!(error.to_string().ends_with(r"the token is refused: invalid_token\n"), "{error}");
+    assert!(error.to_string().ends_with(r"the token was rejected: invalid_token\n"), "{error}");
     assert_eq!(*numbers.lock().unwrap(), 4..);
 }
 

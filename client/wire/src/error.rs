@@ -19,7 +19,7 @@ pub struct DecodeError {
 #[non_exhaustive]
 pub enum DecodeErrorKind {
     /// The input ends inside the field.
-    #[error("{needed} more bytes needed, {remaining} there")]
+    #[error("{needed} more bytes needed, {remaining} left")]
     Truncated {
         /// Bytes the field still needs.
         needed: usize,
@@ -33,7 +33,7 @@ pub enum DecodeErrorKind {
     #[error("null is not allowed here")]
     UnexpectedNull,
     /// More elements than the rest of the input could hold.
-    #[error("{count} elements cannot be in the {remaining} bytes left")]
+    #[error("{count} elements cannot fit in the {remaining} bytes left")]
     CountTooLarge {
         /// Elements announced.
         count: usize,

@@ -70,7 +70,9 @@ macro_rules! named {
 
             fn from_str(text: &str) -> Result<Self, String> {
                 let found = Self::ALL.into_iter().find(|it| letters(it.name()).eq(letters(text)));
-                found.ok_or_else(|| format!("give one of {}", Self::ALL.map(Self::name).join(", ")))
+                found.ok_or_else(|| {
+                    format!("expected one of {}", Self::ALL.map(Self::name).join(", "))
+                })
             }
         }
     };
@@ -320,7 +322,7 @@ mod tests {
             assert_eq!(text.parse(), Ok(Operation::DescribeConfigs));
         }
         assert_eq!("sasl_ssl".parse(), Ok(Protocol::SaslSsl));
-        assert_eq!("maybe".parse::<Permission>(), Err("give one of deny, allow".into()));
+        assert_eq!("maybe".parse::<Permission>(), Err("expected one of deny, allow".into()));
         assert_eq!(Operation::from_code(ANY), None);
     }
 

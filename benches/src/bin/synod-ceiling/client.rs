@@ -54,7 +54,9 @@ impl Run {
                 while answered < safe / batch_size {
                     answered += 1;
                     if free.recv().is_err() {
-                        return Err(io::Error::other("more is safe than was sent"));
+                        return Err(io::Error::other(
+                            "more batches were acknowledged than were sent",
+                        ));
                     }
                 }
                 match first {
@@ -72,7 +74,7 @@ impl Run {
             stream.write_all(&batch)?;
         }
         stream.shutdown(Shutdown::Both)?;
-        measuring.join().unwrap_or_else(|_| Err(io::Error::other("the measuring side panicked")))
+        measuring.join().unwrap_or_else(|_| Err(io::Error::other("the measuring thread panicked")))
     }
 
     /// How long it takes until one batch is safe, with no other under way.

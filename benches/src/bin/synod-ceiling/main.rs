@@ -31,29 +31,29 @@ use replica::Processes;
 struct Args {
     #[command(subcommand)]
     role: Option<Role>,
-    /// Directory for the files; should be on the disk that brokers use. Removed at the end
+    /// Directory for the files, on the disk that the brokers use; deleted at the end
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
-    /// Processes that write everything: 1, or 3 with a majority rule
+    /// Number of processes that write every batch: 1, or 3 with majority acknowledgement
     #[arg(long, value_delimiter = ',', default_value = "1,3",
         value_parser = clap::value_parser!(u32).range(1..=7))]
     processes: Vec<u32>,
-    /// Bytes of a batch
+    /// Batch size in bytes
     #[arg(long, value_delimiter = ',', default_value = "1024,16384,131072,1048576",
         value_parser = clap::value_parser!(u64).range(1..=16 << 20))]
     batch: Vec<u64>,
-    /// Batches under way when throughput is measured
+    /// Batches in flight while throughput is measured
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=1000))]
     window: u32,
-    /// Batches a second, of the smallest size, for commits by the clock
+    /// Batches per second, of the smallest size, for the fixed-rate latency measurement
     #[arg(long, value_delimiter = ',', default_value = "1000,5000,10000",
         value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     rate: Vec<u32>,
-    /// Seconds of each measurement
+    /// Duration of each measurement in seconds
     #[arg(long, default_value_t = 3.0)]
     seconds: f64,
-    /// Write a file of so many MiB round and round, instead of one that grows as a log does. That
-    /// is faster, since its blocks are there
+    /// Overwrite a file of this many MiB in a loop instead of appending to a growing file. This is
+    /// faster, because the blocks are already allocated
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u64).range(16..=65536))]
     file: Option<u64>,
     /// Print JSON
@@ -64,14 +64,14 @@ struct Args {
 /// What else this program does.
 #[derive(Debug, Subcommand)]
 enum Role {
-    /// Answers Kafka's producers and keeps nothing: what a client reaches with a broker for free
+    /// Acknowledge Kafka produce requests and store nothing, to measure a client's own limit
     Sink(sink::SinkArgs),
-    /// Measures rustls alone, over loopback TCP
+    /// Measure rustls alone, over loopback TCP
     Tls {
-        /// A directory that `synod cert` has made
+        /// Directory created by `synod cert`
         certificates: PathBuf,
     },
-    /// Used by the program itself: writes what one connection brings
+    /// Write the data of one connection to disk (used internally)
     #[command(hide = true)]
     Replica(replica::ReplicaArgs),
 }
@@ -95,7 +95,7 @@ fn main() -> ExitCode {
 
 fn measure(args: &Args) -> io::Result<()> {
     if !(0.01..=3600.0).contains(&args.seconds) {
-        return Err(io::Error::other("--seconds is from 0.01 to 3600"));
+        return Err(io::Error::other("--seconds must be from 0.01 to 3600"));
     }
     let time = Duration::from_secs_f64(args.seconds);
     let space = space::Space::make(args.dir.as_deref())?;

@@ -22,10 +22,10 @@ const BUFFER_SIZE: usize = 4 << 20;
 pub(crate) struct ReplicaArgs {
     #[arg(long)]
     file: PathBuf,
-    /// Write so many bytes round and round
+    /// Overwrite a file of this many bytes in a loop
     #[arg(long)]
     round: Option<u64>,
-    /// Those who get everything, too, and answer
+    /// Addresses of the followers, which also write and acknowledge every batch
     #[arg(long, value_delimiter = ',')]
     follower: Vec<SocketAddr>,
 }
@@ -144,7 +144,7 @@ impl Processes {
         }
         let own = addresses.last().and_then(|line| line.parse().ok());
         processes.address =
-            own.ok_or_else(|| io::Error::other("a replica process did not get ready"))?;
+            own.ok_or_else(|| io::Error::other("a replica process did not become ready"))?;
         Ok(processes)
     }
 

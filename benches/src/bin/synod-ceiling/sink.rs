@@ -45,7 +45,7 @@ pub(crate) struct SinkArgs {
     /// Address to listen on
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:0")]
     listen: SocketAddr,
-    /// Partitions that every topic has
+    /// Number of partitions of every topic
     #[arg(long, value_name = "N", default_value_t = 1,
         value_parser = clap::value_parser!(i32).range(1..=10_000))]
     partitions: i32,
@@ -137,7 +137,9 @@ impl Connection {
                 let response = InitProducerIdResponse { producer_id: 1, ..Default::default() };
                 encode_response(id, version, &response)?
             }
-            other => return Err(format!("only producers are served, not {other:?}").into()),
+            other => {
+                return Err(format!("only produce requests are supported, not {other:?}").into());
+            }
         };
         Ok(Some(frame))
     }

@@ -43,7 +43,7 @@ pub(crate) fn run(certificates: &Path) -> Result<(), Box<dyn Error + Send + Sync
         size += ready;
     }
     let rate = size as f64 / 1e6 / began.elapsed().as_secs_f64();
-    sending.join().or(Err("the sender has panicked"))??;
+    sending.join().or(Err("the sender panicked"))??;
     Ok(writeln!(io::stdout(), "one loopback stream through rustls: {rate:.0} MB/s")?)
 }
 

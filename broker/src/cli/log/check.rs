@@ -45,7 +45,7 @@ pub(super) enum CheckError {
     },
     /// There is no log in it.
     #[error(
-        "{} holds no log; give a data directory, or one partition's directory in it",
+        "{} contains no log; specify a data directory or a partition directory",
         .0.display()
     )]
     NoLog(PathBuf),
@@ -106,7 +106,9 @@ fn missing(
     };
     let missing = journal.iter().filter_map(|(key, PartitionDurable { mark, .. })| {
         let path = partitions.join(key.to_string());
-        let error = format!("the directory is missing, acknowledged up to {mark}");
+        let error = format!(
+            "the directory is missing, although records were acknowledged up to offset {mark}"
+        );
         (*mark > 0 && !path.is_dir() && !was_removed(*key)).then_some((path, Err(error)))
     });
     missing.collect()
@@ -173,7 +175,7 @@ impl Checked {
                 Err(error) => writeln!(text, "{name} in {path}: cannot be read: {error}"),
                 Ok(report) => {
                     let count = |of: fn(&_) -> u64| -> u64 { report.segments.iter().map(of).sum() };
-                    let verdict = if report.is_sound() { "sound" } else { "DAMAGED" };
+                    let verdict = if report.is_sound() { "intact" } else { "CORRUPT" };
                     writeln!(
                         text,
                         "{name} in {path}: {verdict} offsets={}..{} segments={} batches={} size={}",
@@ -186,7 +188,7 @@ impl Checked {
                 }
             };
             for problem in report.iter().flat_map(|report| &report.problems) {
-                let kind = kind_of(problem);
+                let (_, kind) = kind_of(problem);
                 let (file, position) = (problem.path.display(), problem.position);
                 let _ = writeln!(text, "  {file}:{position}: {kind}: {}", problem.what);
             }
@@ -215,12 +217,17 @@ impl Checked {
 /// What a problem means. The files of a log do not say how far it was acknowledged, and what was
 /// acknowledged last may not be in the journal yet: so what is wrong at the very end, behind all
 /// that the journal tells of, may or may not be a loss.
-fn kind_of(problem: &Problem) -> &'static str {
+///
+/// Returns the released JSON value and the text for people.
+fn kind_of(problem: &Problem) -> (&'static str, &'static str) {
     let is_data = problem.path.extension().is_some_and(|extension| extension == "log");
     match (problem.is_serious, is_data) {
-        (true, _) => "damage",
-        (false, true) => "damage at the end, perhaps never acknowledged",
-        (false, false) => "harmless",
+        (true, _) => ("damage", "corruption"),
+        (false, true) => (
+            "damage at the end, perhaps never acknowledged",
+            "corruption at the end, possibly never acknowledged",
+        ),
+        (false, false) => ("harmless", "harmless"),
     }
 }
 
@@ -250,7 +257,7 @@ fn json_report(path: &Path, report: &DirReport) -> Value {
                 "file": problem.path,
                 "position": problem.position,
                 "what": problem.what,
-                "kind": kind_of(problem),
+                "kind": kind_of(problem).0,
                 "serious": problem.is_serious,
             })
         })
@@ -312,7 +319,7 @@ mod tests {
             let checked = check(path).expect("checked");
             assert_eq!((checked.partition_count(), checked.damaged_count()), (1, 0));
             let text = checked.to_text();
-            assert!(text.contains(": sound offsets=0..2 segments=1 batches=2 "), "{text}");
+            assert!(text.contains(": intact offsets=0..2 segments=1 batches=2 "), "{text}");
             let json = checked.to_json();
             assert_eq!(json["partitions"][0]["segments"][0]["record_count"], 2);
             assert_eq!(json["partitions"][0]["segments"][0]["size"], 2 * BATCH_SIZE);
@@ -325,7 +332,7 @@ mod tests {
         flip(&partition, BATCH_SIZE - 3);
         let checked = check(directory.path()).expect("checked");
         assert_eq!(checked.damaged_count(), 1, "{}", checked.to_text());
-        assert!(checked.to_text().contains(":0: damage: "), "{}", checked.to_text());
+        assert!(checked.to_text().contains(":0: corruption: "), "{}", checked.to_text());
         assert_eq!(checked.to_json()["damaged_count"], 1);
     }
 
@@ -337,7 +344,7 @@ mod tests {
             let checked = check(directory.path()).expect("checked");
             let text = checked.to_text();
             assert_eq!(checked.damaged_count(), 1, "byte {position}: {text}");
-            assert!(text.contains(":0: damage: "), "byte {position}: {text}");
+            assert!(text.contains(":0: corruption: "), "byte {position}: {text}");
             assert!(text.contains("offsets=0..2 "), "byte {position}: {text}");
         }
     }
@@ -360,7 +367,10 @@ mod tests {
         };
         assert_eq!(damaged_at(2).0, 0);
         let (count, text) = damaged_at(3);
-        assert!(count == 1 && text.contains("damage: ends at 2, acknowledged up to 3"), "{text}");
+        assert!(
+            count == 1 && text.contains("corruption: ends at 2, acknowledged up to 3"),
+            "{text}"
+        );
         flip(&named, 2 * BATCH_SIZE - 3);
         assert_eq!([damaged_at(1).0, damaged_at(2).0], [0, 1]);
     }
@@ -371,7 +381,8 @@ mod tests {
         flip(&partition, 2 * BATCH_SIZE - 3);
         let checked = check(directory.path()).expect("checked");
         assert_eq!(checked.damaged_count(), 0, "{}", checked.to_text());
-        let expected = format!(":{BATCH_SIZE}: damage at the end, perhaps never acknowledged: ");
+        let expected =
+            format!(":{BATCH_SIZE}: corruption at the end, possibly never acknowledged: ");
         assert!(checked.to_text().contains(&expected), "{}", checked.to_text());
     }
 
@@ -379,7 +390,7 @@ mod tests {
     fn other_directories_are_refused() {
         let directory = tempfile::tempdir().expect("a directory");
         let error = check(directory.path()).expect_err("empty").to_string();
-        assert!(error.contains("holds no log; give a data directory"), "{error}");
+        assert!(error.contains("contains no log; specify a data directory"), "{error}");
         let error = check(&directory.path().join("none")).expect_err("missing").to_string();
         assert!(error.starts_with("cannot list "), "{error}");
     }

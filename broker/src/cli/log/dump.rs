@@ -36,7 +36,7 @@ pub(super) fn dump(mut file: impl Read, style: Style, out: &mut dyn Write) -> io
             Ok(header) => header,
             Err(error) => {
                 outcome.damage_count += 1;
-                show::damage(out, style, position, &format!("no batch: {error}"))?;
+                show::damage(out, style, position, &format!("invalid batch: {error}"))?;
                 return Ok(outcome);
             }
         };
@@ -45,8 +45,11 @@ pub(super) fn dump(mut file: impl Read, style: Style, out: &mut dyn Write) -> io
         bytes.append(&mut read_up_to(&mut file, body_size)?);
         if bytes.len() < header.size() {
             outcome.damage_count += 1;
-            let reason =
-                format!("the batch says {} bytes, the file has {}", header.size(), bytes.len());
+            let reason = format!(
+                "truncated batch: its header declares {} bytes, but the file has only {}",
+                header.size(),
+                bytes.len()
+            );
             show::damage(out, style, position, &reason)?;
             return Ok(outcome);
         }
@@ -56,7 +59,7 @@ pub(super) fn dump(mut file: impl Read, style: Style, out: &mut dyn Write) -> io
         if expected_offset.is_some_and(|expected| expected != header.base_offset) {
             outcome.damage_count += 1;
             let reason =
-                format!("base offset {} does not follow the batch before", header.base_offset);
+                format!("base offset {} does not follow the previous batch", header.base_offset);
             show::damage(out, style, position, &reason)?;
         }
         expected_offset = Some(header.end_offset());
@@ -106,7 +109,7 @@ fn finish(
         if let Some(index) = buffer[..size].iter().position(|byte| *byte != 0) {
             outcome.damage_count += 1;
             let position = outcome.end_position + zero_size + index as u64;
-            show::damage(out, style, position, "bytes that are not zero behind the last batch")?;
+            show::damage(out, style, position, "non-zero bytes after the last batch")?;
             return Ok(outcome);
         }
         zero_size += size as u64;
@@ -228,6 +231,6 @@ mod tests {
         stale.push(7);
         let (outcome, text) = run(&stale, PLAIN);
         assert_eq!(outcome.damage_count, 1);
-        assert!(text.contains("not zero behind the last batch"), "{text}");
+        assert!(text.contains("non-zero bytes after the last batch"), "{text}");
     }
 }

@@ -20,12 +20,12 @@ pub(super) enum LogCommand {
     /// Print the record batches of a segment file
     #[command(after_help = DUMP_EXAMPLES)]
     Dump(DumpArgs),
-    /// Name the partitions in a data directory, and the directory of each
+    /// List the partitions in a data directory, with their directories
     List(ListArgs),
-    /// Check every byte of a data directory's logs, or of one partition's; changes nothing
+    /// Verify the logs of a data directory or of one partition, without changing them
     #[command(after_help = CHECK_EXAMPLES)]
     Check(CheckArgs),
-    /// Give up corrupt records that no other broker has, so that the rest can be used again
+    /// Discard corrupt records that have no other replica, so that the partition is usable again
     Repair(repair::RepairArgs),
 }
 
@@ -33,10 +33,11 @@ const CHECK_EXAMPLES: &str = "\
 Example:
   synod log check ./synod-data
 
-Exit code 1 when a record is lost, wrong or unreadable, or the journal or a partition's directory is
-missing or corrupt. The journal beside the logs tells how far they were acknowledged. What is wrong
-at the very end of a log, behind all that it tells of, is told but does not count: it may never have
-been acknowledged, or be a running broker's append.";
+The exit code is 1 if a record is lost, corrupt or unreadable, or if the journal
+or a partition directory is missing or corrupt. The journal records how far each
+log was acknowledged. Corruption at the end of a log, after that point, is
+reported but is not an error: the data may never have been acknowledged, or a
+running broker may still be writing it.";
 
 const DUMP_EXAMPLES: &str = "\
 Examples:
@@ -46,7 +47,7 @@ Examples:
 /// Arguments of `log dump`.
 #[derive(Debug, Args)]
 pub(super) struct DumpArgs {
-    /// A segment file: OFFSET.log in a partition's directory
+    /// Segment file: OFFSET.log in a partition directory
     file: PathBuf,
     /// Also print each record, decompressed
     #[arg(short, long)]
@@ -59,7 +60,7 @@ pub(super) struct DumpArgs {
 /// Arguments of `log list`.
 #[derive(Debug, Args)]
 pub(super) struct ListArgs {
-    /// A data directory
+    /// Data directory
     directory: PathBuf,
     /// Print JSON
     #[arg(short = 'J', long)]
@@ -69,7 +70,7 @@ pub(super) struct ListArgs {
 /// Arguments of `log check`.
 #[derive(Debug, Args)]
 pub(super) struct CheckArgs {
-    /// A data directory, or one partition's directory in it
+    /// Data directory, or one partition directory in it
     directory: PathBuf,
     /// Print JSON
     #[arg(short = 'J', long)]
@@ -117,7 +118,7 @@ impl DumpArgs {
         };
         if file.metadata().is_ok_and(|metadata| metadata.is_dir()) {
             return output::fail(format_args!(
-                "{name} is a directory; give one segment file, such as {name}/{:020}.log",
+                "{name} is a directory; specify a segment file, such as {name}/{:020}.log",
                 0
             ));
         }
@@ -128,7 +129,7 @@ impl DumpArgs {
         match outcome {
             Ok(dump::Outcome { damage_count: 0, .. }) => ExitCode::SUCCESS,
             Ok(dump::Outcome { damage_count, .. }) => {
-                output::fail(format_args!("{name}: {damage_count} damaged places, told above"))
+                output::fail(format_args!("{name}: {damage_count} corrupt ranges, listed above"))
             }
             Err(error) if error.kind() == ErrorKind::BrokenPipe => ExitCode::SUCCESS,
             Err(error) => output::fail(format_args!("{name}: {error}")),
@@ -150,7 +151,7 @@ impl CheckArgs {
             }
             damaged => {
                 let count = checked.partition_count();
-                output::fail(format_args!("{damaged} of {count} partitions are damaged"))
+                output::fail(format_args!("{damaged} of {count} partitions are corrupt"))
             }
         }
     }

@@ -14,11 +14,13 @@ const EXAMPLES: &str = "\
 Examples:
   synod log repair ./synod-data --dry-run
   synod log repair ./synod-data --yes
-  synod log repair ./synod-data --yes --rename recovered-3uCkBJ1xQ9KbXh0T5Zr7Fw=orders
+  synod log repair ./synod-data --yes \\
+    --rename recovered-3uCkBJ1xQ9KbXh0T5Zr7Fw=orders
 
-Stop the broker, and copy the directory first. Only partitions with one replica and the metadata log
-of a single broker are changed; a running broker repairs all others from their replicas. Intact
-records keep their offsets.";
+Stop the broker and back up the directory first. This command changes only
+partitions with one replica and the metadata log of a single broker; a running
+broker repairs all others from their replicas. Intact records keep their
+offsets.";
 
 const METADATA_WARNING: &str = "\
 The metadata is rebuilt from its intact records. Changes in the lost ones are undone: check topic
@@ -29,15 +31,15 @@ settings (retention applies at startup), users, ACLs and quotas.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(in crate::cli) struct RepairArgs {
-    /// A stopped broker's data directory
+    /// Data directory of a stopped broker
     directory: PathBuf,
-    /// Only list what would be lost
+    /// List the records that would be lost, and change nothing
     #[arg(long, conflicts_with = "yes")]
     dry_run: bool,
-    /// Agree to the loss
+    /// Confirm the data loss
     #[arg(long)]
     yes: bool,
-    /// Name a topic whose name was lost with the metadata; may be given several times
+    /// Rename a topic whose name was lost with the metadata; may be repeated
     #[arg(long, value_name = "RECOVERED=NAME", value_parser = parse_rename)]
     rename: Vec<(String, String)>,
     /// Print JSON
@@ -67,14 +69,16 @@ impl RepairArgs {
         let printed = output::print(text.as_bytes());
         match is_agreed || self.dry_run {
             true => printed,
-            false => output::fail(format_args!("nothing was given up; --yes agrees to the loss")),
+            false => output::fail(format_args!(
+                "nothing was changed; pass --yes to confirm the data loss"
+            )),
         }
     }
 }
 
 fn to_text(plan: &RepairPlan, is_done: bool) -> String {
     if plan.lost.is_empty() {
-        return "no records need to be given up\n".into();
+        return "no records need to be discarded\n".into();
     }
     let (mut text, are) = (String::new(), if is_done { "are" } else { "would be" });
     for (partition, ranges) in &plan.lost {

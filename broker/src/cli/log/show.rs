@@ -59,7 +59,7 @@ pub(super) fn damage(
     if style.json {
         writeln!(out, "{}", json!({ "position": position, "damage": reason }))
     } else {
-        writeln!(out, "position={position} damage: {reason}")
+        writeln!(out, "position={position} corrupt: {reason}")
     }
 }
 

@@ -19,10 +19,10 @@ use settings::{Settings, Source, variable};
 /// Options for a cluster with TLS or SASL. They go with [`Connect`], and are flattened before it.
 #[derive(Debug, Clone, Default, Args)]
 pub struct Access {
-    /// Take brokers and login from this profile; see synod profile [env: SYNOD_PROFILE]
+    /// Use the brokers and credentials of this profile; see synod profile [env: SYNOD_PROFILE]
     #[arg(long, value_name = "NAME", help_heading = "Security")]
     profile: Option<String>,
-    /// Take them from the properties of Kafka's tools or of kcat [env: SYNOD_CLIENT_CONFIG]
+    /// Read connection settings from a Kafka or kcat properties file [env: SYNOD_CLIENT_CONFIG]
     #[arg(long, value_name = "FILE", help_heading = "Security")]
     command_config: Option<PathBuf>,
     #[command(flatten)]
@@ -102,7 +102,8 @@ impl Access {
         let Some(path) = path.filter(|_| is_default).map(Path::display) else { return Ok(()) };
         if *files == Settings::default() {
             return Err(format!(
-                "{path} has neither bootstrap.servers nor security.protocol; add them, or give --brokers"
+                "{path} has neither bootstrap.servers nor security.protocol; add them, or pass \
+                 --brokers"
             ));
         }
         if !self.is_unattended {

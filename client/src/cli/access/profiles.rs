@@ -68,5 +68,5 @@ fn place() -> Result<PathBuf, String> {
     let home = || Some(std::env::home_dir()?.join(".config"));
     let usual = variable("XDG_CONFIG_HOME")?.or_else(home).map(|it| it.join("synod/profiles.toml"));
     let place = variable("SYNOD_PROFILES")?.or(usual);
-    place.ok_or_else(|| "there is no home directory for profiles: set SYNOD_PROFILES".into())
+    place.ok_or_else(|| "cannot find the home directory for profiles; set SYNOD_PROFILES".into())
 }

@@ -17,7 +17,7 @@ pub(super) fn settings(file: &[u8]) -> Result<Settings, String> {
     let text =
         text_of_file(file).unwrap_or_else(|_| file.iter().copied().map(char::from).collect());
     if text.contains('\0') {
-        return Err("it is not text; save it as UTF-8".into());
+        return Err("not a text file; save it as UTF-8".into());
     }
     let all = Properties::parse(&text);
     let brokers = all.first(&["bootstrap.servers", "metadata.broker.list"]).map(|list| {
@@ -27,7 +27,9 @@ pub(super) fn settings(file: &[u8]) -> Result<Settings, String> {
     let mut settings = Settings { brokers, ..Settings::default() };
     let Some(protocol) = all.first(&["security.protocol"]) else {
         if all.0.keys().any(|key| key.starts_with("ssl.") || key.starts_with("sasl.")) {
-            return Err("its ssl. and sasl. keys need a security.protocol, such as SASL_SSL".into());
+            return Err(
+                "ssl.* and sasl.* keys require a security.protocol, such as SASL_SSL".into()
+            );
         }
         return Ok(settings);
     };
@@ -201,9 +203,9 @@ ssl.ca.location=ca.pem"#;
     #[test]
     fn mistakes_name_the_key_and_no_secret() {
         for (from, to, word) in [
-            ("security.protocol", "security.protocl", "need a security.protocol"),
-            (": SASL_SSL", "=TLS", "security.protocol: give one of"),
-            ("SCRAM-SHA-256", "GSSAPI", "sasl.mechanism: give one of"),
+            ("security.protocol", "security.protocl", "require a security.protocol"),
+            (": SASL_SSL", "=TLS", "security.protocol: expected one of"),
+            ("SCRAM-SHA-256", "GSSAPI", "sasl.mechanism: expected one of"),
             ("\";", ";", "sasl.jaas.config"),
             ("'zoë'", "“zoë”", "plain quotes"),
         ] {

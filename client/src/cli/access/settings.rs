@@ -24,32 +24,36 @@ const MAX_FILE_SIZE: u64 = 16 << 20;
 pub(in crate::cli) struct Settings {
     #[arg(skip)]
     pub(in crate::cli) brokers: Option<Vec<String>>,
-    /// Speak TLS; the other --tls flags imply it [env: SYNOD_CLIENT_TLS]
+    /// Connect with TLS; implied by the other --tls flags [env: SYNOD_CLIENT_TLS]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true,
         default_missing_value = "true", hide_possible_values = true, help_heading = "Security")]
     pub(super) tls: Option<bool>,
-    /// Trust these certificates (PEM), not the system's [env: SYNOD_CLIENT_TLS_AUTHORITY]
+    /// Trust these CA certificates (PEM) instead of the system's [env: SYNOD_CLIENT_TLS_CA]
     #[arg(long, value_name = "FILE", value_hint = PATH, help_heading = "Security")]
     pub(super) tls_authority: Option<Source>,
-    /// Show this certificate (PEM) to brokers [env: SYNOD_CLIENT_TLS_CERTIFICATE]
+    /// Present this client certificate (PEM) for mTLS [env: SYNOD_CLIENT_TLS_CERTIFICATE]
     #[arg(long, value_name = "FILE", value_hint = PATH, help_heading = "Security")]
     pub(super) tls_certificate: Option<Source>,
-    /// Its key, if that is not in the same file [env: SYNOD_CLIENT_TLS_KEY]
+    /// Read the private key from this file instead of the certificate file [env:
+    /// SYNOD_CLIENT_TLS_KEY]
     #[arg(long, value_name = "FILE", value_hint = PATH, help_heading = "Security")]
     pub(super) tls_key: Option<Source>,
     #[arg(skip)]
     #[serde(skip)]
     pub(super) any_host_name: bool,
-    /// Log in as this user [env: SYNOD_CLIENT_USER]
+    /// Authenticate as this SASL user [env: SYNOD_CLIENT_USER]
     #[arg(long, value_name = "NAME", help_heading = "Security")]
     pub(in crate::cli) user: Option<String>,
-    /// Its password; else it is asked for [env: SYNOD_CLIENT_PASSWORD_FILE, SYNOD_CLIENT_PASSWORD]
+    /// Read the password from this file instead of prompting [env: SYNOD_CLIENT_PASSWORD_FILE,
+    /// SYNOD_CLIENT_PASSWORD]
     #[arg(long, value_name = "FILE", value_hint = PATH, help_heading = "Security")]
     pub(super) password_file: Option<Source>,
-    /// SCRAM-SHA-512 (the default), SCRAM-SHA-256 or PLAIN [env: SYNOD_CLIENT_MECHANISM]
+    /// Use this SASL mechanism: SCRAM-SHA-512 (default), SCRAM-SHA-256 or PLAIN [env:
+    /// SYNOD_CLIENT_MECHANISM]
     #[arg(long, value_name = "NAME", value_parser = mechanism_name, help_heading = "Security")]
     pub(super) mechanism: Option<String>,
-    /// Log in by OAUTHBEARER; read anew for each login [env: SYNOD_CLIENT_TOKEN_FILE]
+    /// Authenticate with the OAUTHBEARER token in this file, which is read again for each
+    /// authentication [env: SYNOD_CLIENT_TOKEN_FILE]
     #[arg(long, value_name = "FILE", conflicts_with = "user", help_heading = "Security")]
     pub(super) token_file: Option<PathBuf>,
 }
@@ -61,7 +65,7 @@ impl Settings {
         let tls = variable::<String>("SYNOD_CLIENT_TLS")?.map(|it| match &*it.to_lowercase() {
             "true" | "1" | "yes" | "on" => Ok(true),
             "false" | "0" | "no" | "off" => Ok(false),
-            _ => Err("SYNOD_CLIENT_TLS: give true or false"),
+            _ => Err("SYNOD_CLIENT_TLS: expected true or false"),
         });
         let password = variable("SYNOD_CLIENT_PASSWORD")?.map(Source::Text);
         Ok(Self {
@@ -129,13 +133,16 @@ impl Settings {
         let mut tls = trusting(self.tls_authority.as_ref())?;
         match (&self.tls_certificate, &self.tls_key) {
             (None, None) => {}
-            (None, Some(_)) => return Err("a key needs its certificate (--tls-certificate)".into()),
+            (None, Some(_)) => return Err("--tls-key requires --tls-certificate".into()),
             (Some(certificate), key) => {
                 let chain = certificate.read_as(pem::certificates)?;
                 let key = match key {
                     Some(key) => key.read_as(pem::private_key)?,
                     None => pem::private_key(&chain).map(|_| chain.clone()).map_err(|reason| {
-                        format!("{certificate}, as no --tls-key is given: {reason}")
+                        format!(
+                            "{certificate} (used as the key file, since --tls-key is not set): \
+                             {reason}"
+                        )
                     })?,
                 };
                 tls = tls.identity(&chain, &key).map_err(|error| error.to_string())?;
@@ -146,15 +153,15 @@ impl Settings {
 
     pub(super) fn load_sasl(&self, may_ask: bool) -> Result<Option<Sasl>, String> {
         let mechanism = self.mechanism.as_deref().map(Mechanism::from_str).transpose();
-        let mechanism = mechanism.map_err(|reason| format!("the mechanism: {reason}"))?;
+        let mechanism = mechanism.map_err(|reason| format!("invalid SASL mechanism: {reason}"))?;
         let password = |user| match &self.password_file {
             Some(source) => source.secret(),
-            None if may_ask && ask::is_possible() => ask::secret(&format!("Password of {user}")),
+            None if may_ask && ask::is_possible() => ask::secret(&format!("Password for {user}")),
             None => Err(format!("user {user} needs --password-file or SYNOD_CLIENT_PASSWORD")),
         };
         Ok(Some(match (mechanism, &self.user, &self.token_file) {
             (None, None, None) => return Ok(None),
-            (None, Some(_), Some(_)) => return Err("give a user or a token, not both".into()),
+            (None, Some(_), Some(_)) => return Err("specify a user or a token, not both".into()),
             (None | Some(Mechanism::OAuthBearer), _, Some(path)) => Sasl::token_file(path),
             (Some(it @ Mechanism::OAuthBearer), ..) => {
                 return Err(format!("{it} needs --token-file"));
@@ -227,7 +234,7 @@ impl Source {
 pub(in crate::cli) fn secret(file: &[u8]) -> Result<String, String> {
     match text_of_file(file).map_err(|error| error.to_string())?.trim_matches(['\r', '\n']) {
         "" => Err("it is empty".into()),
-        text if text.contains(['\r', '\n', '\0']) => Err("it is not one line of text".into()),
+        text if text.contains(['\r', '\n', '\0']) => Err("expected a single line of text".into()),
         line => Ok(line.to_owned()),
     }
 }
@@ -243,7 +250,7 @@ impl Display for Source {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::File(path) => path.display().fmt(f),
-            Self::Text(_) => f.write_str("the text that stands for a file"),
+            Self::Text(_) => f.write_str("the inline value"),
         }
     }
 }
@@ -258,7 +265,9 @@ impl Serialize for Source {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {
             Self::File(path) => path.serialize(serializer),
-            Self::Text(_) => Err(serde::ser::Error::custom("a profile takes paths, not contents")),
+            Self::Text(_) => {
+                Err(serde::ser::Error::custom("a profile stores file paths, not file contents"))
+            }
         }
     }
 }

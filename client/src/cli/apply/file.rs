@@ -67,7 +67,7 @@ impl Reader<'_> {
                     }
                 }
                 ("topic", _) => {
-                    self.problem(key.span().start, "topic must be sections: [topic.NAME]");
+                    self.problem(key.span().start, "topic must contain sections: [topic.NAME]");
                 }
                 (other, _) => {
                     let reason = format!("unknown key {other}: use [defaults] and [topic.NAME]");
@@ -118,7 +118,7 @@ impl Reader<'_> {
                 },
                 other => {
                     let hint = match value.get_ref() {
-                        DeValue::Table(_) => ", and quote a topic's name that has dots",
+                        DeValue::Table(_) => ", and quote topic names that contain dots",
                         _ => "",
                     };
                     let known = "use partitions, replicas and config";
@@ -232,7 +232,7 @@ mod tests {
             ("[topic.a.b]\npartitions = 3", "t:1: unknown key topic.a.b: use"),
             ("[topics.a]\npartitions = 3", "t:1: unknown key topics"),
             ("[defaults]\nparts = 3", "t:2: unknown key defaults.parts"),
-            ("topic = 3", "t:1: topic must be sections"),
+            ("topic = 3", "t:1: topic must contain sections"),
             ("defaults = 3", "t:1: defaults must be a section"),
             ("[topic]\na = 3", "t:2: topic.a must be a section"),
             ("[topic.a]\nconfig = 3", "t:2: topic.a.config must be a table"),

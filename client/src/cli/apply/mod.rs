@@ -138,7 +138,7 @@ fn describe(steps: &[Step]) -> String {
     let mut text: String = steps.iter().map(Step::to_string).collect();
     let count = |action| steps.iter().filter(|step| step.action == action).count();
     text.push_str(&format!(
-        "{} to create, {} to change, {} as they shall be, {} impossible\n",
+        "{} to create, {} to change, {} unchanged, {} impossible\n",
         count(Action::Create),
         count(Action::Change),
         count(Action::Keep),

@@ -116,13 +116,14 @@ fn impossible(wanted: &WantedTopic, found: &Topic) -> Option<String> {
     if let Some(fewer) = wanted.partitions.filter(|&w| usize::try_from(w).is_ok_and(|w| w < count))
     {
         return Some(format!(
-            "topic {topic}: it has {count} partitions, and none can be taken away ({fewer} wanted)"
+            "topic {topic}: cannot reduce the number of partitions from {count} to {fewer}"
         ));
     }
     let replicas = found.partitions.first().map_or(0, |partition| partition.replicas.len());
     let other = wanted.replicas.filter(|&wanted| usize::try_from(wanted) != Ok(replicas))?;
     Some(format!(
-        "topic {topic}: it has {replicas} replicas, which apply does not change ({other} wanted)"
+        "topic {topic}: apply cannot change the replication factor from {replicas} to {other}; \
+         use synod topic reassign"
     ))
 }
 
@@ -252,7 +253,7 @@ mod tests {
     fn what_cannot_be_is_refused() {
         let fewer = Step::change(&wanted(Some(2), &[]), &found(3, 1), &[]);
         assert_eq!(fewer.action, Action::Refuse);
-        assert!(fewer.to_string().contains("none can be taken away"), "{fewer}");
+        assert!(fewer.to_string().contains("cannot reduce the number of partitions"), "{fewer}");
         let mut more_replicas = wanted(None, &[]);
         more_replicas.replicas = Some(3);
         let step = Step::change(&more_replicas, &found(3, 1), &[]);

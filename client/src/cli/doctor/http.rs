@@ -37,11 +37,11 @@ impl Http {
     /// # Errors
     /// Why there is no answer, for people.
     pub(super) async fn get(&self, address: &str, path: &str) -> Result<Page, String> {
-        let late = |_| format!("no answer within {} ms", self.within.as_millis());
+        let late = |_| format!("no response within {} ms", self.within.as_millis());
         let asked = timeout(self.within, self.either_way(address, path)).await;
         let (answer, before) = asked.map_err(late)??;
         let text = String::from_utf8_lossy(&answer);
-        parse(&text, before, now_ms()).ok_or_else(|| "the answer is not HTTP".into())
+        parse(&text, before, now_ms()).ok_or_else(|| "the response is not HTTP".into())
     }
 
     async fn either_way(&self, address: &str, path: &str) -> Result<(Vec<u8>, i64), String> {

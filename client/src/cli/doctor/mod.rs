@@ -27,17 +27,19 @@ const USUAL_HTTP_PORT: u16 = 9644;
 /// Arguments of `doctor`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Exit code 0: nothing is wrong (there may be warnings); 1: something is. What a broker does not tell,
-such as the time when its HTTP port cannot be reached, is unknown and no mistake.")]
+The exit code is 0 if no problem is found (there may be warnings) and 1
+otherwise. A check that cannot run, such as the clock check when the HTTP port
+is unreachable, is reported as unknown and is not an error.")]
 pub struct DoctorArgs {
-    /// The brokers' HTTP port, which tells their state, version and clock; if not given, the one
-    /// that each broker has told the cluster, or 9644
+    /// HTTP port of the brokers, used to check state, version and clock [default: the port that
+    /// each broker has registered, or 9644]
     #[arg(long, value_name = "PORT")]
     pub http_port: Option<u16>,
-    /// The token that the HTTP port wants; with TLS to the brokers it is sent only within TLS
+    /// File with the bearer token for the HTTP port; if the brokers use TLS, it is sent only over
+    /// TLS
     #[arg(long, value_name = "FILE", env = "SYNOD_CLIENT_HTTP_TOKEN_FILE", hide_env_values = true)]
     http_token_file: Option<Source>,
-    /// The authority of the HTTP port's certificate, if --tls-authority does not name it
+    /// CA certificates (PEM) for the HTTP port, if they differ from --tls-ca
     #[arg(long, value_name = "FILE")]
     http_authority: Option<Source>,
     #[command(flatten)]
@@ -161,7 +163,11 @@ async fn examine(
     findings.extend(pairs(&survey.topics));
     if !["majority", "partitions", "replicas", "damage"].into_iter().any(has) {
         let count: usize = survey.topics.iter().map(|topic| topic.partitions.len()).sum();
-        findings.push(cluster_finding("partitions", Status::Ok, format!("{count} whole")));
+        findings.push(cluster_finding(
+            "partitions",
+            Status::Ok,
+            format!("{count} fully replicated"),
+        ));
     }
     findings.extend(survey.warnings.into_iter().map(|it| finding_of(it, Status::Warning)));
     put_causes_first(problems, findings);
@@ -227,14 +233,14 @@ fn versions(brokers: &[Broker], examined: &[Examined]) -> Finding {
     let first = apis.next();
     let differ = apis.any(|apis| Some(apis) != first);
     let (status, detail) = match versions.len() {
-        _ if first.is_none() => (Status::Unknown, "no broker tells what it speaks".into()),
+        _ if first.is_none() => (Status::Unknown, "no broker reported its API versions".into()),
         2.. => {
             let each = told.iter().map(|(id, version)| format!("broker {id}: {version}"));
             (Status::Warning, each.collect::<Vec<_>>().join(", "))
         }
-        _ if differ => (Status::Warning, "brokers differ in the requests they take".into()),
+        _ if differ => (Status::Warning, "the brokers support different API versions".into()),
         1 => (Status::Ok, versions.into_iter().collect()),
-        _ => (Status::Ok, "all take the same requests".into()),
+        _ => (Status::Ok, "all brokers support the same API versions".into()),
     };
     cluster_finding("version", status, detail)
 }
@@ -242,8 +248,8 @@ fn versions(brokers: &[Broker], examined: &[Examined]) -> Finding {
 /// Topics with one replica, which survive no loss.
 fn singles(topics: &[Arc<Topic>]) -> Option<Finding> {
     let detail = format!(
-        "with 1 replica a partition is offline while its broker is down, and lost with its disk; \
-         add replicas with synod topic move: {}",
+        "with 1 replica, a partition is offline while its broker is down and is lost if its disk \
+         fails; add replicas with synod topic reassign: {}",
         with_replicas(topics, 1)?
     );
     Some(cluster_finding("singles", Status::Warning, detail))
@@ -252,7 +258,8 @@ fn singles(topics: &[Arc<Topic>]) -> Option<Finding> {
 /// Topics with two replicas, which survive the loss of one but of no second.
 fn pairs(topics: &[Arc<Topic>]) -> Option<Finding> {
     let detail = format!(
-        "with 2 replicas records are on one disk only, or refused, while either is away: {}",
+        "with 2 replicas, writes are stored on only one disk or rejected while either broker is \
+         down: {}",
         with_replicas(topics, 2)?
     );
     Some(cluster_finding("pairs", Status::Warning, detail))
@@ -278,7 +285,7 @@ fn print_diagnosis(diagnosis: &Diagnosis) -> Result<(), Failure> {
         [status.into(), found.check.into(), found.subject.clone(), found.detail.clone()]
     };
     let rows: Vec<_> = diagnosis.findings.iter().map(row).collect();
-    print_table(["STATUS", "CHECK", "OF", "DETAIL"], &rows)
+    print_table(["STATUS", "CHECK", "SUBJECT", "DETAIL"], &rows)
 }
 
 #[cfg(test)]

@@ -32,7 +32,7 @@ const FEW_OPEN_FILES: u64 = 16 << 10;
 /// DescribeConfigs' number for brokers.
 const BROKER_RESOURCE: i8 = 4;
 
-const NEEDS_TOKEN: &str = "its HTTP port wants a token, or another one (--http-token-file)";
+const NEEDS_TOKEN: &str = "the HTTP port requires a valid token; pass --http-token-file";
 
 /// What was found about a broker.
 #[derive(Debug, Default)]
@@ -55,7 +55,7 @@ pub(super) struct Reached {
 
 impl Reached {
     pub(super) fn detail(&self) -> String {
-        format!("{} answers in {:.1} ms", self.connection.address(), self.took.as_secs_f64() * 1e3)
+        format!("{} responds in {:.1} ms", self.connection.address(), self.took.as_secs_f64() * 1e3)
     }
 }
 
@@ -79,7 +79,7 @@ async fn lacking_login(address: &str, config: &ClientConfig) -> Option<Error> {
     let answer = connection.send(&SaslHandshakeRequest::default()).await.ok()?;
     let names: Vec<&str> = answer.mechanisms.iter().map(|name| &**name).collect();
     let reason =
-        format!("this port wants SASL ({}): give --user or --token-file", names.join(", "));
+        format!("this port requires SASL ({}): pass --user or --token-file", names.join(", "));
     (config.sasl.is_none() && answer.error_code == ErrorCode::UNSUPPORTED_SASL_MECHANISM)
         .then(|| Error::Authentication { address: address.into(), reason: reason.into() })
 }
@@ -130,14 +130,18 @@ pub(super) async fn examine(
             note("clock", status, detail);
         }
         Err(error) => {
-            let detail = format!("no answer at {http_address} (--http-port): {error}");
+            let detail = format!("no response from {http_address} (see --http-port): {error}");
             note("clock", Status::Unknown, detail);
         }
     }
     if let Ok(page) = http.get(&http_address, "/").await {
         if let Some(limit) = open_files(&page.body) {
             let status = if limit < FEW_OPEN_FILES { Status::Warning } else { Status::Ok };
-            note("files", status, format!("at most {limit} open, for partitions and connections"));
+            note(
+                "files",
+                status,
+                format!("limit of {limit} open files, for partitions and connections"),
+            );
         }
         examined.version = version(&page.body).map(str::to_owned);
     }
@@ -151,7 +155,7 @@ async fn identify(reached: &Reached, id: i32, cluster_id: Option<&str>) -> Resul
     if let (Some(other), Some(ours)) = (reached.cluster_id.as_deref(), cluster_id)
         && other != ours
     {
-        return Err(format!("there answers a broker of another cluster, {other}"));
+        return Err(format!("the broker at this address belongs to another cluster, {other}"));
     }
     // Only the broker itself answers this; another one tells its own id.
     let resource = DescribeConfigsResource {
@@ -166,7 +170,7 @@ async fn identify(reached: &Reached, id: i32, cluster_id: Option<&str>) -> Resul
     match answer.results.first() {
         Some(result) if result.error_code == ErrorCode::INVALID_REQUEST => {
             let said = result.error_message.as_deref().unwrap_or_default();
-            Err(format!("there answers another broker: {said}"))
+            Err(format!("a different broker responds at this address: {said}"))
         }
         // A refusal of another kind says nothing about who it is.
         _ => Ok(()),
@@ -184,9 +188,9 @@ fn hint(broker: &Broker, asked: &[Box<str>]) -> &'static str {
         !is_loopback(host.trim_matches(['[', ']']))
     });
     if ip.is_some_and(|ip| ip.is_unspecified()) {
-        "; nobody can connect to this address: set --advertise on the broker"
+        "; clients cannot connect to a wildcard address: set --advertise on the broker"
     } else if is_loopback(host) && asked_afar {
-        "; that leads each client to its own machine: set --advertise on the broker"
+        "; remote clients cannot connect to a loopback address: set --advertise on the broker"
     } else if ip.is_none() {
         "; clients must be able to resolve this name: see --advertise on the broker"
     } else {
@@ -197,7 +201,7 @@ fn hint(broker: &Broker, asked: &[Box<str>]) -> &'static str {
 fn disk(dir: &LogDir) -> (Status, String) {
     let (Some(free), Some(total)) = (dir.usable_size, dir.total_size.filter(|&total| total > 0))
     else {
-        return (Status::Unknown, format!("{}: it does not tell the free space", dir.path));
+        return (Status::Unknown, format!("{}: the broker does not report free space", dir.path));
     };
     let percent = u128::from(free) * 100 / u128::from(total);
     let status = match percent {
@@ -211,15 +215,19 @@ fn disk(dir: &LogDir) -> (Status, String) {
 
 fn clock(skew_ms: Option<(i64, i64)>) -> (Status, String) {
     let Some((least, most)) = skew_ms else {
-        return (Status::Unknown, "it does not tell the time".into());
+        return (Status::Unknown, "the broker does not report its time".into());
     };
     // What is sure: nothing, when zero is within.
     let sure = if least > 0 { least } else { most.min(0) };
     let seconds = sure as f64 / 1000.0;
     match sure.abs() {
-        off if off > SKEW_PROBLEM_MS => (Status::Problem, format!("{seconds:+.1} s from here")),
-        off if off > SKEW_WARNING_MS => (Status::Warning, format!("{seconds:+.1} s from here")),
-        _ => (Status::Ok, "as here, to a second or two".into()),
+        off if off > SKEW_PROBLEM_MS => {
+            (Status::Problem, format!("{seconds:+.1} s from the local clock"))
+        }
+        off if off > SKEW_WARNING_MS => {
+            (Status::Warning, format!("{seconds:+.1} s from the local clock"))
+        }
+        _ => (Status::Ok, "matches the local clock to within about 2 s".into()),
     }
 }
 
@@ -260,7 +268,7 @@ mod tests {
         assert_eq!(clock(Some((-900, 100))).0, Status::Ok);
         assert_eq!(clock(Some((-9_000, 20_000))).0, Status::Ok, "a slow answer proves nothing");
         assert_eq!(clock(Some((3_000, 4_000))).0, Status::Warning);
-        assert_eq!(clock(Some((-4_000, -3_000))).1, "-3.0 s from here");
+        assert_eq!(clock(Some((-4_000, -3_000))).1, "-3.0 s from the local clock");
         assert_eq!(clock(Some((i64::MIN, i64::MIN + 1))).0, Status::Problem);
     }
 
@@ -268,9 +276,9 @@ mod tests {
     fn hints_fit_the_address() {
         let broker = |host: &str| Broker { id: 1, host: host.into(), port: 1, rack: None };
         let afar = ["kafka.lan:9092".into()];
-        assert!(hint(&broker("0.0.0.0"), &afar).contains("nobody can connect"));
-        assert!(hint(&broker("127.0.0.1"), &afar).contains("its own machine"));
-        assert!(hint(&broker("localhost"), &afar).contains("its own machine"));
+        assert!(hint(&broker("0.0.0.0"), &afar).contains("cannot connect to a wildcard"));
+        assert!(hint(&broker("127.0.0.1"), &afar).contains("a loopback address"));
+        assert!(hint(&broker("localhost"), &afar).contains("a loopback address"));
         assert_eq!(hint(&broker("127.0.0.1"), &["[::1]:9092".into()]), "");
         assert!(hint(&broker("mq1"), &afar).contains("resolve"));
         assert_eq!(hint(&broker("10.0.0.1"), &afar), "");

@@ -80,9 +80,12 @@ impl Connection {
             Some(Login::Plain(account)) => account,
             Some(Login::Scram(_, account)) if self.url.starts_with("https:") => account,
             Some(Login::Scram(..)) => {
-                return refuse("asks for the password without TLS; --mechanism PLAIN sends it");
+                return refuse(
+                    "requires a password but does not use TLS; pass --mechanism PLAIN to send it \
+                     unencrypted",
+                );
             }
-            _ => return refuse("asks for a user and a password (--user)"),
+            _ => return refuse("requires a user and a password; pass --user"),
         };
         let (name, password) = (account.user.clone().into(), account.password.clone().into());
         let mut responses =
@@ -115,7 +118,7 @@ impl Responses {
                 return R::decode(&bytes, Budget::ANSWER);
             }
             let frame = self.body.frame().await.ok_or(Error::STOPPED)?;
-            let frame = frame.map_err(|it| broken("the connection broke", it))?;
+            let frame = frame.map_err(|it| broken("the connection was lost", it))?;
             frame.trailers_ref().map_or(Ok(()), check_status)?;
             self.frames.push(frame.data_ref().map_or(&[], |it| it));
         }

@@ -31,17 +31,17 @@ const VALUE_SIZE: u64 = 2 << 20;
 #[derive(Debug, Subcommand)]
 #[non_exhaustive]
 pub enum KvCommand {
-    /// Print the value of a key, or all keys of a prefix with theirs
+    /// Print the value of a key, or all keys and values with a prefix
     Get(GetArgs),
-    /// Set a key
+    /// Set the value of a key
     Put(PutArgs),
-    /// Delete a key, or all keys of a prefix
+    /// Delete a key, or all keys with a prefix
     Delete(Keys),
-    /// Print each change of a key, or of the keys of a prefix
+    /// Print each change to a key, or to the keys with a prefix
     Watch(WatchArgs),
-    /// Forget the history before a revision
+    /// Discard the history before a revision
     Compact(CompactArgs),
-    /// List the quotas of prefixes, or set one
+    /// List the storage quotas of key prefixes, or set one
     Quota(QuotaArgs),
     /// Save the store to a file, or restore it from one
     #[command(subcommand)]
@@ -50,9 +50,9 @@ pub enum KvCommand {
 
 #[derive(Debug, Args)]
 pub struct Keys {
-    /// The key
+    /// Key, or key prefix with --prefix
     key: OsString,
-    /// All keys that begin with it
+    /// Select all keys that start with KEY
     #[arg(long)]
     prefix: bool,
     #[command(flatten)]
@@ -61,13 +61,13 @@ pub struct Keys {
 
 #[derive(Debug, Args)]
 pub struct GetArgs {
-    /// As it was at this revision
+    /// Read at this revision
     #[arg(long, value_name = "N", value_parser = 1..)]
     revision: Option<i64>,
-    /// At most so many keys
+    /// Return at most this many keys
     #[arg(long, value_name = "N", value_parser = 1..)]
     limit: Option<i64>,
-    /// Leave the values out
+    /// Print only the keys
     #[arg(long, requires = "prefix")]
     keys_only: bool,
     #[command(flatten)]
@@ -76,15 +76,15 @@ pub struct GetArgs {
 
 #[derive(Debug, Args)]
 pub struct PutArgs {
-    /// The key
+    /// Key to set
     key: OsString,
-    /// Its value; unset: standard input
+    /// Value [default: standard input]
     #[arg(allow_negative_numbers = true)]
     value: Option<OsString>,
-    /// The key ends with this lease
+    /// Attach the key to this lease, so that it is deleted when the lease ends
     #[arg(long, value_name = "ID", value_parser = parse_id)]
     lease: Option<i64>,
-    /// Only if the key was last changed at this revision; 0: only if it does not exist
+    /// Write only if the key was last modified at this revision; 0: only if it does not exist
     #[arg(long, value_name = "N", value_parser = 0..)]
     if_revision: Option<i64>,
     #[command(flatten)]
@@ -93,10 +93,10 @@ pub struct PutArgs {
 
 #[derive(Debug, Args)]
 pub struct WatchArgs {
-    /// Begin with this revision; unset: with the next
+    /// Start at this revision [default: the next revision]
     #[arg(long, value_name = "N", value_parser = 1..)]
     revision: Option<i64>,
-    /// End after so many changes
+    /// Exit after this many changes
     #[arg(short, long, value_name = "N", value_parser = 1..)]
     count: Option<i64>,
     #[command(flatten)]
@@ -105,7 +105,7 @@ pub struct WatchArgs {
 
 #[derive(Debug, Args)]
 pub struct CompactArgs {
-    /// The oldest revision that stays
+    /// Oldest revision to keep
     #[arg(value_parser = 1..)]
     revision: i64,
     #[command(flatten)]
@@ -114,10 +114,10 @@ pub struct CompactArgs {
 
 #[derive(Debug, Args)]
 pub struct QuotaArgs {
-    /// The prefix whose quota is set
+    /// Key prefix to set the quota for
     #[arg(requires = "size")]
     prefix: Option<OsString>,
-    /// What its keys may take, such as 64MiB; 0 takes the quota away
+    /// Maximum size of the keys with the prefix, such as 64MiB; 0 removes the quota
     #[arg(value_parser = parse_size)]
     size: Option<u64>,
     #[command(flatten)]
@@ -183,7 +183,10 @@ async fn put(args: PutArgs) -> Result<(), Failure> {
     let request = TxnRequest { compare, success: vec![put.into()], failure: Vec::new() };
     let response: TxnResponse = args.store.store().await?.write(Method::Txn, &request).await?;
     if !response.succeeded {
-        return Err(Failure::failed(format!("{} is at another revision", args.key.display())));
+        return Err(Failure::failed(format!(
+            "{} is at a different revision; the value was not written",
+            args.key.display()
+        )));
     }
     let revision = response.header.revision;
     args.store

@@ -19,21 +19,21 @@ use crate::cli::stop;
 #[derive(Debug, Subcommand)]
 #[non_exhaustive]
 pub enum LeaseCommand {
-    /// Make a lease, and print its id
+    /// Create a lease and print its id
     Grant(GrantArgs),
     /// Renew a lease until SIGINT or SIGTERM
     KeepAlive(KeepAliveArgs),
-    /// End a lease, and delete its keys
+    /// Revoke a lease and delete its keys
     Revoke(Named),
-    /// Show the time that a lease has left, and its keys
+    /// Show a lease's remaining time and its keys
     Describe(Named),
-    /// Print the ids of all leases
+    /// List the ids of all leases
     List(StoreArgs),
 }
 
 #[derive(Debug, Args)]
 pub struct GrantArgs {
-    /// Seconds after which it ends unless it is renewed; at least 2
+    /// Time to live in seconds, at least 2
     #[arg(value_parser = 2..)]
     ttl: i64,
     #[command(flatten)]
@@ -42,7 +42,7 @@ pub struct GrantArgs {
 
 #[derive(Debug, Args)]
 pub struct KeepAliveArgs {
-    /// Renew it once, and end
+    /// Renew the lease once and exit
     #[arg(long)]
     once: bool,
     #[command(flatten)]
@@ -51,7 +51,7 @@ pub struct KeepAliveArgs {
 
 #[derive(Debug, Args)]
 pub struct Named {
-    /// The lease
+    /// Lease id
     #[arg(value_parser = parse_id)]
     id: i64,
     #[command(flatten)]
@@ -171,5 +171,7 @@ pub(super) fn shown_id(id: i64) -> String {
 }
 
 pub(super) fn parse_id(text: &str) -> Result<i64, &'static str> {
-    u64::from_str_radix(text, 16).map(u64::cast_signed).or(Err("give up to 16 hexadecimal digits"))
+    u64::from_str_radix(text, 16)
+        .map(u64::cast_signed)
+        .or(Err("expected up to 16 hexadecimal digits"))
 }

@@ -29,9 +29,10 @@ use crate::cli::stop;
 const GRACE: Duration = Duration::from_secs(2);
 
 const HELP: &str = "\
-The command finds the fencing token in SYNOD_LOCK_TOKEN, the lock's key in SYNOD_LOCK_KEY, and a
-client id for topics with fence.lock in SYNOD_CLIENT_ID. Its exit code becomes that of synod. If the
-lock is lost, it and what it has started get SIGTERM, then SIGKILL, and the exit code is 1.
+The command receives the fencing token in SYNOD_LOCK_TOKEN, the lock's key in
+SYNOD_LOCK_KEY, and a client id for topics with fence.lock in SYNOD_CLIENT_ID.
+synod exits with the command's exit code. If the lock is lost, the command and
+its child processes get SIGTERM, then SIGKILL, and the exit code is 1.
 
 Examples:
   synod lock backup -- ./backup.sh
@@ -41,19 +42,20 @@ Examples:
 #[derive(Debug, Args)]
 #[command(after_help = HELP)]
 pub struct LockArgs {
-    /// The lock
+    /// Lock name
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     name: String,
-    /// What to run; unset: print the token, and hold the lock until SIGINT or SIGTERM
+    /// Command to run; without one, print the fencing token and hold the lock until SIGINT or
+    /// SIGTERM
     #[arg(last = true)]
     command: Vec<OsString>,
-    /// The lock is free so long after this process dies or hangs
+    /// Release the lock this many seconds after this process dies or hangs
     #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = 2..)]
     ttl: i64,
-    /// Give up after waiting so long for the lock; unset: never
+    /// Fail if the lock is not acquired within this many seconds [default: wait indefinitely]
     #[arg(long, value_name = "SECONDS", value_parser = parse_timeout)]
     wait: Option<Duration>,
-    /// What others read in the holder's key, such as its address
+    /// Value to store in the holder's key, such as its address
     #[arg(long, default_value = "", hide_default_value = true)]
     value: String,
     #[command(flatten)]
@@ -77,14 +79,14 @@ async fn hold(args: &LockArgs, lease: i64, store: &mut Store) -> Result<ExitCode
     let holder = tokio::select! {
         biased;
         failure = &mut lost => return Err(failure),
-        () = &mut stopped => return Err(fail("stopped while waiting")),
+        () = &mut stopped => return Err(fail("interrupted while waiting")),
         holder = acquire(args, lease, store) => holder?,
-        () = sleep(args.wait.unwrap_or(Duration::MAX)) => return Err(fail("held by another")),
+        () = sleep(args.wait.unwrap_or(Duration::MAX)) => return Err(fail("held by another client")),
     };
     let mut lost = pin!(async {
         tokio::select! {
             failure = lost => failure,
-            () = deleted(&holder, store) => fail("lost: its key is gone"),
+            () = deleted(&holder, store) => fail("lost: its key was deleted"),
         }
     });
     let Some(mut child) = begin(args, &holder)? else {

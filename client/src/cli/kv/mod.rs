@@ -24,10 +24,10 @@ pub use store::StoreArgs;
 #[derive(Debug, Subcommand)]
 #[non_exhaustive]
 pub enum StoreCommand {
-    /// Get, put, delete and watch keys
+    /// Get, put, delete and watch keys in the key-value store
     #[command(subcommand)]
     Kv(KvCommand),
-    /// Grant, renew and revoke leases, with which keys end
+    /// Grant, renew and revoke leases in the key-value store
     #[command(subcommand)]
     Lease(LeaseCommand),
     /// Run a command while holding a lock

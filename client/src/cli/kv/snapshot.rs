@@ -42,7 +42,7 @@ pub enum SnapshotCommand {
 
 #[derive(Debug, Args)]
 pub struct SaveArgs {
-    /// The file to write; an existing one is replaced once the snapshot is complete
+    /// Output file; an existing file is replaced once the snapshot is complete
     file: PathBuf,
     #[command(flatten)]
     store: StoreArgs,
@@ -50,9 +50,9 @@ pub struct SaveArgs {
 
 #[derive(Debug, Args)]
 pub struct RestoreArgs {
-    /// A file written by `synod kv snapshot save`
+    /// File written by `synod kv snapshot save`
     file: PathBuf,
-    /// Discard the keys and leases that the store has now
+    /// Discard the store's current keys and leases
     #[arg(long)]
     replace: bool,
     #[command(flatten)]

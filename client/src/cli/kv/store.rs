@@ -21,7 +21,8 @@ const PAUSE: Duration = Duration::from_millis(50);
 pub struct StoreArgs {
     #[command(flatten)]
     pub(super) admin: AdminArgs,
-    /// Addresses of --kv-listen, separated by commas; unset: the brokers are asked for them
+    /// Comma-separated addresses of the key-value store (--kv-listen) [default: discovered from the
+    /// brokers]
     #[arg(
         long,
         value_name = "HOST:PORT",
@@ -47,11 +48,13 @@ impl StoreArgs {
         if self.endpoints.is_empty() {
             let urls = self.admin.admin().await?.kv_urls().await.map_err(|error| {
                 Failure::failed(format!(
-                    "cannot ask where keys are served ({error}); see --endpoints"
+                    "cannot discover the KV store's endpoints ({error}); pass --endpoints"
                 ))
             })?;
             if urls.is_empty() {
-                return Err(Failure::failed("no broker serves keys: start them with --kv-listen"));
+                return Err(Failure::failed(
+                    "the KV store is not enabled on any broker: start the brokers with --kv-listen",
+                ));
             }
             return Ok(Store { urls, config: access.client_config(connect)?, connection: None });
         }
@@ -97,7 +100,7 @@ impl Store {
                 let url = &self.urls[0];
                 let open =
                     timeout(self.config.connect_timeout / 2, Connection::open(url, &self.config));
-                none.insert(open.await.map_err(|_| broken(url, "no connection in time"))??)
+                none.insert(open.await.map_err(|_| broken(url, "the connection timed out"))??)
             }
         };
         connection.call(method, request, &self.config).await
@@ -141,6 +144,6 @@ fn parse_endpoint(text: &str) -> Result<String, &'static str> {
     let has_port = address.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
     match has_port && ["http", "https"].contains(&scheme) {
         true => Ok(text.to_owned()),
-        false => Err("give HOST:PORT, perhaps after http:// or https://"),
+        false => Err("expected HOST:PORT, optionally preceded by http:// or https://"),
     }
 }

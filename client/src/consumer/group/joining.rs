@@ -59,7 +59,7 @@ impl Joining<'_> {
                 Ok(joined) => return Ok(joined),
                 Err(error) => error,
             };
-            tracing::debug!(group = %self.config.id, %error, "joining again");
+            tracing::debug!(group = %self.config.id, %error, "cannot join the group; retrying");
             let mut identity = self.shared.identity();
             match error.code() {
                 // At once, under the id that came with it or in the generation that forms.
@@ -202,7 +202,12 @@ impl Joining<'_> {
                 Err(error) => {
                     // It gets nothing, and the others are not held up.
                     let member = &listed.member_id;
-                    tracing::warn!(group = %self.config.id, %member, %error, "bad subscription");
+                    tracing::warn!(
+                        group = %self.config.id,
+                        %member,
+                        %error,
+                        "a group member sent an invalid subscription"
+                    );
                 }
             }
         }

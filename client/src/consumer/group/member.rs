@@ -188,7 +188,7 @@ impl MemberTask {
                 () = sleep_until(next) => {}
             }
             if self.shared.last_poll().elapsed() > self.config.max_poll_interval {
-                self.leave("it polls too rarely").await;
+                self.leave("the consumer exceeded max_poll_interval").await;
                 let millis = self.config.max_poll_interval.as_millis();
                 self.tell(News::Lost(Error::config(format!(
                     "no poll for more than max_poll_interval ({millis} ms): left the group"
@@ -285,7 +285,10 @@ impl MemberTask {
             connection.send(&request).await
         };
         if tokio::time::timeout(self.patience(), leave).await.is_err() {
-            tracing::debug!(group = %self.config.id, "left without an answer");
+            tracing::debug!(
+                group = %self.config.id,
+                "the LeaveGroup request timed out; the member's session will expire"
+            );
         }
     }
 }

@@ -9,7 +9,7 @@ use super::Compression;
 pub enum BatchError {
     /// The bytes end inside a batch. At the end of a fetch response this is normal: the broker cut
     /// the answer by size, and the rest comes with the next fetch.
-    #[error("batch is cut short: {needed} bytes needed, {available} left")]
+    #[error("batch is truncated: {needed} bytes needed, {available} left")]
     Truncated {
         /// Bytes the batch (or its header) needs.
         needed: usize,
@@ -73,7 +73,7 @@ pub enum BatchError {
         size: usize,
     },
     /// The compressed section is damaged.
-    #[error("{codec} data is damaged: {reason}")]
+    #[error("{codec} data is corrupt: {reason}")]
     Compressed {
         /// The codec named by the attributes.
         codec: Compression,

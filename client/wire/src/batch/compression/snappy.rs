@@ -74,7 +74,7 @@ fn block(compressed: &[u8], out: &mut Output) -> Result<(), Failure> {
 }
 
 fn cut(part: &str) -> Failure {
-    Failure::damaged(format_args!("{part} is cut short"))
+    Failure::damaged(format_args!("{part} is truncated"))
 }
 
 #[cfg(test)]
