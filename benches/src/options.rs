@@ -25,7 +25,8 @@ pub(crate) struct Target {
     #[arg(short, long, value_name = "TOPIC", help_heading = "Topic")]
     pub(crate) topic: Option<String>,
     /// Replication factor, if the topic is created [default: the broker's default]
-    #[arg(long, value_name = "N", help_heading = "Topic")]
+    #[arg(long = "replication-factor", visible_alias = "replicas")]
+    #[arg(value_name = "N", help_heading = "Topic")]
     pub(crate) replicas: Option<i16>,
     /// Topic setting, if the topic is created; may be repeated
     #[arg(long = "topic-config", value_name = "KEY=VALUE", value_parser = parse_setting,

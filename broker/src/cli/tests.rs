@@ -35,6 +35,25 @@ fn commands_parse() {
 }
 
 #[test]
+fn released_names_parse_like_the_current_ones() {
+    for (released, current) in [
+        ("topic move t --to 1,2", "topic reassign t --to 1,2"),
+        ("cluster moves --wait", "cluster reassignments --wait"),
+        ("cluster remove 3", "cluster decommission 3"),
+        ("topic create t --replicas 2", "topic create t --replication-factor 2"),
+        ("topic create t -r 2", "topic create t --replication-factor 2"),
+        ("bench produce --replicas 2", "bench produce --replication-factor 2"),
+        ("topic list --tls-authority ca.pem", "topic list --tls-ca ca.pem"),
+        ("topic list --tls-certificate c.pem", "topic list --tls-cert c.pem"),
+        ("profile set p --tls-authority ca.pem", "profile set p --tls-ca ca.pem"),
+        ("doctor --http-authority ca.pem", "doctor --http-ca ca.pem"),
+    ] {
+        let parsed = |line| format!("{:?}", parse(&format!("synod {line}")).expect(line));
+        assert_eq!(parsed(released), parsed(current));
+    }
+}
+
+#[test]
 fn mistakes_are_one_line_that_says_what_to_do() {
     for (line, expected) in [
         (

@@ -2,7 +2,7 @@
 
 use super::error::nearest;
 use super::listeners::{self, LISTS, Listeners};
-use super::settings::{self, KAFKA_KEYS, SETTINGS, TOPIC_DEFAULTS};
+use super::settings::{self, ALIASES, SETTINGS, TOPIC_DEFAULTS};
 use super::{ByteSize, Config, ConfigError, Problem};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -216,6 +216,7 @@ impl Merge {
         let mut ours: Vec<_> = variables
             .iter()
             .filter(|(name, _)| name.starts_with(PREFIX) && !is_foreign(name, variables))
+            .filter(|(name, _)| !is_superseded(name, variables))
             .collect();
         ours.sort();
         for (name, value) in ours {
@@ -261,9 +262,20 @@ impl Merge {
 
 /// Every key that may be written.
 fn known_keys() -> Vec<String> {
-    let kafkas = KAFKA_KEYS.iter().map(|names| names.0).chain(LISTS.iter().map(|list| list.0));
-    let plain = SETTINGS.iter().map(|setting| setting.key).chain(kafkas).map(str::to_owned);
+    let others = settings::other_keys().map(|names| names.0).chain(LISTS.iter().map(|list| list.0));
+    let plain = SETTINGS.iter().map(|setting| setting.key).chain(others).map(str::to_owned);
     plain.chain(TOPIC_KEYS.iter().map(|row| format!("{TOPIC_DEFAULTS}{}", row.name))).collect()
+}
+
+/// Whether this is the released name of a variable that is also set under its current name.
+fn is_superseded(name: &str, variables: &[(String, String)]) -> bool {
+    // A listener's variables end like the global ones.
+    let suffix = |key| settings::env_name(key).split_off(PREFIX.len());
+    ALIASES.into_iter().any(|(released, current)| {
+        let renamed =
+            name.strip_suffix(&suffix(released)).map(|it| [it, &suffix(current)].concat());
+        renamed.is_some_and(|renamed| variables.iter().any(|(name, _)| *name == renamed))
+    })
 }
 
 /// Variables with our prefix that others set: the client commands', and those that Kubernetes

@@ -185,10 +185,7 @@ fn listener(all: &Config, name: &str, values: &Values) -> Result<Option<Listener
     let (has_tls, has_oauth) = (protocol.has_tls(), listener.has_oauth());
     let missing = [
         ("tls.certificate", has_tls && tls.certificate.is_none()),
-        (
-            "tls.authority",
-            has_tls && tls.client_auth != ClientAuth::None && tls.authority.is_none(),
-        ),
+        ("tls.ca_file", has_tls && tls.client_auth != ClientAuth::None && tls.authority.is_none()),
         ("oauth.jwks", has_oauth && oauth.jwks.is_none()),
         ("oauth.issuer", has_oauth && oauth.issuer.is_none()),
         ("oauth.audience", has_oauth && oauth.audience.is_none() && !oauth.allow_missing_audience),
@@ -220,7 +217,7 @@ pub(super) fn key_of_variable(variable: &str) -> Option<String> {
     let rest = variable.strip_prefix("SYNOD_LISTENER_")?.to_lowercase();
     let rest = rest.strip_prefix("name_").unwrap_or(&rest);
     let name = |key: &str| rest.strip_suffix(&format!("_{}", key.replace('.', "_")));
-    let mut keys = settings::KAFKA_KEYS.iter().map(|names| names.0).chain(keys());
+    let mut keys = settings::other_keys().map(|names| names.0).chain(keys());
     keys.find_map(|key| Some(key_of(name(key)?, key)))
 }
 

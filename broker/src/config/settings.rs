@@ -24,6 +24,11 @@ impl Setting {
     pub(super) fn env_name(&self) -> String {
         env_name(self.key)
     }
+
+    /// Its earlier keys, which are still accepted.
+    pub(super) fn aliases(&self) -> impl Iterator<Item = &'static str> {
+        ALIASES.iter().filter(|names| names.1 == self.key).map(|names| names.0)
+    }
 }
 
 /// The environment variable of a key.
@@ -33,13 +38,32 @@ pub(super) fn env_name(key: &str) -> String {
 
 /// The setting with this key. Kafka writes dots where plain keys have other signs, and may.
 pub(super) fn find(key: &str) -> Option<&'static Setting> {
+    let key = current_key(key);
     let plain = key.replace('.', "_");
     SETTINGS.iter().find(|setting| setting.key == key || setting.key == plain)
 }
 
+/// Released keys that have been renamed, and their current names. Both set the same setting.
+pub(super) const ALIASES: [(&str, &str); 5] = [
+    ("acl.allow_without_rules", "acl.allow_if_no_acl_found"),
+    ("oauth.authority", "oauth.ca_file"),
+    ("peers.authority", "peers.ca_file"),
+    ("storage.carrier_size", "storage.wal_size"),
+    ("tls.authority", "tls.ca_file"),
+];
+
+/// The other names of settings, Kafka's and our released ones, each with the current key.
+pub(super) fn other_keys() -> impl Iterator<Item = (&'static str, &'static str)> {
+    KAFKA_KEYS.into_iter().chain(ALIASES)
+}
+
+fn current_key(key: &str) -> &str {
+    ALIASES.iter().find(|names| names.0 == key).map_or(key, |names| names.1)
+}
+
 /// Kafka's names for settings of security, and ours.
 pub(super) const KAFKA_KEYS: [(&str, &str); 13] = [
-    ("allow.everyone.if.no.acl.found", "acl.allow_without_rules"),
+    ("allow.everyone.if.no.acl.found", "acl.allow_if_no_acl_found"),
     ("authorizer.class.name", "acl.enabled"),
     ("connections.max.reauth.ms", "sasl.session_lifetime"),
     ("sasl.enabled.mechanisms", "sasl.mechanisms"),
@@ -50,7 +74,7 @@ pub(super) const KAFKA_KEYS: [(&str, &str); 13] = [
     ("ssl.client.auth", "tls.client_auth"),
     ("ssl.keystore.location", "tls.certificate"),
     ("ssl.principal.mapping.rules", "tls.principal_rules"),
-    ("ssl.truststore.location", "tls.authority"),
+    ("ssl.truststore.location", "tls.ca_file"),
     ("super.users", "acl.super_users"),
 ];
 
@@ -61,7 +85,7 @@ pub(super) fn translate<'a>(key: &'a str, value: &str) -> (&'a str, String) {
         "connections.max.reauth.ms" => format!("{}ms", value.trim()),
         _ => value.to_owned(),
     };
-    (KAFKA_KEYS.iter().find(|names| names.0 == key).map_or(key, |names| names.1), value)
+    (other_keys().find(|names| names.0 == key).map_or(key, |names| names.1), value)
 }
 
 /// Section of the settings that topics start from; its keys are Kafka's names.
@@ -314,12 +338,15 @@ pub(super) static SETTINGS: &[Setting] = &[
         "How often retention.ms and retention.bytes are enforced."
     ),
     setting!(storage.sync_threads, 1..=256, "Number of threads that sync files to disk."),
-    setting!(
-        storage.carrier_size,
-        ByteSize(0)..=ByteSize(GIB),
-        "Size of each of a shard's two shared write-ahead log (WAL) files, which let small \
+    Setting {
+        key: "storage.wal_size",
+        ..setting!(
+            storage.carrier_size,
+            ByteSize(0)..=ByteSize(GIB),
+            "Size of each of a shard's two shared write-ahead log (WAL) files, which let small \
          appends share one sync. 0: no WAL."
-    ),
+        )
+    },
     setting!(
         groups.offsets_partitions,
         1..=10_000,
@@ -417,7 +444,13 @@ pub(super) static SETTINGS: &[Setting] = &[
         tls.key,
         "PEM file with the private key of tls.certificate. Unset: the certificate file."
     ),
-    setting!(tls.authority, "PEM file with the CA certificates that verify clients and brokers."),
+    Setting {
+        key: "tls.ca_file",
+        ..setting!(
+            tls.authority,
+            "PEM file with the CA certificates that verify clients and brokers."
+        )
+    },
     setting!(
         tls.client_auth,
         "Whether clients of an SSL listener must present a certificate (mTLS)."
@@ -434,11 +467,14 @@ pub(super) static SETTINGS: &[Setting] = &[
         "Time after which a client must reauthenticate. 0: only when its token expires."
     ),
     setting!(oauth.jwks, "File or URL of the JSON Web Key Set (JWKS) that verifies tokens."),
-    setting!(
-        oauth.authority,
-        "PEM file with the CA certificates that verify the oauth.jwks URL. Unset: the system's \
-         CAs."
-    ),
+    Setting {
+        key: "oauth.ca_file",
+        ..setting!(
+            oauth.authority,
+            "PEM file with the CA certificates that verify the oauth.jwks URL. Unset: the system's \
+             CAs."
+        )
+    },
     setting!(oauth.issuer, "Required issuer (iss claim) of tokens."),
     setting!(
         oauth.audience,
@@ -452,10 +488,13 @@ pub(super) static SETTINGS: &[Setting] = &[
     setting!(oauth.subject_claim, "Token claim that contains the user name."),
     setting!(acl.enabled, "Whether ACLs are enforced."),
     setting!(acl.super_users, "Principals that may perform any operation, regardless of ACLs."),
-    setting!(
-        acl.allow_without_rules,
-        "Whether a resource without any ACL is accessible to all users."
-    ),
+    Setting {
+        key: "acl.allow_if_no_acl_found",
+        ..setting!(
+            acl.allow_without_rules,
+            "Whether a resource without any ACL is accessible to all users."
+        )
+    },
     setting!(
         peers.tls,
         "Mutual TLS (mTLS) between brokers. In a running cluster, roll out the values one at a \
@@ -470,10 +509,13 @@ pub(super) static SETTINGS: &[Setting] = &[
         peers.key,
         "PEM file with the private key of peers.certificate. Unset: the certificate file."
     ),
-    setting!(
-        peers.authority,
-        "PEM file with the CA certificates that verify other brokers. Unset: tls.ca_file."
-    ),
+    Setting {
+        key: "peers.ca_file",
+        ..setting!(
+            peers.authority,
+            "PEM file with the CA certificates that verify other brokers. Unset: tls.ca_file."
+        )
+    },
     setting!(
         peers.allow_unauthenticated_join,
         "Whether a broker that authenticates clients admits new brokers without mTLS."

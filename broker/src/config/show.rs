@@ -1,6 +1,6 @@
 //! Shows configurations: the commented defaults, and the effective one with its sources.
 
-use super::settings::{SETTINGS, TOPIC_DEFAULTS};
+use super::settings::{ALIASES, SETTINGS, TOPIC_DEFAULTS};
 use super::{ByteSize, Config, ListenerConfig, Loaded, Source, listeners};
 use std::fmt::Write;
 
@@ -26,6 +26,9 @@ pub fn show_default() -> String {
         }
         let _ = write!(text, "\n# {}\n# Expects {}.", setting.doc, (setting.expected)());
         let _ = writeln!(text, " Variable: {}", setting.env_name());
+        for alias in setting.aliases() {
+            let _ = writeln!(text, "# Also accepted under its earlier name, {alias}.");
+        }
         let _ = match (setting.show)(&config) {
             Some(value)
                 if ["node_id", "shards", "listen"].contains(&setting.key)
@@ -68,11 +71,19 @@ pub fn show_effective(loaded: &Loaded) -> String {
 }
 
 /// The effective configuration as one JSON object: key → `{"value": …, "source": …}`.
+/// A renamed setting appears under its released key too.
 pub fn show_json(loaded: &Loaded) -> serde_json::Value {
-    let entry = |(key, value, source): Row<'_>| {
-        (key, serde_json::json!({ "value": value, "source": source.to_string() }))
-    };
-    rows(loaded).map(entry).collect()
+    let mut entries = serde_json::Map::new();
+    for (key, value, source) in rows(loaded) {
+        let entry = serde_json::json!({ "value": value, "source": source.to_string() });
+        for (released, current) in ALIASES {
+            if let Some(prefix) = key.strip_suffix(current) {
+                entries.insert(format!("{prefix}{released}"), entry.clone());
+            }
+        }
+        entries.insert(key, entry);
+    }
+    entries.into()
 }
 
 /// A key, the value in force, and where that comes from.

@@ -466,7 +466,7 @@ fn a_listener_that_cannot_work_is_refused_with_what_it_lacks() {
         ("listener.security.protocol.map = 'PLAINTEXT:SSL'", "an address"),
         ("listener.x.adress = 'a:1'", "listener.x.address"),
         ("super.users = 'admin'", "User:admin"),
-        ("peers.tls = 'require'", "tls.authority"),
+        ("peers.tls = 'require'", "tls.ca_file"),
         ("http.tls = true", "tls.certificate"),
     ] {
         let problems = problems(&file(text));
@@ -519,4 +519,56 @@ fn a_listener_that_allows_tokens_without_audience_needs_no_audience() {
     ));
     assert!(found.config.listeners[0].oauth.allow_missing_audience);
     assert_eq!(loaded(&file(&show_effective(&found))).config.listeners, found.config.listeners);
+}
+
+/// Written out, so that dropping an alias from the table fails here.
+#[test]
+fn released_keys_work_in_every_layer_and_stay_in_the_json() {
+    for (released, current, value) in [
+        ("acl.allow_without_rules", "acl.allow_if_no_acl_found", "true"),
+        ("oauth.authority", "oauth.ca_file", "ca.pem"),
+        ("peers.authority", "peers.ca_file", "ca.pem"),
+        ("storage.carrier_size", "storage.wal_size", "3MiB"),
+        ("tls.authority", "tls.ca_file", "ca.pem"),
+    ] {
+        let expected = loaded(&file(&format!("{current} = '{value}'"))).config;
+        assert_ne!(expected, Config::default(), "{current}");
+        for key in [released, current] {
+            let flags = vec![("--set".into(), key.into(), value.into())];
+            for layers in [
+                file(&format!("{key} = '{value}'")),
+                env([(settings::env_name(key).as_str(), value)]),
+                Layers { flags, ..Layers::default() },
+            ] {
+                let found = loaded(&layers);
+                assert_eq!(found.config, expected, "{layers:?}");
+                let json = show_json(&found);
+                assert_eq!(json[released], json[current]);
+                assert_ne!(json[current]["source"], "default");
+                assert!(!json[current]["value"].is_null());
+            }
+        }
+    }
+}
+
+#[test]
+fn both_names_of_a_setting_follow_the_normal_precedence() {
+    let value = |layers: Layers, key: &str| show_json(&loaded(&layers))[key]["value"].clone();
+    let variable = strings([("SYNOD_TLS_AUTHORITY", "env")]);
+    let layers = Layers { env: variable, ..file("tls.ca_file = 'file'") };
+    assert_eq!(value(layers, "tls.ca_file"), "env");
+
+    let (released, current) = ("SYNOD_ACL_ALLOW_WITHOUT_RULES", "SYNOD_ACL_ALLOW_IF_NO_ACL_FOUND");
+    let layers = env([(released, "true"), (current, "false")]);
+    assert_eq!(value(layers, "acl.allow_if_no_acl_found"), false);
+
+    let listener = "listeners = 'SSL://a:1'\ntls.certificate = 'c'";
+    for layers in [
+        file(&format!("{listener}\nlistener.ssl.tls.authority = 'own'")),
+        Layers { env: strings([("SYNOD_LISTENER_SSL_TLS_AUTHORITY", "own")]), ..file(listener) },
+        Layers { env: strings([("SYNOD_LISTENER_SSL_TLS_CA_FILE", "own")]), ..file(listener) },
+    ] {
+        assert_eq!(value(layers.clone(), "listener.ssl.tls.ca_file"), "own");
+        assert_eq!(value(layers, "listener.ssl.tls.authority"), "own");
+    }
 }

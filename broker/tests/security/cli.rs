@@ -71,6 +71,7 @@ fn every_way_to_say_who_one_is_gets_in() {
         "cd tls; SYNOD_PROFILE=admin synod topic list",
         &format!("SYNOD_BROKERS={mutual} SYNOD_CLIENT_USER=bob synod topic list --profile admin"),
         &format!("{variables} synod topic list"),
+        &format!("{} synod topic list", variables.replace("TLS_AUTHORITY", "TLS_CA")),
         "_SYNOD_COMPLETE=bash _CLAP_COMPLETE_INDEX=4 synod -- synod consume --profile admin ord",
     ] {
         assert!(site.run(command).contains("orders"), "{command}");

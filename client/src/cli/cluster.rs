@@ -25,6 +25,7 @@ pub enum ClusterCommand {
     /// Show each replica's Paxos role, ballots, end offsets and lag
     Paxos(PaxosArgs),
     /// List partition reassignments in progress, with the data left to copy
+    #[command(name = "reassignments", alias = "moves")]
     Moves(MovesArgs),
     /// Reassign all replicas of a broker to other brokers
     Drain(BrokerArgs),
@@ -33,6 +34,7 @@ pub enum ClusterCommand {
     /// Replace a broker's lost data directory, so that its replicas are copied to an empty one
     Replace(BrokerArgs),
     /// Drain a broker, wait until it is empty, and remove it from the cluster
+    #[command(name = "decommission", alias = "remove")]
     Remove(BrokerArgs),
     /// Move leadership off a broker, and keep its replicas assigned while it is offline
     Maintenance(MaintenanceArgs),

@@ -58,6 +58,8 @@ fn connection(words: &[String]) -> Option<AdminArgs> {
         let value = match flag.as_str() {
             "--json" => None,
             "--brokers" => given(words, &["-b", "--brokers", "--bootstrap-server"]),
+            "--tls-ca" => given(words, &[&flag, "--tls-authority"]),
+            "--tls-certificate" => given(words, &[&flag, "--tls-cert"]),
             "--tls" => given(words, &[&flag]).map(|next| (next != "false").to_string()),
             _ => given(words, &[&flag]),
         };

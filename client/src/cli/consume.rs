@@ -143,7 +143,7 @@ pub(super) async fn run(args: ConsumeArgs) -> Result<(), Failure> {
     let config = ConsumerConfig::default()
         .isolation(isolation)
         .offset_reset(OffsetReset::Fail)
-        .patience(Some(args.connect.timeout));
+        .retry_timeout(Some(args.connect.timeout));
     let mut consumer = match &args.group {
         None => {
             let mut consumer = Consumer::new(cluster, config)?;

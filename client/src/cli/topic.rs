@@ -20,6 +20,7 @@ pub enum TopicCommand {
     /// Add partitions to a topic
     AddPartitions(AddPartitionsArgs),
     /// Reassign partitions to other brokers, or change the replication factor
+    #[command(name = "reassign", alias = "move")]
     Move(MoveArgs),
     /// Delete topics and all their records
     Delete(DeleteArgs),
@@ -41,8 +42,8 @@ pub struct CreateArgs {
     /// Number of replicas of each partition [default: the broker's default]
     #[arg(
         short,
-        long,
-        visible_alias = "replication-factor",
+        long = "replication-factor",
+        visible_alias = "replicas",
         value_name = "N",
         value_parser = clap::value_parser!(i16).range(1..)
     )]

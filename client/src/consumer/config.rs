@@ -122,17 +122,22 @@ impl ConsumerConfig {
         self
     }
 
-    /// How long a partition, or the group's coordinator, may fail to answer before a poll tells the
-    /// error, although it may pass. Default for ever.
+    /// How long a partition, or the group's coordinator, is retried before a poll returns the
+    /// retriable error. Default: no limit.
     ///
     /// ```
     /// use std::time::Duration;
     /// use synod_client::consumer::ConsumerConfig;
-    /// let config = ConsumerConfig::default().patience(Some(Duration::from_secs(10)));
+    /// let config = ConsumerConfig::default().retry_timeout(Some(Duration::from_secs(10)));
     /// ```
-    pub fn patience(mut self, patience: Option<Duration>) -> Self {
-        self.patience = patience;
+    pub fn retry_timeout(mut self, timeout: Option<Duration>) -> Self {
+        self.patience = timeout;
         self
+    }
+
+    /// The earlier name of [`ConsumerConfig::retry_timeout`].
+    pub fn patience(self, timeout: Option<Duration>) -> Self {
+        self.retry_timeout(timeout)
     }
 
     /// Membership in a group, for [`Consumer::subscribe`](super::Consumer::subscribe) and commits.

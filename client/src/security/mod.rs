@@ -6,7 +6,7 @@
 //!
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
 //! let config = ClientConfig::new(["mq1.lan:9093"])
-//!     .tls(Tls::with_authority(&std::fs::read("ca.pem")?)?)
+//!     .tls(Tls::with_ca(&std::fs::read("ca.pem")?)?)
 //!     .sasl(Sasl::scram(ScramMechanism::Sha512, "alice", std::env::var("PASSWORD")?));
 //! let cluster = Cluster::connect(config).await?;
 //! # Ok(())

@@ -25,7 +25,7 @@ const BUFFER_SIZE: usize = 256 << 10;
 /// use std::fs::read;
 /// use synod_client::security::Tls;
 /// # fn example() -> Result<(), Box<dyn std::error::Error>> {
-/// let tls = Tls::with_authority(&read("ca.pem")?)?;
+/// let tls = Tls::with_ca(&read("ca.pem")?)?;
 /// let mutual = tls.identity(&read("alice.pem")?, &read("alice.key")?)?;
 /// # Ok(())
 /// # }
@@ -37,20 +37,36 @@ pub struct Tls {
 }
 
 impl Tls {
-    /// Trusts the authorities that this system trusts.
+    /// Trusts the CAs that this system trusts.
     ///
     /// # Errors
     /// [`Error::Config`] when it has none.
-    pub fn with_system_authorities() -> Result<Self, Error> {
+    pub fn with_system_cas() -> Result<Self, Error> {
         Self::trusting(pem::system_authorities().map_err(Error::config)?)
     }
 
-    /// Trusts the authorities in this PEM text, and no others.
+    /// Trusts the CA certificates in this PEM text, and no others.
     ///
     /// # Errors
     /// [`Error::Config`] when it has no certificate.
-    pub fn with_authority(pem: &[u8]) -> Result<Self, Error> {
+    pub fn with_ca(pem: &[u8]) -> Result<Self, Error> {
         Self::trusting(pem::authorities(pem).map_err(unfit("CA certificate"))?)
+    }
+
+    /// The earlier name of [`Tls::with_system_cas`].
+    ///
+    /// # Errors
+    /// As [`Tls::with_system_cas`].
+    pub fn with_system_authorities() -> Result<Self, Error> {
+        Self::with_system_cas()
+    }
+
+    /// The earlier name of [`Tls::with_ca`].
+    ///
+    /// # Errors
+    /// As [`Tls::with_ca`].
+    pub fn with_authority(pem: &[u8]) -> Result<Self, Error> {
+        Self::with_ca(pem)
     }
 
     /// Shows this certificate, with the chain that follows it, to brokers that ask for one. Both

@@ -29,10 +29,13 @@ pub(in crate::cli) struct Settings {
         default_missing_value = "true", hide_possible_values = true, help_heading = "Security")]
     pub(super) tls: Option<bool>,
     /// Trust these CA certificates (PEM) instead of the system's [env: SYNOD_CLIENT_TLS_CA]
-    #[arg(long, value_name = "FILE", value_hint = PATH, help_heading = "Security")]
+    #[arg(long = "tls-ca", alias = "tls-authority")]
+    #[arg(value_name = "FILE", value_hint = PATH, help_heading = "Security")]
+    #[serde(alias = "tls_ca")]
     pub(super) tls_authority: Option<Source>,
     /// Present this client certificate (PEM) for mTLS [env: SYNOD_CLIENT_TLS_CERTIFICATE]
-    #[arg(long, value_name = "FILE", value_hint = PATH, help_heading = "Security")]
+    #[arg(long, alias = "tls-cert")]
+    #[arg(value_name = "FILE", value_hint = PATH, help_heading = "Security")]
     pub(super) tls_certificate: Option<Source>,
     /// Read the private key from this file instead of the certificate file [env:
     /// SYNOD_CLIENT_TLS_KEY]
@@ -70,7 +73,8 @@ impl Settings {
         let password = variable("SYNOD_CLIENT_PASSWORD")?.map(Source::Text);
         Ok(Self {
             tls: tls.transpose()?,
-            tls_authority: variable("SYNOD_CLIENT_TLS_AUTHORITY")?,
+            tls_authority: variable("SYNOD_CLIENT_TLS_CA")?
+                .or(variable("SYNOD_CLIENT_TLS_AUTHORITY")?),
             tls_certificate: variable("SYNOD_CLIENT_TLS_CERTIFICATE")?,
             tls_key: variable("SYNOD_CLIENT_TLS_KEY")?,
             user: variable("SYNOD_CLIENT_USER")?,
@@ -177,8 +181,8 @@ impl Settings {
 /// TLS with this authority, or else the system's.
 pub(in crate::cli) fn trusting(authority: Option<&Source>) -> Result<Tls, String> {
     let tls = match authority {
-        Some(source) => Tls::with_authority(&source.read_as(pem::authorities)?),
-        None => Tls::with_system_authorities(),
+        Some(source) => Tls::with_ca(&source.read_as(pem::authorities)?),
+        None => Tls::with_system_cas(),
     };
     tls.map_err(|error| error.to_string())
 }
@@ -286,6 +290,7 @@ mod tests {
             ("user='a'", "token_file='t' mechanism='OAUTHBEARER'", "user='a'"),
             ("token_file='t'", "user='a' mechanism='PLAIN'", "token_file='t'"),
             ("tls_authority='c'", "tls=false", "tls_authority='c' tls=true"),
+            ("tls_ca='c'", "tls_authority='d'", "tls_authority='c' tls=true"),
             ("tls=false", "tls_authority='c'", "tls_authority='c' tls=false"),
         ] {
             assert_eq!(of(upper).over(of(lower)), of(both));

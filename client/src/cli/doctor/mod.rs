@@ -40,7 +40,7 @@ pub struct DoctorArgs {
     #[arg(long, value_name = "FILE", env = "SYNOD_CLIENT_HTTP_TOKEN_FILE", hide_env_values = true)]
     http_token_file: Option<Source>,
     /// CA certificates (PEM) for the HTTP port, if they differ from --tls-ca
-    #[arg(long, value_name = "FILE")]
+    #[arg(long = "http-ca", alias = "http-authority", value_name = "FILE")]
     http_authority: Option<Source>,
     #[command(flatten)]
     pub(super) admin: AdminArgs,
