@@ -73,10 +73,7 @@ pub enum DataDirError {
     #[error(
         "{} is in use by {}; each broker needs its own data directory",
         .path.display(),
-        match .holder {
-            Some(pid) => format!("process {pid}"),
-            None => "another process".to_owned(),
-        }
+        match .holder { Some(pid) => format!("process {pid}"), None => "another process".into() }
     )]
     InUse {
         /// The data directory.
