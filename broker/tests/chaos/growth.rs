@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::Duration;
 
 use synod_broker::demo::clients::{Load, Partitions};
@@ -42,7 +42,7 @@ impl TestCluster {
         self.attempt(&format!("produce {topic} --file {}", file.path().display())).0
     }
 
-    fn read(&self, topic: &str) -> String {
+    pub(super) fn read(&self, topic: &str) -> String {
         self.attempt(&format!("consume {topic} -o beginning -e")).1
     }
 }
@@ -264,54 +264,6 @@ async fn a_metadata_log_that_is_missing_or_damaged_comes_back_from_the_others() 
     // It votes again.
     cluster.kill(1);
     cluster.until("the others decide", |it| it.attempt("topic delete kept").0);
-}
-
-async fn start_on_fixture(directory: &Path, name: &str) -> TestCluster {
-    let mut cluster = TestCluster::prepare(directory, 3, &[]).await;
-    let fixture = format!("{}/tests/fixtures/{name}.tar.gz", env!("CARGO_MANIFEST_DIR"));
-    let tar =
-        Command::new("tar").args(["xzf", &fixture]).current_dir(directory.join("brokers")).status();
-    assert!(tar.expect("tar runs").success());
-    cluster.start_all(PATIENCE).expect("they start");
-    cluster
-}
-
-/// The first release wrote two topics and two groups, and all three brokers were killed.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_first_releases_killed_cluster_has_every_record_offset_and_topic() {
-    let directory = tempfile::tempdir().expect("a temporary directory");
-    let cluster = start_on_fixture(directory.path(), "0cb0778-killed").await;
-    assert!(cluster.read("numbers").lines().eq((0..1_000).map(|it| it.to_string())));
-    for partition in 0..3 {
-        let read = cluster.read(&format!("letters -p {partition}"));
-        assert!(read.lines().eq((1..=50).map(|it| format!("{partition}-{it}"))), "{read}");
-    }
-    for (group, expected) in [("readers", &[300][..]), ("spellers", &[50; 3])] {
-        let told = cluster.ask(&format!("group describe {group}"));
-        let offsets = told[0]["partitions"].as_array().unwrap_or_else(|| panic!("{told}"));
-        assert!(offsets.iter().map(|it| &it["committed_offset"]).eq(expected), "{told}");
-    }
-}
-
-/// Three directories that the first release wrote: the first stopped in order, the others were
-/// killed. Its group had read 300 of 1,000 numbers.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_first_releases_cluster_starts_and_grows_once_its_version_is_raised() {
-    let directory = tempfile::tempdir().expect("a temporary directory");
-    let mut cluster = start_on_fixture(directory.path(), "0cb0778").await;
-    let numbers = |from| (from..1_000).map(|it| format!("{it}\n")).collect::<String>();
-    assert_eq!(cluster.read("numbers"), numbers(0));
-    let node = cluster.add().expect("free ports");
-    cluster.start(node).expect("it starts");
-    cluster.until("it is told why not", |it| it.log_tail(node).contains("synod cluster upgrade"));
-    let enrolment = cluster.data_dir(1).join("enrolment");
-    let has_format = |format| fs::read_to_string(&enrolment).expect("text").contains(format);
-    assert!(has_format("format 1"));
-    cluster.run("cluster upgrade");
-    cluster.wait_ready(node, PATIENCE).expect("it joins");
-    cluster.run("cluster drain 1 --wait=60");
-    assert!(has_format("format 4"));
-    assert_eq!(cluster.attempt("consume numbers -g readers -c 700").1, numbers(300));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

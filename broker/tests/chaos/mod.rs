@@ -13,6 +13,7 @@ mod damage;
 mod demo;
 mod disk;
 mod failover;
+mod fixtures;
 mod follower;
 mod frames;
 mod full_disk;

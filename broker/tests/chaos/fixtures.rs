@@ -1,0 +1,136 @@
+//! Today's brokers start on data directories that released versions wrote.
+//!
+//! `broker/tests/fixtures/write` shows what the second release was given.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::json;
+
+use super::cluster::{PATIENCE, TestCluster};
+
+/// The fixtures are older than the default retention times, which apply at startup.
+const KEEP_OLD_DATA: [&str; 2] =
+    ["--set=topic_defaults.retention.ms=-1", "--set=groups.offsets_retention=3650d"];
+
+async fn start_on_fixture(directory: &Path, name: &str, args: &[&str]) -> TestCluster {
+    let mut cluster = TestCluster::prepare(directory, 3, &[&KEEP_OLD_DATA, args].concat()).await;
+    let fixture = format!("{}/tests/fixtures/{name}.tar.gz", env!("CARGO_MANIFEST_DIR"));
+    let tar =
+        Command::new("tar").args(["xzf", &fixture]).current_dir(directory.join("brokers")).status();
+    assert!(tar.expect("tar runs").success());
+    cluster.start_all(PATIENCE).expect("they start");
+    cluster
+}
+
+/// The first release wrote two topics and two groups, and all three brokers were killed.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_first_releases_killed_cluster_has_every_record_offset_and_topic() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let cluster = start_on_fixture(directory.path(), "0cb0778-killed", &[]).await;
+    assert!(cluster.read("numbers").lines().eq((0..1_000).map(|it| it.to_string())));
+    for partition in 0..3 {
+        let read = cluster.read(&format!("letters -p {partition}"));
+        assert!(read.lines().eq((1..=50).map(|it| format!("{partition}-{it}"))), "{read}");
+    }
+    for (group, expected) in [("readers", &[300][..]), ("spellers", &[50; 3])] {
+        let told = cluster.ask(&format!("group describe {group}"));
+        let offsets = told[0]["partitions"].as_array().unwrap_or_else(|| panic!("{told}"));
+        assert!(offsets.iter().map(|it| &it["committed_offset"]).eq(expected), "{told}");
+    }
+}
+
+/// Three directories that the first release wrote: the first stopped in order, the others were
+/// killed. Its group had read 300 of 1,000 numbers.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_first_releases_cluster_starts_and_grows_once_its_version_is_raised() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let mut cluster = start_on_fixture(directory.path(), "0cb0778", &[]).await;
+    let numbers = |from| (from..1_000).map(|it| format!("{it}\n")).collect::<String>();
+    assert_eq!(cluster.read("numbers"), numbers(0));
+    let node = cluster.add().expect("free ports");
+    cluster.start(node).expect("it starts");
+    cluster.until("it is told why not", |it| it.log_tail(node).contains("synod cluster upgrade"));
+    let enrolment = cluster.data_dir(1).join("enrolment");
+    let has_format = |format| fs::read_to_string(&enrolment).expect("text").contains(format);
+    assert!(has_format("format 1"));
+    cluster.run("cluster upgrade");
+    cluster.wait_ready(node, PATIENCE).expect("it joins");
+    cluster.run("cluster drain 1 --wait=60");
+    assert!(has_format("format 4"));
+    assert_eq!(cluster.attempt("consume numbers -g readers -c 700").1, numbers(300));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_second_releases_data_is_complete_after_a_clean_stop() {
+    check_second_release("244b34a").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_second_releases_data_is_complete_after_a_kill() {
+    check_second_release("244b34a-killed").await;
+}
+
+async fn check_second_release(name: &str) {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let args = [
+        "--kv-listen=127.0.0.1:0",
+        "--set=kv.protocol=PLAINTEXT",
+        "--set=acl.enabled=true",
+        "--set=acl.super_users=User:ANONYMOUS",
+    ];
+    let mut cluster = start_on_fixture(directory.path(), name, &args).await;
+    cluster.run("cluster health --wait=60");
+    check_records(&mut cluster);
+    check_security(&cluster);
+    check_kv_store(&cluster);
+}
+
+fn check_records(cluster: &mut TestCluster) {
+    assert!(cluster.read("numbers").lines().eq((0..1_000).map(|it| it.to_string())));
+    for partition in 0..3 {
+        let read = cluster.read(&format!("letters -p {partition}"));
+        assert!(read.lines().eq((1..=50).map(|it| format!("{partition}-{it}"))), "{read}");
+    }
+    assert!(!cluster.run("topic list").contains("deleted"));
+
+    // The release had compacted `a=1` and `b=1` away. Whether `a=2` is left depends on the time.
+    let latest = cluster.read("latest -K =");
+    let mut values: Vec<_> = latest.lines().filter(|line| *line != "a=2").collect();
+    values.dedup();
+    assert_eq!(values, ["b=2", "c=1", "a=3"]);
+
+    // The open transaction has timed out. It hides the plain record until it is aborted.
+    cluster.until("the open transaction ends", |it| it.read("payments").ends_with("plain\n"));
+    assert_eq!(cluster.read("payments"), "committed\nplain\n");
+    let all = cluster.read("payments --isolation read-uncommitted");
+    assert_eq!(all, "committed\naborted\nopen\nplain\n");
+    for (group, offset) in [("readers", 300), ("pipeline", 10)] {
+        let described = cluster.ask(&format!("group describe {group}"));
+        assert_eq!(described[0]["partitions"][0]["committed_offset"], offset, "{described}");
+    }
+}
+
+fn check_security(cluster: &TestCluster) {
+    let users = cluster.ask("user list");
+    assert_eq!(users[0]["name"], "alice", "{users}");
+    assert_eq!(users[0]["credentials"].as_array().map(Vec::len), Some(2), "{users}");
+    let acl = json!({
+        "resource_type": "topic", "pattern_type": "literal", "name": "numbers",
+        "principal": "User:alice", "host": "*", "operation": "read", "permission": "allow",
+    });
+    assert_eq!(cluster.ask("acl list"), json!([acl]));
+    let quota = json!({ "entity": { "user": "alice" }, "key": "producer_byte_rate", "value": 1e6 });
+    assert_eq!(cluster.ask("quota list"), json!([quota]));
+}
+
+fn check_kv_store(cluster: &TestCluster) {
+    assert_eq!(cluster.ask("kv get colour")["keys"][0]["value"], "green");
+    assert_eq!(cluster.ask("kv get colour --revision 2")["keys"][0]["value"], "red");
+    cluster.refused("kv get deleted", "deleted");
+    let leased = cluster.ask("kv get leased");
+    assert_eq!(cluster.ask("lease list"), json!([leased["keys"][0]["lease"]]));
+    cluster.run("kv put colour blue");
+    assert_eq!(cluster.ask("kv get colour")["keys"][0]["mod_revision"], 7);
+}
