@@ -3,7 +3,7 @@
 //! Each test starts a cluster of `synod serve` processes on loopback, joined by a proxy for each
 //! directed link, and kills, pauses and cuts while recording clients work. What took how long is
 //! printed, not judged: only bounds that catch a cluster that does not come back fail a test.
-//! `docs/testing.md` tells the variables that make the runs longer, and how to get figures.
+//! `docs/internals/testing.md` lists the variables that make the runs longer.
 
 mod aimed;
 mod answers;

@@ -1,6 +1,6 @@
 //! How long clients with default settings wait when the broker that they write to dies or stops.
 //!
-//! What took how long is printed; the promises alone are judged. `docs/testing.md` has the command.
+//! Durations are printed, and only the guarantees are asserted. See `docs/benchmarks.md`.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};

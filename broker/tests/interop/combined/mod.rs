@@ -1,6 +1,6 @@
 //! Java, librdkafka and franz-go run transactional pipelines and idempotent writes, next to
 //! compare-and-set on the KV store, while brokers are killed, paused, joined, drained, replaced and
-//! removed. The history checker judges the result. `docs/testing.md` lists the variables.
+//! removed. The history checker judges the result. See `docs/internals/testing.md`.
 
 mod driver;
 mod faults;
