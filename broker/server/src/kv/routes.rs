@@ -10,7 +10,7 @@ use synod_etcd::messages::{
     AlarmAction, AlarmRequest, AlarmType, Done, Empty, LeaseGrantRequest, LeaseKeepAliveRequest,
     LeaseResponse, RestoreRequest, RestoreResponse, RestoreStep,
 };
-use synod_etcd::{Code, Error, Method};
+use synod_etcd::{Code, Error, Rpc};
 use synod_node::kv::limits::RESTORE_REQUEST_SIZE;
 use synod_node::kv::{Answer, Ask};
 use synod_node::metadata::record::RECOVERY_LEVEL;
@@ -31,8 +31,8 @@ pub(super) async fn handle(client: Arc<Client>, request: Request<Incoming>) -> H
     let is_of_browser = request.headers().contains_key(hyper::header::ORIGIN);
     let (exchange, mut requests) = Exchange::new(client, request);
     let method = match exchange.encoding {
-        Encoding::Grpc => Method::from_grpc_path(uri.path()),
-        Encoding::Json => Method::from_json_path(uri.path()),
+        Encoding::Grpc => Rpc::from_grpc_path(uri.path()),
+        Encoding::Json => Rpc::from_json_path(uri.path()),
     };
     let Some(method) = method.filter(|_| is_post) else {
         let Some(probe) = Probe::parse(exchange.encoding, &uri) else {
@@ -45,9 +45,9 @@ pub(super) async fn handle(client: Arc<Client>, request: Request<Incoming>) -> H
     let admitted =
         if is_of_browser { Err(Error::PERMISSION_DENIED) } else { admit(&exchange, method) };
     let result = match (admitted, method) {
-        (Ok(()), Method::Watch) => Ok(exchange.stream(|it| watching::serve(requests, it))),
-        (Ok(()), Method::LeaseKeepAlive) => Ok(exchange.stream(|it| keep_alive(requests, it))),
-        (Ok(()), Method::Observe) => Ok(exchange.stream(|it| locks::observe(requests, it))),
+        (Ok(()), Rpc::Watch) => Ok(exchange.stream(|it| watching::serve(requests, it))),
+        (Ok(()), Rpc::LeaseKeepAlive) => Ok(exchange.stream(|it| keep_alive(requests, it))),
+        (Ok(()), Rpc::Observe) => Ok(exchange.stream(|it| locks::observe(requests, it))),
         (Ok(()), _) => {
             call(&exchange, method, &mut requests).await.inspect_err(|_| requests.discard())
         }
@@ -67,15 +67,15 @@ pub(super) async fn handle(client: Arc<Client>, request: Request<Incoming>) -> H
 }
 
 /// What is checked before a message is read. [`call`] checks the writes that it passes on.
-fn admit(exchange: &Exchange, method: Method) -> Result<(), Error> {
-    use Method::{Authenticate, Campaign, LeaseKeepAlive, Lock, Proclaim, Resign, Unlock};
+fn admit(exchange: &Exchange, method: Rpc) -> Result<(), Error> {
+    use Rpc::{Authenticate, Campaign, LeaseKeepAlive, Lock, Proclaim, Resign, Unlock};
     if method != Authenticate {
         exchange.caller.check(READ)?;
     }
     if matches!(method, LeaseKeepAlive | Lock | Unlock | Campaign | Proclaim | Resign) {
         exchange.caller.check(WRITE)?;
     }
-    if method == Method::Restore {
+    if method == Rpc::Restore {
         [WRITE, SET_QUOTAS].into_iter().try_for_each(|rights| exchange.caller.check(rights))?;
     }
     exchange.check_leader()
@@ -84,25 +84,25 @@ fn admit(exchange: &Exchange, method: Method) -> Result<(), Error> {
 /// A method with one request and one response.
 async fn call(
     exchange: &Exchange,
-    method: Method,
+    method: Rpc,
     requests: &mut Requests,
 ) -> Result<HttpResponse, Error> {
     let ask = match method {
-        Method::Range => Ask::Range(requests.one().await?),
-        Method::Put => Ask::Put(requests.one().await?),
-        Method::DeleteRange => Ask::DeleteRange(requests.one().await?),
-        Method::Txn => Ask::Txn(requests.one().await?),
-        Method::Compact => Ask::Compact(requests.one().await?),
-        Method::LeaseGrant => Ask::Grant(with_id(requests.one().await?)?),
-        Method::LeaseRevoke => Ask::Revoke(requests.one().await?),
-        Method::LeaseTimeToLive => Ask::TimeToLive(requests.one().await?),
-        Method::LeaseLeases => Ask::Leases(requests.one().await?),
-        Method::Quota => Ask::Quota(requests.one().await?),
-        Method::Snapshot => Ask::Snapshot(requests.one().await?),
+        Rpc::Range => Ask::Range(requests.one().await?),
+        Rpc::Put => Ask::Put(requests.one().await?),
+        Rpc::DeleteRange => Ask::DeleteRange(requests.one().await?),
+        Rpc::Txn => Ask::Txn(requests.one().await?),
+        Rpc::Compact => Ask::Compact(requests.one().await?),
+        Rpc::LeaseGrant => Ask::Grant(with_id(requests.one().await?)?),
+        Rpc::LeaseRevoke => Ask::Revoke(requests.one().await?),
+        Rpc::LeaseTimeToLive => Ask::TimeToLive(requests.one().await?),
+        Rpc::LeaseLeases => Ask::Leases(requests.one().await?),
+        Rpc::Quota => Ask::Quota(requests.one().await?),
+        Rpc::Snapshot => Ask::Snapshot(requests.one().await?),
         _ => return Box::pin(call_here(exchange, method, requests)).await,
     };
     if !ask.is_read_only() {
-        exchange.caller.check(if method == Method::Quota { SET_QUOTAS } else { WRITE })?;
+        exchange.caller.check(if method == Rpc::Quota { SET_QUOTAS } else { WRITE })?;
     }
     let pageable = match &ask {
         Ask::Range(request) if large_range::is_pageable(request) => Some(request.clone()),
@@ -132,32 +132,30 @@ async fn call(
 /// A method that this broker puts together.
 async fn call_here(
     exchange: &Exchange,
-    method: Method,
+    method: Rpc,
     requests: &mut Requests,
 ) -> Result<HttpResponse, Error> {
     let (client, port) = (&exchange.caller.client, exchange.port());
     match method {
-        Method::Lock => exchange.answer(locks::lock(exchange, requests.one().await?).await?),
-        Method::Unlock => exchange.answer(locks::unlock(port, requests.one().await?).await?),
-        Method::Campaign => {
-            exchange.answer(locks::campaign(exchange, requests.one().await?).await?)
-        }
-        Method::Proclaim => exchange.answer(locks::proclaim(port, requests.one().await?).await?),
-        Method::Leader => exchange.answer(locks::leader(port, requests.one().await?).await?),
-        Method::Resign => exchange.answer(locks::resign(port, requests.one().await?).await?),
-        Method::MemberList => exchange.answer(members::list(client, requests.one().await?)),
-        Method::Status => exchange.answer(members::status(port, requests.one().await?).await?),
-        Method::Restore => {
+        Rpc::Lock => exchange.answer(locks::lock(exchange, requests.one().await?).await?),
+        Rpc::Unlock => exchange.answer(locks::unlock(port, requests.one().await?).await?),
+        Rpc::Campaign => exchange.answer(locks::campaign(exchange, requests.one().await?).await?),
+        Rpc::Proclaim => exchange.answer(locks::proclaim(port, requests.one().await?).await?),
+        Rpc::Leader => exchange.answer(locks::leader(port, requests.one().await?).await?),
+        Rpc::Resign => exchange.answer(locks::resign(port, requests.one().await?).await?),
+        Rpc::MemberList => exchange.answer(members::list(client, requests.one().await?)),
+        Rpc::Status => exchange.answer(members::status(port, requests.one().await?).await?),
+        Rpc::Restore => {
             requests.max_size = RESTORE_REQUEST_SIZE;
             exchange.answer(restore(port, requests.one().await?).await?)
         }
-        Method::Authenticate => {
+        Rpc::Authenticate => {
             let _held = client.memory.hold_waiting().ok_or(Error::TOO_MANY_REQUESTS)?;
             exchange.answer(access::authenticate(client, requests.one().await?).await?)
         }
         // There is never an alarm, and nothing to defragment. Tools that look after etcd ask.
-        Method::Defragment => requests.one().await.and_then(|it: Empty| exchange.answer(it)),
-        Method::Alarm => {
+        Rpc::Defragment => requests.one().await.and_then(|it: Empty| exchange.answer(it)),
+        Rpc::Alarm => {
             let AlarmRequest { action, alarm } = requests.one().await?;
             let raises = action == AlarmAction::Activate && alarm != AlarmType::None;
             if raises { Err(Error::UNKNOWN_METHOD) } else { exchange.answer(Done::default()) }

@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwapOption;
-use synod_etcd::Method;
+use synod_etcd::Rpc;
 use synod_node::kv::Usage;
 
 use super::encode::{Encoder, Kind, label};
@@ -19,8 +19,8 @@ pub(crate) struct KvMetrics {
 #[derive(Debug, Default)]
 pub(crate) struct PortMetrics {
     /// By method.
-    pub(crate) latencies: [Histogram; Method::ALL.len()],
-    pub(crate) errors: [Counter; Method::ALL.len()],
+    pub(crate) latencies: [Histogram; Rpc::ALL.len()],
+    pub(crate) errors: [Counter; Rpc::ALL.len()],
     pub(crate) connections: Gauge,
     pub(crate) watches: Gauge,
 }
@@ -41,7 +41,7 @@ impl KvMetrics {
 }
 
 fn write_port(port: &PortMetrics, out: &mut Encoder) {
-    let methods = Method::ALL.iter().map(|it| (*it as usize, label("method", it.name())));
+    let methods = Rpc::ALL.iter().map(|it| (*it as usize, label("method", it.name())));
     let used: Vec<_> = methods.filter(|(index, _)| port.latencies[*index].count() > 0).collect();
     let help = "Time until an etcd API request got its response, or its stream began.";
     out.family("synod_kv_request_duration_seconds", Kind::Histogram, help);

@@ -11,7 +11,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use synod_etcd::frame::{self, Frames};
 use synod_etcd::messages::{AuthenticateRequest, AuthenticateResponse, Text};
 use synod_etcd::protobuf::{Budget, Message};
-use synod_etcd::{Code, Error, Method};
+use synod_etcd::{Code, Error, Rpc};
 use tokio::net::TcpStream;
 use tokio_util::either::Either;
 
@@ -60,7 +60,7 @@ impl Connection {
     /// Sends one request, and logs in if the broker asks for that.
     pub(super) async fn call(
         &mut self,
-        method: Method,
+        method: Rpc,
         request: &impl Message,
         config: &ClientConfig,
     ) -> Result<Responses, Error> {
@@ -89,12 +89,12 @@ impl Connection {
         };
         let (name, password) = (account.user.clone().into(), account.password.clone().into());
         let mut responses =
-            self.send(Method::Authenticate, &AuthenticateRequest { name, password }).await?;
+            self.send(Rpc::Authenticate, &AuthenticateRequest { name, password }).await?;
         self.token = Some(responses.next::<AuthenticateResponse>().await?.token);
         Ok(())
     }
 
-    async fn send(&mut self, method: Method, request: &impl Message) -> Result<Responses, Error> {
+    async fn send(&mut self, method: Rpc, request: &impl Message) -> Result<Responses, Error> {
         let mut head = Request::post(format!("{}{}", self.url, method.grpc_path()))
             .header("content-type", "application/grpc")
             .header("te", "trailers")

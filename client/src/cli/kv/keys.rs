@@ -12,7 +12,7 @@ use synod_etcd::messages::{
     Empty, Event, KeyValue, PutRequest, Quota, QuotaRequest, QuotaResponse, RangeRequest,
     RangeResponse, TxnRequest, TxnResponse, WatchCreateRequest, WatchRequest, WatchResponse,
 };
-use synod_etcd::{Error, KeyRange, Method};
+use synod_etcd::{Error, KeyRange, Rpc};
 use synod_wire::security::Escaped;
 
 use super::connection::Responses;
@@ -142,7 +142,7 @@ pub(super) async fn run(command: KvCommand) -> Result<(), Failure> {
         },
         KvCommand::Compact(CompactArgs { revision, store }) => {
             let request = CompactionRequest { revision };
-            store.store().await?.write::<Done>(Method::Compact, &request).await?;
+            store.store().await?.write::<Done>(Rpc::Compact, &request).await?;
             store.admin.show(&json!({"compacted": revision}), |_| {
                 print(&format!("compacted {revision}\n"))
             })
@@ -156,7 +156,7 @@ async fn get(GetArgs { revision, limit, keys_only, keys }: GetArgs) -> Result<()
     let (revision, limit) = (revision.unwrap_or(0), limit.unwrap_or(0));
     let request = RangeRequest { revision, limit, keys_only, ..keys.range().into() };
     let RangeResponse { header, kvs, count, .. } =
-        keys.store.store().await?.read(Method::Range, &request).await?;
+        keys.store.store().await?.read(Rpc::Range, &request).await?;
     if kvs.is_empty() && !keys.prefix {
         return Err(Failure::failed(format!("there is no key {}", keys.key.display())));
     }
@@ -181,7 +181,7 @@ async fn put(args: PutArgs) -> Result<(), Failure> {
     }));
     let put = PutRequest { key, value, lease: args.lease.unwrap_or(0), ..PutRequest::default() };
     let request = TxnRequest { compare, success: vec![put.into()], failure: Vec::new() };
-    let response: TxnResponse = args.store.store().await?.write(Method::Txn, &request).await?;
+    let response: TxnResponse = args.store.store().await?.write(Rpc::Txn, &request).await?;
     if !response.succeeded {
         return Err(Failure::failed(format!(
             "{} is at a different revision; the value was not written",
@@ -198,7 +198,7 @@ async fn delete(keys: Keys) -> Result<(), Failure> {
     let KeyRange { key, end: range_end } = keys.range();
     let request = DeleteRangeRequest { key, range_end, prev_kv: false };
     let DeleteRangeResponse { header, deleted, .. } =
-        keys.store.store().await?.write(Method::DeleteRange, &request).await?;
+        keys.store.store().await?.write(Rpc::DeleteRange, &request).await?;
     let result = json!({"revision": header.revision, "deleted": deleted});
     keys.store.admin.show(&result, |_| print(&format!("deleted {deleted}\n")))
 }
@@ -206,7 +206,7 @@ async fn delete(keys: Keys) -> Result<(), Failure> {
 /// Goes on with another broker where it was, for as long as it takes.
 async fn watch(WatchArgs { revision, count, keys }: WatchArgs) -> Result<(), Failure> {
     let mut store = keys.store.store().await?;
-    let now = store.read::<Done>(Method::Status, &Empty {}).await?.header.revision;
+    let now = store.read::<Done>(Rpc::Status, &Empty {}).await?.header.revision;
     let (KeyRange { key, end: range_end }, start_revision) =
         (keys.range(), revision.unwrap_or(now + 1));
     let mut request = WatchCreateRequest {
@@ -247,7 +247,7 @@ async fn next_of_watch(
     loop {
         let open = match stream.take() {
             Some(open) => Ok(open),
-            None => store.call(Method::Watch, &WatchRequest::Create(request.clone())).await,
+            None => store.call(Rpc::Watch, &WatchRequest::Create(request.clone())).await,
         };
         match async { stream.insert(open?).next().await }.await {
             Ok(response) => return Ok(response),
@@ -261,9 +261,9 @@ async fn quota(args: QuotaArgs) -> Result<(), Failure> {
     let mut store = args.store.store().await?;
     if let Some((prefix, limit)) = args.prefix.zip(args.size) {
         let set = Some(Quota { prefix: raw(&prefix), limit, used: 0 });
-        store.write::<Done>(Method::Quota, &QuotaRequest { set }).await?;
+        store.write::<Done>(Rpc::Quota, &QuotaRequest { set }).await?;
     }
-    let QuotaResponse { quotas, .. } = store.read(Method::Quota, &QuotaRequest::default()).await?;
+    let QuotaResponse { quotas, .. } = store.read(Rpc::Quota, &QuotaRequest::default()).await?;
     let prefix = |it: &Quota| String::from_utf8_lossy(&it.prefix).into_owned();
     let all =
         quotas.iter().map(|it| json!({"prefix": prefix(it), "used": it.used, "limit": it.limit}));

@@ -8,7 +8,7 @@ use synod_etcd::messages::{
     Done, Empty, LeaseGrantRequest, LeaseKeepAliveRequest, LeaseLeasesResponse, LeaseResponse,
     LeaseRevokeRequest, LeaseTimeToLiveRequest,
 };
-use synod_etcd::{Error, Method};
+use synod_etcd::{Error, Rpc};
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 use super::store::{Store, StoreArgs};
@@ -81,7 +81,7 @@ pub(super) async fn run(command: LeaseCommand) -> Result<(), Failure> {
         LeaseCommand::Describe(named) => describe(named).await,
         LeaseCommand::List(store) => {
             let all: LeaseLeasesResponse =
-                store.store().await?.read(Method::LeaseLeases, &Empty {}).await?;
+                store.store().await?.read(Rpc::LeaseLeases, &Empty {}).await?;
             let ids: Vec<_> = all.leases.iter().map(|lease| shown_id(lease.id)).collect();
             store.admin.show(&ids, |ids| ids.iter().try_for_each(|id| print(&format!("{id}\n"))))
         }
@@ -90,17 +90,17 @@ pub(super) async fn run(command: LeaseCommand) -> Result<(), Failure> {
 
 /// May be asked twice: a lease that nobody has heard of ends by itself.
 pub(super) async fn grant(store: &mut Store, ttl: i64) -> Result<i64, Error> {
-    Ok(store.read::<LeaseResponse>(Method::LeaseGrant, &LeaseGrantRequest { ttl, id: 0 }).await?.id)
+    Ok(store.read::<LeaseResponse>(Rpc::LeaseGrant, &LeaseGrantRequest { ttl, id: 0 }).await?.id)
 }
 
 pub(super) async fn revoke(store: &mut Store, id: i64) -> Result<Done, Error> {
-    store.write(Method::LeaseRevoke, &LeaseRevokeRequest { id }).await
+    store.write(Rpc::LeaseRevoke, &LeaseRevokeRequest { id }).await
 }
 
 impl Lease {
     pub(super) async fn renew(store: &mut Store, id: i64) -> Result<Lease, Error> {
         let (since, request) = (Instant::now(), LeaseKeepAliveRequest { id });
-        match store.read::<LeaseResponse>(Method::LeaseKeepAlive, &request).await?.ttl {
+        match store.read::<LeaseResponse>(Rpc::LeaseKeepAlive, &request).await?.ttl {
             ..=0 => Err(Error::LEASE_NOT_FOUND),
             ttl => Ok(Lease {
                 id,
@@ -156,7 +156,7 @@ async fn keep_alive(KeepAliveArgs { once, lease: named }: KeepAliveArgs) -> Resu
 async fn describe(Named { id, store }: Named) -> Result<(), Failure> {
     let request = LeaseTimeToLiveRequest { id, keys: true };
     let LeaseResponse { ttl: left, granted_ttl: ttl, keys, .. } =
-        store.store().await?.read(Method::LeaseTimeToLive, &request).await?;
+        store.store().await?.read(Rpc::LeaseTimeToLive, &request).await?;
     if left < 0 {
         return Err(Error::LEASE_NOT_FOUND.into());
     }

@@ -14,7 +14,7 @@ use synod_etcd::messages::{
     CampaignRequest, CampaignResponse, Filter, LeaderKey, RangeRequest, RangeResponse,
     WatchCreateRequest, WatchRequest, WatchResponse,
 };
-use synod_etcd::{Error, Method};
+use synod_etcd::{Error, Rpc};
 use tokio::process::{Child, Command};
 use tokio::time::{sleep, timeout};
 
@@ -132,7 +132,7 @@ async fn deleted(holder: &LeaderKey, store: &mut Store) {
     let read = RangeRequest { key: holder.key.clone(), ..RangeRequest::default() };
     loop {
         let watched = async {
-            let seen: RangeResponse = store.call(Method::Range, &read).await?.next().await?;
+            let seen: RangeResponse = store.call(Rpc::Range, &read).await?.next().await?;
             if seen.kvs.first().is_none_or(|it| it.create_revision != holder.rev) {
                 return Ok(());
             }
@@ -142,7 +142,7 @@ async fn deleted(holder: &LeaderKey, store: &mut Store) {
                 filters: vec![Filter::NoPut],
                 ..WatchCreateRequest::default()
             });
-            let mut changes = store.call(Method::Watch, &watch).await?;
+            let mut changes = store.call(Rpc::Watch, &watch).await?;
             loop {
                 let response: WatchResponse = changes.next().await?;
                 if !response.events.is_empty() {
@@ -165,7 +165,7 @@ async fn acquire(args: &LockArgs, lease: i64, store: &mut Store) -> Result<Leade
     let request =
         CampaignRequest { name: args.name.clone().into(), lease, value: args.value.clone().into() };
     loop {
-        match async { store.call(Method::Campaign, &request).await?.next().await }.await {
+        match async { store.call(Rpc::Campaign, &request).await?.next().await }.await {
             Ok(CampaignResponse { leader, .. }) => return Ok(leader),
             Err(error) => store.fail_over(error).await?,
         }

@@ -13,7 +13,7 @@ use synod_etcd::messages::{
     Empty, KeyValue, RestoreClear, RestoreFinish, RestoreLoad, RestoreRequest, RestoreResponse,
     RestoreStep, SnapshotLease, SnapshotPart, SnapshotRequest, Text,
 };
-use synod_etcd::{Error, Method};
+use synod_etcd::{Error, Rpc};
 
 use super::snapshot_file::{ReadError, Reader, Writer};
 use super::store::{Store, StoreArgs};
@@ -130,7 +130,7 @@ async fn download(store: &mut Store, mut file: &File, path: &Path) -> Result<Sum
         let mut writer = Writer::new(file).map_err(fail)?;
         let (mut summary, mut request) = (Summary::default(), SnapshotRequest::default());
         loop {
-            let part: SnapshotPart = match store.read(Method::Snapshot, &request).await {
+            let part: SnapshotPart = match store.read(Rpc::Snapshot, &request).await {
                 Err(error) if error == Error::COMPACTED => break,
                 part => part.map_err(explain)?,
             };
@@ -195,7 +195,7 @@ struct Restore {
 impl Restore {
     async fn send(&mut self, step: impl Into<RestoreStep>) -> Result<RestoreResponse, Failure> {
         let request = RestoreRequest { id: self.id, step: step.into() };
-        self.store.read(Method::Restore, &request).await.map_err(explain)
+        self.store.read(Rpc::Restore, &request).await.map_err(explain)
     }
 
     async fn load(

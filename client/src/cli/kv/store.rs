@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::Args;
 use synod_etcd::messages::Empty;
 use synod_etcd::protobuf::Message;
-use synod_etcd::{Code, Error, Method};
+use synod_etcd::{Code, Error, Rpc};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::connection::{Connection, Responses, broken};
@@ -71,7 +71,7 @@ impl Store {
     /// Asks something that does no harm if it is done twice.
     pub(super) async fn read<R: Message>(
         &mut self,
-        method: Method,
+        method: Rpc,
         request: &impl Message,
     ) -> Result<R, Error> {
         self.ask(method, request, |error| error.code == Code::Unavailable).await
@@ -80,18 +80,18 @@ impl Store {
     /// Asks again only where nothing was done.
     pub(super) async fn write<R: Message>(
         &mut self,
-        method: Method,
+        method: Rpc,
         request: &impl Message,
     ) -> Result<R, Error> {
         // Finds a broker that answers.
-        self.read::<Empty>(Method::MemberList, &Empty {}).await?;
+        self.read::<Empty>(Rpc::MemberList, &Empty {}).await?;
         self.ask(method, request, |error| *error == Error::NO_LEADER).await
     }
 
     /// Calls the broker in use, once and without a time-out.
     pub(super) async fn call(
         &mut self,
-        method: Method,
+        method: Rpc,
         request: &impl Message,
     ) -> Result<Responses, Error> {
         let connection = match &mut self.connection {
@@ -119,7 +119,7 @@ impl Store {
 
     async fn ask<R: Message>(
         &mut self,
-        method: Method,
+        method: Rpc,
         request: &impl Message,
         may_repeat: fn(&Error) -> bool,
     ) -> Result<R, Error> {
