@@ -12,6 +12,7 @@ mod log;
 mod man;
 mod output;
 mod serve;
+mod version;
 
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser, Subcommand};
@@ -72,8 +73,8 @@ enum Command {
     },
     /// Print a manual page
     Man(man::ManArgs),
-    /// Print the version
-    Version,
+    /// Print the version, the commit and the supported cluster versions
+    Version(version::VersionArgs),
 }
 
 /// Runs the command line `args`, the program's name first, and says how the process should exit.
@@ -104,9 +105,7 @@ impl Command {
             Command::Log(command) => command.run(),
             Command::Completions { shell } => completions::print(shell),
             Command::Man(args) => args.run(Cli::command()),
-            Command::Version => {
-                output::print(format!("synod {}\n", env!("CARGO_PKG_VERSION")).as_bytes())
-            }
+            Command::Version(args) => args.run(),
         }
     }
 }

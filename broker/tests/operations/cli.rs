@@ -45,6 +45,20 @@ fn help_and_version_go_to_stdout_and_nothing_gives_help_on_stderr() {
 }
 
 #[test]
+fn version_prints_the_commit_and_the_supported_cluster_versions() {
+    let (version, commit) = (env!("CARGO_PKG_VERSION"), env!("BUILD_COMMIT"));
+    let newest = synod_node::metadata::record::LEVEL;
+    let expected = format!("synod {version}\ncommit: {commit}\ncluster versions: 0 to {newest}\n");
+    assert_eq!(text(&run(&["version"]).stdout), expected);
+    let printed = crate::support::cli::json(text(&run(&["version", "--json"]).stdout));
+    let range = serde_json::json!({ "min": 0, "max": newest });
+    assert_eq!(
+        printed,
+        serde_json::json!({ "version": version, "commit": commit, "cluster_versions": range })
+    );
+}
+
+#[test]
 fn mistakes_are_one_line_each_with_exit_code_2() {
     assert_refused(&run(&["serv"]), 2, 1);
     assert_refused(&run(&["serve", "--lisen", "a:1"]), 2, 1);
