@@ -166,6 +166,8 @@ fn packages_depend_downwards_only() {
             &["synod-broker", "synod-client", "synod-server", "tokio*", "futures*", "getrandom"],
         ),
         ("broker/server", &["synod-broker", "synod-benches"]),
+        ("broker", &["synod-simulator"]),
+        ("broker/simulator", &["synod-broker", "synod-client", "tokio*", "getrandom"]),
         ("log/batch", &["synod-*", "tokio", "tokio-util"]),
         (
             "log",
@@ -239,7 +241,7 @@ const MODULES: [(&str, &[&str]); 4] = [
             "api",
             "clients",
             "kv",
-            "run simulator",
+            "run simulation",
         ],
     ),
     ("broker/src/", &["config", "demo logging", "cli"]),
@@ -255,7 +257,7 @@ fn modules_import_downwards_only() {
         let place = |module: &str| lines.iter().position(|it| it.split(' ').any(|it| it == module));
         let inside = &path[root.len()..];
         let module = inside.split('/').next().unwrap_or_default().trim_end_matches(".rs");
-        if inside.contains("tests") || ["lib", "main", "simulator_main"].contains(&module) {
+        if inside.contains("tests") || ["lib", "main"].contains(&module) {
             continue;
         }
         let Some(own) = place(module) else {

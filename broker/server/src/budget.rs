@@ -13,7 +13,7 @@ const RESERVE_DIVISOR: usize = 8;
 /// A connection that cannot get its share waits and is not read meanwhile, so pressure reaches the
 /// client through TCP instead of through this process's memory.
 #[derive(Debug)]
-pub(crate) struct Budget {
+pub struct Budget {
     free: Arc<Semaphore>,
     /// Where small requests find room while large ones hold all the rest, or wait for it.
     reserve: Arc<Semaphore>,
@@ -27,13 +27,13 @@ pub(crate) struct Budget {
 
 /// A share of the [`Budget`], given back on drop.
 #[derive(Debug)]
-pub(crate) struct BudgetShare {
+pub struct BudgetShare {
     _permit: OwnedSemaphorePermit,
 }
 
 impl Budget {
     /// A budget of `total` bytes.
-    pub(crate) fn new(total: usize) -> Budget {
+    pub fn new(total: usize) -> Budget {
         let total = total.min(Semaphore::MAX_PERMITS).min(u32::MAX as usize);
         let reserve_size = total / RESERVE_DIVISOR;
         let free_size = total - reserve_size;
@@ -48,7 +48,7 @@ impl Budget {
     }
 
     /// Waits for `size` bytes; a size beyond what one request may have takes all of that.
-    pub(crate) async fn take(&self, size: usize) -> BudgetShare {
+    pub async fn take(&self, size: usize) -> BudgetShare {
         let share = u32::try_from(size.min(self.free_size)).unwrap_or(u32::MAX);
         if let Ok(permit) = self.free.clone().try_acquire_many_owned(share) {
             return BudgetShare { _permit: permit };

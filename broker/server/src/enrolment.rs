@@ -5,7 +5,7 @@ use synod_log::{ClaimedDir, DataDirError};
 use synod_node::metadata::{BrokerId, Roster};
 
 /// The id under which a directory votes.
-pub(crate) fn id_of(claimed: &ClaimedDir) -> BrokerId {
+pub fn id_of(claimed: &ClaimedDir) -> BrokerId {
     let mut members = claimed.membership().into_iter().flat_map(|it| &it.members);
     BrokerId(
         members
@@ -15,13 +15,13 @@ pub(crate) fn id_of(claimed: &ClaimedDir) -> BrokerId {
 }
 
 /// The roster that it keeps, unless its cluster still has the founders.
-pub(crate) fn roster_of(claimed: &ClaimedDir) -> Result<Option<Roster>, DataDirError> {
+pub fn roster_of(claimed: &ClaimedDir) -> Result<Option<Roster>, DataDirError> {
     let decode = |text: &str| Roster::decode(text.as_bytes()).ok_or_else(|| unfit(claimed));
     claimed.roster().map(decode).transpose()
 }
 
 /// Makes an admission durable.
-pub(crate) fn enrol(
+pub fn enrol(
     claimed: &mut ClaimedDir,
     cluster_id: ClusterId,
     roster: &Roster,
@@ -33,11 +33,7 @@ pub(crate) fn enrol(
 }
 
 /// What a broker tells its peers that has founded nothing together with them.
-pub(crate) fn sole_membership(
-    cluster_id: ClusterId,
-    id: BrokerId,
-    directory: DirectoryId,
-) -> Membership {
+pub fn sole_membership(cluster_id: ClusterId, id: BrokerId, directory: DirectoryId) -> Membership {
     Membership { cluster_id, members: vec![Member { node_id: id.0, directory }] }
 }
 

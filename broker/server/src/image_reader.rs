@@ -9,14 +9,14 @@ use synod_node::metadata::MetadataImage;
 
 /// The one writer of the published image.
 #[derive(Debug)]
-pub(crate) struct ImagePublisher {
+pub struct ImagePublisher {
     current: Arc<ArcSwap<MetadataImage>>,
     changed: watch::Sender<u64>,
 }
 
 /// Reads the published image; cheap to clone, never blocks.
 #[derive(Clone, Debug)]
-pub(crate) struct ImageReader {
+pub struct ImageReader {
     current: Arc<ArcSwap<MetadataImage>>,
     changed: watch::Receiver<u64>,
 }
@@ -24,7 +24,7 @@ pub(crate) struct ImageReader {
 impl ImagePublisher {
     /// Publishes a first image.
     #[must_use]
-    pub(crate) fn new(image: MetadataImage) -> (Self, ImageReader) {
+    pub fn new(image: MetadataImage) -> (Self, ImageReader) {
         let (sender, receiver) = watch::channel(image.end());
         let current = Arc::new(ArcSwap::from_pointee(image));
         let publisher = Self { current: Arc::clone(&current), changed: sender };
@@ -32,7 +32,7 @@ impl ImagePublisher {
     }
 
     /// Replaces the image and wakes whoever waits for a change.
-    pub(crate) fn publish(&self, image: MetadataImage) {
+    pub fn publish(&self, image: MetadataImage) {
         let end = image.end();
         assert!(end >= self.current.load().end(), "the published image never goes back");
         self.current.store(Arc::new(image));
@@ -43,7 +43,7 @@ impl ImagePublisher {
 impl ImageReader {
     /// The image as of now, to keep as long as wanted.
     #[must_use]
-    pub(crate) fn image(&self) -> Arc<MetadataImage> {
+    pub fn image(&self) -> Arc<MetadataImage> {
         self.current.load_full()
     }
 

@@ -1,6 +1,10 @@
 //! The Synod message-queue broker as a library: sockets, threads, Kafka's API and HTTP around what
 //! [`synod_node`] decides.
 
+// Some items are public only for the simulator, which reaches them through `simulation`.
+#![cfg_attr(feature = "simulator", allow(missing_docs))]
+#![cfg_attr(not(feature = "simulator"), allow(unreachable_pub))]
+
 mod absences;
 mod answer;
 mod api;
@@ -34,8 +38,8 @@ mod room;
 mod run;
 mod security;
 mod shard_handle;
-#[cfg(any(test, feature = "simulator"))]
-pub mod simulator;
+#[cfg(feature = "simulator")]
+pub mod simulation;
 mod standings;
 mod throttles;
 

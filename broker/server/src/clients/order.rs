@@ -42,14 +42,14 @@ impl Class {
 
 /// The requests of one connection that later ones may have to wait for. All are of one class.
 #[derive(Debug)]
-pub(crate) struct RequestOrder {
+pub struct RequestOrder {
     class: Class,
     running: watch::Sender<()>,
 }
 
 /// Held for as long as a request runs.
 #[derive(Debug)]
-pub(crate) struct Running {
+pub struct Running {
     _counted: Option<watch::Receiver<()>>,
 }
 
@@ -61,7 +61,7 @@ impl Default for RequestOrder {
 
 impl RequestOrder {
     /// Starts the connection's next request. `None` if it has to wait for [`idle`](Self::idle).
-    pub(crate) fn start(&mut self, api: ApiKey) -> Option<Running> {
+    pub fn start(&mut self, api: ApiKey) -> Option<Running> {
         let class = Class::of(api);
         let overlaps = class == self.class && class != Class::Exclusive;
         if !overlaps && !self.running.is_closed() && !is_planted(PlantedBug::RequestsOvertake) {

@@ -45,7 +45,7 @@ pub(super) struct Formation {
 /// What one round of dials has shown to a voter that belongs to no cluster yet. Pure: who is
 /// dialed, and how, is the caller's.
 #[derive(Debug)]
-pub(crate) struct Round {
+pub struct Round {
     /// All voters of the cluster list in order of node id.
     voters: Vec<u32>,
     found: Vec<(u32, [u8; 16])>,
@@ -172,7 +172,7 @@ impl Formation {
 
 impl Round {
     /// Nobody of `voters`, this broker included, has answered.
-    pub(crate) fn new(voters: impl IntoIterator<Item = u32>) -> Round {
+    pub fn new(voters: impl IntoIterator<Item = u32>) -> Round {
         let mut voters: Vec<u32> = voters.into_iter().collect();
         voters.sort_unstable();
         Round { voters, found: Vec::new(), differing: 0, missing: Vec::new(), dispute: None }
@@ -183,7 +183,7 @@ impl Round {
     ///
     /// # Errors
     /// The two can never be of one cluster.
-    pub(crate) fn hear(
+    pub fn hear(
         &mut self,
         own: &Introduction,
         (meant, place): (u32, &str),
@@ -220,7 +220,7 @@ impl Round {
 
     /// The cluster, if all voters answered and tell of the same. What was told in this round is
     /// what was found in it, here and everywhere.
-    pub(crate) fn agreed(&self, own: &Introduction) -> Option<Membership> {
+    pub fn agreed(&self, own: &Introduction) -> Option<Membership> {
         let mut members = self.found.clone();
         members.push((own.node, own.directory));
         members.sort_unstable();
@@ -243,8 +243,8 @@ impl Round {
     }
 
     /// Whom this round has found.
-    #[cfg(any(test, feature = "simulator"))]
-    pub(crate) fn into_found(self) -> Vec<(u32, [u8; 16])> {
+    #[cfg(feature = "simulator")]
+    pub fn into_found(self) -> Vec<(u32, [u8; 16])> {
         self.found
     }
 }

@@ -21,14 +21,14 @@ const TOLD_OF: usize = 16;
 
 /// What a broker says of itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Introduction {
-    pub(crate) node: u32,
+pub struct Introduction {
+    pub node: u32,
     /// Its data directory's id.
-    pub(crate) directory: [u8; 16],
-    pub(crate) incarnation: Incarnation,
+    pub directory: [u8; 16],
+    pub incarnation: Incarnation,
     /// By which earlier starts others may know its data directory.
     #[serde(with = "lineage_serde")]
-    pub(crate) lineage: Lineage,
+    pub lineage: Lineage,
     /// The last start of each other voter that asked to be registered, as far as this broker knows.
     pub(crate) known: Vec<(u32, Incarnation)>,
     /// How far its journal has come, once that is open.
@@ -39,7 +39,7 @@ pub(crate) struct Introduction {
     /// `@` and its own address instead.
     pub(crate) voters: String,
     /// The cluster it belongs to, once that has formed.
-    pub(crate) cluster: Option<[u8; 16]>,
+    pub cluster: Option<[u8; 16]>,
     /// The voters with their data directories: of the formed cluster, or as far as this broker has
     /// found them by dialing, itself included.
     pub(crate) members: Vec<(u32, [u8; 16])>,
@@ -90,7 +90,7 @@ pub(crate) enum Refusal {
 
 /// What does not fit, in the words of the side that says it: `other` is the one it talks to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Mismatch {
+pub enum Mismatch {
     /// The address leads to another node than the dialer means.
     WrongNode { meant: u32 },
     /// Both are the same process.
@@ -207,7 +207,7 @@ fn show_directory(id: Option<[u8; 16]>) -> String {
 
 impl Introduction {
     /// What a broker says that may have joined a cluster; `voters` is its cluster list.
-    pub(crate) fn new(
+    pub fn new(
         node: u32,
         directory: DirectoryId,
         incarnation: Incarnation,
@@ -260,7 +260,7 @@ impl Introduction {
     }
 
     /// Tells of another node's start, unless a later one is known.
-    pub(crate) fn learn(&mut self, node: u32, start: Incarnation) {
+    pub fn learn(&mut self, node: u32, start: Incarnation) {
         match self.known.iter_mut().find(|(known, _)| *known == node) {
             Some((_, known)) if known.start < start.start => *known = start,
             Some(_) => {}
@@ -269,7 +269,7 @@ impl Introduction {
     }
 
     /// Notes how far another node's journal has come, as that tells in one start after another.
-    pub(crate) fn note_progress(&mut self, node: u32, start: Incarnation, progress: u64) {
+    pub fn note_progress(&mut self, node: u32, start: Incarnation, progress: u64) {
         match self.heard.iter_mut().find(|(heard, ..)| *heard == node) {
             Some((_, of, heard)) if *of == start => *heard = progress.max(*heard),
             Some(heard) => *heard = (node, start, progress),
@@ -298,7 +298,7 @@ impl Introduction {
     /// Whether the other goes on from where it was heard last in the same start. If not, its whole
     /// machine was set back, memory and all. For its control connection alone: heartbeats pass the
     /// introductions of others.
-    pub(crate) fn follows(&self, other: &Introduction) -> Result<(), Mismatch> {
+    pub fn follows(&self, other: &Introduction) -> Result<(), Mismatch> {
         let now = other.progress.map_or(u64::MAX, |progress| progress.now);
         let is_ahead = |(node, start, heard): &&(u32, Incarnation, u64)| {
             (*node, *start) == (other.node, other.incarnation) && now < *heard
@@ -310,14 +310,14 @@ impl Introduction {
     }
 
     /// Tells of the cluster that was formed.
-    pub(crate) fn join(&mut self, membership: &Membership) {
+    pub fn join(&mut self, membership: &Membership) {
         self.cluster = Some(membership.cluster_id.0);
         let members = membership.members.iter();
         self.members = members.map(|member| (member.node_id, member.directory.0)).collect();
     }
 
     /// Tells whom this side has found where, itself included, while no cluster is formed.
-    pub(crate) fn tell_found(&mut self, mut members: Vec<(u32, [u8; 16])>) {
+    pub fn tell_found(&mut self, mut members: Vec<(u32, [u8; 16])>) {
         assert!(self.cluster.is_none(), "the members of a formed cluster are fixed");
         members.push((self.node, self.directory));
         members.sort_unstable();
@@ -325,7 +325,7 @@ impl Introduction {
     }
 
     /// The formed cluster that this side belongs to.
-    pub(crate) fn membership(&self) -> Option<Membership> {
+    pub fn membership(&self) -> Option<Membership> {
         let members = self.members.iter().map(|(node_id, directory)| Member {
             node_id: *node_id,
             directory: DirectoryId(*directory),
@@ -335,7 +335,7 @@ impl Introduction {
 
     /// Whether both can be of one cluster. `meant` is the node that the dialer means to reach,
     /// where `other` is the one that was reached.
-    pub(crate) fn fits(&self, other: &Introduction, meant: Option<u32>) -> Result<(), Mismatch> {
+    pub fn fits(&self, other: &Introduction, meant: Option<u32>) -> Result<(), Mismatch> {
         if (other.directory, other.incarnation) == (self.directory, self.incarnation) {
             return Err(Mismatch::Oneself);
         }

@@ -37,23 +37,23 @@ mod queue;
 mod reader;
 mod registry;
 mod socket;
-#[cfg(any(test, feature = "simulator"))]
+#[cfg(feature = "simulator")]
 mod tunnel;
 
 pub(crate) use contacts::Contacts;
 pub use dialer::{Dialer, dialer_of};
 pub(crate) use formation::FormationError;
-#[cfg(any(test, feature = "simulator"))]
-pub(crate) use formation::Round;
-pub(crate) use hello::Introduction;
-#[cfg(any(test, feature = "simulator"))]
-pub(crate) use hello::Mismatch;
+#[cfg(feature = "simulator")]
+pub use formation::Round;
+pub use hello::Introduction;
+#[cfg(feature = "simulator")]
+pub use hello::Mismatch;
 pub(crate) use links::{ControlLinks, Links};
 pub(crate) use listener::{Inbound, Received};
 pub(crate) use presence::{Presence, PresenceReader};
 pub(crate) use reader::Introduced;
-#[cfg(any(test, feature = "simulator"))]
-pub(crate) use tunnel::Tunnel;
+#[cfg(feature = "simulator")]
+pub use tunnel::Tunnel;
 
 use std::sync::Arc;
 

@@ -16,7 +16,7 @@ use crate::security::PeerSecurity;
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
 #[derive(Debug)]
-pub(crate) struct Tunnel {
+pub struct Tunnel {
     dialer: Connection,
     dialed: Connection,
     sent: Sequence,
@@ -24,7 +24,7 @@ pub(crate) struct Tunnel {
 }
 
 impl Tunnel {
-    pub(crate) fn dial(from: u32, to: u32) -> Result<Tunnel> {
+    pub fn dial(from: u32, to: u32) -> Result<Tunnel> {
         let (config, name) = PeerSecurity::simulated(from)?.dialing(to).ok_or("no TLS")?;
         let mut dialer = Connection::from(ClientConnection::new(config, name)?);
         let config = PeerSecurity::simulated(to)?.accepting(crate::security::TLS_HANDSHAKE)?;
@@ -39,7 +39,7 @@ impl Tunnel {
     }
 
     /// The messages as the other side reads them.
-    pub(crate) fn send(&mut self, messages: Vec<ControlMessage>) -> Result<Vec<ControlMessage>> {
+    pub fn send(&mut self, messages: Vec<ControlMessage>) -> Result<Vec<ControlMessage>> {
         let (mut frames, mut arrived) = (Vec::new(), Vec::new());
         pack(&mut self.sent, messages, &mut frames);
         for frame in frames {

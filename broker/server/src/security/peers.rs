@@ -160,7 +160,7 @@ pub(crate) fn dialer_in(mut first: &[u8]) -> Option<Option<u32>> {
     Some(accepted.as_ref()?.client_hello().alpn().and_then(|mut all| all.find_map(node)))
 }
 
-#[cfg(any(test, feature = "simulator"))]
+#[cfg(feature = "simulator")]
 impl PeerSecurity {
     /// That of a simulated broker. All share one authority, and no certificate expires.
     pub(crate) fn simulated(node: u32) -> Result<PeerSecurity, Box<dyn std::error::Error>> {

@@ -1,0 +1,55 @@
+//! S20: an unknown incarnation never votes: whoever promises or accepts does so from the data
+//! directory that its id has had from the beginning, and not from an older copy of it; and there
+//! is one cluster only.
+
+use std::collections::BTreeMap;
+
+use synod_log::identity::Membership;
+use synod_paxos::{Message, NodeId};
+use synod_server::simulation::Introduction;
+
+use crate::violation::{Checked, demand};
+
+pub(crate) const NAME: &str = "S20 no unknown incarnation votes";
+
+/// The cluster as it formed.
+#[derive(Debug, Default)]
+pub(crate) struct Strangers {
+    formed: Option<Membership>,
+    directories: BTreeMap<u32, [u8; 16]>,
+}
+
+impl Strangers {
+    /// A broker joins a cluster.
+    pub(crate) fn formed(&mut self, node: NodeId, membership: &Membership) -> Checked {
+        let first = self.formed.get_or_insert_with(|| membership.clone());
+        self.directories.extend(first.members.iter().map(|it| (it.node_id, it.directory.0)));
+        demand(NAME, first.cluster_id == membership.cluster_id, || {
+            format!("{node} joins {membership:?}, others are in {first:?}")
+        })
+    }
+
+    pub(crate) fn has_other_directory(&self, node: NodeId, directory: [u8; 16]) -> bool {
+        self.directories.get(&node.0).is_some_and(|it| *it != directory)
+    }
+
+    /// A broker says something about a partition to one that listens; perhaps on an older copy of
+    /// its disk.
+    pub(crate) fn sent(
+        &mut self,
+        node: NodeId,
+        from: &Introduction,
+        is_copy: bool,
+        message: &Message,
+    ) -> Checked {
+        let votes = matches!(message, Message::Promise(_) | Message::Accepted(_));
+        if !votes {
+            return Ok(());
+        }
+        let known = self.directories.entry(from.node).or_insert(from.directory);
+        demand(NAME, *known == from.directory, || {
+            format!("{node} votes from another directory than it had: {message:?}")
+        })?;
+        demand(NAME, !is_copy, || format!("{node} votes from an older copy: {message:?}"))
+    }
+}
