@@ -5,17 +5,14 @@
 #![cfg_attr(feature = "simulator", allow(missing_docs))]
 #![cfg_attr(not(feature = "simulator"), allow(unreachable_pub))]
 
-mod absences;
 mod answer;
 mod api;
 mod audit;
-mod behind;
 mod broker;
 mod budget;
 mod calls;
 mod clients;
 mod clock;
-mod condition;
 mod context;
 mod controller_handle;
 mod enrolment;
@@ -23,6 +20,7 @@ mod fetch_sessions;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzz;
 mod hang_up;
+mod health;
 pub mod http;
 mod image_reader;
 mod kv;
@@ -40,7 +38,6 @@ mod security;
 mod shard_handle;
 #[cfg(feature = "simulator")]
 pub mod simulation;
-mod standings;
 mod throttles;
 
 pub use audit::AUDIT;

@@ -14,7 +14,7 @@ use synod_wire::{ErrorCode, RequestHeader, Str};
 use super::produce::wire_offset;
 use crate::clock::unix_time_ms;
 use crate::context::Context;
-use crate::standings::Followed;
+use crate::health::isr::Followed;
 use synod_node::metadata::{BrokerId, METADATA_TOPIC, MetadataImage, Roster, record};
 
 /// What the brokers' addresses for each other are called.

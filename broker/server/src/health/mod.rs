@@ -1,0 +1,14 @@
+//! In-sync replicas (ISR) and the broker's health, as reported to clients and operators.
+//! Replication does not depend on any of this for its safety.
+//!
+//! | module | owns |
+//! |---|---|
+//! | [`isr`] | which replicas of the cluster are in sync |
+//! | [`under_replicated`] | which replicas of this broker lag, and since when |
+//! | [`faults`] | the faults that make this broker unhealthy |
+//! | [`lost_brokers`] | lost brokers that Metadata responses still list for librdkafka |
+
+pub(crate) mod faults;
+pub(crate) mod isr;
+pub(crate) mod lost_brokers;
+pub(crate) mod under_replicated;
