@@ -231,7 +231,7 @@ const MODULES: [(&str, &[&str]); 4] = [
         "broker/server/src/",
         &[
             "answer audit clock enrolment hang_up limits metrics news random throttles",
-            "budget fetch_sessions health image_reader room",
+            "fetch_sessions health image_reader memory",
             "controller_handle net shard_handle",
             "security",
             "http peers producer_ids",

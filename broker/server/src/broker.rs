@@ -13,7 +13,6 @@ use synod_paxos::NodeId;
 use tokio::sync::{mpsc, watch};
 
 use crate::answer::answer;
-use crate::budget::Budget;
 use crate::calls::Calls;
 use crate::controller_handle::ControllerHandle;
 use crate::fetch_sessions::Sessions;
@@ -22,6 +21,7 @@ use crate::health::isr::Standings;
 use crate::health::lost_brokers::Absences;
 use crate::health::under_replicated::Behind;
 use crate::image_reader::ImageReader;
+use crate::memory::request_budget::Budget;
 use crate::metrics::Metrics;
 use crate::net::Strangers;
 use crate::peers::{Contacts, PresenceReader};

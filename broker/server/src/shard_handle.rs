@@ -5,7 +5,7 @@ use synod_node::shard::ShardRequest;
 use synod_paxos::NodeId;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::room::InboundShare;
+use crate::memory::peer_budget::InboundShare;
 
 /// What reaches a shard's event loop from other tasks.
 #[derive(Debug)]

@@ -11,10 +11,10 @@ use tokio::runtime::Handle;
 use tokio::time::Instant;
 
 use super::{Pace, ReadHalf};
-use crate::budget::{Budget, BudgetShare};
 use crate::limits::{
     FRAME_READ_TIMEOUT, FREE_FRAME_SIZE, STALL_GRACE, STALL_TIMEOUT, TRANSFER_TURN_SIZE,
 };
+use crate::memory::request_budget::{Budget, BudgetShare};
 
 /// Bytes asked of the socket when nothing is known about what comes.
 const READ_SIZE: usize = 16 << 10;

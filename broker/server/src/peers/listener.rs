@@ -24,9 +24,9 @@ use crate::controller_handle::ControllerHandle;
 use crate::limits::{
     CALLS_RECEIVED, CONTROL_RECEIVED, HELLO_TIMEOUT, LAGS_RECEIVED, PEER_STRANGERS,
 };
+use crate::memory::peer_budget::InboundShare;
 use crate::net::{Strangers, Stream, plain};
 use crate::random::random_id;
-use crate::room::InboundShare;
 use crate::security::PeerSecurity;
 use synod_node::messages::ControlMessage;
 
