@@ -230,11 +230,11 @@ const MODULES: [(&str, &[&str]); 4] = [
     (
         "broker/server/src/",
         &[
-            "answer audit clock enrolment hang_up limits metrics news random throttles",
-            "fetch_sessions health image_reader memory",
-            "controller_handle net shard_handle",
+            "audit clock enrolment limits metrics random throttles",
+            "fetch_sessions health memory",
+            "handles net",
             "security",
-            "http peers producer_ids",
+            "http peers",
             "calls fuzz",
             "broker",
             "context kv_leader",

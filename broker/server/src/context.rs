@@ -13,8 +13,8 @@ use tokio::time::Instant;
 
 pub(crate) use self::rights::Rights;
 use crate::broker::Broker;
-use crate::controller_handle::ControllerHandle;
-use crate::hang_up::HangUp;
+use crate::handles::controller::ControllerHandle;
+use crate::handles::disconnect::HangUp;
 use crate::limits::CARRY_OUT_TIMEOUT;
 use crate::net::plain;
 use crate::security::Listener;

@@ -36,15 +36,15 @@ use tokio::sync::{mpsc, watch};
 use crate::broker::{Broker, BrokerParts};
 use crate::calls::Calls;
 use crate::clients::{ConnectionSlots, accept_loop};
-use crate::controller_handle::ControllerHandle;
 use crate::enrolment::sole_membership;
+use crate::handles::controller::ControllerHandle;
+use crate::handles::image::ImagePublisher;
+use crate::handles::shard::ShardHandle;
 use crate::http::{Health, HttpServer, Readiness};
-use crate::image_reader::ImagePublisher;
 use crate::limits::{
     BLOCKING_THREADS, CONTROLLER_INBOX, SHARD_INBOX, START_TIMEOUT, STOP_TIMEOUT, WAITING_WARNING,
 };
 use crate::peers::{ControlLinks, Inbound, Peers, Received};
-use crate::shard_handle::ShardHandle;
 use entry::Entry;
 pub use error::ServeError;
 use error::report_removed;

@@ -2,6 +2,6 @@
 
 pub use crate::clients::order::{RequestOrder, Running};
 pub use crate::enrolment::{enrol, id_of, roster_of, sole_membership};
-pub use crate::image_reader::{ImagePublisher, ImageReader};
+pub use crate::handles::image::{ImagePublisher, ImageReader};
 pub use crate::memory::request_budget::{Budget, BudgetShare};
 pub use crate::peers::{Introduction, Mismatch, Round, Tunnel};

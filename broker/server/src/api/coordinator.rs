@@ -7,8 +7,8 @@ use synod_wire::{ErrorCode, Str};
 
 use super::error_codes::of_group_error;
 use super::succession::taken_over;
-use crate::answer::answer;
 use crate::context::Context;
+use crate::handles::response::answer;
 use synod_node::groups::request::Reply;
 use synod_node::groups::{GroupError, GroupRequest, OFFSETS_TOPIC, partition_of};
 use synod_node::metadata::{MetadataImage, TopicId};

@@ -14,7 +14,7 @@ use super::error_codes::of_admin_error;
 use super::mutations::{self, sift};
 use super::timeout::within;
 use crate::context::Context;
-use crate::controller_handle::ControllerHandle;
+use crate::handles::controller::ControllerHandle;
 use crate::random::random_topic_id;
 use synod_node::metadata::request::{CreateTopics, CreatedTopic, NewTopic};
 use synod_node::metadata::{AdminError, ConfigView, topic_config_table::TOPIC_KEYS};

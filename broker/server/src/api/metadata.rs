@@ -21,7 +21,7 @@ use super::mutations::{self, sift};
 use super::succession::carried_out_image;
 use super::{operations, rights};
 use crate::context::Context;
-use crate::controller_handle::ControllerHandle;
+use crate::handles::controller::ControllerHandle;
 use crate::random::random_topic_id;
 use synod_node::metadata::request::{CreateTopics, NewTopic};
 use synod_node::metadata::{

@@ -13,8 +13,8 @@ use synod_log::key::PartitionKey;
 use tokio::time::sleep_until;
 
 use crate::context::Context;
+use crate::handles::partition_changes::News;
 use crate::limits::{LEADER_DOUBT, NEWS_DELAY};
-use crate::news::News;
 use synod_node::metadata::{BrokerId, MetadataImage, TopicId};
 use synod_node::partition::{PartitionView, Registration};
 

@@ -13,7 +13,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep};
 
 use super::exchange::{Requests, Responses};
 use super::{PAUSE, Port};
-use crate::news::News;
+use crate::handles::partition_changes::News;
 
 #[derive(Debug, Default)]
 pub(super) struct Feed {

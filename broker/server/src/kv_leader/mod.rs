@@ -13,8 +13,8 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 pub(crate) use self::remote::{Served, is_call};
-use crate::answer::answer;
 use crate::broker::Broker;
+use crate::handles::response::answer;
 
 /// How long a request may take, the search for a leader included; as in etcd.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(7);

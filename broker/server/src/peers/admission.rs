@@ -17,7 +17,7 @@ use super::dial::{DialError, ask, probe};
 use super::frame::{FrameDecoder, Kind, encode_head};
 use super::hello::{Hello, Introduction, decode};
 use super::registry::PeerRegistry;
-use crate::controller_handle::ControllerHandle;
+use crate::handles::controller::ControllerHandle;
 use crate::limits::DIAL_BACK_TIMEOUT;
 
 /// The cluster's id and its roster, or why there is no admission now.

@@ -20,7 +20,7 @@ use super::hello::{Hello, HelloReply, Mismatch, Refusal, Session};
 use super::reader::{Introduced, Receiver};
 use super::registry::PeerRegistry;
 use super::socket;
-use crate::controller_handle::ControllerHandle;
+use crate::handles::controller::ControllerHandle;
 use crate::limits::{
     CALLS_RECEIVED, CONTROL_RECEIVED, HELLO_TIMEOUT, LAGS_RECEIVED, PEER_STRANGERS,
 };

@@ -69,7 +69,7 @@ use self::channel::Channel;
 use self::formation::Formation;
 use self::listener::Door;
 use self::registry::PeerRegistry;
-use crate::image_reader::ImageReader;
+use crate::handles::image::ImageReader;
 use crate::metrics::Metrics;
 use crate::security::PeerSecurity;
 use synod_node::config::{Cluster, HostPort, Seed};

@@ -19,10 +19,10 @@ use super::listener::Received;
 use super::pack::{Sequence, unpack};
 use super::ping;
 use super::registry::PeerRegistry;
+use crate::handles::shard::ShardHandle;
 use crate::limits::{BRIEF_CHECK_SIZE, TRANSFER_TURN_SIZE};
 use crate::memory::peer_budget::{InboundRoom, InboundShare};
 use crate::net::{Detached, Pace, ReadHalf};
-use crate::shard_handle::ShardHandle;
 use synod_node::messages::{ControlMessage, PartitionMessage};
 use synod_node::shard::shard_of;
 

@@ -69,7 +69,7 @@ fn side_with(listener: TcpListener, own: Own, join_needs_mtls: bool) -> Side {
         control: sender,
         lags: Inbound::lags().0,
         calls: Inbound::calls().0,
-        controller: crate::controller_handle::ControllerHandle::new(1).0,
+        controller: crate::handles::controller::ControllerHandle::new(1).0,
         join_needs_mtls,
     });
     Side { peers, control, _shards: shards, metrics }

@@ -2,7 +2,7 @@
 
 use tokio::sync::Mutex;
 
-use crate::controller_handle::ControllerHandle;
+use crate::handles::controller::ControllerHandle;
 use crate::limits::PRODUCER_ID_BLOCK;
 use synod_node::metadata::{AdminError, BrokerId, ProducerIdBlock};
 

@@ -17,7 +17,7 @@ use synod_node::state_log::NotDone;
 use synod_wire::messages::operate_cluster::Outlook;
 use tokio::sync::mpsc;
 
-use crate::answer::answer;
+use crate::handles::response::answer;
 use crate::random::random_id;
 
 /// Asks the controller; cheap to clone, for every task of the broker.
