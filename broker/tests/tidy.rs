@@ -230,12 +230,12 @@ const MODULES: [(&str, &[&str]); 4] = [
     (
         "broker/server/src/",
         &[
-            "audit clock enrolment limits metrics random throttles",
+            "clock limits metrics node_identity random",
             "fetch_sessions health memory",
             "handles net",
             "security",
             "http peers",
-            "calls fuzz",
+            "fuzz",
             "broker",
             "context kv_leader",
             "api",

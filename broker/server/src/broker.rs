@@ -12,7 +12,6 @@ use synod_log::key::PartitionKey;
 use synod_paxos::NodeId;
 use tokio::sync::{mpsc, watch};
 
-use crate::calls::Calls;
 use crate::fetch_sessions::Sessions;
 use crate::handles::controller::ControllerHandle;
 use crate::handles::image::ImageReader;
@@ -26,8 +25,9 @@ use crate::health::under_replicated::Behind;
 use crate::memory::request_budget::Budget;
 use crate::metrics::Metrics;
 use crate::net::Strangers;
+use crate::peers::calls::Calls;
 use crate::peers::{Contacts, PresenceReader};
-use crate::throttles::Throttles;
+use crate::security::throttles::Throttles;
 use synod_node::config::Config;
 use synod_node::control::METADATA_KEY;
 use synod_node::directory::Directory;

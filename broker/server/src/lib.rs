@@ -6,13 +6,10 @@
 #![cfg_attr(not(feature = "simulator"), allow(unreachable_pub))]
 
 mod api;
-mod audit;
 mod broker;
-mod calls;
 mod clients;
 mod clock;
 mod context;
-mod enrolment;
 mod fetch_sessions;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzz;
@@ -25,14 +22,14 @@ mod limits;
 mod memory;
 pub mod metrics;
 mod net;
+mod node_identity;
 mod peers;
 mod random;
 mod run;
 mod security;
 #[cfg(feature = "simulator")]
 pub mod simulation;
-mod throttles;
 
-pub use audit::AUDIT;
 pub use peers::{Dialer, dialer_of};
 pub use run::{Recovery, Repair, RepairPlan, ServeError, run};
+pub use security::audit::AUDIT;

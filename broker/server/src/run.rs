@@ -34,9 +34,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::{mpsc, watch};
 
 use crate::broker::{Broker, BrokerParts};
-use crate::calls::Calls;
 use crate::clients::{ConnectionSlots, accept_loop};
-use crate::enrolment::sole_membership;
 use crate::handles::controller::ControllerHandle;
 use crate::handles::image::ImagePublisher;
 use crate::handles::shard::ShardHandle;
@@ -44,6 +42,8 @@ use crate::http::{Health, HttpServer, Readiness};
 use crate::limits::{
     BLOCKING_THREADS, CONTROLLER_INBOX, SHARD_INBOX, START_TIMEOUT, STOP_TIMEOUT, WAITING_WARNING,
 };
+use crate::node_identity::sole_membership;
+use crate::peers::calls::Calls;
 use crate::peers::{ControlLinks, Inbound, Peers, Received};
 use entry::Entry;
 pub use error::ServeError;

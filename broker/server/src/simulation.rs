@@ -1,7 +1,7 @@
 //! The parts of the server that the simulator runs, in addition to [`synod_node`].
 
 pub use crate::clients::order::{RequestOrder, Running};
-pub use crate::enrolment::{enrol, id_of, roster_of, sole_membership};
 pub use crate::handles::image::{ImagePublisher, ImageReader};
 pub use crate::memory::request_budget::{Budget, BudgetShare};
+pub use crate::node_identity::{enrol, id_of, roster_of, sole_membership};
 pub use crate::peers::{Introduction, Mismatch, Round, Tunnel};

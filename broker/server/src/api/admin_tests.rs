@@ -15,12 +15,12 @@ use synod_wire::{Frame, Message, Reader, Request, RequestHeader, Str, Uuid};
 use tokio::sync::{mpsc, watch};
 
 use crate::broker::{Broker, BrokerParts};
-use crate::calls::Calls;
 use crate::context::Context;
 use crate::handles::controller::ControllerHandle;
 use crate::handles::image::ImagePublisher;
 use crate::metrics::Metrics;
 use crate::peers::Contacts;
+use crate::peers::calls::Calls;
 use synod_node::config::Config;
 use synod_node::metadata::record::{Endpoint, Listener};
 use synod_node::metadata::{

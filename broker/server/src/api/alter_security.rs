@@ -6,8 +6,8 @@ use synod_node::security::Change;
 use synod_wire::{ErrorCode, Str};
 
 use super::error_codes::of_admin_error;
-use crate::audit::{AUDIT, field};
 use crate::context::Context;
+use crate::security::audit::{AUDIT, field};
 
 /// Longest name that is kept, in bytes: every version of the protocol can tell it again.
 const NAME_SIZE: usize = 4096;

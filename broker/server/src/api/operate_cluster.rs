@@ -19,9 +19,9 @@ use super::alter_security::{Refusal, check_cluster, invalid};
 use super::api_versions::finalized;
 use super::error_codes::of_admin_error;
 use super::rights;
-use crate::audit::{AUDIT, field};
 use crate::context::Context;
 use crate::limits::{CARRY_OUT_TIMEOUT, STANDING_INTERVAL, STANDING_MAX_AGE};
+use crate::security::audit::{AUDIT, field};
 
 pub(super) async fn handle(
     context: &Context,

@@ -3,10 +3,10 @@
 use std::io;
 
 use crate::api::ApiError;
-use crate::audit::{AUDIT, field};
 use crate::context::Context;
 use crate::net::{Dismissed, FrameError};
 use crate::security::Failure;
+use crate::security::audit::{AUDIT, field};
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ConnectionError {

@@ -14,10 +14,10 @@ use tokio::time::{Instant, sleep_until};
 
 use super::error::ConnectionError;
 use crate::api::{self, Answer, ApiError, read_header};
-use crate::audit::{AUDIT, field};
 use crate::context::Context;
 use crate::limits::LOGIN_FAILURE_DELAY;
 use crate::net::{FrameReader, InboundFrame, Segments, WriteHalf};
+use crate::security::audit::{AUDIT, field};
 use crate::security::{Exchange, Failure, Listener, Step};
 
 type Result<T> = std::result::Result<T, ConnectionError>;

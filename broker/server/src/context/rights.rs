@@ -9,7 +9,7 @@ use synod_wire::ErrorCode;
 use synod_wire::security::{CLUSTER_NAME, Operation, ResourceType};
 
 use super::Context;
-use crate::audit::{AUDIT, field};
+use crate::security::audit::{AUDIT, field};
 
 /// An API's column in the table: what a client has to be allowed, for each kind of resource that
 /// its requests name. A kind that is missing is refused.

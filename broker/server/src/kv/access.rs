@@ -14,10 +14,10 @@ use tokio::time::{Instant, sleep_until};
 
 use super::Port;
 use super::connection::Client;
-use crate::audit::{AUDIT, field};
 use crate::clock::unix_time_ms;
 use crate::context::{Context, Rights};
 use crate::limits::LOGIN_FAILURE_DELAY;
+use crate::security::audit::{AUDIT, field};
 use crate::security::{Failure, check_password, tokens};
 
 /// Every request needs it: writes tell of what was there, too.

@@ -39,7 +39,7 @@ pub(crate) struct Inbound {
     pub(crate) control: mpsc::Sender<Received>,
     /// Whoever asks and answers about lag.
     pub(crate) lags: mpsc::Sender<Received>,
-    /// Whoever answers [calls](crate::calls).
+    /// Whoever answers [calls](crate::peers::calls).
     pub(crate) calls: mpsc::Sender<Received>,
     /// Whoever admits brokers.
     pub(crate) controller: ControllerHandle,

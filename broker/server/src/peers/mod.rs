@@ -12,11 +12,13 @@
 //! | `queue`, `link`, `links` | what waits; one connection out; those of one channel |
 //! | `contacts`, `presence` | when peers were heard; whose process has ended |
 //! | `formation`, `admission` | founding a cluster; joining one |
+//! | `calls` | requests to other brokers for transactions and the KV store |
 //! | `ping` | keepalives, which the reading side of a connection sends |
 //! | `listener`, `reader` | connections in; what they carry |
 
 mod admission;
 mod backoff;
+pub(crate) mod calls;
 mod channel;
 mod contacts;
 mod dial;
@@ -180,7 +182,7 @@ impl Peers {
         self.links(Channel::Control)
     }
 
-    /// The links for [calls](crate::calls), on this runtime, and what tells that they are broken.
+    /// The links for [`calls`], on this runtime, and what tells that they are broken.
     pub(crate) fn call_links(&self) -> (ControlLinks, PresenceReader) {
         (self.links(Channel::Calls), self.presences())
     }

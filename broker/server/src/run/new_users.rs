@@ -9,9 +9,9 @@ use synod_log::data_dir::NEW_USERS;
 use synod_node::metadata::request::SecurityItem;
 use synod_node::security::Change;
 
-use crate::audit::{AUDIT, field};
 use crate::broker::Broker;
 use crate::limits::RELOAD_INTERVAL;
+use crate::security::audit::{AUDIT, field};
 
 #[derive(Debug)]
 pub(super) struct NewUsers(Vec<Change>);

@@ -17,8 +17,8 @@ use synod_node::partition::{Copies, Past, recover};
 
 use super::open::open_storage;
 use super::storage::Storage;
-use crate::enrolment::{id_of, roster_of};
 use crate::metrics::Metrics;
+use crate::node_identity::{id_of, roster_of};
 use crate::random::random_id;
 
 /// More rosters than the lost brokers can have decided without this one.

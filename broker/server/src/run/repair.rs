@@ -19,8 +19,8 @@ use synod_node::state_log::{Proposal, StateMachine, batches};
 
 use super::open::open_storage;
 use super::storage::Storage;
-use crate::enrolment::{id_of, roster_of};
 use crate::metrics::Metrics;
+use crate::node_identity::{id_of, roster_of};
 use crate::random::random_id;
 
 /// Records in each batch of a rebuilt metadata log.

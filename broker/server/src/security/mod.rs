@@ -1,5 +1,6 @@
 //! How clients and brokers prove who they are: certificates, passwords and tokens.
 
+pub(crate) mod audit;
 mod certificate;
 mod download;
 #[cfg(any(test, feature = "fuzzing"))]
@@ -10,6 +11,7 @@ mod peers;
 mod principal_rules;
 mod sasl;
 mod scram;
+pub(crate) mod throttles;
 mod tls;
 pub(crate) mod tokens;
 mod trust;
