@@ -223,7 +223,7 @@ const MODULES: [(&str, &[&str]); 4] = [
             "compaction",
             "partition",
             "directory groups host kv",
-            "control transactions",
+            "metadata_quorum transactions",
             "shard",
         ],
     ),

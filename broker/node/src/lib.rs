@@ -8,7 +8,7 @@
 //! | module | owns |
 //! |---|---|
 //! | [`shard`] | some of a broker's partitions: what arrives, and what there is to do |
-//! | [`control`] | the metadata group's replica, and the controller while this broker leads it |
+//! | [`metadata_quorum`] | the metadata group's replica, and the controller while this broker leads it |
 //! | [`groups`] | consumer groups and committed offsets |
 //! | [`transactions`] | the coordinator of transactions |
 //! | [`kv`] | keys, leases, watches and locks |
@@ -26,7 +26,6 @@
 
 pub mod compaction;
 pub mod config;
-pub mod control;
 pub mod directory;
 pub mod groups;
 pub mod host;
@@ -35,6 +34,7 @@ pub mod limits;
 pub mod memory;
 pub mod messages;
 pub mod metadata;
+pub mod metadata_quorum;
 pub mod partition;
 pub mod planted;
 pub mod reply;

@@ -29,7 +29,6 @@ use crate::peers::calls::Calls;
 use crate::peers::{Contacts, PresenceReader};
 use crate::security::throttles::Throttles;
 use synod_node::config::Config;
-use synod_node::control::METADATA_KEY;
 use synod_node::directory::Directory;
 use synod_node::groups::{GroupCounters, Overviews};
 use synod_node::memory::Budgets;
@@ -38,6 +37,7 @@ use synod_node::metadata::{
     BrokerId, ConfigView, IncarnationId, MetadataImage, Roster, StaticConfigs, TopicConfig,
     TopicImage, address_limits,
 };
+use synod_node::metadata_quorum::METADATA_KEY;
 use synod_node::partition::ReplicaStatus;
 use synod_node::partition::{Trouble, Troubles};
 use synod_node::security::Quota;

@@ -11,8 +11,8 @@ use super::agenda::{MS, Micros, SECOND};
 use super::process::{Process, node};
 use super::strike::Undo;
 use super::world::{Event, World};
-use synod_node::control::METADATA_KEY;
 use synod_node::metadata::BrokerId;
+use synod_node::metadata_quorum::METADATA_KEY;
 use synod_server::simulation::Mismatch;
 
 /// How long a broker runs on the copy, or tries to.

@@ -20,7 +20,7 @@ use super::fault::Damage;
 use super::invariants::s03_vows::ballot;
 use super::process::{machine_of, node};
 use super::world::World;
-use synod_node::control::METADATA_KEY;
+use synod_node::metadata_quorum::METADATA_KEY;
 
 /// What a device damages at once.
 const SECTOR_SIZE: u64 = 512;

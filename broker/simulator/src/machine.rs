@@ -23,13 +23,13 @@ use super::markers::Outgoing;
 use super::process::{Begun, Input, Process, Source, node};
 use super::random::Random;
 use super::setting::Setting;
-use synod_node::control::{
-    Control, GroupParts, KeepRoster, METADATA_KEY, Publish, known_starts, open_metadata,
-};
 use synod_node::messages::Incarnation;
 use synod_node::metadata::record::{Endpoint, Listener};
 use synod_node::metadata::{
     BrokerId, ControllerContext, IncarnationId, LEVEL, MetadataImage, RegisterBroker, Roster,
+};
+use synod_node::metadata_quorum::{
+    Control, GroupParts, KeepRoster, METADATA_KEY, Publish, known_starts, open_metadata,
 };
 use synod_node::partition::{Copies, EndReason, Partition, Past};
 use synod_node::shard::{CompactionTurn, Place, Shard, ShardParts};
@@ -167,7 +167,7 @@ impl Machine {
         let device = data_dir.storage().clone();
         let mut journal = Journal::open(device, &path, data_dir.identity())?;
         let mut known = journal.partitions();
-        synod_node::control::correct_metadata(&data_dir, &known)?;
+        synod_node::metadata_quorum::correct_metadata(&data_dir, &known)?;
         let config = |key| setting.log_config(key);
         let write = |records: Vec<_>| journal.write_all_now(&records);
         carrier::replay(&data_dir, &mut known, config, 1, write)?;

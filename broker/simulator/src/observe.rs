@@ -14,8 +14,8 @@ use super::process::{Begun, Process, node};
 use super::transactions::is_of_transactions;
 use super::violation::{Checked, Violation};
 use super::world::World;
-use synod_node::control::METADATA_KEY;
 use synod_node::metadata::{BrokerId, MetadataImage, TopicId};
+use synod_node::metadata_quorum::METADATA_KEY;
 use synod_node::partition::Partition;
 
 /// Bytes of decided batches that are looked at in one go.

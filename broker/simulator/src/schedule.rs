@@ -14,7 +14,7 @@ use super::process::machine_of;
 use super::process::node;
 use super::violation::{Checked, Violation, demand};
 use super::world::{World, is_ready};
-use synod_node::control::METADATA_KEY;
+use synod_node::metadata_quorum::METADATA_KEY;
 
 /// Until then the cluster has formed, and everything has come to rest.
 const AT_REST: Micros = 10 * SECOND;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use synod_log::LogError;
 use synod_log::key::PartitionKey;
-use synod_node::control::METADATA_KEY;
 use synod_node::limits::REPLICA_TICK;
+use synod_node::metadata_quorum::METADATA_KEY;
 use synod_paxos::NodeId;
 use synod_paxos::{Ballot, Message, Role};
 

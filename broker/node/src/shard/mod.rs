@@ -51,11 +51,11 @@ use synod_log::key::PartitionKey;
 use synod_paxos::ReplicaConfig;
 
 use crate::config::Config;
-use crate::control::{Control, METADATA_KEY};
 use crate::directory::Directory;
 use crate::host::{Hosts, Kind};
 use crate::memory::Budget;
 use crate::metadata::{BrokerId, IncarnationId, MetadataImage, TopicConfig, TopicImage, named};
+use crate::metadata_quorum::{Control, METADATA_KEY};
 use crate::partition::{Effects, Partition, PartitionError, Produced};
 use crate::state_log::Now;
 use crate::topic_metrics::TopicsMetrics;

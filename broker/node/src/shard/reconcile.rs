@@ -15,12 +15,12 @@ use synod_log::key::PartitionKey;
 use synod_paxos::{Ballot, NodeId, Replica, ReplicaSet};
 
 use super::{Shard, Work};
-use crate::control::METADATA_KEY;
 use crate::limits::{MOST_OPENED, SHARD_BLOCKING_THREADS};
 use crate::metadata::roster::nodes;
 use crate::metadata::{
     BrokerId, MetadataImage, PartitionImage, ReplicaChange, TopicId, TopicImage, named,
 };
+use crate::metadata_quorum::METADATA_KEY;
 use crate::partition::Trouble;
 use crate::partition::open::{Copies, Opened, Past, ToOpen};
 use crate::partition::{Marks, Partition, PartitionError, PartitionView, log_config};

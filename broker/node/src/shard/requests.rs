@@ -5,9 +5,9 @@ use synod_log::key::PartitionKey;
 use synod_paxos::NodeId;
 
 use super::Shard;
-use crate::control::METADATA_KEY;
 use crate::messages::{ControlMessage, PartitionMessage};
 use crate::metadata::{BrokerId, named};
+use crate::metadata_quorum::METADATA_KEY;
 use crate::partition::{
     AppendError, AppendRequest, DeleteReply, DeletionError, Partition, PartitionError,
     PendingAppend, Produced, ReplicaStatus,

@@ -4,9 +4,9 @@ use synod_log::key::PartitionKey;
 use synod_paxos::NodeId;
 
 use super::Shard;
-use crate::control::METADATA_KEY;
 use crate::limits::{DATA_TICKS, SCRUB_INTERVAL, UPKEEP_TICKS};
 use crate::metadata::{BrokerId, TopicId};
+use crate::metadata_quorum::METADATA_KEY;
 use crate::partition::{Partition, PartitionError};
 use crate::state_log::Now;
 

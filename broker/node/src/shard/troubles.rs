@@ -1,7 +1,7 @@
 //! What is wrong with a shard's replicas, for whoever looks after the broker.
 
 use super::Shard;
-use crate::control::Control;
+use crate::metadata_quorum::Control;
 use crate::partition::Partition;
 use crate::partition::Troubles;
 

@@ -10,8 +10,8 @@ use synod_log::journal::{JournalError, JournalRecord};
 use synod_log::key::PartitionKey;
 
 use crate::compaction::{Pass, PassStep};
-use crate::control::{MetadataConfig, OpenedMetadata, open_metadata};
 use crate::host::{Load, Loaded};
+use crate::metadata_quorum::{MetadataConfig, OpenedMetadata, open_metadata};
 use crate::partition::open::{OpenError, Opened, Past, ToOpen, open_partitions};
 
 /// A sync.

@@ -15,8 +15,8 @@ use synod_wire::{RequestHeader, Str};
 
 use crate::context::Context;
 use crate::metrics::DiskSpace;
-use synod_node::control::METADATA_KEY;
 use synod_node::metadata::TopicImage;
+use synod_node::metadata_quorum::METADATA_KEY;
 use synod_node::partition::ReplicaStatus;
 
 /// No number is known.

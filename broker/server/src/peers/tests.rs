@@ -13,8 +13,8 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::*;
-use synod_node::control::METADATA_KEY;
 use synod_node::messages::{BrokerHeartbeat, ControlMessage};
+use synod_node::metadata_quorum::METADATA_KEY;
 
 /// Longer than anything here takes, unless it hangs.
 const PATIENCE: Duration = Duration::from_secs(30);

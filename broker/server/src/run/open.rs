@@ -18,7 +18,9 @@ use crate::metrics::Metrics;
 use crate::peers::Peers;
 use crate::random::random_id;
 use synod_node::config::Config;
-use synod_node::control::{self, METADATA_KEY, MetadataConfig, OpenedMetadata, known_starts};
+use synod_node::metadata_quorum::{
+    self, METADATA_KEY, MetadataConfig, OpenedMetadata, known_starts,
+};
 use synod_node::partition::{Copies, OpenError, Past};
 use synod_node::shard::{CompactionTurn, CopyBudgets, purge_deleted};
 
@@ -45,7 +47,7 @@ pub(super) fn open_storage(
     let mut opened = data_dir
         .open_journal(JournalConfig { on_sync: Some(counted), ..JournalConfig::default() })
         .map_err(|source| ServeError::Journal { path: config.data_dir.clone(), source })?;
-    control::correct_metadata(&data_dir, &opened.partitions).map_err(|error| {
+    metadata_quorum::correct_metadata(&data_dir, &opened.partitions).map_err(|error| {
         ServeError::MetadataLog { path: config.data_dir.clone(), reason: error.to_string() }
     })?;
     let journal = |records| opened.journal.submit_and_wait(records);
@@ -121,7 +123,7 @@ pub(super) fn open_metadata(
     let copies = if is_alone { Copies::One } else { Copies::Several };
     let past = Past { journaled, corrupt: Vec::new(), copies };
     let mut journal = |record| storage.journal.submit_and_wait(vec![record]);
-    let opened = control::open_metadata(&storage.data_dir, metadata, &past, &mut journal);
+    let opened = metadata_quorum::open_metadata(&storage.data_dir, metadata, &past, &mut journal);
     let corrupt = |what: String| {
         let path = config.data_dir.display();
         fail(format!(

@@ -80,7 +80,7 @@ use super::compaction::is_compacted;
 use super::history::{FIRST_TIMESTAMP, History};
 use super::transactions::is_transacted;
 use super::violation::Checked;
-use synod_node::control::METADATA_KEY;
+use synod_node::metadata_quorum::METADATA_KEY;
 
 /// What the invariants remember of a run.
 #[derive(Debug, Default)]

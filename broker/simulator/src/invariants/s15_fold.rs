@@ -11,8 +11,8 @@ use synod_paxos::{Ballot, NodeId};
 use synod_wire::batch::Batches;
 
 use crate::violation::{Checked, Violation, demand};
-use synod_node::control::decode;
 use synod_node::metadata::{LEVEL, MetadataImage, MetadataRecord};
+use synod_node::metadata_quorum::decode;
 use synod_node::state_log::{StateError, StateMachine};
 
 pub(crate) const NAME: &str = "S15 state is the fold of its log";

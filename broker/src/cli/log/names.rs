@@ -6,9 +6,9 @@ use bytes::Bytes;
 use synod_log::key::PartitionKey;
 use synod_wire::batch::Batch;
 
-use synod_node::control::METADATA_KEY;
 use synod_node::metadata::image::Salvage;
 use synod_node::metadata::{MetadataImage, MetadataRecord, named, note_name};
+use synod_node::metadata_quorum::METADATA_KEY;
 use synod_node::state_log::batches;
 
 /// Learns the names of the partitions whose directories stand in `partitions`. What cannot be read

@@ -25,7 +25,7 @@ use crate::handles::shard::ToShard;
 use crate::limits::{REPLICA_TICK, SHARD_TURN};
 use crate::peers::{Contacts, Links};
 use crate::run::storage::Storage;
-use synod_node::control::Control;
+use synod_node::metadata_quorum::Control;
 use synod_node::partition::{PartitionError, replica_config};
 use synod_node::shard::{Configs, Done, Place, Shard, ShardParts, Work};
 use synod_node::state_log::Now;

@@ -181,7 +181,7 @@ impl World {
         let group = Group::new(GroupParts {
             opened,
             replica,
-            keep_roster: crate::control::KeepRoster(Box::new(move |roster| {
+            keep_roster: crate::metadata_quorum::KeepRoster(Box::new(move |roster| {
                 *kept.lock().unwrap() = Some(roster.clone());
                 Ok(())
             })),
