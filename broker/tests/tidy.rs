@@ -220,7 +220,7 @@ const MODULES: [(&str, &[&str]); 4] = [
             "limits planted reply text topic_metrics",
             "config security state_log",
             "memory messages metadata",
-            "compaction",
+            "compaction controller",
             "partition",
             "directory groups host kv",
             "metadata_quorum transactions",

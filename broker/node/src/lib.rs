@@ -9,13 +9,14 @@
 //! |---|---|
 //! | [`shard`] | some of a broker's partitions: what arrives, and what there is to do |
 //! | [`metadata_quorum`] | the metadata group's replica, and the controller while this broker leads it |
+//! | [`controller`] | the controller's decisions: placement, failover, reassignment |
 //! | [`groups`] | consumer groups and committed offsets |
 //! | [`transactions`] | the coordinator of transactions |
 //! | [`kv`] | keys, leases, watches and locks |
 //! | [`compaction`] | what is left of a log when only the last record of each key stays |
 //! | [`host`] | joins a replicated state to the replica of its log |
 //! | [`partition`] | a replica: where the consensus core and the durable log meet |
-//! | [`metadata`] | the decided state of the cluster, and what the controller makes of requests |
+//! | [`metadata`] | the records of the metadata log, and the image that results from them |
 //! | [`security`] | users, access rules and quotas |
 //! | [`state_log`] | turns requests into records, and answers when they are decided |
 //! | [`messages`] | what brokers say to each other |
@@ -26,6 +27,7 @@
 
 pub mod compaction;
 pub mod config;
+pub mod controller;
 pub mod directory;
 pub mod groups;
 pub mod host;

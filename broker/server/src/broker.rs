@@ -29,10 +29,10 @@ use crate::peers::calls::Calls;
 use crate::peers::{Contacts, PresenceReader};
 use crate::security::throttles::Throttles;
 use synod_node::config::Config;
+use synod_node::controller::awaits_vote;
 use synod_node::directory::Directory;
 use synod_node::groups::{GroupCounters, Overviews};
 use synod_node::memory::Budgets;
-use synod_node::metadata::controller::awaits_vote;
 use synod_node::metadata::{
     BrokerId, ConfigView, IncarnationId, MetadataImage, Roster, StaticConfigs, TopicConfig,
     TopicImage, address_limits,

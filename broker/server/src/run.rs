@@ -59,11 +59,10 @@ pub use repair::{Repair, RepairPlan};
 use shard::{ControlParts, ControlQueues, EventLoopParts, ShardThread};
 use storage::Storage;
 use synod_node::config::Config;
+use synod_node::controller::ControllerContext;
+use synod_node::controller::request::RegisterBroker;
 use synod_node::messages::Incarnation;
-use synod_node::metadata::request::RegisterBroker;
-use synod_node::metadata::{
-    ControllerContext, IncarnationId, LEVEL, MetadataImage, StaticConfigs, TopicImage,
-};
+use synod_node::metadata::{IncarnationId, LEVEL, MetadataImage, StaticConfigs, TopicImage};
 use synod_node::metadata_quorum::{GroupParts, KeepRoster, METADATA_KEY, MetadataConfig, Publish};
 use synod_node::shard::shard_of;
 use synod_node::transactions::Ended;

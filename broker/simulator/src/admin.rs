@@ -11,11 +11,12 @@ use super::kv::{KV_TOPICS, STORE_KEY};
 use super::process::Input;
 use super::transactions::{self, DATA_ID, DATA_TOPIC, STATE_ID, is_transacted};
 use super::world::{Event, World};
-use synod_node::groups::OFFSETS_TOPIC;
-use synod_node::metadata::request::{
+use synod_node::controller::request::{
     ChangeReplicas, CreateTopics, NewReplicas, NewTopic, TopicRef,
 };
-use synod_node::metadata::{Answer, Ask, ControllerRequest, TopicId};
+use synod_node::controller::{Answer, Ask, ControllerRequest};
+use synod_node::groups::OFFSETS_TOPIC;
+use synod_node::metadata::TopicId;
 use synod_node::state_log::NotDone;
 use synod_node::transactions::TRANSACTIONS_TOPIC;
 

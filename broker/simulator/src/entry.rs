@@ -10,8 +10,8 @@ use synod_log::data_dir::ClaimedDir;
 use synod_log::identity::Membership;
 use synod_log::key::PartitionKey;
 use synod_log::storage::Storage;
-use synod_node::metadata::request::Admit;
-use synod_node::metadata::{Answer, Ask, ControllerRequest};
+use synod_node::controller::request::Admit;
+use synod_node::controller::{Answer, Ask, ControllerRequest};
 use synod_node::state_log::NotDone;
 
 use super::agenda::{MS, Micros};

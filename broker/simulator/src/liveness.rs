@@ -14,7 +14,7 @@ use super::process::node;
 use super::transactions::is_transacted;
 use super::violation::{Checked, Violation, demand};
 use super::world::{Event, World, is_ready};
-use synod_node::metadata::controller::FIRST_ROUND;
+use synod_node::controller::FIRST_ROUND;
 use synod_node::metadata_quorum::METADATA_KEY;
 
 /// A leader and an acked probe have to be there after this long.

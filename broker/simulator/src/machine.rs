@@ -23,11 +23,10 @@ use super::markers::Outgoing;
 use super::process::{Begun, Input, Process, Source, node};
 use super::random::Random;
 use super::setting::Setting;
+use synod_node::controller::{ControllerContext, RegisterBroker};
 use synod_node::messages::Incarnation;
 use synod_node::metadata::record::{Endpoint, Listener};
-use synod_node::metadata::{
-    BrokerId, ControllerContext, IncarnationId, LEVEL, MetadataImage, RegisterBroker, Roster,
-};
+use synod_node::metadata::{BrokerId, IncarnationId, LEVEL, MetadataImage, Roster};
 use synod_node::metadata_quorum::{
     Control, GroupParts, KeepRoster, METADATA_KEY, Publish, known_starts, open_metadata,
 };

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use synod_log::MemoryStorage;
-use synod_node::metadata::request::Operate;
-use synod_node::metadata::{Ask, BrokerId, ControllerRequest, GROWTH_LEVEL, LEVEL};
+use synod_node::controller::request::Operate;
+use synod_node::controller::{Ask, ControllerRequest};
+use synod_node::metadata::{BrokerId, GROWTH_LEVEL, LEVEL};
 use synod_wire::messages::operate_cluster::ClusterOperation as Operation;
 
 use super::agenda::{MS, SECOND};

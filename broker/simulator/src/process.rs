@@ -16,8 +16,9 @@ use super::agenda::Micros;
 use super::journal::Journal;
 use super::markers::Outgoing;
 use super::request::{Answered, Produce};
+use synod_node::controller::{Answer, Ask, ControllerRequest};
 use synod_node::messages::{ControlMessage, Incarnation, PartitionMessage};
-use synod_node::metadata::{Answer, Ask, BrokerId, ControllerRequest, MetadataImage, TopicId};
+use synod_node::metadata::{BrokerId, MetadataImage, TopicId};
 use synod_node::metadata_quorum::METADATA_KEY;
 use synod_node::partition::{
     AppendItem, AppendOutcome, AppendReply, AppendRequest, DeletionError, OpenError, Partition,

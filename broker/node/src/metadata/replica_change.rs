@@ -142,6 +142,6 @@ impl PartitionImage {
 }
 
 /// Those that are not among `others`.
-pub(super) fn without(all: &[BrokerId], others: &[BrokerId]) -> Vec<BrokerId> {
+pub(crate) fn without(all: &[BrokerId], others: &[BrokerId]) -> Vec<BrokerId> {
     all.iter().filter(|broker| !others.contains(broker)).copied().collect()
 }

@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::metadata::{Answer, Ask};
+use crate::controller::{Answer, Ask};
 use crate::state_log::NotDone;
 
 /// A request on its way to the controller.

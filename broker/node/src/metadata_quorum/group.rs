@@ -23,14 +23,12 @@ use super::registering::Registering;
 use super::requests::{Controller, Requests};
 use super::rosters::{KeepRoster, Rosters};
 use super::service::MetadataService;
+use crate::controller::{Ask, ControllerContext, ControllerRequest, RegisterBroker};
 use crate::host::{Host, Load, Loaded};
 use crate::limits::{BROKER_TIMEOUT_TICKS, HEARTBEAT_TICKS};
 use crate::messages::{BrokerHeartbeat, ControlMessage, Incarnation, LinkedPeer, PartitionMessage};
 use crate::metadata::connectivity::{Connectivity, Report, Sighting};
-use crate::metadata::{
-    AdminError, Ask, BrokerId, ControllerContext, ControllerRequest, IncarnationId, MetadataImage,
-    RegisterBroker, Roster, TopicId, named,
-};
+use crate::metadata::{AdminError, BrokerId, IncarnationId, MetadataImage, Roster, TopicId, named};
 use crate::partition::{Copies, Effects, Marks, Partition, PartitionError};
 use crate::planted::{PlantedBug, is_planted};
 use crate::state_log::{Now, Service};

@@ -26,9 +26,9 @@ use synod_log::LogError;
 use synod_log::key::PartitionKey;
 use synod_paxos::NodeId;
 
+use crate::controller::ControllerRequest;
 use crate::host::{Load, Loaded};
 use crate::messages::{ControlMessage, Incarnation};
-use crate::metadata::ControllerRequest;
 use crate::partition::{Effects, EndReason, Ended, OpenError, Partition, PartitionError, Past};
 use crate::state_log::Now;
 

@@ -6,11 +6,10 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, TryRecvError};
 use synod_log::data_dir::Starts;
 
+use crate::controller::{Answer, Ask, ControllerRequest, RegisterBroker};
 use crate::messages::Incarnation;
 use crate::metadata::image::BrokerImage;
-use crate::metadata::{
-    AdminError, AdminErrorKind, Answer, Ask, ControllerRequest, MetadataImage, RegisterBroker,
-};
+use crate::metadata::{AdminError, AdminErrorKind, MetadataImage};
 use crate::partition::PartitionError;
 use crate::state_log::NotDone;
 

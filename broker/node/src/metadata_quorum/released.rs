@@ -4,8 +4,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use synod_paxos::NodeId;
 
-use crate::metadata::Answer;
-use crate::metadata::ask::Reply;
+use crate::controller::Answer;
+use crate::controller::dispatch::Reply;
 use crate::state_log::NotDone;
 
 /// Whose request it was.

@@ -11,10 +11,11 @@ use bytes::Bytes;
 use synod_paxos::{Ballot, NodeId};
 
 use super::codec::{AnswerBody, RequestBody, decode, encode};
+use crate::controller::dispatch::Reply;
+use crate::controller::{Answer, Ask, ControllerRequest};
 use crate::limits::CONTROL_BODY_SIZE;
 use crate::messages::ControlMessage;
-use crate::metadata::ask::Reply;
-use crate::metadata::{Answer, Ask, BrokerId, ControllerRequest};
+use crate::metadata::BrokerId;
 use crate::state_log::NotDone;
 
 /// Requests that wait for their answers; further ones are refused as busy.

@@ -13,13 +13,13 @@ use super::requests::{Controller, Out, Requests};
 use super::served::{Known, Served};
 use super::steward::Steward;
 use super::supervisor::Supervisor;
+use crate::controller::{
+    Answer, Ask, BeginControl, ControllerContext, ControllerRequest, RegisterBroker,
+};
 use crate::limits::CONTROL_BODY_SIZE;
 use crate::messages::ControlMessage;
 use crate::metadata::connectivity::Connectivity;
-use crate::metadata::{
-    Answer, Ask, BeginControl, BrokerId, ControllerContext, ControllerRequest, MetadataImage,
-    MetadataRecord, RegisterBroker, learn_names, note_name,
-};
+use crate::metadata::{BrokerId, MetadataImage, MetadataRecord, learn_names, note_name};
 use crate::reply::Reply;
 use crate::state_log::{Fold, NotDone, Now, Service, StateLog, StateMachine};
 

@@ -5,15 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::controller::ControllerContext;
+use crate::controller::plan::{Move, Survey, is_skewed, plan};
+use crate::controller::{begin_moves, choose_voters, relieve, unblock};
 use crate::limits::REPLICA_TICK;
 use crate::metadata::connectivity::Connectivity;
-use crate::metadata::controller::{begin_moves, choose_voters, relieve, unblock};
 use crate::metadata::cordon::{REBALANCING, flag};
-use crate::metadata::plan::{Move, Survey, is_skewed, plan};
 use crate::metadata::record::{ConfigScope, REPLICAS_LEVEL};
-use crate::metadata::{
-    BrokerId, ControllerContext, GROWTH_LEVEL, MetadataImage, MetadataRecord, TopicId,
-};
+use crate::metadata::{BrokerId, GROWTH_LEVEL, MetadataImage, MetadataRecord, TopicId};
 
 /// Time between two looks, in ticks of 50 ms.
 const LOOK_TICKS: u64 = 4;

@@ -4,11 +4,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use super::steward::Steward;
+use crate::controller::pacing::Pacing;
+use crate::controller::request::{Resign, ResignReason, Resigned};
+use crate::controller::{Ask, ControllerContext};
+use crate::controller::{Resignations, failover, should_yield};
 use crate::metadata::connectivity::Connectivity;
-use crate::metadata::controller::{Resignations, failover, should_yield};
-use crate::metadata::pacing::Pacing;
-use crate::metadata::request::{Resign, ResignReason, Resigned};
-use crate::metadata::{Ask, ControllerContext, MetadataImage, MetadataRecord, TopicId};
+use crate::metadata::{MetadataImage, MetadataRecord, TopicId};
 use crate::state_log::StateLog;
 
 /// A resignation holds for this long unless it is said again.

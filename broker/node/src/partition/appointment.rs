@@ -3,10 +3,10 @@
 use synod_paxos::{AppointError, Ballot, NodeId, ReplicaSet, Role};
 
 use super::{Effects, Partition, PartitionError, Resignation};
+use crate::controller::FIRST_ROUND;
+use crate::controller::request::ResignReason;
 use crate::limits::{CHECK_QUORUM_TICKS, TAKE_OVER_TICKS};
-use crate::metadata::controller::FIRST_ROUND;
 use crate::metadata::named;
-use crate::metadata::request::ResignReason;
 use crate::planted::{PlantedBug, is_planted};
 
 /// The appointment to lead that the metadata last told of.

@@ -7,8 +7,8 @@ use synod_log::journal::JournalRecord;
 use synod_log::key::PartitionKey;
 use synod_paxos::NodeId;
 
+use crate::controller::request::ResignReason;
 use crate::messages::PartitionMessage;
-use crate::metadata::request::ResignReason;
 
 /// What partitions ask of their shard; gathered over one turn of the shard's loop.
 #[derive(Debug, Default)]

@@ -9,10 +9,11 @@ use synod_log::key::PartitionKey;
 use super::leadership::UnderWay;
 use super::{Shard, Work};
 use crate::compaction::{Goal, Pass, PassStep};
+use crate::controller::Ask;
+use crate::controller::request::{CompactionReport, DueCompaction, LedPartition};
 use crate::limits::{COMPACTION_BACKOFF, LEADERSHIP_REQUEST_PARTITIONS};
 use crate::metadata::record::COMPACTION_LEVEL;
-use crate::metadata::request::{CompactionReport, DueCompaction, LedPartition};
-use crate::metadata::{Ask, CompactionConfig, TopicId, named};
+use crate::metadata::{CompactionConfig, TopicId, named};
 use crate::partition::{Partition, PartitionError};
 use crate::state_log::Now;
 

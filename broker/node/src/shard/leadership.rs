@@ -10,14 +10,12 @@ use synod_log::key::PartitionKey;
 use synod_paxos::NodeId;
 
 use super::Shard;
-use crate::limits::{LEADERSHIP_REQUEST_PARTITIONS, NOMINATION_TICKS, RESIGN_INTERVAL};
-use crate::metadata::request::{
+use crate::controller::request::{
     AdvanceReplicas, LedPartition, Resign, ResignReason, ReturnLeadership,
 };
-use crate::metadata::{
-    Ask, BrokerId, ControllerRequest, MetadataImage, PartitionImage, ReplicaChange, TopicId,
-    named_all,
-};
+use crate::controller::{Ask, ControllerRequest};
+use crate::limits::{LEADERSHIP_REQUEST_PARTITIONS, NOMINATION_TICKS, RESIGN_INTERVAL};
+use crate::metadata::{BrokerId, MetadataImage, PartitionImage, ReplicaChange, TopicId, named_all};
 use crate::partition::{Partition, Resignation};
 use crate::reply::Reply;
 use crate::state_log::Now;

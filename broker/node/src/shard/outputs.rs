@@ -5,8 +5,8 @@ use synod_log::key::PartitionKey;
 use synod_paxos::NodeId;
 
 use super::{Shard, Sync, Work};
+use crate::controller::ControllerRequest;
 use crate::messages::{ControlMessage, PartitionMessage};
-use crate::metadata::ControllerRequest;
 use crate::partition::Troubles;
 use crate::partition::{Outgoing, PartitionError};
 use crate::state_log::Now;

@@ -6,8 +6,9 @@ use synod_log::key::PartitionKey;
 
 use super::Shard;
 use super::leadership::UnderWay;
+use crate::controller::Ask;
 use crate::limits::LEADERSHIP_REQUEST_PARTITIONS;
-use crate::metadata::{Ask, GROWTH_LEVEL, TopicId};
+use crate::metadata::{GROWTH_LEVEL, TopicId};
 use crate::state_log::Now;
 
 /// A change is news from so many bytes on, and from this part of the size.

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use synod_node::metadata::request::SecurityItem;
+use synod_node::controller::request::SecurityItem;
 use synod_node::security::{AclFilter, Change, PatternFilter};
 use synod_wire::messages::create_acls::{
     AclCreation, AclCreationResult, CreateAclsRequest, CreateAclsResponse,

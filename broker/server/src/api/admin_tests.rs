@@ -22,10 +22,10 @@ use crate::metrics::Metrics;
 use crate::peers::Contacts;
 use crate::peers::calls::Calls;
 use synod_node::config::Config;
+use synod_node::controller::{BeginControl, ControllerContext, ControllerRequest, RegisterBroker};
 use synod_node::metadata::record::{Endpoint, Listener};
 use synod_node::metadata::{
-    BeginControl, BrokerId, ControllerContext, ControllerRequest, IncarnationId, LEVEL,
-    MetadataImage, RegisterBroker, StaticConfigs, connectivity::Connectivity,
+    BrokerId, IncarnationId, LEVEL, MetadataImage, StaticConfigs, connectivity::Connectivity,
 };
 use synod_node::state_log::{Fold, StateLog};
 

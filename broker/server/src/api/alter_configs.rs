@@ -9,10 +9,10 @@ use super::internal_topics::check_open;
 use super::mutations::sift;
 use super::rights;
 use crate::context::Context;
-use synod_node::metadata::cordon::{DRAINED, is_operation};
-use synod_node::metadata::request::{
+use synod_node::controller::request::{
     AlterConfigs, ConfigChange, ConfigOperation, ConfigResource, ResourceChange,
 };
+use synod_node::metadata::cordon::{DRAINED, is_operation};
 use synod_node::metadata::{AdminError, AdminErrorKind, BrokerId};
 
 /// Operations of an incremental change.

@@ -10,7 +10,7 @@ use synod_wire::messages::alter_partition_reassignments::{
 use super::error_codes::of_admin_error;
 use super::timeout::within;
 use crate::context::Context;
-use synod_node::metadata::request::{ChangeReplicas, NewReplicas};
+use synod_node::controller::request::{ChangeReplicas, NewReplicas};
 
 pub(crate) async fn handle(
     context: &Context,

@@ -1,7 +1,7 @@
 //! What the APIs share that change users, access rules and quotas.
 
-use synod_node::metadata::controller::ACL_LIMIT_MESSAGE;
-use synod_node::metadata::request::SecurityItem;
+use synod_node::controller::ACL_LIMIT_MESSAGE;
+use synod_node::controller::request::SecurityItem;
 use synod_node::security::Change;
 use synod_wire::{ErrorCode, Str};
 

@@ -12,8 +12,8 @@ use super::error_codes::of_admin_error;
 use super::mutations::{self, sift};
 use super::timeout::within;
 use crate::context::Context;
+use synod_node::controller::request::{CreatePartitions, MorePartitions};
 use synod_node::metadata::AdminError;
-use synod_node::metadata::request::{CreatePartitions, MorePartitions};
 
 /// First version whose clients know `THROTTLING_QUOTA_EXCEEDED`.
 const QUOTA_FROM: i16 = 3;

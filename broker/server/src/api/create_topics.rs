@@ -16,7 +16,7 @@ use super::timeout::within;
 use crate::context::Context;
 use crate::handles::controller::ControllerHandle;
 use crate::random::random_topic_id;
-use synod_node::metadata::request::{CreateTopics, CreatedTopic, NewTopic};
+use synod_node::controller::request::{CreateTopics, CreatedTopic, NewTopic};
 use synod_node::metadata::{AdminError, ConfigView, topic_config_table::TOPIC_KEYS};
 
 /// What whoever creates a topic with two replicas should know.

@@ -13,7 +13,7 @@ use super::error_codes::of_admin_error;
 use super::mutations::{self, sift};
 use super::timeout::within;
 use crate::context::Context;
-use synod_node::metadata::request::{DeletedTopic, TopicRef};
+use synod_node::controller::request::{DeletedTopic, TopicRef};
 use synod_node::metadata::{AdminError, TopicId};
 
 /// First version whose topics may be named by id.

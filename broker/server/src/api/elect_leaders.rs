@@ -8,8 +8,8 @@ use synod_wire::{ErrorCode, RequestHeader, Str};
 use super::error_codes::of_admin_error;
 use super::timeout::within;
 use crate::context::Context;
+use synod_node::controller::request::{ElectLeaders, ElectionOutcome};
 use synod_node::metadata::AdminError;
-use synod_node::metadata::request::{ElectLeaders, ElectionOutcome};
 
 /// The election types of the request. Neither loses records here.
 const PREFERRED: i8 = 0;

@@ -2,11 +2,11 @@
 
 use crate::context::Context;
 use crate::random::random_topic_id;
+use synod_node::controller::request::{CreateTopics, NewTopic};
 use synod_node::groups::OFFSETS_TOPIC;
 use synod_node::kv::KV_TOPIC;
 use synod_node::limits::INTERNAL_SEGMENT_SIZE;
 use synod_node::metadata::internal_topics::replication_factors;
-use synod_node::metadata::request::{CreateTopics, NewTopic};
 use synod_node::metadata::{AdminError, AdminErrorKind};
 use synod_node::transactions::TRANSACTIONS_TOPIC;
 use synod_wire::ErrorCode;

@@ -23,10 +23,11 @@ use super::{operations, rights};
 use crate::context::Context;
 use crate::handles::controller::ControllerHandle;
 use crate::random::random_topic_id;
-use synod_node::metadata::request::{CreateTopics, NewTopic};
+use synod_node::controller::request::{CreateTopics, NewTopic};
+use synod_node::controller::validate_topic_name;
 use synod_node::metadata::{
     AdminError, AdminErrorKind, BrokerId, MetadataImage, PartitionImage, TopicId, TopicImage,
-    image::BrokerImage, is_internal, validate_topic_name,
+    image::BrokerImage, is_internal,
 };
 
 /// First version in which a client says whether topics may be created; before it always wants so.

@@ -1,7 +1,7 @@
 //! Requests that change the cluster itself: Synod's own, and Kafka's UpdateFeatures (57),
 //! UnregisterBroker (64), AddRaftVoter (80) and RemoveRaftVoter (81).
 
-use synod_node::metadata::request::Operate;
+use synod_node::controller::request::Operate;
 use synod_node::metadata::{BrokerId, MetadataImage, TopicId};
 use synod_wire::messages::add_raft_voter::{AddRaftVoterRequest, AddRaftVoterResponse};
 use synod_wire::messages::operate_cluster::{

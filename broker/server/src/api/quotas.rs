@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use synod_node::metadata::request::SecurityItem;
+use synod_node::controller::request::SecurityItem;
 use synod_node::security::{Change, Entity, Named, Quota, QuotaKey};
 use synod_node::text::shown;
 use synod_wire::messages::alter_client_quotas::{

@@ -18,8 +18,8 @@ use tokio::time::Instant;
 use super::admin_tests::{call, with_shards};
 use crate::context::Context;
 use synod_node::config::Config;
+use synod_node::controller::request::{CreateTopics, NewTopic};
 use synod_node::metadata::TopicId;
-use synod_node::metadata::request::{CreateTopics, NewTopic};
 use synod_node::partition::Acks;
 use synod_node::partition::lone::{Harness, KEY, plain};
 

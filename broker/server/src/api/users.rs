@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use synod_client::security::scram::credential;
-use synod_node::metadata::request::SecurityItem;
+use synod_node::controller::request::SecurityItem;
 use synod_node::security::Change;
 use synod_wire::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse,

@@ -1,16 +1,18 @@
 //! The way from any task of the broker to the controller.
 
-use synod_node::metadata::Roster;
-use synod_node::metadata::request::{Admit, Operate};
-use synod_node::metadata::{
-    BrokerId,
-    ask::{Answer, Ask, ControllerRequest},
-    error::{AdminError, AdminErrorKind},
+use synod_node::controller::request::{Admit, Operate};
+use synod_node::controller::{
+    dispatch::{Answer, Ask, ControllerRequest},
     request::{
         AlterConfigs, AlterSecurity, ChangeReplicas, CreatePartitions, CreateTopics, CreatedTopic,
         DeletedTopic, ElectLeaders, ElectionOutcome, Outcomes, ProducerIdBlock, SecurityItem,
         ShutDown, TopicRef,
     },
+};
+use synod_node::metadata::Roster;
+use synod_node::metadata::{
+    BrokerId,
+    error::{AdminError, AdminErrorKind},
 };
 use synod_node::security::{Change, Secret};
 use synod_node::state_log::NotDone;
@@ -227,9 +229,10 @@ mod tests {
     use super::*;
     use crate::random::random_topic_id;
     use synod_node::config::Config;
+    use synod_node::controller::ControllerContext;
+    use synod_node::controller::request::{BeginControl, NewTopic, RegisterBroker};
     use synod_node::metadata::connectivity::Connectivity;
-    use synod_node::metadata::request::{BeginControl, NewTopic, RegisterBroker};
-    use synod_node::metadata::{ControllerContext, IncarnationId, LEVEL, MetadataImage};
+    use synod_node::metadata::{IncarnationId, LEVEL, MetadataImage};
     use synod_node::state_log::{Fold, StateLog};
 
     /// What only the broker itself asks, by way of its own metadata log; and short ways for tests.

@@ -4,7 +4,8 @@ use tokio::sync::Mutex;
 
 use crate::handles::controller::ControllerHandle;
 use crate::limits::PRODUCER_ID_BLOCK;
-use synod_node::metadata::{AdminError, BrokerId, ProducerIdBlock};
+use synod_node::controller::ProducerIdBlock;
+use synod_node::metadata::{AdminError, BrokerId};
 
 /// The rest of this broker's current block. What a restart loses is never handed out again.
 #[derive(Debug, Default)]

@@ -13,8 +13,8 @@ use arc_swap::ArcSwap;
 use synod_log::key::PartitionKey;
 
 use crate::limits::{LAGGING_TOLD, STANDING_MAX_AGE, standing_factor};
+use synod_node::controller::FIRST_ROUND;
 use synod_node::messages::{LaggingReplica, Standing};
-use synod_node::metadata::controller::FIRST_ROUND;
 use synod_node::metadata::{BrokerId, MetadataImage, PartitionImage, TopicId};
 
 /// What the brokers told last. Read without a lock.

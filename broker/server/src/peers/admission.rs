@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use synod_log::DataDir;
 use synod_log::identity::{ClusterId, DirectoryId};
 use synod_node::config::{HostPort, Seed};
+use synod_node::controller::request::Admit;
 use synod_node::metadata::Roster;
-use synod_node::metadata::request::Admit;
 
 use super::channel::Channel;
 use super::dial::{DialError, ask, probe};

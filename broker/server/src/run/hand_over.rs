@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::broker::Broker;
 use crate::limits::HAND_OVER_TIMEOUT;
-use synod_node::metadata::request::ShutDown;
+use synod_node::controller::request::ShutDown;
 
 /// Time between two looks at whether the next leaders are there.
 const LOOK_INTERVAL: Duration = Duration::from_millis(10);

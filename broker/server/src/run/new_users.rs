@@ -6,7 +6,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use synod_log::data_dir::NEW_USERS;
-use synod_node::metadata::request::SecurityItem;
+use synod_node::controller::request::SecurityItem;
 use synod_node::security::Change;
 
 use crate::broker::Broker;

@@ -9,7 +9,7 @@ use synod_log::identity::DirectoryId;
 use synod_log::key::PartitionKey;
 use synod_log::{DataDir, Log, LogConfig, OsStorage};
 use synod_node::config::{Config, HostPort};
-use synod_node::metadata::controller::losses;
+use synod_node::controller::losses;
 use synod_node::metadata::record::Listener;
 use synod_node::metadata::{BrokerId, GROWTH_LEVEL, MetadataImage, Roster};
 use synod_node::metadata_quorum::{METADATA_KEY, fold_all};

@@ -12,8 +12,9 @@ use synod_log::log::Salvaged;
 use synod_log::storage::remove_tree;
 use synod_log::{Batch, DataDir, Log, LogConfig, OsStorage};
 use synod_node::config::Config;
+use synod_node::controller::validate_topic_name;
 use synod_node::metadata::image::Salvage;
-use synod_node::metadata::{BrokerId, METADATA_TOPIC, MetadataImage, validate_topic_name};
+use synod_node::metadata::{BrokerId, METADATA_TOPIC, MetadataImage};
 use synod_node::metadata_quorum::METADATA_KEY;
 use synod_node::state_log::{Proposal, StateMachine, batches};
 

@@ -1,7 +1,8 @@
 //! Who leads the metadata group, and what that one does about the others.
 
 use super::world::World;
-use crate::metadata::{Ask, BrokerId, ReplicaChange, request::ShutDown};
+use crate::controller::{Ask, request::ShutDown};
+use crate::metadata::{BrokerId, ReplicaChange};
 
 #[test]
 fn a_lone_broker_leads_and_is_registered_without_a_tick() {

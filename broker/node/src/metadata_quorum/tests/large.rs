@@ -1,7 +1,8 @@
 //! Many partitions at once.
 
 use super::world::World;
-use crate::metadata::{BrokerId, controller::APPOINTMENTS_PER_BATCH};
+use crate::controller::APPOINTMENTS_PER_BATCH;
+use crate::metadata::BrokerId;
 
 /// Ten thousand partitions lose a third of their leaders: one batch, all led again, evenly.
 #[test]

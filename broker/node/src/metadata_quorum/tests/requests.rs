@@ -3,15 +3,15 @@
 use synod_log::identity::Lineage;
 
 use super::world::{Answered, World};
-use crate::limits::CONTROL_BODY_SIZE;
-use crate::metadata::{
-    AdminErrorKind, Answer, Ask, BrokerId, IncarnationId, TopicId,
-    link_history::CALM_TICKS,
+use crate::controller::{
+    Answer, Ask,
     request::{
         ChangeReplicas, CreateTopics, LedPartition, NewReplicas, NewTopic, Resign, ResignReason,
         ReturnLeadership, ShutDown,
     },
 };
+use crate::limits::CONTROL_BODY_SIZE;
+use crate::metadata::{AdminErrorKind, BrokerId, IncarnationId, TopicId, link_history::CALM_TICKS};
 use crate::state_log::NotDone;
 
 fn outcome(answer: &mut Answered) -> Result<Answer, NotDone> {
@@ -283,7 +283,7 @@ fn a_broker_tells_anew_what_it_understands() {
     let node = others(&world)[0];
     let known = world.image(1).broker(BrokerId(node)).unwrap().clone();
     // As an older controller would have registered it.
-    let older = crate::metadata::RegisterBroker {
+    let older = crate::controller::RegisterBroker {
         address: None,
         broker: known.id,
         incarnation: known.incarnation,
@@ -307,7 +307,7 @@ fn a_copy_of_an_older_start_is_refused_for_good() {
     let mut world = World::running(3);
     let victim = others(&world)[0];
     let known = world.image(1).broker(BrokerId(victim)).unwrap().clone();
-    let newer = crate::metadata::RegisterBroker {
+    let newer = crate::controller::RegisterBroker {
         address: None,
         broker: BrokerId(victim),
         incarnation: IncarnationId([0xee; 16]),

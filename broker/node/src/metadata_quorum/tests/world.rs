@@ -14,14 +14,16 @@ use synod_paxos::{Ballot, Durable, NodeId, ReplicaConfig, RoundStart};
 
 use super::super::{Group, GroupParts, METADATA_KEY, OpenedMetadata, Publish};
 use crate::config::Config;
+use crate::controller::{
+    Answer, Ask, ControllerContext, ControllerRequest, RegisterBroker,
+    request::{CreateTopics, NewTopic},
+};
 use crate::limits::{HEARTBEAT_TICKS, METADATA_CHECK_QUORUM_TICKS, REPLICA_TICK};
 use crate::messages::ControlMessage;
 use crate::metadata::{
-    Answer, Ask, BrokerId, ConfigView, ControllerContext, ControllerRequest, IncarnationId, LEVEL,
-    MetadataImage, PartitionImage, RegisterBroker, Roster, StaticConfigs, TopicConfig, TopicId,
-    TopicImage,
+    BrokerId, ConfigView, IncarnationId, LEVEL, MetadataImage, PartitionImage, Roster,
+    StaticConfigs, TopicConfig, TopicId, TopicImage,
     record::{Endpoint, Listener},
-    request::{CreateTopics, NewTopic},
 };
 use crate::partition::{Effects, EndReason, PartitionView};
 use crate::state_log::NotDone;

@@ -22,7 +22,7 @@ pub(crate) use super::lone::{KEY, plain};
 use super::lone::{batch, topic_config};
 use super::*;
 use crate::config::Config;
-use crate::metadata::request::ResignReason;
+use crate::controller::request::ResignReason;
 
 fn sequenced(base_sequence: i32, records: &[&str]) -> Batch {
     batch(records, ProducerStamp { producer_id: 9, producer_epoch: 0, base_sequence })

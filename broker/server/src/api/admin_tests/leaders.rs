@@ -13,7 +13,7 @@ use synod_wire::messages::metadata::MetadataRequest;
 use super::*;
 use crate::api::{create_topics, describe_cluster, elect_leaders, metadata};
 use crate::limits::ABSENCE_TOLD;
-use synod_node::metadata::request::ShutDown;
+use synod_node::controller::request::ShutDown;
 
 fn quiet() -> Config {
     Config { auto_create_topics: false, ..Config::default() }

@@ -6,8 +6,8 @@ use synod_paxos::NodeId;
 use tokio::sync::mpsc;
 
 use crate::peers::{ControlLinks, PresenceReader, Received};
+use synod_node::controller::ControllerRequest;
 use synod_node::messages::ControlMessage;
-use synod_node::metadata::ControllerRequest;
 use synod_node::metadata_quorum::{GroupParts, MetadataConfig};
 use synod_node::partition::PartitionError;
 use synod_node::shard::Shard;

@@ -1,0 +1,136 @@
+//! The controller's handlers: pure functions from the image and a request to records and an answer.
+//!
+//! A handler sees the image with everything decided or in flight before it, and its records are
+//! decided together or not at all. Items of one request succeed or fail by themselves; each sees
+//! what the items before it made.
+
+mod admission;
+mod compaction;
+mod configs;
+mod create_partitions;
+mod create_topics;
+mod delete_topics;
+pub mod dispatch;
+mod draft;
+mod failover;
+mod handover;
+mod leadership;
+mod lifecycle;
+mod minorities;
+mod operations;
+pub mod pacing;
+pub mod placement;
+pub mod plan;
+mod replicas;
+pub mod request;
+mod security;
+mod voters;
+mod yielding;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::config::Config;
+use crate::metadata::internal_topics::replication_factors;
+use crate::metadata::record::LEVEL;
+use crate::metadata::roster::Roster;
+use crate::metadata::{
+    BrokerId,
+    config_view::{ConfigView, StaticConfigs},
+    error::AdminError,
+    image::MetadataImage,
+};
+
+pub use admission::admit;
+pub use compaction::compact;
+pub use configs::alter_configs;
+pub use create_partitions::create_partitions;
+pub use create_topics::{create_topics, validate_topic_name};
+pub use delete_topics::delete_topics;
+pub use dispatch::{Answer, Ask, ControllerRequest};
+pub use failover::{APPOINTMENTS_PER_BATCH, Resignations, failover};
+pub use handover::{elect_leaders, relieve, return_leadership, shut_down};
+pub use lifecycle::{allocate_producer_ids, begin_control, register_broker};
+pub use minorities::{losses, unblock};
+pub use operations::operate;
+pub use replicas::{advance_replicas, begin_moves, change_replicas};
+pub use request::{BeginControl, ProducerIdBlock, RegisterBroker};
+pub use security::{ACL_LIMIT_MESSAGE, alter_security};
+pub use voters::{awaits_vote, choose_voters};
+pub use yielding::should_yield;
+
+/// Round of a partition's first appointment; 0 means "none yet" to the core.
+pub const FIRST_ROUND: u32 = 1;
+
+/// Partitions that one request may create, as in Kafka.
+pub const PARTITIONS_PER_REQUEST: usize = 10_000;
+
+/// What handlers need to know besides the image: the controller's own configuration.
+#[derive(Clone, Debug)]
+pub struct ControllerContext {
+    /// This broker.
+    pub broker: BrokerId,
+    /// Partitions of a topic whose creator names no number.
+    pub partition_count: u32,
+    /// Replicas of a partition whose creator names no number.
+    pub replication_factor: u16,
+    /// The least that this is among three brokers or more.
+    pub grown_replication_factor: u16,
+    /// Replication factors of the internal topics among three brokers or more.
+    pub internal_replication_factors: [(&'static str, u16); 3],
+    /// Partitions that the cluster may have in all.
+    pub partition_limit: usize,
+    /// Bytes that ACLs, users and quotas may take.
+    pub acls_limit: u64,
+    /// After so long without a sign of life a broker's replicas are copied to others, if ever.
+    pub replacement_delay: Option<Duration>,
+    /// After so long with newer brokers only the cluster's version is raised, if ever.
+    pub upgrade_delay: Option<Duration>,
+    /// Whether load is evened out without being asked.
+    pub rebalances: bool,
+    /// The newest version that this broker knows.
+    pub level: u16,
+    /// The roster that this broker started with.
+    pub roster: Arc<Roster>,
+    /// Defaults of topic settings in the broker's configuration.
+    pub statics: StaticConfigs,
+}
+
+impl ControllerContext {
+    /// Takes what concerns the controller from the configuration.
+    ///
+    /// # Errors
+    /// A default of a topic setting is not valid.
+    pub fn new(config: &Config) -> Result<Self, AdminError> {
+        Ok(Self {
+            broker: BrokerId(config.node_id),
+            partition_count: config.num_partitions,
+            replication_factor: config.default_replication_factor,
+            partition_limit: config.limits.partitions,
+            acls_limit: config.memory.acls.0,
+            replacement_delay: Some(config.broker_replacement_delay).filter(|it| !it.is_zero()),
+            upgrade_delay: Some(config.upgrade_delay).filter(|it| !it.is_zero()),
+            rebalances: config.auto_rebalance,
+            level: LEVEL,
+            grown_replication_factor: config.grown_replicas("default_replication_factor"),
+            internal_replication_factors: replication_factors(config),
+            roster: Arc::new(Roster::of([(config.node_id, String::new(), String::new())])),
+            statics: StaticConfigs::new(config)?,
+        })
+    }
+
+    /// The cluster's brokers.
+    #[must_use]
+    pub fn roster<'a>(&'a self, image: &'a MetadataImage) -> &'a Roster {
+        image.roster().unwrap_or(&self.roster)
+    }
+
+    /// The values of settings on this broker.
+    #[must_use]
+    pub fn configs<'a>(&'a self, image: &'a MetadataImage) -> ConfigView<'a> {
+        ConfigView { image, statics: &self.statics, broker: self.broker }
+    }
+}
+
+#[cfg(test)]
+mod tests;

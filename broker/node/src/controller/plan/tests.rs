@@ -1,0 +1,223 @@
+//! Plans that are carried out until none is left.
+
+use super::*;
+use crate::controller::placement::{Placement, point_of};
+use crate::metadata::cordon::{DRAINED, flag};
+use crate::metadata::{IncarnationId, LEVEL, MetadataRecord};
+
+const TOPIC: TopicId = TopicId::from_bytes([7; 16]);
+
+#[derive(Default)]
+struct Cluster {
+    image: MetadataImage,
+    survey: Survey,
+    racks: u32,
+}
+
+impl Cluster {
+    /// Three replicas each; sizes differ by a factor of up to a thousand.
+    fn of(brokers: u32, racks: u32, partitions: usize) -> Cluster {
+        let mut cluster = Cluster { racks, ..Cluster::default() };
+        cluster.take(MetadataRecord::ClusterFormed { cluster_id: "a".into(), version: LEVEL });
+        cluster.take(MetadataRecord::TopicCreated { topic: TOPIC, name: "a".into() });
+        (1..=brokers).for_each(|id| cluster.add(id));
+        let placed = Placement::of(&cluster.image).place(TOPIC, &[], partitions, 3).unwrap();
+        for (partition, replicas) in (0..).zip(placed) {
+            let (leader, size) = (replicas[0], 1 << (22 + point_of(TOPIC, !partition) % 11));
+            cluster.take(MetadataRecord::PartitionCreated {
+                topic: TOPIC,
+                partition,
+                replicas,
+                leader,
+                round: 1,
+            });
+            cluster.survey.sizes.insert(TOPIC.partition(partition), size);
+        }
+        cluster
+    }
+
+    fn take(&mut self, record: MetadataRecord) {
+        self.image.apply(self.image.end(), &record).unwrap();
+    }
+
+    fn add(&mut self, id: u32) {
+        let rack = id.checked_rem(self.racks).map(|rack| rack.to_string());
+        let (broker, incarnation) = (BrokerId(id), IncarnationId([1; 16]));
+        self.take(MetadataRecord::BrokerRegistered {
+            broker,
+            incarnation,
+            endpoints: Vec::new(),
+            rack,
+            start: 1,
+            level: LEVEL,
+        });
+    }
+
+    /// Returns the part of all bytes that was copied.
+    fn settle(&mut self, scope: ConfigScope, name: &str) -> f64 {
+        self.take(flag(scope, name, true));
+        let mut copied = 0;
+        for _ in 0..20 {
+            let moves = plan(&self.image, &self.survey);
+            if moves.is_empty() {
+                return copied as f64 / (3 * self.survey.sizes.values().sum::<u64>()) as f64;
+            }
+            for Move { key, from, to, stuck } in moves {
+                assert_eq!(stuck, None);
+                copied += without(&to, &from).len() as u64 * self.survey.sizes[&key];
+                let (partition, leader) = (key.partition, to[0]);
+                let round = self.image.partition(TOPIC, partition).unwrap().round + 1;
+                self.take(MetadataRecord::Appointed {
+                    topic: TOPIC,
+                    partition,
+                    leader,
+                    round,
+                    replicas: to,
+                });
+            }
+        }
+        panic!("the plans do not end");
+    }
+
+    /// A broker's replicas, bytes and leaders, each as a part of all.
+    fn shares(&self, id: u32) -> [f64; 3] {
+        let held = || self.image.partitions().filter(|(_, it)| it.replicas.contains(&BrokerId(id)));
+        let (count, sizes) = (self.image.partition_count() as f64, &self.survey.sizes);
+        let size = held().map(|(key, _)| sizes[&key]).sum::<u64>() as f64
+            / sizes.values().sum::<u64>() as f64;
+        [
+            held().count() as f64 / count / 3.0,
+            size / 3.0,
+            held().filter(|(_, it)| it.leader.0 == id).count() as f64 / count,
+        ]
+    }
+
+    fn check_even(&self, id: u32, of: u32) {
+        let shares = self.shares(id).map(|share| share * f64::from(of));
+        assert!(shares.iter().all(|it| (0.88..1.12).contains(it)), "{id} of {of}: {shares:?}");
+    }
+
+    fn has_three_racks_each(&self) -> bool {
+        let racks = |it: &PartitionImage| {
+            it.replicas.iter().map(|id| id.0 % self.racks).collect::<BTreeSet<_>>()
+        };
+        self.image.partitions().all(|(_, it)| racks(it).len() == 3)
+    }
+}
+
+#[test]
+fn a_new_broker_takes_its_share_and_little_more_is_copied() {
+    for count in [4, 5, 7, 12, 30] {
+        let mut cluster = Cluster::of(count - 1, 0, 1_000);
+        cluster.add(count);
+        let copied = cluster.settle(ConfigScope::Broker(BrokerId(count)), REBALANCING);
+        assert!(copied <= 1.03 / f64::from(count), "{count}: {copied}");
+        cluster.check_even(count, count);
+    }
+}
+
+#[test]
+fn a_skewed_cluster_evens_out_within_its_racks() {
+    let mut cluster = Cluster::of(3, 3, 1_000);
+    assert!(!is_skewed(&cluster.image, &cluster.survey));
+    (4..=9).for_each(|id| cluster.add(id));
+    assert!(is_skewed(&cluster.image, &cluster.survey));
+    cluster.settle(ConfigScope::AllBrokers, REBALANCING);
+    (1..=9).for_each(|id| cluster.check_even(id, 9));
+    assert!(cluster.has_three_racks_each() && !is_skewed(&cluster.image, &cluster.survey));
+}
+
+#[test]
+fn bytes_even_out_where_the_numbers_of_replicas_are_even() {
+    let mut cluster = Cluster::of(6, 0, 600);
+    for (key, known) in cluster.image.partitions() {
+        let is_large = known.replicas.contains(&BrokerId(1));
+        cluster.survey.sizes.insert(key, if is_large { 1 << 30 } else { 1 << 20 });
+    }
+    assert!(is_skewed(&cluster.image, &cluster.survey));
+    cluster.settle(ConfigScope::AllBrokers, REBALANCING);
+    (1..=6).for_each(|id| cluster.check_even(id, 6));
+}
+
+#[test]
+fn replicas_that_share_a_rack_are_parted() {
+    let mut cluster = Cluster::of(6, 0, 100);
+    cluster.racks = 3;
+    (1..=6).for_each(|id| cluster.add(id));
+    assert!(!cluster.has_three_racks_each());
+    cluster.settle(ConfigScope::AllBrokers, REBALANCING);
+    assert!(cluster.has_three_racks_each());
+}
+
+#[test]
+fn a_drain_copies_what_the_broker_has_and_respects_racks() {
+    let mut cluster = Cluster::of(9, 3, 1_000);
+    let held = cluster.shares(1)[1];
+    let copied = cluster.settle(ConfigScope::Broker(BrokerId(1)), DRAINED);
+    assert!((copied - held).abs() < 1e-9 && cluster.has_three_racks_each());
+    assert_eq!(cluster.shares(1), [0.0; 3]);
+}
+
+#[test]
+#[ignore = "manual: a measurement"]
+#[expect(clippy::disallowed_methods, reason = "it measures")]
+fn a_million_partitions_on_a_thousand_brokers() {
+    let mut cluster = Cluster::of(1_000, 0, 0);
+    for partition in 0..1_000_000 {
+        let replicas: Vec<_> = [0, 1 + partition % 401, 500 + partition % 397]
+            .map(|it| BrokerId((partition + it) % 1_000 + 1))
+            .into();
+        cluster.take(MetadataRecord::PartitionCreated {
+            topic: TOPIC,
+            partition,
+            leader: replicas[0],
+            replicas,
+            round: 1,
+        });
+    }
+    cluster.add(1_001);
+    for (id, name) in [(1, DRAINED), (1_001, REBALANCING)] {
+        cluster.take(flag(ConfigScope::Broker(BrokerId(id)), name, true));
+        let begun = std::time::Instant::now();
+        let count = plan(&cluster.image, &cluster.survey).len();
+        println!("FIGURE {name}: {count} moves planned in {:?}", begun.elapsed());
+        assert!((2_800..3_200).contains(&count));
+        cluster.take(flag(ConfigScope::Broker(BrokerId(id)), name, false));
+    }
+}
+
+/// The cluster's topic has one replica of each partition, on broker 1, and is to have three.
+fn under_replicated_on(brokers: u32, racks: u32) -> Cluster {
+    let mut cluster = Cluster::of(brokers, racks, 0);
+    for partition in 0..12 {
+        let (topic, leader, replicas) = (TOPIC, BrokerId(1), vec![BrokerId(1)]);
+        cluster.take(MetadataRecord::PartitionCreated {
+            topic,
+            partition,
+            replicas,
+            leader,
+            round: 1,
+        });
+    }
+    cluster.survey.replication_factors.insert("a", 3);
+    cluster
+}
+
+#[test]
+fn added_replicas_go_to_other_racks_and_spread_evenly() {
+    let cluster = under_replicated_on(6, 3);
+    let moves = plan(&cluster.image, &cluster.survey);
+    assert!(moves.iter().all(|it| it.stuck.is_none() && it.to[0] == BrokerId(1)));
+    let count = |id| moves.iter().filter(|it| it.to.contains(&BrokerId(id))).count();
+    assert_eq!([1, 2, 3, 4, 5, 6].map(count), [12, 6, 6, 0, 6, 6]);
+}
+
+#[test]
+fn replicas_are_added_from_three_brokers_on_and_not_to_drained_ones() {
+    let mut cluster = under_replicated_on(2, 0);
+    assert_eq!(plan(&cluster.image, &cluster.survey), []);
+    cluster.add(3);
+    cluster.take(flag(ConfigScope::Broker(BrokerId(2)), DRAINED, true));
+    let targets = plan(&cluster.image, &cluster.survey).into_iter().map(|it| it.to);
+    assert_eq!(Vec::from_iter(targets), vec![[BrokerId(1), BrokerId(3)]; 12]);
+}
