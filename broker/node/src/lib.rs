@@ -16,6 +16,7 @@
 //! | [`compaction`] | what is left of a log when only the last record of each key stays |
 //! | [`host`] | joins a replicated state to the replica of its log |
 //! | [`partition`] | a replica: where the consensus core and the durable log meet |
+//! | [`failure_detection`] | which brokers are reachable, judged by heartbeats |
 //! | [`metadata`] | the records of the metadata log, and the image that results from them |
 //! | [`security`] | users, access rules and quotas |
 //! | [`state_log`] | turns requests into records, and answers when they are decided |
@@ -29,6 +30,7 @@ pub mod compaction;
 pub mod config;
 pub mod controller;
 pub mod directory;
+pub mod failure_detection;
 pub mod groups;
 pub mod host;
 pub mod kv;

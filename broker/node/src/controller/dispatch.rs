@@ -17,11 +17,10 @@ use super::{
         ReturnLeadership, ShutDown, TopicRef,
     },
 };
+use crate::failure_detection::connectivity::Connectivity;
 use crate::metadata::ids::TopicId;
 use crate::metadata::roster::Roster;
-use crate::metadata::{
-    BrokerId, MetadataImage, MetadataRecord, connectivity::Connectivity, error::AdminError,
-};
+use crate::metadata::{BrokerId, MetadataImage, MetadataRecord, error::AdminError};
 use crate::security::Change;
 use crate::state_log::{NotDone, StateLog};
 

@@ -9,9 +9,9 @@ use crate::controller::{
     pacing::Pacing,
     request::{ResignReason, Resigned},
 };
+use crate::failure_detection::connectivity::Connectivity;
 use crate::metadata::{
     BrokerId, MetadataImage, MetadataRecord,
-    connectivity::Connectivity,
     image::{BrokerImage, PartitionImage},
 };
 

@@ -7,10 +7,10 @@ use super::leadership::Leadership;
 use crate::controller::request::{
     ElectLeaders, ElectionOutcome, LedPartition, ReturnLeadership, ShutDown,
 };
+use crate::failure_detection::connectivity::Connectivity;
 use crate::metadata::BrokerId;
 use crate::metadata::{
     MetadataImage, MetadataRecord,
-    connectivity::Connectivity,
     error::{AdminError, AdminErrorKind as Kind},
 };
 

@@ -4,10 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use synod_log::key::PartitionKey;
 
-use crate::metadata::{
-    BrokerId, MetadataImage, MetadataRecord, TopicId, connectivity::Connectivity,
-    image::PartitionImage, link_history::CALM_TICKS,
-};
+use crate::failure_detection::{connectivity::Connectivity, link_history::CALM_TICKS};
+use crate::metadata::{BrokerId, MetadataImage, MetadataRecord, TopicId, image::PartitionImage};
 use crate::planted::{PlantedBug, is_planted};
 
 /// Chooses leaders, one partition after the other, counting what it has chosen.

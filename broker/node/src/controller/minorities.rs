@@ -10,7 +10,7 @@ use super::leadership::Leadership;
 use super::replicas::{aim, step};
 use super::{APPOINTMENTS_PER_BATCH, ControllerContext};
 use crate::controller::plan::Survey;
-use crate::metadata::connectivity::Connectivity;
+use crate::failure_detection::connectivity::Connectivity;
 use crate::metadata::{
     BrokerId, GROWTH_LEVEL, MetadataImage, MetadataRecord, PartitionImage, ReplicaChange,
     TopicConfig, TopicId,

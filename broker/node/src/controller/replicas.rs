@@ -11,9 +11,9 @@ use crate::controller::plan::{Move, hindrance};
 use crate::controller::request::{
     AdvanceReplicas, ChangeReplicas, LedPartition, NewReplicas, Outcomes,
 };
+use crate::failure_detection::connectivity::Connectivity;
 use crate::metadata::{
     BrokerId, MetadataImage, MetadataRecord, PartitionImage, ReplicaChange, TopicId,
-    connectivity::Connectivity,
     error::{AdminError, AdminErrorKind as Kind},
     record::REPLICAS_LEVEL,
     replica_change::without,

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use crate::controller::plan::Survey;
-use crate::metadata::connectivity::Connectivity;
+use crate::failure_detection::connectivity::Connectivity;
 use crate::metadata::roster::{MOST_VOTERS, Member};
 use crate::metadata::{BrokerId, MetadataImage, Roster};
 

@@ -2,7 +2,8 @@
 
 use super::failover::suspects;
 use super::leadership::Leadership;
-use crate::metadata::{BrokerId, MetadataImage, connectivity::Connectivity, image::PartitionImage};
+use crate::failure_detection::connectivity::Connectivity;
+use crate::metadata::{BrokerId, MetadataImage, image::PartitionImage};
 
 /// Whether a partition waits for a leader that this controller cannot appoint, because it has no
 /// link to it, and another broker could: one that is linked to it and to a majority.

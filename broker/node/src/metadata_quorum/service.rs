@@ -16,9 +16,9 @@ use super::supervisor::Supervisor;
 use crate::controller::{
     Answer, Ask, BeginControl, ControllerContext, ControllerRequest, RegisterBroker,
 };
+use crate::failure_detection::connectivity::Connectivity;
 use crate::limits::CONTROL_BODY_SIZE;
 use crate::messages::ControlMessage;
-use crate::metadata::connectivity::Connectivity;
 use crate::metadata::{BrokerId, MetadataImage, MetadataRecord, learn_names, note_name};
 use crate::reply::Reply;
 use crate::state_log::{Fold, NotDone, Now, Service, StateLog, StateMachine};

@@ -8,7 +8,7 @@ use crate::controller::pacing::Pacing;
 use crate::controller::request::{Resign, ResignReason, Resigned};
 use crate::controller::{Ask, ControllerContext};
 use crate::controller::{Resignations, failover, should_yield};
-use crate::metadata::connectivity::Connectivity;
+use crate::failure_detection::connectivity::Connectivity;
 use crate::metadata::{MetadataImage, MetadataRecord, TopicId};
 use crate::state_log::StateLog;
 

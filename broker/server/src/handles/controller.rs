@@ -231,7 +231,7 @@ mod tests {
     use synod_node::config::Config;
     use synod_node::controller::ControllerContext;
     use synod_node::controller::request::{BeginControl, NewTopic, RegisterBroker};
-    use synod_node::metadata::connectivity::Connectivity;
+    use synod_node::failure_detection::connectivity::Connectivity;
     use synod_node::metadata::{IncarnationId, LEVEL, MetadataImage};
     use synod_node::state_log::{Fold, StateLog};
 

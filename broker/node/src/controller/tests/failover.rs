@@ -9,8 +9,8 @@ use crate::controller::{
     request::{ResignReason, Resigned},
     should_yield,
 };
-use crate::metadata::connectivity::{Connectivity, Report, Sighting};
-use crate::metadata::link_history::CALM_TICKS;
+use crate::failure_detection::connectivity::{Connectivity, Report, Sighting};
+use crate::failure_detection::link_history::CALM_TICKS;
 
 /// A cluster, the links between its brokers, and what its controller does about them.
 pub(super) struct Net {

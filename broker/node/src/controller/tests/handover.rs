@@ -6,7 +6,8 @@ use crate::controller::{
     request::{ElectLeaders, LedPartition, ReturnLeadership, ShutDown},
     return_leadership, shut_down,
 };
-use crate::metadata::{AdminErrorKind as Kind, link_history::CALM_TICKS};
+use crate::failure_detection::link_history::CALM_TICKS;
+use crate::metadata::AdminErrorKind as Kind;
 
 fn incarnation() -> IncarnationId {
     IncarnationId([1; 16])

@@ -8,7 +8,8 @@ use crate::controller::{
         CreatePartitions, MorePartitions, ResourceChange, TopicRef,
     },
 };
-use crate::metadata::{TopicId, connectivity::Connectivity};
+use crate::failure_detection::connectivity::Connectivity;
+use crate::metadata::TopicId;
 use crate::state_log::{EncodedRecord, Fold, StateLog};
 use proptest::prelude::*;
 

@@ -10,8 +10,9 @@ use crate::controller::{
         ReturnLeadership, ShutDown,
     },
 };
+use crate::failure_detection::link_history::CALM_TICKS;
 use crate::limits::CONTROL_BODY_SIZE;
-use crate::metadata::{AdminErrorKind, BrokerId, IncarnationId, TopicId, link_history::CALM_TICKS};
+use crate::metadata::{AdminErrorKind, BrokerId, IncarnationId, TopicId};
 use crate::state_log::NotDone;
 
 fn outcome(answer: &mut Answered) -> Result<Answer, NotDone> {

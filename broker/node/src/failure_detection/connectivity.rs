@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::link_history::{CALM_TICKS, Links};
-use super::roster::Roster;
-use super::{BrokerId, IncarnationId, image::BrokerImage};
+use crate::metadata::roster::Roster;
+use crate::metadata::{BrokerId, IncarnationId, image::BrokerImage};
 
 /// A broker is not judged by its links before it has been heard for this long: when it starts, it
 /// hears nobody at first.

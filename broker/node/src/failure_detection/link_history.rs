@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use super::BrokerId;
+use crate::metadata::BrokerId;
 
 /// Losses of a link that are remembered at most.
 const MOST_LOSSES: u32 = 5;

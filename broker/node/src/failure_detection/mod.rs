@@ -1,0 +1,5 @@
+//! Failure detection: which brokers are reachable, judged by heartbeats. The controller bases
+//! failover on it.
+
+pub mod connectivity;
+pub mod link_history;
