@@ -220,7 +220,7 @@ const MODULES: [(&str, &[&str]); 4] = [
             "limits planted reply text topic_metrics",
             "config security state_log",
             "memory messages metadata",
-            "failure_detection",
+            "failure_detection kafka_config",
             "compaction controller",
             "partition",
             "directory groups host kv",

@@ -17,6 +17,7 @@
 //! | [`host`] | joins a replicated state to the replica of its log |
 //! | [`partition`] | a replica: where the consensus core and the durable log meet |
 //! | [`failure_detection`] | which brokers are reachable, judged by heartbeats |
+//! | [`kafka_config`] | topic and broker settings under Kafka's names |
 //! | [`metadata`] | the records of the metadata log, and the image that results from them |
 //! | [`security`] | users, access rules and quotas |
 //! | [`state_log`] | turns requests into records, and answers when they are decided |
@@ -33,6 +34,7 @@ pub mod directory;
 pub mod failure_detection;
 pub mod groups;
 pub mod host;
+pub mod kafka_config;
 pub mod kv;
 pub mod limits;
 pub mod memory;

@@ -32,11 +32,9 @@ use synod_node::config::Config;
 use synod_node::controller::awaits_vote;
 use synod_node::directory::Directory;
 use synod_node::groups::{GroupCounters, Overviews};
+use synod_node::kafka_config::{ConfigView, StaticConfigs, TopicConfig, address_limits};
 use synod_node::memory::Budgets;
-use synod_node::metadata::{
-    BrokerId, ConfigView, IncarnationId, MetadataImage, Roster, StaticConfigs, TopicConfig,
-    TopicImage, address_limits,
-};
+use synod_node::metadata::{BrokerId, IncarnationId, MetadataImage, Roster, TopicImage};
 use synod_node::metadata_quorum::METADATA_KEY;
 use synod_node::partition::ReplicaStatus;
 use synod_node::partition::{Trouble, Troubles};

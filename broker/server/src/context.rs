@@ -20,7 +20,8 @@ use crate::net::plain;
 use crate::security::Listener;
 use synod_node::config::Config;
 use synod_node::directory::Directory;
-use synod_node::metadata::{ConfigView, MetadataImage};
+use synod_node::kafka_config::ConfigView;
+use synod_node::metadata::MetadataImage;
 use synod_node::text::shown;
 
 /// What stands before a user's name in a principal.

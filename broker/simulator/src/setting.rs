@@ -16,10 +16,9 @@ use synod_node::config::{Config, GroupConfig};
 use synod_node::controller::ControllerContext;
 use synod_node::groups::{Coordinator, OFFSETS_TOPIC, Shown};
 use synod_node::host::Kind;
+use synod_node::kafka_config::{ConfigView, StaticConfigs, TopicConfig};
 use synod_node::kv::{KV_TOPIC, KvService};
-use synod_node::metadata::{
-    BrokerId, ConfigView, MetadataImage, StaticConfigs, TopicConfig, TopicImage,
-};
+use synod_node::metadata::{BrokerId, MetadataImage, TopicImage};
 use synod_node::metadata_quorum::{METADATA_KEY, MetadataConfig};
 use synod_node::partition::{log_config, replica_config};
 use synod_node::shard::Configs;

@@ -7,7 +7,7 @@ use super::{ByteSize, Config, ConfigError, Problem};
 use std::collections::BTreeMap;
 use std::fmt;
 use synod_client::cli::{mistake_in_toml, text_of_toml};
-use synod_node::metadata::topic_config_table::{TOPIC_KEYS, topic_key};
+use synod_node::kafka_config::topic_config_table::{TOPIC_KEYS, topic_key};
 use toml::de::{DeTable, DeValue};
 
 /// Where a setting's value was written.

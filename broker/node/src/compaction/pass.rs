@@ -10,8 +10,8 @@ use synod_log::{Compaction, Log, LogError, LogView};
 use synod_wire::batch::{Batch, Batches, RecordRef, Retained};
 
 use super::KeyOffsets;
+use crate::kafka_config::CompactionConfig;
 use crate::limits::DECOMPRESSED_SIZE;
-use crate::metadata::CompactionConfig;
 use crate::planted::{PlantedBug, is_planted};
 
 /// What was decided about a partition's compaction.

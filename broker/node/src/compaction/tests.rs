@@ -13,7 +13,7 @@ use synod_log::{Log, LogConfig, LogError, MemoryStorage, RecoveryReport, Storage
 use synod_wire::batch::{BatchBuilder, Batches, Compression, NewRecord, ProducerStamp, Record};
 
 use super::{Goal, Pass, PassStep};
-use crate::metadata::CompactionConfig;
+use crate::kafka_config::CompactionConfig;
 
 const CONFIG: CompactionConfig = CompactionConfig {
     dirty_share: 0,

@@ -2,9 +2,9 @@
 
 use super::ControllerContext;
 use crate::controller::request::{CompactionReport, DueCompaction, LedPartition};
+use crate::kafka_config::topic_config_table::topic_key;
 use crate::metadata::{
     CompactionImage, MetadataImage, MetadataRecord, error::AdminError, record::COMPACTION_LEVEL,
-    topic_config_table::topic_key,
 };
 use crate::planted::{PlantedBug, is_planted};
 

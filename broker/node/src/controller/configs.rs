@@ -11,16 +11,18 @@ use super::{
 use crate::controller::request::{
     AlterConfigs, ConfigChange, ConfigOperation, ConfigResource, Outcomes, ResourceChange,
 };
-use crate::metadata::{
-    MetadataImage, MetadataRecord,
+use crate::kafka_config::{
     broker_config_table::BrokerKey,
     config_key::{ConfigKey, ConfigType, list_items, nearest},
     config_view::ConfigView,
+    topic_config_table::{check_together, topic_key},
+};
+use crate::metadata::{
+    MetadataImage, MetadataRecord,
     cordon::{MAINTENANCE, is_operation},
     error::{AdminError, AdminErrorKind as Kind},
     image::ConfigMap,
     record::ConfigScope,
-    topic_config_table::{check_together, topic_key},
 };
 
 /// Makes the records that change settings.

@@ -7,13 +7,15 @@ use crate::controller::{
     placement::Placement,
     request::{CreateTopics, CreatedTopic, NewTopic, Outcomes},
 };
-use crate::metadata::{
-    BrokerId, METADATA_TOPIC, MetadataImage, MetadataRecord, TopicId,
+use crate::kafka_config::{
     config_key::nearest,
     config_view::ConfigView,
+    topic_config_table::{TOPIC_KEYS, check_together, topic_key},
+};
+use crate::metadata::{
+    BrokerId, METADATA_TOPIC, MetadataImage, MetadataRecord, TopicId,
     error::{AdminError, AdminErrorKind as Kind},
     record::ConfigScope,
-    topic_config_table::{TOPIC_KEYS, check_together, topic_key},
 };
 
 /// The longest topic name in bytes: with a partition's number it must still be a file name.

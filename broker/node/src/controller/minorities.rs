@@ -11,9 +11,9 @@ use super::replicas::{aim, step};
 use super::{APPOINTMENTS_PER_BATCH, ControllerContext};
 use crate::controller::plan::Survey;
 use crate::failure_detection::connectivity::Connectivity;
+use crate::kafka_config::TopicConfig;
 use crate::metadata::{
-    BrokerId, GROWTH_LEVEL, MetadataImage, MetadataRecord, PartitionImage, ReplicaChange,
-    TopicConfig, TopicId,
+    BrokerId, GROWTH_LEVEL, MetadataImage, MetadataRecord, PartitionImage, ReplicaChange, TopicId,
 };
 use crate::planted::{PlantedBug, is_planted};
 

@@ -31,15 +31,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::config::Config;
+use crate::kafka_config::config_view::{ConfigView, StaticConfigs};
 use crate::metadata::internal_topics::replication_factors;
 use crate::metadata::record::LEVEL;
 use crate::metadata::roster::Roster;
-use crate::metadata::{
-    BrokerId,
-    config_view::{ConfigView, StaticConfigs},
-    error::AdminError,
-    image::MetadataImage,
-};
+use crate::metadata::{BrokerId, error::AdminError, image::MetadataImage};
 
 pub use admission::admit;
 pub use compaction::compact;

@@ -1,12 +1,7 @@
 //! Cluster metadata: the records of the metadata log, and the image that results from them.
 
-pub mod address_limits;
-pub mod broker_config_table;
 mod broker_image;
-mod changeable_table;
 mod compaction;
-pub mod config_key;
-pub mod config_view;
 pub mod cordon;
 pub mod error;
 pub mod ids;
@@ -18,11 +13,8 @@ mod names;
 pub mod record;
 pub(crate) mod replica_change;
 pub mod roster;
-pub mod topic_config;
-pub mod topic_config_table;
 
 pub use compaction::CompactionImage;
-pub use config_view::{ConfigView, StaticConfigs};
 pub use error::{AdminError, AdminErrorKind};
 pub use ids::{BrokerId, IncarnationId, TopicId};
 pub use image::{MetadataImage, PartitionImage, TopicImage};
@@ -31,4 +23,3 @@ pub use names::{METADATA_TOPIC, learn as learn_names, named, named_all, note as 
 pub use record::{GROWTH_LEVEL, LEVEL, MetadataRecord, TRANSACTION_LEVEL};
 pub use replica_change::ReplicaChange;
 pub use roster::Roster;
-pub use topic_config::{CompactionConfig, TimestampType, TopicConfig};

@@ -11,8 +11,8 @@ use synod_paxos::{Durable, NodeId, ReplicaConfig};
 
 use super::METADATA_KEY;
 use crate::config::Config;
+use crate::kafka_config::TopicConfig;
 use crate::limits::{HEARTBEAT_TICKS, METADATA_CHECK_QUORUM_TICKS, RESEND_TICKS};
-use crate::metadata::TopicConfig;
 use crate::partition::{OpenError, PartitionView, Past, log_config, recover};
 
 /// How the metadata group's replica behaves.

@@ -10,9 +10,8 @@ use synod_wire::batch::{BatchBuilder, Compression, NewRecord, ProducerStamp};
 
 use super::*;
 use crate::config::Config;
-use crate::metadata::{
-    BrokerId, ConfigView, MetadataImage, StaticConfigs, TopicConfig, TopicImage,
-};
+use crate::kafka_config::{ConfigView, StaticConfigs, TopicConfig};
+use crate::metadata::{BrokerId, MetadataImage, TopicImage};
 use crate::reply::Reply;
 
 pub const KEY: PartitionKey = PartitionKey { topic: *b"0123456789abcdef", partition: 3 };

@@ -9,10 +9,10 @@ use synod_paxos::{NodeId, ReplicaConfig};
 
 use super::{Effects, EndReason, Marks, Partition, PartitionError};
 use crate::config::Config;
+use crate::kafka_config::TopicConfig;
 use crate::limits::{
     CARRY_MAX_SIZE, CHECK_QUORUM_TICKS, DATA_TICKS, PROBE_TICKS, REPLICA_TICK, RESEND_TICKS,
 };
-use crate::metadata::TopicConfig;
 
 /// How often a log's first batch is asked for.
 const READ_TRIES: usize = 3;

@@ -13,7 +13,7 @@ use super::AppendError;
 use super::fence::Fence;
 use super::rejections::Rejections;
 use super::waiters::Waiters;
-use crate::metadata::TopicConfig;
+use crate::kafka_config::TopicConfig;
 use crate::topic_metrics::TopicMetrics;
 
 /// Not leading; leader rounds are never negative.

@@ -11,9 +11,10 @@ use super::{Shard, Work};
 use crate::compaction::{Goal, Pass, PassStep};
 use crate::controller::Ask;
 use crate::controller::request::{CompactionReport, DueCompaction, LedPartition};
+use crate::kafka_config::CompactionConfig;
 use crate::limits::{COMPACTION_BACKOFF, LEADERSHIP_REQUEST_PARTITIONS};
 use crate::metadata::record::COMPACTION_LEVEL;
-use crate::metadata::{CompactionConfig, TopicId, named};
+use crate::metadata::{TopicId, named};
 use crate::partition::{Partition, PartitionError};
 use crate::state_log::Now;
 

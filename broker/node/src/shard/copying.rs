@@ -9,8 +9,8 @@ use synod_log::key::PartitionKey;
 use synod_paxos::{Message, NodeId};
 
 use super::Shard;
+use crate::kafka_config::topic_config::CopyRate;
 use crate::messages::PartitionMessage;
-use crate::metadata::topic_config::CopyRate;
 use crate::metadata::{GROWTH_LEVEL, MetadataImage, PartitionImage, ReplicaChange, TopicId};
 use crate::partition::PartitionError;
 use crate::state_log::Now;

@@ -24,8 +24,9 @@ use crate::peers::calls::Calls;
 use synod_node::config::Config;
 use synod_node::controller::{BeginControl, ControllerContext, ControllerRequest, RegisterBroker};
 use synod_node::failure_detection::connectivity::Connectivity;
+use synod_node::kafka_config::StaticConfigs;
 use synod_node::metadata::record::{Endpoint, Listener};
-use synod_node::metadata::{BrokerId, IncarnationId, LEVEL, MetadataImage, StaticConfigs};
+use synod_node::metadata::{BrokerId, IncarnationId, LEVEL, MetadataImage};
 use synod_node::state_log::{Fold, StateLog};
 
 /// Runs `test` as a client of broker 1, beside a controller that decides at once.

@@ -17,7 +17,8 @@ use crate::context::Context;
 use crate::handles::controller::ControllerHandle;
 use crate::random::random_topic_id;
 use synod_node::controller::request::{CreateTopics, CreatedTopic, NewTopic};
-use synod_node::metadata::{AdminError, ConfigView, topic_config_table::TOPIC_KEYS};
+use synod_node::kafka_config::{ConfigView, topic_config_table::TOPIC_KEYS};
+use synod_node::metadata::AdminError;
 
 /// What whoever creates a topic with two replicas should know.
 const TWO_REPLICAS: &str = "With replication factor 2, while one replica is down, records are \

@@ -11,11 +11,12 @@ use super::error_codes::of_admin_error;
 use crate::context::Context;
 use synod_node::config::Config;
 use synod_node::controller::validate_topic_name;
-use synod_node::metadata::broker_config_table::BrokerKey;
-use synod_node::metadata::config_key::ConfigType;
-use synod_node::metadata::config_view::ConfigSource;
-use synod_node::metadata::topic_config_table::{FENCE_LOCK, TOPIC_KEYS};
-use synod_node::metadata::{AdminError, AdminErrorKind, ConfigView};
+use synod_node::kafka_config::ConfigView;
+use synod_node::kafka_config::broker_config_table::BrokerKey;
+use synod_node::kafka_config::config_key::ConfigType;
+use synod_node::kafka_config::config_view::ConfigSource;
+use synod_node::kafka_config::topic_config_table::{FENCE_LOCK, TOPIC_KEYS};
+use synod_node::metadata::{AdminError, AdminErrorKind};
 
 pub(crate) async fn handle(
     context: &Context,

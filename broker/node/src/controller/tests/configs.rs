@@ -234,7 +234,7 @@ fn broker_settings_are_kept_per_scope_and_followed_by_topics() {
     let retention = |cluster: &Cluster| {
         let topic = cluster.image.topic("t").unwrap();
         let view = cluster.context.configs(&cluster.image);
-        crate::metadata::TopicConfig::new(topic, &view).retention.unwrap().as_millis()
+        crate::kafka_config::TopicConfig::new(topic, &view).retention.unwrap().as_millis()
     };
     assert_eq!(retention(&cluster), 5);
     cluster.alter(vec![on(broker, vec![change("log.retention.ms", Delete)])]);

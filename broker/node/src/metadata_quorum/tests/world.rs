@@ -18,11 +18,11 @@ use crate::controller::{
     Answer, Ask, ControllerContext, ControllerRequest, RegisterBroker,
     request::{CreateTopics, NewTopic},
 };
+use crate::kafka_config::{ConfigView, StaticConfigs, TopicConfig};
 use crate::limits::{HEARTBEAT_TICKS, METADATA_CHECK_QUORUM_TICKS, REPLICA_TICK};
 use crate::messages::ControlMessage;
 use crate::metadata::{
-    BrokerId, ConfigView, IncarnationId, LEVEL, MetadataImage, PartitionImage, Roster,
-    StaticConfigs, TopicConfig, TopicId, TopicImage,
+    BrokerId, IncarnationId, LEVEL, MetadataImage, PartitionImage, Roster, TopicId, TopicImage,
     record::{Endpoint, Listener},
 };
 use crate::partition::{Effects, EndReason, PartitionView};

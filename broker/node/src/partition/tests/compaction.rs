@@ -7,7 +7,7 @@ use synod_wire::batch::{BatchBuilder, Compression, NewRecord};
 use super::super::lone::Harness;
 use super::*;
 use crate::compaction::{Goal, PassStep};
-use crate::metadata::TopicConfig;
+use crate::kafka_config::TopicConfig;
 
 /// A compacted partition with a record of one key at each time, in a segment of its own.
 fn written_at(times: &[i64], change: impl FnOnce(&mut TopicConfig)) -> Harness {

@@ -80,7 +80,7 @@ fn gap_is_final_once_the_rejected_batch_has_failed_or_is_in_the_log() {
 #[test]
 fn forgotten_batch_of_a_compacted_topic_is_a_duplicate_once_it_is_decided() {
     let mut harness = Harness::ready();
-    let config = crate::metadata::TopicConfig { compact: true, ..topic_config() };
+    let config = crate::kafka_config::TopicConfig { compact: true, ..topic_config() };
     harness.partition.view().set_config(Arc::new(config));
     (0..6).for_each(|sequence| drop(harness.append(sequenced(sequence, &["x"]), Acks::All)));
     let errors = [Err(AppendError::NotReady), Err(AppendError::DuplicateSequence)];

@@ -5,9 +5,9 @@ use synod_paxos::Promise;
 
 use super::cluster::{Cluster, Producer};
 use super::*;
+use crate::kafka_config::TopicConfig;
 use crate::limits::PROBE_TICKS;
 use crate::messages::PartitionMessage;
-use crate::metadata::TopicConfig;
 
 fn ok(answer: &mut mpsc::Receiver<Vec<AppendOutcome>>) -> u64 {
     base_of(answer).expect("answered")

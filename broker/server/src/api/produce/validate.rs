@@ -8,8 +8,8 @@ use synod_wire::batch::{
 };
 
 use crate::clock::unix_time_ms;
+use synod_node::kafka_config::{TimestampType, TopicConfig};
 use synod_node::limits::DECOMPRESSED_SIZE;
-use synod_node::metadata::{TimestampType, TopicConfig};
 
 /// Why a batch is refused, as its producer is told.
 #[derive(Debug, PartialEq, Eq)]
@@ -290,7 +290,8 @@ fn rebuild(
 mod tests {
     use super::*;
     use synod_node::config::Config;
-    use synod_node::metadata::{BrokerId, ConfigView, MetadataImage, StaticConfigs, TopicImage};
+    use synod_node::kafka_config::{ConfigView, StaticConfigs};
+    use synod_node::metadata::{BrokerId, MetadataImage, TopicImage};
 
     const KIB: usize = 1 << 10;
 

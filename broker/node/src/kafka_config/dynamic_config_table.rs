@@ -5,8 +5,8 @@
 //! tools and clients' test suites set them all the same, so they are kept and shown.
 
 use super::config_key::{ConfigKey, ConfigType, Effect, MAX, Rule};
-use super::cordon::{CORDONED, DRAINED, MAINTENANCE, REBALANCING};
 use crate::config::Config;
+use crate::metadata::cordon::{CORDONED, DRAINED, MAINTENANCE, REBALANCING};
 
 use ConfigType::{Boolean, Double, Int, List, Long, Short, String};
 

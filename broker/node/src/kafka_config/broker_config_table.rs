@@ -6,9 +6,9 @@
 //! tools tell what a broker does: they say how this one does it.
 
 use super::{
-    changeable_table::{CHANGEABLE, THROTTLES},
     config_key::{ConfigKey, ConfigType, Synonym},
     config_view::{ConfigSource, ConfigSynonym, ConfigView, Effective, followed_by},
+    dynamic_config_table::{CHANGEABLE, THROTTLES},
     topic_config_table::TOPIC_KEYS,
 };
 use crate::config::{Config, HostPort, ListenerConfig};
@@ -401,7 +401,8 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::metadata::{BrokerId, MetadataImage, StaticConfigs};
+    use crate::kafka_config::StaticConfigs;
+    use crate::metadata::{BrokerId, MetadataImage};
 
     fn effective(name: &str, config: &Config) -> Effective {
         let (image, statics) = (MetadataImage::default(), StaticConfigs::new(config).unwrap());

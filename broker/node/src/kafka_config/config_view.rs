@@ -7,15 +7,14 @@
 use std::collections::BTreeMap;
 
 use super::{
-    BrokerId, MetadataImage, TopicImage,
-    changeable_table::{CHANGEABLE, configured},
     config_key::{ConfigKey, ConfigType, Synonym},
-    error::AdminError,
-    image::ConfigMap,
-    record::ConfigScope,
+    dynamic_config_table::{CHANGEABLE, configured},
     topic_config_table::{TOPIC_KEYS, check_together, topic_key},
 };
 use crate::config::Config;
+use crate::metadata::{
+    BrokerId, MetadataImage, TopicImage, error::AdminError, image::ConfigMap, record::ConfigScope,
+};
 
 /// Where a value was set, widest last.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -245,7 +244,8 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::metadata::{MetadataRecord, TopicConfig, TopicId};
+    use crate::kafka_config::TopicConfig;
+    use crate::metadata::{MetadataRecord, TopicId};
 
     /// A cluster with topic "t" and the given settings.
     fn image(settings: &[(ConfigScope, &str, &str)]) -> MetadataImage {
@@ -346,7 +346,7 @@ mod tests {
         let statics = statics(&[]).unwrap();
         let view = ConfigView { image: &image, statics: &statics, broker: BrokerId(1) };
         let config = TopicConfig::new(image.topic("t").unwrap(), &view);
-        let rate = crate::metadata::topic_config::CopyRate {
+        let rate = crate::kafka_config::topic_config::CopyRate {
             throttled: u64::MAX,
             beside_clients: 100 << 20,
         };
@@ -365,11 +365,11 @@ mod tests {
             index_interval_size: 4096,
             max_batch_size: 1_048_588,
             min_in_sync_replicas: 1,
-            timestamp_type: crate::metadata::TimestampType::LogAppendTime,
+            timestamp_type: crate::kafka_config::TimestampType::LogAppendTime,
             timestamp_before_max: Duration::from_millis(i64::MAX as u64),
             timestamp_after_max: Duration::from_secs(3600),
             producer_expiration: Duration::from_secs(86_400),
-            compaction: crate::metadata::CompactionConfig {
+            compaction: crate::kafka_config::CompactionConfig {
                 dirty_share: 500_000,
                 lag_min: Duration::ZERO,
                 lag_max: Duration::from_millis(i64::MAX as u64),

@@ -7,10 +7,8 @@ use synod_wire::batch::Compression;
 
 use crate::limits::{COMPACTION_STEP_SIZE, INTERNAL_SEGMENT_SIZE};
 
-use super::{
-    TopicImage, config_key::list_items, config_view::ConfigView, internal_topics::is_internal,
-    topic_config_table::topic_key,
-};
+use super::{config_key::list_items, config_view::ConfigView, topic_config_table::topic_key};
+use crate::metadata::{TopicImage, internal_topics::is_internal};
 
 /// The values in force for one topic on one broker.
 #[derive(Clone, Debug, PartialEq, Eq)]

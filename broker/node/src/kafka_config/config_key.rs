@@ -1,6 +1,6 @@
 //! What one setting with a Kafka name is: its type, its allowed values, and what it does here.
 
-use super::error::{AdminError, AdminErrorKind};
+use crate::metadata::error::{AdminError, AdminErrorKind};
 
 /// One row of a table of settings.
 #[derive(Debug)]
@@ -234,7 +234,7 @@ fn edit_distance(from: &str, to: &str) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::topic_config_table::topic_key;
+    use crate::kafka_config::topic_config_table::topic_key;
 
     #[test]
     fn values_are_brought_to_one_form() {

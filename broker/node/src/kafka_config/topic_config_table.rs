@@ -1,7 +1,7 @@
 //! The table of topic settings: one row per name that Kafka's tools know.
 
 use super::config_key::{ConfigKey, ConfigType, Effect, MAX, Rule, Synonym};
-use super::error::{AdminError, AdminErrorKind};
+use crate::metadata::error::{AdminError, AdminErrorKind};
 
 use ConfigType::{Boolean, Double, Int, List, Long, String};
 use Effect::{Acts, Kept};

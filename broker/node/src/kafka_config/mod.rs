@@ -1,0 +1,14 @@
+//! Topic and broker settings under Kafka's names, as DescribeConfigs and AlterConfigs see them:
+//! their tables, their validation and their effective values. [`crate::config`] has the settings
+//! that a broker is started with.
+
+pub mod address_limits;
+pub mod broker_config_table;
+pub mod config_key;
+pub mod config_view;
+mod dynamic_config_table;
+pub mod topic_config;
+pub mod topic_config_table;
+
+pub use config_view::{ConfigView, StaticConfigs};
+pub use topic_config::{CompactionConfig, TimestampType, TopicConfig};
