@@ -177,6 +177,7 @@ fn packages_depend_downwards_only() {
             "client/wire",
             &["synod-broker", "synod-client", "synod-log", "synod-paxos", "tokio", "tokio-util"],
         ),
+        ("client/security", &["synod-broker", "synod-client", "synod-log", "synod-node", "tokio*"]),
         ("client/etcd", &["synod-*", "tokio*", "hyper*"]),
         ("client", &["synod-broker", "synod-log", "synod-node", "synod-paxos", "synod-server"]),
         ("benches", &["synod-paxos"]),

@@ -33,7 +33,6 @@ mod backoff;
 mod config;
 mod connection;
 mod coordinator;
-mod encoding;
 mod error;
 
 pub mod admin;
@@ -51,8 +50,8 @@ pub mod security;
 pub use cluster::Cluster;
 pub use config::ClientConfig;
 pub use connection::{Connection, Pending};
-pub use encoding::text_of_file;
 pub use error::{Error, Remedy};
+pub use synod_security::encoding::text_of_file;
 pub use synod_wire as wire;
 pub use synod_wire::batch::Compression;
 

@@ -12,7 +12,7 @@ use synod_wire::security::ScramMechanism;
 
 use super::{Admin, answered};
 use crate::Error;
-use crate::security::scram;
+use crate::security::{random, scram};
 
 /// A user that has a password.
 ///
@@ -68,7 +68,7 @@ impl Admin {
         iterations: u16,
     ) -> Result<(), Error> {
         for mechanism in ScramMechanism::ALL {
-            let salt = scram::random()?;
+            let salt = random()?;
             let salted = scram::salted(mechanism, password.as_bytes(), &salt, iterations.into());
             let upsertions = vec![ScramCredentialUpsertion {
                 name: user.into(),

@@ -5,10 +5,10 @@ use std::io::{self, BufRead, BufReader, Cursor, Read};
 use std::path::Path;
 
 use bytes::Bytes;
+use synod_security::encoding::{Encoding, MARKS, utf8_of_utf16};
 use tokio::sync::mpsc;
 
 use super::output::Failure;
-use crate::encoding::{Encoding, MARKS, utf8_of_utf16};
 
 /// Largest record that is read, in bytes.
 pub(super) const MAX_RECORD_SIZE: usize = 16 << 20;

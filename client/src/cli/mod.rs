@@ -50,7 +50,7 @@ use std::process::ExitCode;
 
 use clap::Subcommand;
 
-pub use crate::encoding::text_of_file;
+pub use crate::text_of_file;
 pub use access::Access;
 pub use acl::AclCommand;
 pub use cluster::ClusterCommand;

@@ -16,7 +16,7 @@ use super::each::{Outcome, for_each};
 use super::output::{Failure, complain, print, print_table};
 use super::{ask, replace_file};
 use crate::admin::{Admin, ConfigResource, User};
-use crate::security::scram;
+use crate::security::{random, scram};
 
 /// The file in a data directory from which a broker takes users when it starts.
 const NEW_USERS: &str = "new-users";
@@ -163,7 +163,7 @@ fn leave(dir: &Path, name: &str, password: &str, iterations: u32) -> io::Result<
         serde_json::Deserializer::from_slice(&old).into_iter().collect::<Result<_, _>>()?;
     users.retain(|(other, _)| other != name);
     for mechanism in ScramMechanism::ALL {
-        let salt = scram::random().map_err(io::Error::other)?;
+        let salt = random().map_err(io::Error::other)?;
         let salted = scram::salted(mechanism, password.as_bytes(), &salt, iterations);
         users.push((name.to_owned(), scram::credential(mechanism, &salted, &salt, iterations)));
     }

@@ -13,7 +13,7 @@ use super::Versions;
 use super::pending::decode;
 use super::socket::Socket;
 use crate::Error;
-use crate::security::{Method, Proof, Sasl, scram};
+use crate::security::{Method, Proof, Sasl, random};
 
 /// The handshake after which tokens travel in requests; Kafka has it since 1.0.
 const HANDSHAKE_VERSION: i16 = 1;
@@ -66,7 +66,7 @@ impl Login {
                 self.step(socket, token).await.map(drop)
             }
             Method::Scram(mechanism, account) => {
-                let (mut proof, first) = Proof::begin(*mechanism, &account.user, &scram::random()?);
+                let (mut proof, first) = Proof::begin(*mechanism, &account.user, &random()?);
                 let challenge = proof.handle_challenge(&self.step(socket, first).await?);
                 let (salt, iterations) = challenge.map_err(|reason| refused(socket, &reason))?;
                 let salted = account.salted(*mechanism, salt, iterations).await?;

@@ -13,21 +13,18 @@
 //! # }
 //! ```
 
-mod chain;
-mod ecdsa;
 pub(crate) mod explain;
-pub mod pem;
 mod proof;
+mod random;
 mod sasl;
-pub mod scram;
-pub mod subject;
 mod tls;
 
-pub use chain::certified_key;
 pub(crate) use proof::Proof;
+pub(crate) use random::random;
 pub(crate) use sasl::Method;
 pub use sasl::Sasl;
+pub use synod_security::{certified_key, pem, provider, scram, subject};
 pub use synod_wire::security::{
     Acl, Mechanism, Operation, PatternType, Permission, ResourceType, ScramMechanism,
 };
-pub use tls::{Tls, provider};
+pub use tls::Tls;

@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, TryFutureExt};
+use synod_security::encoding::text_of_file;
 use synod_wire::security::{Mechanism, ScramMechanism};
 use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
 
 use super::scram;
 use crate::Error;
-use crate::encoding::text_of_file;
 
 /// How to log in. Cheap to clone; `Debug` shows no secret. Where a broker limits the time of a
 /// session, the client logs in again by itself, on the same connection.

@@ -13,7 +13,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use super::{certified_key, ecdsa, pem};
+use super::{certified_key, pem, provider};
 use crate::Error;
 
 /// Most bytes of one system call. By itself rustls reads 4 KiB at a time and writes 64.
@@ -133,16 +133,6 @@ impl fmt::Debug for Tls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Tls").field("has_identity", &self.has_identity()).finish_non_exhaustive()
     }
-}
-
-/// The cryptography of all TLS in Synod.
-// rustls advises against ring for having no post-quantum key exchange. It has all that Kafka's
-// clients need, and builds in a fraction of the time of the other.
-#[allow(deprecated)]
-pub fn provider() -> Arc<rustls::crypto::CryptoProvider> {
-    let mut provider = rustls::crypto::ring::default_provider();
-    provider.signature_verification_algorithms = *ecdsa::ALGORITHMS;
-    Arc::new(provider)
 }
 
 fn unfit<E: fmt::Display>(what: &str) -> impl FnOnce(E) -> Error {

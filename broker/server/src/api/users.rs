@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use synod_client::security::scram::credential;
 use synod_node::controller::request::SecurityItem;
 use synod_node::security::Change;
+use synod_security::scram::credential;
 use synod_wire::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse,
     AlterUserScramCredentialsResult, ScramCredentialUpsertion,

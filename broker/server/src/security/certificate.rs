@@ -1,7 +1,7 @@
 //! What a certificate says of itself. Whether to believe it is decided in `trust`.
 
 use rustls::pki_types::CertificateDer;
-use synod_client::security::subject::{KEYWORDS, escaped};
+use synod_security::subject::{KEYWORDS, escaped};
 use webpki::EndEntityCert;
 use yasna::models::{ObjectIdentifier, TaggedDerValue};
 use yasna::tags::{

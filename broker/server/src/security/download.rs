@@ -157,7 +157,7 @@ fn redirected(from: &Uri, location: &str) -> Result<Uri> {
 #[cfg(test)]
 mod tests {
     use rustls::ServerConfig;
-    use synod_client::security::{pem, provider};
+    use synod_security::{pem, provider};
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;
 

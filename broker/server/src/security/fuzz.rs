@@ -8,10 +8,10 @@ use ring::signature::{Ed25519KeyPair, KeyPair};
 use rustls::pki_types::UnixTime;
 use rustls::server::danger::ClientCertVerifier;
 use serde_json::{Value, json};
-use synod_client::security::pem;
-use synod_client::security::scram::{credential, salted};
 use synod_node::config::{ClientAuth, OAuthConfig};
 use synod_node::security::{Change, Secret, SecurityImage};
+use synod_security::pem;
+use synod_security::scram::{credential, salted};
 use synod_wire::security::ScramMechanism::Sha256;
 
 use super::jwt::{Keys, Token};

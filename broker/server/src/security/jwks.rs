@@ -8,8 +8,8 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use axum::http::Uri;
 use rustls::ClientConfig;
-use synod_client::security::pem;
 use synod_node::config::OAuthConfig;
+use synod_security::pem;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
@@ -152,7 +152,7 @@ mod tests {
     #[tokio::test]
     async fn keys_are_fetched_when_they_are_old_or_one_is_missing_but_not_often() {
         let made = rcgen::generate_simple_self_signed(["127.0.0.1".into()]).unwrap();
-        let tls = ServerConfig::builder_with_provider(synod_client::security::provider());
+        let tls = ServerConfig::builder_with_provider(synod_security::provider());
         let tls = tls.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
         let key = made.signing_key.serialize_der().try_into().unwrap();
         let tls = tls.with_single_cert(vec![made.cert.der().clone()], key).unwrap();

@@ -175,12 +175,8 @@ impl PeerSecurity {
         let chain = vec![params.signed_by(&key, &AUTHORITY)?.into()];
         let key = key.serialize_der().try_into()?;
         let identity = Identity {
-            own: rustls::sign::CertifiedKey::from_der(
-                chain,
-                key,
-                &synod_client::security::provider(),
-            )?
-            .into(),
+            own: rustls::sign::CertifiedKey::from_der(chain, key, &synod_security::provider())?
+                .into(),
             is_first: true,
             trust: Trust::parse(
                 AUTHORITY.pem().as_bytes(),

@@ -5,8 +5,8 @@
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use subtle::ConstantTimeEq;
-use synod_client::security::scram::{credential, hash, hmac, salted};
 use synod_node::security::SecurityImage;
+use synod_security::scram::{credential, hash, hmac, salted};
 use synod_wire::security::{ScramCredential, ScramMechanism};
 
 use super::Failure;

@@ -12,8 +12,8 @@ use rustls::pki_types::UnixTime;
 use rustls::server::NoServerSessionStorage;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{CertificateError, ClientConfig, ConfigBuilder, ServerConfig, WantsVerifier};
-use synod_client::security::{certified_key, pem, provider};
 use synod_node::config::{ClientAuth, TlsConfig};
+use synod_security::{certified_key, pem, provider};
 use webpki::KeyUsage;
 
 use super::certificate;

@@ -4,8 +4,8 @@
 //! key, so every broker can check it, and it ends with the password.
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64, Engine};
-use synod_client::security::scram::hmac;
 use synod_node::security::SecurityImage;
+use synod_security::scram::hmac;
 use synod_wire::security::ScramMechanism::{Sha256, Sha512};
 
 use super::scram::is_same;

@@ -15,8 +15,8 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{
     CertificateError, DigitallySignedStruct, DistinguishedName, OtherError, SignatureScheme,
 };
-use synod_client::security::{pem, provider};
 use synod_node::config::ClientAuth;
+use synod_security::{pem, provider};
 use webpki::{EndEntityCert, KeyUsage};
 
 use super::certificate::{self, Upgraded};

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use synod_client::text_of_file;
+use synod_security::encoding::text_of_file;
 
 use crate::limits::{RELOAD_INTERVAL, SECURITY_FILE_SIZE};
 use crate::metrics::Metrics;

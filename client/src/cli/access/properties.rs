@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use synod_security::encoding::text_of_file;
 use synod_wire::security::{Mechanism, Protocol};
 
 use super::settings::{Settings, Source};
-use crate::encoding::text_of_file;
 
 /// Only librdkafka has these, and to it a backslash is a character like any other.
 const VERBATIM: [&str; 2] = ["sasl.username", "sasl.password"];

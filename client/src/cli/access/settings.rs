@@ -9,9 +9,9 @@ use std::str::FromStr;
 
 use clap::Args;
 use serde::{Deserialize, Serialize, Serializer};
+use synod_security::encoding::text_of_file;
 
 use crate::cli::ask;
-use crate::encoding::text_of_file;
 use crate::security::{Mechanism, Sasl, ScramMechanism, Tls, pem};
 
 /// No file of settings or certificates is larger; a device that was named by mistake has no end.

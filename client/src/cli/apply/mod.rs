@@ -6,6 +6,7 @@ mod plan;
 use std::io::{self, Read};
 
 use serde::Serialize;
+use synod_security::encoding::text_of_file;
 
 use super::ask;
 use super::output::{Failure, all_well, complain, print, warn};
@@ -13,7 +14,6 @@ use super::progress::Progress;
 use super::topic::ApplyArgs;
 use crate::Error;
 use crate::admin::{Admin, ConfigResource};
-use crate::encoding::text_of_file;
 use file::WantedTopic;
 use plan::{Action, Step};
 

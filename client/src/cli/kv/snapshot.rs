@@ -19,7 +19,7 @@ use super::snapshot_file::{ReadError, Reader, Writer};
 use super::store::{Store, StoreArgs};
 use crate::cli::output::{Failure, print};
 use crate::cli::stop;
-use crate::security::scram::random;
+use crate::security::random;
 
 /// How often a save begins again because its revision was compacted.
 const ATTEMPTS: usize = 3;

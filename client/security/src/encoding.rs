@@ -4,14 +4,17 @@ use std::io;
 
 /// How text is encoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Encoding {
+pub enum Encoding {
+    /// UTF-8.
     Utf8,
+    /// UTF-16, little-endian.
     Utf16Le,
+    /// UTF-16, big-endian.
     Utf16Be,
 }
 
 /// Byte-order marks, and what they tell.
-pub(crate) const MARKS: [(&[u8], Encoding); 3] = [
+pub const MARKS: [(&[u8], Encoding); 3] = [
     (b"\xef\xbb\xbf", Encoding::Utf8),
     (b"\xff\xfe", Encoding::Utf16Le),
     (b"\xfe\xff", Encoding::Utf16Be),
@@ -21,7 +24,6 @@ pub(crate) const MARKS: [(&[u8], Encoding); 3] = [
 ///
 /// # Errors
 /// It is not text in the encoding that it is marked with, which is UTF-8 without a mark.
-#[cfg_attr(not(feature = "cli"), allow(unreachable_pub))]
 pub fn text_of_file(bytes: &[u8]) -> io::Result<String> {
     let marked =
         MARKS.iter().find_map(|(mark, encoding)| Some((bytes.strip_prefix(*mark)?, *encoding)));
@@ -35,7 +37,11 @@ pub fn text_of_file(bytes: &[u8]) -> io::Result<String> {
     }
 }
 
-pub(crate) fn utf8_of_utf16(bytes: &[u8], encoding: Encoding) -> io::Result<String> {
+/// Decodes UTF-16 without a byte-order mark.
+///
+/// # Errors
+/// The bytes are not valid UTF-16.
+pub fn utf8_of_utf16(bytes: &[u8], encoding: Encoding) -> io::Result<String> {
     let unit = match encoding {
         Encoding::Utf16Be => u16::from_be_bytes,
         _ => u16::from_le_bytes,

@@ -29,7 +29,7 @@ pub fn escaped(value: &str) -> String {
 /// subjects that have that spelling, stay as they are.
 ///
 /// ```
-/// use synod_client::security::subject::normalized;
+/// use synod_security::subject::normalized;
 /// assert_eq!(normalized(r#"CN=till, O="Shop, Inc.""#), r"CN=till,O=Shop\, Inc.");
 /// ```
 pub fn normalized(name: &str) -> String {

@@ -2,11 +2,8 @@
 
 use std::num::NonZeroU32;
 
-use ring::rand::{SecureRandom, SystemRandom};
 use ring::{digest, pbkdf2};
 use synod_wire::security::{ScramCredential, ScramMechanism};
-
-use crate::Error;
 
 /// The password, hashed `iterations` times. Whoever has this can log in.
 pub fn salted(mechanism: ScramMechanism, password: &[u8], salt: &[u8], iterations: u32) -> Vec<u8> {
@@ -44,15 +41,6 @@ pub fn credential(
         stored_key: hash(mechanism, &hmac(mechanism, salted, b"Client Key")),
         server_key: hmac(mechanism, salted, b"Server Key"),
     }
-}
-
-/// A new salt or nonce.
-pub(crate) fn random() -> Result<[u8; 24], Error> {
-    let mut bytes = [0; 24];
-    let filled = SystemRandom::new().fill(&mut bytes);
-    filled
-        .map(|()| bytes)
-        .map_err(|_| Error::config("cannot get random numbers from the operating system"))
 }
 
 fn keyed(mechanism: ScramMechanism) -> ring::hmac::Algorithm {
