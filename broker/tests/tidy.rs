@@ -165,7 +165,7 @@ fn packages_depend_downwards_only() {
             "broker/node",
             &["synod-broker", "synod-client", "synod-server", "tokio*", "futures*", "getrandom"],
         ),
-        ("broker/server", &["synod-broker", "synod-benches"]),
+        ("broker/server", &["synod-broker", "synod-benches", "synod-client"]),
         ("broker", &["synod-simulator"]),
         ("broker/simulator", &["synod-broker", "synod-client", "tokio*", "getrandom"]),
         ("log/batch", &["synod-*", "tokio", "tokio-util"]),

@@ -6,10 +6,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use synod_client::admin::{MajorityLost, MetadataFault};
 use synod_log::ProducerState;
 use synod_log::key::PartitionKey;
 use synod_paxos::NodeId;
+use synod_wire::health::{MajorityLost, MetadataFault};
 use tokio::sync::{mpsc, watch};
 
 use crate::fetch_sessions::Sessions;

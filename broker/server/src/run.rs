@@ -68,20 +68,23 @@ use synod_node::metadata_quorum::{GroupParts, KeepRoster, METADATA_KEY, Metadata
 use synod_node::shard::shard_of;
 use synod_node::transactions::Ended;
 
+/// Installs the program's handler of SIGHUP.
+type Hangup = fn() -> BoxFuture<'static, ()>;
+
 /// Runs a broker until SIGTERM, SIGINT or SIGHUP, or until its cluster removes it. Prints a line on
-/// stdout when clients are served.
+/// stdout when clients are served. `hangup` is called on the runtime, and waits for SIGHUP.
 ///
 /// # Errors
 /// See [`ServeError`]. A write or sync that fails while the broker runs ends the process at once
 /// instead, since nothing is known of what is durable any more.
-pub fn run(config: Config) -> Result<(), ServeError> {
+pub fn run(config: Config, hangup: Hangup) -> Result<(), ServeError> {
     limits::raise();
     let runtime = runtime::new("blocking", BLOCKING_THREADS).map_err(ServeError::Thread)?;
-    runtime.block_on(serve(config))
+    runtime.block_on(serve(config, hangup))
 }
 
-async fn serve(config: Config) -> Result<(), ServeError> {
-    let mut stop = StopSignals::new()?;
+async fn serve(config: Config, hangup: Hangup) -> Result<(), ServeError> {
+    let mut stop = StopSignals::new(hangup)?;
     let mut entry = tokio::select! {
         entry = Entry::open(config) => entry?,
         () = stop.received() => return Ok(()),
@@ -162,9 +165,9 @@ struct StopSignals {
 }
 
 impl StopSignals {
-    fn new() -> std::io::Result<StopSignals> {
+    fn new(hangup: Hangup) -> std::io::Result<StopSignals> {
         let terminate = signal(SignalKind::terminate())?;
-        let hangup = synod_client::hangup::received().boxed().fuse();
+        let hangup = hangup().fuse();
         Ok(StopSignals { terminate, interrupt: signal(SignalKind::interrupt())?, hangup })
     }
 

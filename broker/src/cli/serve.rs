@@ -100,7 +100,7 @@ impl ServeArgs {
         if let Some(at) = loaded.replaced_listen() {
             tracing::warn!("listen ({at}) is ignored: listeners replaces it; remove the setting");
         }
-        match synod_server::run(loaded.config) {
+        match synod_server::run(loaded.config, || Box::pin(synod_client::hangup::received())) {
             Ok(()) => ExitCode::SUCCESS,
             // What the operator wrote is wrong: a supervisor need not try again.
             Err(error @ (ServeError::TopicDefaults(_) | ServeError::Security(_))) => {

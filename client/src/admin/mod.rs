@@ -42,16 +42,15 @@ pub use compaction::ReplicaCompaction;
 pub use configs::{ConfigChange, ConfigEntry, ConfigResource, ConfigSource};
 pub use groups::{GroupDescription, GroupMember, ListedGroup, ReachableGroups};
 pub use hanging::HangingTransaction;
-pub use operations::Remains;
 #[cfg(feature = "cli")]
 pub(crate) use quorum::BrokerStatus;
-pub use quorum::{
-    Ballot, MajorityLost, MetadataFault, RegisteredBroker, ReplicaRole, ReplicaStanding,
-    ReplicaTrouble,
-};
+pub use quorum::{Ballot, RegisteredBroker, ReplicaRole, ReplicaStanding, ReplicaTrouble};
 pub use quotas::QuotaEntity;
 pub use reassignments::Reassignment;
-pub use synod_wire::messages::operate_cluster::{ClusterOperation, Loss, Outlook, PlannedMove};
+pub use synod_wire::health::{MajorityLost, MetadataFault};
+pub use synod_wire::messages::operate_cluster::{
+    ClusterOperation, Loss, Outlook, PlannedMove, Remains,
+};
 pub use topics::{CreatedTopic, NewTopic};
 pub use transactions::{ListedTransaction, TransactionDescription};
 pub use users::User;

@@ -4,21 +4,8 @@ use synod_wire::messages::operate_cluster::OperateClusterRequest;
 
 use super::quorum::read;
 use super::topics::moved;
-use super::{Admin, ClusterOperation, Loss, Outlook, answered};
+use super::{Admin, ClusterOperation, Outlook, answered};
 use crate::Error;
-
-/// What is left of a cluster that gives up a majority.
-///
-/// ```
-/// assert!(synod_client::admin::Remains::default().partitions.is_empty());
-/// ```
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Remains {
-    /// Round and end of the metadata log that it goes on with, if that has lost its majority.
-    pub metadata: Option<(u32, u64)>,
-    /// The partitions that have, with the offset from which records are lost, as far as is known.
-    pub partitions: Vec<(Loss, Option<u64>)>,
-}
 
 impl Admin {
     /// Has an operation decided, or only tried, and tells what the cluster has to do from then on.

@@ -61,6 +61,7 @@
 pub mod batch;
 pub mod consumer_protocol;
 pub mod field;
+pub mod health;
 pub mod messages;
 pub mod offsets_topic;
 pub mod security;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use synod_client::admin::{MajorityLost, MetadataFault};
 use synod_log::key::PartitionKey;
+use synod_wire::health::{MajorityLost, MetadataFault};
 
 use synod_node::metadata::named_all;
 use synod_node::partition::{Trouble, Troubles};

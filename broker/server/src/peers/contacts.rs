@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Instant;
 
 use arc_swap::ArcSwap;
-use synod_client::admin::MajorityLost;
 use synod_paxos::NodeId;
+use synod_wire::health::MajorityLost;
 
 use crate::limits::GONE_AFTER;
 use synod_node::metadata::{BrokerId, Roster};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use synod_client::admin::MajorityLost;
+use synod_wire::health::MajorityLost;
 
 use super::lags::Lags;
 use super::observe_groups;

@@ -4,7 +4,6 @@ use std::error::Error;
 use std::path::Path;
 use std::sync::Arc;
 
-use synod_client::admin::Remains;
 use synod_log::identity::DirectoryId;
 use synod_log::key::PartitionKey;
 use synod_log::{DataDir, Log, LogConfig, OsStorage};
@@ -14,6 +13,7 @@ use synod_node::metadata::record::Listener;
 use synod_node::metadata::{BrokerId, GROWTH_LEVEL, MetadataImage, Roster};
 use synod_node::metadata_quorum::{METADATA_KEY, fold_all};
 use synod_node::partition::{Copies, Past, recover};
+use synod_wire::messages::operate_cluster::Remains;
 
 use super::open::open_storage;
 use super::storage::Storage;

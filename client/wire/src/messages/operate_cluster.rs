@@ -124,3 +124,16 @@ pub struct Loss {
     /// It goes on with what these brokers have; without any it begins empty.
     pub survivors: Vec<i32>,
 }
+
+/// What is left of a cluster that gives up a majority.
+///
+/// ```
+/// assert!(synod_wire::messages::operate_cluster::Remains::default().partitions.is_empty());
+/// ```
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Remains {
+    /// Round and end of the metadata log that it goes on with, if that has lost its majority.
+    pub metadata: Option<(u32, u64)>,
+    /// The partitions that have, with the offset from which records are lost, as far as is known.
+    pub partitions: Vec<(Loss, Option<u64>)>,
+}
