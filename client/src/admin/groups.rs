@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use futures_util::future::{join, join_all};
+use synod_wire::assignor::{by_topic, partitions};
 use synod_wire::consumer_protocol::Assignment;
 use synod_wire::messages::delete_groups::DeleteGroupsRequest;
 use synod_wire::messages::describe_groups::{DescribeGroupsRequest, DescribedGroup};
@@ -17,7 +18,6 @@ use super::{Admin, only};
 use crate::Error;
 use crate::cluster::{PerPartition, TopicPartition};
 use crate::consumer::CommittedOffset;
-use crate::consumer::group::assignor::{by_topic, partitions};
 use crate::consumer::group::member;
 use crate::consumer::group::offsets;
 use crate::coordinator::Coordinator;

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use synod_wire::ErrorCode;
+use synod_wire::assignor::by_topic;
 use synod_wire::messages::elect_leaders::{ElectLeadersRequest, TopicPartitions};
 
 use super::Admin;
 use super::topics::moved;
 use crate::Error;
 use crate::cluster::{PerPartition, TopicPartition};
-use crate::consumer::group::assignor::by_topic;
 
 impl Admin {
     /// Makes the preferred replicas lead these partitions, or all (`None`): those that stand first

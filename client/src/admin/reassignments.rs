@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use synod_wire::assignor::by_topic;
 use synod_wire::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
@@ -13,7 +14,6 @@ use super::Admin;
 use super::topics::moved;
 use crate::Error;
 use crate::cluster::{PerPartition, TopicPartition};
-use crate::consumer::group::assignor::by_topic;
 
 /// A partition whose replicas are being changed.
 ///

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
+use synod_wire::assignor::by_topic;
 use synod_wire::batch::{Batch, BatchError, Batches};
 use synod_wire::messages::fetch::{
     FetchPartition, FetchRequest, FetchResponse, FetchTopic, ForgottenTopic, PartitionData,
@@ -12,7 +13,6 @@ use tokio::time::Instant;
 use super::ConsumerConfig;
 use super::divergence::Verdicts;
 use super::fetched::Aborted;
-use super::group::assignor::by_topic;
 use super::session::Increment;
 use crate::Error;
 use crate::cluster::TopicPartition;

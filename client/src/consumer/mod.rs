@@ -58,7 +58,6 @@ use session::Session;
 
 pub use committer::Committer;
 pub use config::{ConsumerConfig, OffsetReset};
-pub use group::assignor::Assignor;
 pub use group::config::GroupConfig;
 pub use group::offsets::CommittedOffset;
 pub use grouped::ConsumerEvent;
@@ -66,6 +65,7 @@ pub use position::Start;
 #[cfg(feature = "cli")]
 pub(crate) use position::resolve;
 pub use stream::RecordStream;
+pub use synod_wire::assignor::Assignor;
 
 /// A record that was read.
 ///

@@ -58,6 +58,7 @@
 //! * **Lossy only where versions are.** Encoding passes over fields that the version does not
 //!   have; whoever fills a message knows the version it is for.
 
+pub mod assignor;
 pub mod batch;
 pub mod consumer_protocol;
 pub mod field;
@@ -79,6 +80,7 @@ mod schema;
 mod str;
 #[cfg(test)]
 mod tests;
+mod topic_partition;
 mod uuid;
 mod writer;
 
@@ -93,5 +95,6 @@ pub use message::{
 pub use reader::Reader;
 pub use records::Records;
 pub use str::Str;
+pub use topic_partition::TopicPartition;
 pub use uuid::{InvalidUuid, Uuid};
 pub use writer::Writer;

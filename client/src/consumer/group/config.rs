@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::assignor::Assignor;
+use synod_wire::assignor::Assignor;
+
 use crate::Error;
 
 /// Settings of a consumer's membership in a group.

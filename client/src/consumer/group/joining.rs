@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
+use synod_wire::assignor::{self, Assignor, Member};
 use synod_wire::consumer_protocol::Assignment;
 use synod_wire::messages::api_versions::ApiVersionsRequest;
 use synod_wire::messages::join_group::{
@@ -13,7 +14,6 @@ use synod_wire::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignm
 use synod_wire::{ErrorCode, Request, Str};
 use tokio::time::{Instant, sleep};
 
-use super::assignor::{self, Assignor, Member};
 use super::config::GroupConfig;
 use super::member::{Counts, Identity, Shared, Wish};
 use crate::Error;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use synod_wire::assignor::by_topic;
 use synod_wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
@@ -15,7 +16,6 @@ use synod_wire::{ErrorCode, Str};
 use super::member::Identity;
 use crate::Error;
 use crate::cluster::{PerPartition, TopicPartition};
-use crate::consumer::group::assignor::by_topic;
 use crate::coordinator::Coordinator;
 
 /// An offset that a group has committed, or shall.

@@ -11,18 +11,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use synod_wire::consumer_protocol::{StickyUserData, Subscription, TopicPartitions};
-use synod_wire::{DecodeError, Str};
 
-use crate::cluster::TopicPartition;
+use crate::consumer_protocol::{StickyUserData, Subscription, TopicPartitions};
+use crate::{DecodeError, Str, TopicPartition};
 
 /// How partitions are spread over the members of a group.
 ///
 /// ```
-/// use synod_client::consumer::{Assignor, GroupConfig};
+/// use synod_wire::assignor::Assignor;
 /// assert_eq!(Assignor::from_name("cooperative-sticky"), Some(Assignor::CooperativeSticky));
 /// assert_eq!(Assignor::RoundRobin.name(), "roundrobin");
-/// let group = GroupConfig::new("billing").assignors([Assignor::Sticky]);
 /// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Assignor {
@@ -54,12 +52,12 @@ impl Assignor {
     }
 
     /// Whether members keep their partitions while they join.
-    pub(crate) fn is_cooperative(self) -> bool {
+    pub fn is_cooperative(self) -> bool {
         self == Self::CooperativeSticky
     }
 
     /// What a member says about itself when it joins. `owned`: what it has, from `generation`.
-    pub(crate) fn subscription(
+    pub fn subscription(
         self,
         topics: &BTreeSet<Arc<str>>,
         owned: &BTreeSet<TopicPartition>,
@@ -85,7 +83,7 @@ impl Assignor {
 
     /// Spreads the partitions of all topics that someone wants. `partition_counts` has the topics
     /// that exist.
-    pub(crate) fn assign(
+    pub fn assign(
         self,
         members: &[Member],
         partition_counts: &BTreeMap<Arc<str>, i32>,
@@ -105,22 +103,22 @@ impl Assignor {
 
 /// A member as the leader sees it.
 #[derive(Debug, Clone)]
-pub(crate) struct Member {
-    pub(crate) id: Str,
-    pub(crate) instance_id: Option<Str>,
-    pub(crate) topics: BTreeSet<Arc<str>>,
+pub struct Member {
+    /// Its member id.
+    pub id: Str,
+    /// Its static id, if it has one.
+    pub instance_id: Option<Str>,
+    /// The topics that it subscribes to.
+    pub topics: BTreeSet<Arc<str>>,
     /// What it had, from which generation; -1 if it does not say.
-    pub(crate) owned: BTreeSet<TopicPartition>,
-    pub(crate) generation: i32,
+    pub owned: BTreeSet<TopicPartition>,
+    /// The generation in which it had `owned`.
+    pub generation: i32,
 }
 
 impl Member {
     /// A member from what it says about itself.
-    pub(crate) fn decode(
-        id: Str,
-        instance_id: Option<Str>,
-        metadata: Bytes,
-    ) -> Result<Self, DecodeError> {
+    pub fn decode(id: Str, instance_id: Option<Str>, metadata: Bytes) -> Result<Self, DecodeError> {
         let subscription = Subscription::decode(metadata)?;
         let mut owned = partitions(&subscription.owned_partitions);
         let mut generation = subscription.generation_id;
@@ -171,7 +169,7 @@ fn wanted(members: &[Member], partition_counts: &BTreeMap<Arc<str>, i32>) -> Vec
 }
 
 /// Partitions as the protocol lists them.
-pub(crate) fn by_topic<'a>(
+pub fn by_topic<'a>(
     partitions: impl IntoIterator<Item = &'a TopicPartition>,
 ) -> Vec<TopicPartitions> {
     let mut topics: BTreeMap<&Arc<str>, Vec<i32>> = BTreeMap::new();
@@ -186,7 +184,7 @@ pub(crate) fn by_topic<'a>(
 }
 
 /// Partitions from the protocol's list.
-pub(crate) fn partitions(topics: &[TopicPartitions]) -> BTreeSet<TopicPartition> {
+pub fn partitions(topics: &[TopicPartitions]) -> BTreeSet<TopicPartition> {
     let each = |listed: &TopicPartitions| {
         let topic: Arc<str> = Arc::from(&*listed.topic);
         let numbers = listed.partitions.clone();

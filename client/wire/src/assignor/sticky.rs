@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::{Member, in_order, wanted};
-use crate::cluster::TopicPartition;
+use crate::TopicPartition;
 
 pub(super) fn assign(
     members: &[Member],
