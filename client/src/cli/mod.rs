@@ -35,7 +35,6 @@ mod progress;
 mod quota;
 mod recover;
 mod replace;
-mod size;
 mod stop;
 mod stuck;
 mod survey;

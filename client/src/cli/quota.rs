@@ -4,11 +4,11 @@ use std::net::IpAddr;
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
+use synod_wire::size::split_unit;
 
 use super::connect::AdminArgs;
 use super::output::{Failure, print_table};
 use super::principal;
-use super::size::split_unit;
 use crate::admin::{Admin, QuotaEntity};
 
 const KEYS: [&str; 5] = [

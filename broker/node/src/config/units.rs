@@ -5,6 +5,8 @@ use std::net::IpAddr;
 use std::str::FromStr;
 use std::time::Duration;
 
+use synod_wire::size::parse_size;
+
 /// The text is not a value of the wanted type; the setting's row says what was expected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NotAValue;
@@ -13,16 +15,8 @@ pub struct NotAValue;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ByteSize(pub u64);
 
-const SIZE_UNITS: [(&str, u64); 8] = [
-    ("TiB", 1 << 40),
-    ("GiB", 1 << 30),
-    ("MiB", 1 << 20),
-    ("KiB", 1 << 10),
-    ("GB", 1_000_000_000),
-    ("MB", 1_000_000),
-    ("kB", 1_000),
-    ("B", 1),
-];
+const BINARY_UNITS: [(&str, u64); 4] =
+    [("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
 
 impl ByteSize {
     /// The number of bytes as a `usize`, saturating where the platform's is smaller.
@@ -35,23 +29,14 @@ impl FromStr for ByteSize {
     type Err = NotAValue;
 
     fn from_str(text: &str) -> Result<ByteSize, NotAValue> {
-        let (number, unit) = split_number(text)?;
-        let scale = match unit {
-            "" => 1,
-            unit => {
-                let known = SIZE_UNITS.iter().find(|(name, _)| name.eq_ignore_ascii_case(unit));
-                known.ok_or(NotAValue)?.1
-            }
-        };
-        number.checked_mul(scale).map(ByteSize).ok_or(NotAValue)
+        parse_size(text).map(ByteSize).map_err(|_| NotAValue)
     }
 }
 
 impl fmt::Display for ByteSize {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // The greatest binary unit that divides the size; decimal ones are only read.
-        match SIZE_UNITS[..4].iter().find(|(_, scale)| self.0 > 0 && self.0.is_multiple_of(*scale))
-        {
+        match BINARY_UNITS.iter().find(|(_, scale)| self.0 > 0 && self.0.is_multiple_of(*scale)) {
             Some((unit, scale)) => write!(f, "{}{unit}", self.0 / scale),
             None => write!(f, "{}", self.0),
         }
@@ -81,7 +66,7 @@ pub fn show_duration(time: Duration) -> String {
     }
 }
 
-/// Splits `64 KiB` into 64 and `KiB`. Underscores may group the digits, as in TOML.
+/// Splits `30 ms` into 30 and `ms`. Underscores may group the digits, as in TOML.
 fn split_number(text: &str) -> Result<(u64, &str), NotAValue> {
     let text = text.trim();
     let digits = text.find(|c: char| !c.is_ascii_digit() && c != '_').unwrap_or(text.len());

@@ -14,6 +14,7 @@ use synod_etcd::messages::{
 };
 use synod_etcd::{Error, KeyRange, Rpc};
 use synod_wire::security::Escaped;
+use synod_wire::size::parse_size;
 
 use super::connection::Responses;
 use super::lease::{parse_id, shown_id};
@@ -21,7 +22,6 @@ use super::snapshot::{self, SnapshotCommand};
 use super::store::{Store, StoreArgs};
 use crate::cli::cluster::bytes;
 use crate::cli::output::{Failure, escaped_json, print, print_table};
-use crate::cli::size::parse_size;
 use crate::cli::stop;
 
 /// Bytes of standard input that are read for a value: more than any broker takes.

@@ -1,4 +1,4 @@
-//! Sizes on the command line, in the units that the broker's settings accept.
+//! Sizes with units, as the broker's settings and the command line accept them.
 
 /// `B` is last, because every other unit ends with it.
 const UNITS: [(&str, u64); 8] = [
@@ -13,14 +13,18 @@ const UNITS: [(&str, u64); 8] = [
 ];
 
 /// Splits `64 MB` into `64` and the bytes of its unit. Underscores may group the digits.
-pub(super) fn split_unit(text: &str) -> (String, u64) {
+pub fn split_unit(text: &str) -> (String, u64) {
     let text = text.trim().to_lowercase();
     let split = UNITS.iter().find_map(|(unit, size)| Some((text.strip_suffix(unit)?, *size)));
     let (number, size) = split.unwrap_or((&text, 1));
     (number.trim().replace('_', ""), size)
 }
 
-pub(super) fn parse_size(text: &str) -> Result<u64, &'static str> {
+/// Parses `512`, `64KiB` or `10 MB` into bytes.
+///
+/// # Errors
+/// The text is not a size, or the size does not fit 64 bits.
+pub fn parse_size(text: &str) -> Result<u64, &'static str> {
     let (number, unit) = split_unit(text);
     let size = number.parse().ok().and_then(|number: u64| number.checked_mul(unit));
     size.ok_or("expected a size such as 65536, 64MB or 100MiB")
