@@ -51,6 +51,7 @@ pub mod planted;
 #[cfg(not(feature = "planted-bugs"))]
 mod planted;
 pub mod producers;
+pub mod random;
 mod reader;
 mod segment;
 mod snapshots;

@@ -14,10 +14,10 @@ use super::invariants::{s05_acked, s10_fetched};
 use super::options::Options;
 use super::process::machine_of;
 use super::process::{Input, node};
-use super::random::Random;
 use super::request::{Answered, Produce, is_definite};
 use super::violation::Checked;
 use super::world::{Event, World, budget_share};
+use synod_log::random::Random;
 use synod_node::partition::{Acks, AppendError, Appended};
 use synod_server::simulation::BudgetShare;
 

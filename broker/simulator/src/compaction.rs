@@ -12,10 +12,10 @@ use super::agenda::{MS, Micros};
 use super::groups::is_of_groups;
 use super::invariants::s23_compaction::{self, Values};
 use super::kv::{FENCED_KEY, STORE_KEY};
-use super::random::Random;
 use super::transactions::is_of_transactions;
 use super::violation::Checked;
 use super::world::{Event, World};
+use synod_log::random::Random;
 use synod_node::partition::{AppendError, AppendItem, AppendOutcome, PartitionView, Verified};
 use synod_node::reply::Reply;
 

@@ -14,7 +14,7 @@ use super::admin::News;
 use super::agenda::{MS, Micros};
 use super::fault::Repeat;
 use super::machine::SCRIPTED;
-use super::random::Random;
+use synod_log::random::Random;
 use synod_node::metadata::roster::MOST_VOTERS;
 use synod_node::metadata::{BrokerId, LEVEL, MetadataImage, MetadataRecord, TopicId};
 

@@ -1,8 +1,9 @@
 //! What goes wrong, and when: drawn before the run, so that shrinking can leave some of it out.
 
+use synod_log::random::Random;
+
 use super::agenda::{MS, Micros, SECOND};
 use super::options::Options;
-use super::random::Random;
 
 /// The kinds of faults a seed can turn on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

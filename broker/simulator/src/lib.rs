@@ -52,7 +52,6 @@ mod observe;
 mod operator;
 mod options;
 mod process;
-mod random;
 mod request;
 mod run;
 mod schedule;

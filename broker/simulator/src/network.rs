@@ -2,7 +2,7 @@
 
 use super::agenda::Micros;
 use super::process::Packet;
-use super::random::Random;
+use synod_log::random::Random;
 use synod_node::messages::ControlMessage;
 use synod_server::simulation::Tunnel;
 

@@ -1,9 +1,10 @@
 //! What one seed's run is like: its size, its load, its weather, and which faults it knows.
 
+use synod_log::random::Random;
+
 use super::agenda::{MS, Micros, SECOND};
 use super::fault::FaultKind;
 use super::network::Weather;
-use super::random::Random;
 
 /// How much work one seed is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -15,8 +15,8 @@ use super::agenda::{MS, Micros, SECOND};
 use super::markers::Sending;
 use super::process::Input;
 use super::process::machine_of;
-use super::random::Random;
 use super::world::{Event, World, budget_share};
+use synod_log::random::Random;
 use synod_node::groups::{TopicPartition, partition_of};
 use synod_node::partition::{
     Acks, AppendError, AppendItem, AppendOutcome, AppendReply, AppendRequest, Verified,

@@ -96,8 +96,8 @@ impl Hash for Content {
 
 #[cfg(test)]
 mod tests {
-    use super::super::random::Random;
     use super::*;
+    use crate::random::Random;
 
     #[test]
     fn sparse_content_behaves_like_a_plain_vector() {

@@ -9,7 +9,7 @@ use std::path::{Component, Path};
 use bytes::Bytes;
 
 use super::content::Content;
-use super::random::Random;
+use crate::random::Random;
 use crate::storage::{Entry, EntryKind};
 
 /// Unit that a device writes whole or not at all.

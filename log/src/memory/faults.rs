@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::disk::{Fate, NodeId};
-use super::random::Random;
+use crate::random::Random;
 
 /// One thing that goes wrong, once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -127,7 +127,7 @@ impl Plan {
             (Fault::MisdirectedWrite, misdirected_write),
         ]
         .into_iter()
-        .find(|(fault, rate)| fault.strikes(operation) && random.chance(*rate))
+        .find(|(fault, rate)| fault.strikes(operation) && random.chance_per_million(*rate))
         .map(|(fault, _)| fault)
     }
 }

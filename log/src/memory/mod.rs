@@ -14,7 +14,6 @@ mod content;
 mod disk;
 mod faults;
 mod file;
-mod random;
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -27,8 +26,8 @@ use self::disk::{Disk, NodeId, SECTOR_SIZE};
 pub use self::faults::{Fault, FaultRates};
 use self::faults::{Operation, Plan};
 use self::file::MemoryFile;
-use self::random::Random;
 use crate::error::LockError;
+use crate::random::Random;
 use crate::storage::{Access, Entry, File, Lock, Storage, check_same_dir};
 
 /// What an operation takes on a healthy device, in nanoseconds of virtual time.

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use synod_log::random::Random;
+
 use crate::limits::{DIAL_PAUSE, DIAL_PAUSE_LIMIT};
 
 /// Pauses that double from [`DIAL_PAUSE`] to [`DIAL_PAUSE_LIMIT`], each shortened by up to a half
@@ -9,23 +11,19 @@ use crate::limits::{DIAL_PAUSE, DIAL_PAUSE_LIMIT};
 #[derive(Debug)]
 pub(super) struct Backoff {
     pause: Duration,
-    random: u64,
+    random: Random,
 }
 
 impl Backoff {
     pub(super) fn new(seed: u64) -> Backoff {
-        Backoff { pause: DIAL_PAUSE, random: seed | 1 }
+        Backoff { pause: DIAL_PAUSE, random: Random::new(seed) }
     }
 
     /// How long to wait this time.
     pub(super) fn next(&mut self) -> Duration {
-        // xorshift64: plenty for spreading dials.
-        self.random ^= self.random << 13;
-        self.random ^= self.random >> 7;
-        self.random ^= self.random << 17;
         let pause = self.pause;
         self.pause = (pause * 2).min(DIAL_PAUSE_LIMIT);
-        pause - pause.mul_f64((self.random % 1024) as f64 / 2048.0)
+        pause - pause.mul_f64(self.random.below(1024) as f64 / 2048.0)
     }
 
     /// The peer was reached: the next pause is a short one.

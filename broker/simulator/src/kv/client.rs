@@ -10,7 +10,7 @@ use synod_etcd::Error;
 
 use crate::agenda::{MS, Micros};
 use crate::invariants::s24_keys::Told;
-use crate::random::Random;
+use synod_log::random::Random;
 use synod_node::kv::{Answer, Ask, KvRequest, Outcome};
 use synod_node::partition::{AppendItem, AppendOutcome, PartitionView};
 use synod_node::reply::Reply;
