@@ -27,7 +27,6 @@ mod rebalance;
 mod record;
 pub mod request;
 mod retention;
-mod shared_map;
 mod state;
 mod sync;
 #[cfg(test)]
@@ -41,7 +40,6 @@ pub use overview::{Overview, Overviews, Shown};
 pub use rebalance::Cause;
 pub use record::{CommittedOffset, GroupRecord, StoredGroup, StoredMember, TopicPartition};
 pub use request::GroupRequest;
-pub use shared_map::SharedMap;
 pub use state::{GroupFacts, GroupsState};
 
 /// The topic that the coordinators' logs are partitions of.

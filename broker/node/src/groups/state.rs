@@ -3,21 +3,21 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use rpds::RedBlackTreeMapSync as Map;
 use synod_wire::Str;
 
 use super::memory::Size;
 use super::record::{CommittedOffset, GroupRecord, StoredGroup, TopicPartition};
-use super::shared_map::SharedMap;
 use crate::state_log::{EncodedRecord, StateError, StateMachine};
 
 /// The groups of one partition of the offsets topic. Cheap to clone.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct GroupsState {
-    groups: SharedMap<Str, Arc<GroupFacts>>,
+    groups: Map<Str, Arc<GroupFacts>>,
     newest_ms: i64,
     size: Size,
     /// Groups with offsets that wait for the transaction of a producer, by its id.
-    waiting: SharedMap<i64, BTreeSet<Str>>,
+    waiting: Map<i64, BTreeSet<Str>>,
 }
 
 /// What is decided about one group. There is something, or the group is not in the state.
@@ -26,9 +26,9 @@ pub struct GroupFacts {
     /// Its generation and members; `None` for a group that only ever committed offsets.
     pub stored: Option<Arc<StoredGroup>>,
     /// Its committed offsets.
-    pub offsets: SharedMap<TopicPartition, Arc<CommittedOffset>>,
+    pub offsets: Map<TopicPartition, Arc<CommittedOffset>>,
     /// Offsets that are committed if the transaction of a producer is.
-    pub pending: SharedMap<(TopicPartition, i64), Arc<CommittedOffset>>,
+    pub pending: Map<(TopicPartition, i64), Arc<CommittedOffset>>,
     pub(super) size: Size,
 }
 
@@ -55,7 +55,7 @@ impl GroupsState {
     /// How many groups there are.
     #[must_use]
     pub fn group_count(&self) -> usize {
-        self.groups.len()
+        self.groups.size()
     }
 
     /// The memory of all groups.
@@ -86,9 +86,9 @@ impl GroupsState {
             groups.remove(group)
         };
         if groups.is_empty() {
-            self.waiting.remove(&producer_id);
+            self.waiting.remove_mut(&producer_id);
         } else {
-            self.waiting.insert(producer_id, groups);
+            self.waiting.insert_mut(producer_id, groups);
         }
     }
 
@@ -99,9 +99,8 @@ impl GroupsState {
         offset: Option<&Arc<CommittedOffset>>,
     ) {
         let size_of = |offset: &_| Size::of_offset(at, offset);
-        self.change(group, offset, size_of, |facts, offset| match offset {
-            Some(offset) => facts.offsets.insert(at.clone(), offset),
-            None => facts.offsets.remove(at),
+        self.change(group, offset, size_of, |facts, offset| {
+            set(&mut facts.offsets, at.clone(), offset)
         });
     }
 
@@ -131,12 +130,23 @@ impl GroupsState {
             [part, old.as_ref()].map(|it| it.map(|it| size_of(it)).unwrap_or_default());
         changed.size = changed.size + new - old;
         if facts.stored.is_none() && facts.offsets.is_empty() && facts.pending.is_empty() {
-            self.groups.remove(group);
+            self.groups.remove_mut(group);
         } else {
             self.size = self.size + facts.size;
-            self.groups.insert(group.clone(), facts);
+            self.groups.insert_mut(group.clone(), facts);
         }
     }
+}
+
+/// Inserts or removes the value of a key, and returns the previous one.
+fn set<K: Ord, V: Clone>(map: &mut Map<K, V>, key: K, value: Option<V>) -> Option<V> {
+    let old = map.get(&key).cloned();
+    if let Some(value) = value {
+        map.insert_mut(key, value);
+    } else {
+        map.remove_mut(&key);
+    }
+    old
 }
 
 impl StateMachine for GroupsState {
@@ -151,9 +161,8 @@ impl StateMachine for GroupsState {
             GroupRecord::Pending { group, partition, producer_id, offset } => {
                 let key = (partition.clone(), *producer_id);
                 let size_of = |offset: &_| Size::of_pending(partition, offset);
-                self.change(group, offset.as_ref(), size_of, |facts, offset| match offset {
-                    Some(offset) => facts.pending.insert(key, offset),
-                    None => facts.pending.remove(&key),
+                self.change(group, offset.as_ref(), size_of, |facts, offset| {
+                    set(&mut facts.pending, key, offset)
                 });
                 self.note_waiting(*producer_id, group);
             }

@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use rpds::RedBlackTreeMapSync as Map;
 use synod_wire::Str;
 
 use super::memory::{id_size, partitions_size};
 use super::record::TransactionRecord;
-use crate::groups::{SharedMap, TopicPartition};
+use crate::groups::TopicPartition;
 use crate::state_log::{EncodedRecord, StateError, StateMachine};
 
 /// A producer in one of its incarnations.
@@ -84,7 +85,7 @@ pub struct Transaction {
 /// The transactions of one partition of the coordinators' topic. Cheap to clone.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct TransactionsState {
-    transactions: SharedMap<Str, Arc<Transaction>>,
+    transactions: Map<Str, Arc<Transaction>>,
     /// Memory of all ids, and of the partitions of all transactions, in bytes.
     pub(super) ids_size: u64,
     pub(super) partitions_size: u64,
@@ -111,9 +112,15 @@ impl StateMachine for TransactionsState {
             TransactionRecord::Known { id, transaction } => {
                 self.ids_size += id_size(id);
                 self.partitions_size += partitions_size(transaction);
-                (id, self.transactions.insert(id.clone(), transaction.clone()))
+                let old = self.get(id).cloned();
+                self.transactions.insert_mut(id.clone(), transaction.clone());
+                (id, old)
             }
-            TransactionRecord::Forgotten { id } => (id, self.transactions.remove(id)),
+            TransactionRecord::Forgotten { id } => {
+                let old = self.get(id).cloned();
+                self.transactions.remove_mut(id);
+                (id, old)
+            }
             TransactionRecord::Unknown => return Ok(()),
         };
         if let Some(old) = old {
