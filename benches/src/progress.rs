@@ -1,86 +1,49 @@
-//! A line on standard error that moves while a measurement runs, if a person is watching.
+//! The progress line of a measurement, with its current speed.
 
-use std::io::{self, IsTerminal, Write};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-/// How often the line changes.
-const INTERVAL: Duration = Duration::from_millis(250);
+use synod_client::cli::progress::{self, bar};
 
-/// Width of the bar.
-const BAR_WIDTH: usize = 24;
+/// Cells of the bar.
+const BAR_WIDTH: u64 = 18;
 
 /// Shows how far a measurement has come.
 #[derive(Debug)]
 pub(crate) struct Progress {
+    line: progress::Progress,
     what: &'static str,
     total: Option<u64>,
     begin: Instant,
-    shown_at: Option<Instant>,
-    /// Records and bytes when it was last shown, for the present speed.
-    shown: (u64, u64),
-    is_on: bool,
+    /// The time, records and bytes of the previous line, for the current speed.
+    shown: (Instant, u64, u64),
 }
 
 impl Progress {
     /// Of `total` records, if their number is known.
     pub(crate) fn new(what: &'static str, total: Option<u64>) -> Self {
-        let is_on = io::stderr().is_terminal();
-        Self { what, total, begin: Instant::now(), shown_at: None, shown: (0, 0), is_on }
+        let (line, begin) = (progress::Progress::new_if(true, what, total), Instant::now());
+        Self { line, what, total: total.map(|it| it.max(1)), begin, shown: (begin, 0, 0) }
     }
 
-    /// Whether anyone is watching.
+    /// Whether the line is shown.
     pub(crate) fn is_on(&self) -> bool {
-        self.is_on
+        self.line.is_on()
     }
 
     /// Shows so many records and bytes, if it is time.
     pub(crate) fn show(&mut self, records: u64, bytes: u64) {
-        let due = self.shown_at.is_none_or(|at| at.elapsed() >= INTERVAL);
-        if self.is_on && due {
-            let line = self.line(records, bytes);
-            let _ = write!(io::stderr(), "\r\x1b[K{line}");
-            self.shown_at = Some(Instant::now());
-            self.shown = (records, bytes);
-        }
-    }
-
-    fn line(&self, records: u64, bytes: u64) -> String {
-        let since = self.shown_at.unwrap_or(self.begin).elapsed().as_secs_f64().max(1e-9);
-        let record_rate = records.saturating_sub(self.shown.0) as f64 / since;
-        let byte_rate = bytes.saturating_sub(self.shown.1) as f64 / since / 1e6;
-        let bar = self.total.map(|total| bar(records, total)).unwrap_or_default();
-        let elapsed = self.begin.elapsed().as_secs_f64();
-        let what = self.what;
-        format!(
-            "{what} {bar}{elapsed:6.1} s {records:>12} records {record_rate:>10.0}/s \
-             {byte_rate:>8.1} MB/s"
-        )
-    }
-}
-
-fn bar(done: u64, total: u64) -> String {
-    let share = (done as f64 / total.max(1) as f64).min(1.0);
-    let full = (share * BAR_WIDTH as f64) as usize;
-    format!("[{}{}] ", "#".repeat(full), " ".repeat(BAR_WIDTH - full))
-}
-
-impl Drop for Progress {
-    fn drop(&mut self) {
-        if self.shown_at.is_some() {
-            let _ = write!(io::stderr(), "\r\x1b[K");
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_bar_never_leaves_its_place() {
-        for (done, total) in [(0, 10), (5, 10), (10, 10), (11, 10), (0, 0), (u64::MAX, 1)] {
-            assert_eq!(bar(done, total).len(), BAR_WIDTH + 3, "{done} of {total}");
-        }
-        assert!(bar(5, 10).contains(&"#".repeat(BAR_WIDTH / 2)));
+        self.line.draw(|| {
+            let before = std::mem::replace(&mut self.shown, (Instant::now(), records, bytes));
+            let since = before.0.elapsed().as_secs_f64().max(1e-9);
+            let record_rate = records.saturating_sub(before.1) as f64 / since;
+            let byte_rate = bytes.saturating_sub(before.2) as f64 / since / 1e6;
+            let bar = self.total.map(|total| bar(records.min(total), total, BAR_WIDTH) + " ");
+            let (what, bar) = (self.what, bar.unwrap_or_default());
+            let elapsed = self.begin.elapsed().as_secs_f64();
+            format!(
+                "{what} {bar}{elapsed:6.1} s {records:>12} records {record_rate:>10.0}/s \
+                 {byte_rate:>8.1} MB/s"
+            )
+        });
     }
 }

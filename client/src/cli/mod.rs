@@ -31,7 +31,8 @@ mod place;
 mod principal;
 mod produce;
 mod profile;
-mod progress;
+#[doc(hidden)]
+pub mod progress;
 mod quota;
 mod recover;
 mod replace;

@@ -11,7 +11,7 @@ const WIDTH: u64 = 30;
 
 /// A line on standard error: a bar where the end is known, else a count.
 #[derive(Debug)]
-pub(super) struct Progress {
+pub struct Progress {
     what: &'static str,
     total: Option<u64>,
     shown: Option<Instant>,
@@ -26,7 +26,7 @@ impl Progress {
     }
 
     /// Shows nothing unless standard error is a terminal, and it is wanted.
-    pub(super) fn new_if(is_wanted: bool, what: &'static str, total: Option<u64>) -> Self {
+    pub fn new_if(is_wanted: bool, what: &'static str, total: Option<u64>) -> Self {
         Self { what, total, shown: None, is_on: is_wanted && io::stderr().is_terminal() }
     }
 
@@ -41,7 +41,13 @@ impl Progress {
         self.draw(|| format!("{}  {text}", bar(done, total.max(1), WIDTH / 3)));
     }
 
-    fn draw(&mut self, line: impl FnOnce() -> String) {
+    /// Whether the line is shown.
+    pub fn is_on(&self) -> bool {
+        self.is_on
+    }
+
+    /// Replaces the line, unless it has changed recently.
+    pub fn draw(&mut self, line: impl FnOnce() -> String) {
         if self.is_on && self.shown.is_none_or(|at| at.elapsed() >= INTERVAL) {
             self.shown = Some(Instant::now());
             let _ = write!(io::stderr(), "\r{}\x1b[K", line());
@@ -67,7 +73,8 @@ fn line(count: u64, total: Option<u64>, what: &str) -> String {
     format!("{}  {count}/{total} {what}", bar(count.min(total), total, WIDTH))
 }
 
-fn bar(done: u64, total: u64, width: u64) -> String {
+/// A bar of `width` cells and a percentage. `done` is at most `total`, which is not 0.
+pub fn bar(done: u64, total: u64, width: u64) -> String {
     // In 128 bits: a total may be any offset.
     let part = |of: u64| (u128::from(done) * u128::from(of) / u128::from(total)) as usize;
     format!(
