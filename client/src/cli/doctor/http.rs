@@ -1,9 +1,13 @@
 //! What a broker says on its HTTP port.
 
+use std::error::Error;
 use std::io;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use http_body_util::{BodyExt, Limited};
+use hyper::{Request, header};
+use hyper_util::rt::TokioIo;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
@@ -11,7 +15,7 @@ use crate::cli::time;
 use crate::security::{Tls, explain};
 
 /// Most bytes of an answer that are read.
-const MAX_ANSWER_SIZE: u64 = 64 << 10;
+const MAX_ANSWER_SIZE: usize = 64 << 10;
 
 /// An answer to a GET.
 #[derive(Debug)]
@@ -38,77 +42,113 @@ impl Http {
     /// Why there is no answer, for people.
     pub(super) async fn get(&self, address: &str, path: &str) -> Result<Page, String> {
         let late = |_| format!("no response within {} ms", self.within.as_millis());
-        let asked = timeout(self.within, self.either_way(address, path)).await;
-        let (answer, before) = asked.map_err(late)??;
-        let text = String::from_utf8_lossy(&answer);
-        parse(&text, before, now_ms()).ok_or_else(|| "the response is not HTTP".into())
+        let page = timeout(self.within, self.either_way(address, path)).await.map_err(late)?;
+        page.map_err(|failure| match failure {
+            Failure::Malformed | Failure::Closed => "the response is not HTTP".into(),
+            Failure::Other(reason) => reason,
+        })
     }
 
-    async fn either_way(&self, address: &str, path: &str) -> Result<(Vec<u8>, i64), String> {
-        let head = format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n");
-        let token = self.token.as_ref().map(|token| format!("Authorization: Bearer {token}\r\n"));
-        let with_token = format!("{head}{}", token.unwrap_or_default());
+    async fn either_way(&self, address: &str, path: &str) -> Result<Page, Failure> {
+        let token = self.token.as_deref();
         if let Some(tls) = &self.tls {
-            return match fetch(address, Some(tls), &with_token).await {
+            return match fetch(address, path, Some(tls), token).await {
                 // Where TLS is expected, the token never goes without it.
-                Err(error) => {
-                    let plain = fetch(address, None, &head).await.ok();
-                    plain.filter(|(answer, _)| answer.starts_with(b"HTTP")).ok_or(error)
-                }
-                answer => answer,
+                Err(failure) => fetch(address, path, None, None).await.or(Err(failure)),
+                page => page,
             };
         }
-        let plain = fetch(address, None, &head).await?;
-        if explain::is_alert(&plain.0) {
-            let tls = Tls::with_system_authorities().map_err(|error| error.to_string())?;
-            fetch(address, Some(&tls), &with_token).await
-        } else if plain.0.starts_with(b"HTTP/1.1 401") {
-            fetch(address, None, &with_token).await
-        } else {
-            Ok(plain)
+        match fetch(address, path, None, None).await {
+            // A TLS port responds to plain text with an alert.
+            Err(Failure::Malformed) => {
+                let tls = Tls::with_system_authorities().map_err(Failure::other)?;
+                fetch(address, path, Some(&tls), token).await
+            }
+            Ok(page) if page.status == 401 => fetch(address, path, None, token).await,
+            plain => plain,
         }
     }
 }
 
-/// The answer to a request with this head, and a time before it was sent.
-async fn fetch(address: &str, tls: Option<&Tls>, head: &str) -> Result<(Vec<u8>, i64), String> {
-    let stream = TcpStream::connect(address).await.map_err(|error| error.to_string())?;
-    let before = now_ms();
-    let answer = match tls {
-        None => exchange(stream, head).await.map_err(|error| error.to_string()),
+/// Why a request got no page.
+enum Failure {
+    /// The response is not HTTP.
+    Malformed,
+    /// The connection was closed before a whole response had arrived.
+    Closed,
+    Other(String),
+}
+
+impl Failure {
+    fn other(error: impl ToString) -> Failure {
+        Failure::Other(error.to_string())
+    }
+}
+
+async fn fetch(
+    address: &str,
+    path: &str,
+    tls: Option<&Tls>,
+    token: Option<&str>,
+) -> Result<Page, Failure> {
+    let mut request = Request::get(path).header(header::HOST, address);
+    if let Some(token) = token {
+        request = request.header(header::AUTHORIZATION, format!("Bearer {token}"));
+    }
+    let request = request.header(header::CONNECTION, "close").body(String::new());
+    let request = request.map_err(Failure::other)?;
+    let explained = |error: &io::Error| match tls {
+        Some(tls) => Failure::other(explain::handshake(address, tls, error)),
+        None => Failure::other(error),
+    };
+    let stream = TcpStream::connect(address).await.map_err(Failure::other)?;
+    let page = match tls {
+        None => exchange(stream, request).await,
         Some(tls) => {
-            let answer = async { exchange(tls.connect(address, stream).await?, head).await };
-            answer.await.map_err(|error| explain::handshake(address, tls, &error).to_string())
+            let stream = tls.connect(address, stream).await.map_err(|it| explained(&it))?;
+            exchange(stream, request).await
         }
     };
-    Ok((answer?, before))
+    page.map_err(|error| match error.source().and_then(|it| it.downcast_ref()) {
+        Some(cause) => explained(cause),
+        None if error.is_parse() => Failure::Malformed,
+        None => Failure::Closed,
+    })
 }
 
 async fn exchange(
-    mut stream: impl AsyncRead + AsyncWrite + Unpin,
-    head: &str,
-) -> io::Result<Vec<u8>> {
-    stream.write_all(format!("{head}\r\n").as_bytes()).await?;
-    stream.flush().await?;
-    let mut answer = Vec::new();
-    match stream.take(MAX_ANSWER_SIZE).read_to_end(&mut answer).await {
-        Err(error) if answer.is_empty() => Err(error),
-        // How rudely the connection ends after an answer does not matter.
-        _ => Ok(answer),
+    stream: impl AsyncRead + AsyncWrite + Unpin,
+    request: Request<String>,
+) -> hyper::Result<Page> {
+    let before = now_ms();
+    let (mut sender, connection) =
+        hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
+    let response = sender.send_request(request);
+    let page = async move {
+        let (head, body) = response.await?.into_parts();
+        let body = Limited::new(body, MAX_ANSWER_SIZE).collect().await;
+        let body = body.map(|it| it.to_bytes()).unwrap_or_default();
+        let date = head.headers.get(header::DATE).and_then(|it| it.to_str().ok());
+        Ok(Page {
+            status: head.status.as_u16(),
+            body: String::from_utf8_lossy(&body).into_owned(),
+            skew_ms: date.and_then(|date| skew_ms(date, before, now_ms())),
+        })
+    };
+    // The connection passes its errors on to the response.
+    let connection = async {
+        let _ = connection.await;
+        std::future::pending().await
+    };
+    tokio::select! {
+        page = page => page,
+        never = connection => never,
     }
 }
 
-fn parse(text: &str, before: i64, after: i64) -> Option<Page> {
-    let (head, body) = text.split_once("\r\n\r\n")?;
-    let mut lines = head.split("\r\n");
-    let status = lines.next()?.strip_prefix("HTTP/1.1 ")?.get(..3)?.parse().ok()?;
-    let date = lines.find_map(|line| {
-        let (name, value) = line.split_once(':')?;
-        name.eq_ignore_ascii_case("date").then(|| time::parse_http(value.trim()))?
-    });
-    // At some moment between `before` and `after` their clock showed `date` to `date` + 1 s.
-    let skew_ms = date.map(|date| (date - after, date + 1000 - before));
-    Some(Page { status, body: body.to_owned(), skew_ms })
+/// At some moment between `before` and `after` the other clock showed `date` to `date` + 1 s.
+fn skew_ms(date: &str, before: i64, after: i64) -> Option<(i64, i64)> {
+    time::parse_http(date).map(|date| (date - after, date + 1000 - before))
 }
 
 fn now_ms() -> i64 {
@@ -118,20 +158,37 @@ fn now_ms() -> i64 {
 
 #[cfg(test)]
 mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
     use super::*;
 
-    #[test]
-    fn an_answer_tells_its_state_and_the_clock() {
-        let text =
-            "HTTP/1.1 503 Service Unavailable\r\nDate: Sun, 09 Sep 2001 01:46:40 GMT\r\n\r\nwhy";
-        let page = parse(text, 1_000_000_000_400, 1_000_000_000_500).expect("HTTP");
+    async fn page_of(response: &[u8]) -> hyper::Result<Page> {
+        let (client, mut server) = tokio::io::duplex(4096);
+        let respond = async move {
+            assert!(server.read(&mut [0; 4096]).await.unwrap() > 0);
+            server.write_all(response).await.unwrap();
+        };
+        tokio::join!(exchange(client, Request::default()), respond).0
+    }
+
+    #[tokio::test]
+    async fn a_response_gives_its_status_and_the_clock_skew() {
+        const DATE: &str = "Sun, 09 Sep 2001 01:46:40 GMT";
+        let text = format!("HTTP/1.1 503 Service Unavailable\r\nDate: {DATE}\r\n\r\nwhy");
+        let page = page_of(text.as_bytes()).await.unwrap();
         assert_eq!((page.status, page.body.as_str()), (503, "why"));
-        assert_eq!(page.skew_ms, Some((-500, 600)));
-        let page = parse("HTTP/1.1 200 OK\r\ndate: never\r\n\r\n", 0, 0).expect("HTTP");
+        assert!(page.skew_ms.is_some());
+        assert_eq!(skew_ms(DATE, 1_000_000_000_400, 1_000_000_000_500), Some((-500, 600)));
+        let page = page_of(b"HTTP/1.1 200 OK\r\ndate: never\r\n\r\n").await.unwrap();
         assert_eq!(page.skew_ms, None);
+    }
+
+    #[tokio::test]
+    async fn other_protocols_are_errors_and_a_tls_alert_is_a_parse_error() {
         for bad in ["", "\r\n\r\n", "SSH-2.0\r\n\r\n", "HTTP/1.1 \r\n\r\n", "HTTP/1.1 2é0 \r\n\r\n"]
         {
-            assert!(parse(bad, 0, 0).is_none(), "{bad:?}");
+            assert!(page_of(bad.as_bytes()).await.is_err(), "{bad:?}");
         }
+        assert!(page_of(&[21, 3, 3, 0, 2, 2, 50]).await.unwrap_err().is_parse());
     }
 }
