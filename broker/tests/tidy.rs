@@ -360,6 +360,62 @@ fn the_readme_is_short() {
     assert!(count <= README_LINES, "README.md: {count} lines; at most {README_LINES}");
 }
 
+/// The lines of a Markdown page that are outside fenced code, with their numbers.
+fn prose_lines(page: &str) -> impl Iterator<Item = (usize, &str)> {
+    let mut in_code = false;
+    (1..).zip(page.lines()).filter(move |(_, line)| {
+        let is_fence = line.trim_start().starts_with("```");
+        in_code ^= is_fence;
+        !in_code && !is_fence
+    })
+}
+
+#[test]
+fn markdown_prose_is_wrapped() {
+    let mut violations = Vec::new();
+    for File { path, text } in markdown_files() {
+        for (at, line) in prose_lines(&text) {
+            let length = line.chars().count();
+            // Table rows and the comments that name a test cannot be wrapped.
+            if length > LINE_LENGTH && !line.starts_with('|') && !line.starts_with("<!--") {
+                violations.push(format!("{path}:{at}: {length} columns; at most {LINE_LENGTH}"));
+            }
+        }
+    }
+    refuse(violations);
+}
+
+/// The anchors that GitHub gives to the headings of a page.
+fn anchors(page: &str) -> impl Iterator<Item = String> {
+    let headings = prose_lines(page).filter(|(_, line)| line.starts_with('#'));
+    headings.map(|(_, heading)| {
+        let words = heading.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
+        words.replace(|c: char| !c.is_alphanumeric() && !"-_".contains(c), "")
+    })
+}
+
+#[test]
+fn markdown_links_resolve() {
+    let mut violations = Vec::new();
+    for File { path, text } in markdown_files() {
+        let page = root().join(&path);
+        for (at, line) in prose_lines(&text) {
+            let links = line.split("](").skip(1).filter_map(|rest| Some(rest.split_once(')')?.0));
+            for link in links.filter(|link| !link.contains("://")) {
+                let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
+                let target = if file.is_empty() { page.clone() } else { page.with_file_name(file) };
+                let has_anchor = |text: String| anchors(&text).any(|it| it == anchor);
+                if !target.exists() {
+                    violations.push(format!("{path}:{at}: there is no file {file}"));
+                } else if !anchor.is_empty() && !fs::read_to_string(target).is_ok_and(has_anchor) {
+                    violations.push(format!("{path}:{at}: there is no heading for {link}"));
+                }
+            }
+        }
+    }
+    refuse(violations);
+}
+
 /// Files that manuals and tests name by their whole path move as often as any other.
 #[test]
 fn named_files_exist() {
