@@ -1,4 +1,4 @@
-//! The broker's journal: vows of one failover, marks of one round, and its group commit.
+//! The broker's journal: promises of one failover, marks of one round, and its group commit.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use synod_log::journal::{JournalStore, OpenedJournal};
 use synod_log::{
     Ballot, ClusterId, Identity, Journal, JournalConfig, JournalRecord, OsStorage, PartitionKey,
-    Vow,
+    PersistedPromise,
 };
 
 const OWNER: Identity = Identity { cluster_id: ClusterId([3; 16]), node_id: 1 };
@@ -36,13 +36,13 @@ fn journal(c: &mut Criterion) {
     }
     let mut round = 0;
     group.throughput(Throughput::Elements(10_000));
-    group.bench_function("10000 vows, synced", |b| {
+    group.bench_function("10000 promises, synced", |b| {
         b.iter(|| {
             round += 1;
             let ballot = Ballot { round, node: 1 };
-            let vow = Vow { promised: ballot, accepted: ballot };
-            let vow = |p| JournalRecord::Vow { key: key(p), vow };
-            journal.submit_and_wait((0..10_000).map(vow).collect()).expect("a sync");
+            let promise = PersistedPromise { promised: ballot, accepted: ballot };
+            let promise = |p| JournalRecord::Vow { key: key(p), vow: promise };
+            journal.submit_and_wait((0..10_000).map(promise).collect()).expect("a sync");
         });
     });
     group.finish();

@@ -5,7 +5,7 @@
 //! enrolment            the directory's id, its starts, its cluster's members; written first
 //! starts               the same count, where a full disk cannot deny it, and the lineage
 //! meta                 format, cluster id, node id, checksum; written last on a first start
-//! journal              vows and durability marks
+//! journal              persisted promises and durability marks
 //! carrier/             small appends that are durable and not yet synced in their segments
 //! partitions/          one directory per partition, named by its key
 //!   ….deleted          on the way out, whole or in parts

@@ -3,7 +3,7 @@
 //! ```text
 //! data_dir    whose directory it is, its lock, its partitions
 //! carrier     small appends of many logs, one sync for all of them
-//! journal     vows and durability marks of all partitions, one sync for many
+//! journal     promises and durability marks of all partitions, one sync for many
 //! log         one partition: segments of record batches, indexes, producers, recovery
 //! compaction  sealed segments written anew, without what is outdated
 //! view        what readers of a log share, without its owner
@@ -28,6 +28,7 @@ pub mod check;
 pub mod compaction;
 pub mod config;
 pub mod data_dir;
+mod deprecated;
 pub mod descriptors;
 pub mod epochs;
 mod epochs_file;
@@ -66,13 +67,14 @@ pub use crate::carrier::{Carrier, CarrierError};
 pub use crate::compaction::Compaction;
 pub use crate::config::LogConfig;
 pub use crate::data_dir::{ClaimedDir, ClusterClaim, DataDir, DataDirError};
+pub use crate::deprecated::*;
 pub use crate::epochs::{EpochHistory, EpochStart};
 pub use crate::error::{LockError, is_shortage};
 pub use crate::identity::{ClusterId, Identity};
 pub use crate::jobs::{BackgroundDone, BackgroundJob, SyncDone, SyncJob};
 pub use crate::journal::{
     Ballot, Journal, JournalConfig, JournalDone, JournalError, JournalOpenError, JournalRecord,
-    OpenedJournal, PartitionDurable, Vow,
+    OpenedJournal, PartitionDurable, PersistedPromise,
 };
 pub use crate::key::PartitionKey;
 pub use crate::log::Log;

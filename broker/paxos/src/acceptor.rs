@@ -24,13 +24,13 @@ impl Core {
         if message.ballot != self.promised {
             self.promised = message.ballot;
             self.has_reported = false;
-            self.write_vow();
+            self.write_promise();
         }
         let promise = self.promise(message.decided_end);
-        // The barrier covers the vow and every append before it: what the promise reports as the
-        // log's end is durable when it leaves.
+        // The barrier covers the persisted promise and every append before it: what the promise
+        // reports as the log's end is durable when it leaves.
         let mut after = self.writes.barrier();
-        if self.planted(PlantedBug::VowNotSynced) {
+        if self.planted(PlantedBug::PromiseNotSynced) {
             after = None;
         }
         self.send_after(candidate, Message::Promise(promise), after);
@@ -115,7 +115,7 @@ impl Core {
         }
         if self.planted(PlantedBug::AdoptNotesFirst) {
             self.accepted_ballot = ballot;
-            self.write_vow();
+            self.write_promise();
         }
         self.overlay(message.batches)?;
         self.decide(message.decided_end.min(covered));

@@ -1,4 +1,4 @@
-//! The state that a replica's three parts share: vows, log pointers, write stream, outputs.
+//! The state that a replica's three parts share: promises, log pointers, write stream, outputs.
 //!
 //! Everything that changes the disk goes through here, so that the in-memory state, the write
 //! stream and the outputs never disagree.
@@ -27,7 +27,7 @@ pub(crate) enum Reader {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Core {
     pub(crate) config: ReplicaConfig,
-    /// The highest ballot promised. In memory; durable when its vow is written.
+    /// The highest ballot promised. In memory; durable once the promise is persisted.
     pub(crate) promised: Ballot,
     /// The ballot under which the whole log is accepted, likewise.
     pub(crate) accepted_ballot: Ballot,
@@ -128,16 +128,16 @@ impl Core {
 
     pub(crate) fn nack(&mut self, to: NodeId, ballot: Ballot) {
         let nack = Nack { ballot, promised: self.promised };
-        // The refusal may tell of a vow that is still on its way to the disk.
+        // The refusal may tell of a promise that is still on its way to the disk.
         self.send_after(to, Message::Nack(nack), self.writes.barrier());
     }
 
     // ---- writes ------------------------------------------------------------------------------
 
-    /// Writes the vow as it stands now.
-    pub(crate) fn write_vow(&mut self) -> WriteId {
+    /// Persists the promised and accepted ballots as they are now.
+    pub(crate) fn write_promise(&mut self) -> WriteId {
         let (promised, accepted_ballot) = (self.promised, self.accepted_ballot);
-        let write = self.writes.issue(Effect::Vow { promised, accepted_ballot });
+        let write = self.writes.issue(Effect::Promise { promised, accepted_ballot });
         self.emit(Output::Vow { write, promised, accepted_ballot });
         write
     }
@@ -172,10 +172,10 @@ impl Core {
     /// over a log that holds every chosen batch the replica ever had.
     pub(crate) fn note_accepted(&mut self) {
         self.accepted_ballot = self.promised;
-        self.write_vow();
+        self.write_promise();
         if self.log.faulty_end().is_some() {
             // Whatever was faulty beyond this end is overruled, but only from here on: before the
-            // vow is durable the durability mark has to keep telling of it.
+            // promise is durable the durability mark has to keep telling of it.
             self.log.forget_faulty();
             let end = self.log.end();
             self.truncate(end);
@@ -267,7 +267,7 @@ impl Core {
     pub(crate) fn check(&self) {
         let synced = self.writes.synced();
         assert!(self.accepted_ballot <= self.promised, "accepted beyond the promise");
-        assert!(synced.promised <= self.promised, "a vow was taken back");
+        assert!(synced.promised <= self.promised, "a promise was taken back");
         assert!(synced.accepted_ballot <= self.accepted_ballot, "an acceptance was taken back");
         assert!(synced.accepted_ballot <= synced.promised, "what is accepted is promised");
         assert!(self.log.history().last_round() <= self.promised.round, "a round from the future");

@@ -11,11 +11,11 @@
 //!
 //! # How agreement is reached
 //!
-//! *Phase 1.* An appointment names a [`Ballot`]. The candidate vows it, asks all replicas for a
-//! [`Promise`], and, with a quorum of them, adopts the *whole* log of the promiser with the
-//! greatest `(accepted_ballot, durable_end)`: cuts what diverges, copies what is missing, and notes
-//! that its log is accepted under the new ballot. Then it leads, and makes every follower do the
-//! same by [`Adopt`].
+//! *Phase 1.* An appointment names a [`Ballot`]. The candidate persists its own promise for it,
+//! asks all replicas for a [`Promise`], and, with a quorum of them, adopts the *whole* log of the
+//! promiser with the greatest `(accepted_ballot, durable_end)`: cuts what diverges, copies what is
+//! missing, and notes that its log is accepted under the new ballot. Then it leads, and makes every
+//! follower do the same by [`Adopt`].
 //!
 //! *Phase 2.* Proposals are appended, sent by pipelined [`Accept`]s, and decided once a quorum has
 //! them synced *under this ballot*. The adopted log counts the same way: a new leader is
@@ -41,9 +41,9 @@
 //! 2. **Writes are one ordered stream.** [`Vow`](Output::Vow), [`Append`](Output::Append),
 //!    [`Truncate`](Output::Truncate) and [`RestartLog`](Output::RestartLog) become durable in the
 //!    order of their [`WriteId`]s: no write may be durable while an earlier one is not. Appends in
-//!    a row may be written and synced together; between a log write and a vow, in either order,
-//!    the first has to be synced before the second starts. Reporting in order is not enough: a vow
-//!    that is durable before the log it speaks for loses chosen batches in a crash.
+//!    a row may be written and synced together; between a log write and a promise, in either order,
+//!    the first has to be synced before the second starts. Reporting in order is not enough: a
+//!    promise that is durable before the log it speaks for loses chosen batches in a crash.
 //! 3. **Report** [`handle_written`](Replica::handle_written) only after the sync returned Ok. One
 //!    report covers all earlier writes. A failed write or sync is never retried: end the
 //!    incarnation.
@@ -103,7 +103,7 @@
 //! | word | meaning |
 //! |---|---|
 //! | ballot, round | a totally ordered attempt to lead; its number, Kafka's leader epoch |
-//! | vow | the durable promise behind a [`Promise`] message |
+//! | persisted promise | the journal record behind a [`Promise`] message |
 //! | accepted ballot | the ballot under which a replica accepted its *whole* log |
 //! | chosen / decided | a quorum accepted it under one ballot / this replica knows so |
 //! | `*_end` | exclusive: first offset not accepted, not synced, not decided |
@@ -117,7 +117,7 @@
 //!
 //! ```text
 //! log_start ≤ decided_end ≤ log_end < faulty_end (if any)     durable_end ≤ log_end
-//! accepted_ballot ≤ promised      synced vows ≤ vows in memory      newest round ≤ promised.round
+//! accepted_ballot ≤ promised      synced promise ≤ promised         newest round ≤ promised.round
 //! leader: ballot = promised = accepted_ballot;  adopted_end ≤ decided_end once it is ready
 //! ```
 //!
@@ -213,6 +213,7 @@ mod ballot;
 mod batch;
 mod config;
 mod core;
+mod deprecated;
 mod election;
 mod error;
 mod history;

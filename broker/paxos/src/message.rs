@@ -93,7 +93,7 @@ pub struct Prepare {
     pub decided_end: u64,
 }
 
-/// Phase 1b. Sent only after the vow *and* every earlier write are synced.
+/// Phase 1b. Sent only after the persisted promise *and* every earlier write are synced.
 ///
 /// It answers for each part of the log: `[log_start, durable_end)` is *accepted* (or decided);
 /// `[durable_end, faulty_end)` is *faulty*, maybe accepted; everything at and after the greater of

@@ -46,7 +46,7 @@ pub enum Role {
 /// as the variants say so.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Output {
-    /// Ordered write: make the vow durable in the journal.
+    /// Ordered write: make the promise durable in the journal.
     Vow {
         /// Place in the write stream.
         write: WriteId,

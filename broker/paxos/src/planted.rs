@@ -8,8 +8,8 @@
 pub enum PlantedBug {
     /// Accepted leaves before the append is synced.
     AckBeforeSync,
-    /// Promise leaves before the vow is synced.
-    VowNotSynced,
+    /// A Promise message leaves before the promise is synced.
+    PromiseNotSynced,
     /// What was accepted under older ballots counts towards the decided end.
     OldBallotCounted,
     /// The acceptance of an adopted log is noted before the log is written.
@@ -40,7 +40,7 @@ impl PlantedBug {
     /// Every bug there is.
     pub const ALL: [PlantedBug; 14] = [
         PlantedBug::AckBeforeSync,
-        PlantedBug::VowNotSynced,
+        PlantedBug::PromiseNotSynced,
         PlantedBug::OldBallotCounted,
         PlantedBug::AdoptNotesFirst,
         PlantedBug::TruncateMatching,

@@ -461,7 +461,7 @@ impl Replica {
         &self.core.config
     }
 
-    /// The highest ballot promised; perhaps its vow is not durable yet.
+    /// The highest ballot promised; the promise may not be durable yet.
     pub fn promised(&self) -> Ballot {
         self.core.promised
     }

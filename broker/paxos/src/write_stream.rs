@@ -1,7 +1,8 @@
 //! The ordered stream of a replica's writes, and what of it is durable.
 //!
-//! Vows and log writes of one partition form *one* stream: the runtime makes them durable in the
-//! order of their ids, and a crash loses some suffix of those not yet reported as written.
+//! Persisted promises and log writes of one partition form *one* stream: the runtime makes them
+//! durable in the order of their ids, and a crash loses some suffix of those not yet reported as
+//! written.
 
 use std::collections::VecDeque;
 
@@ -18,7 +19,7 @@ pub(crate) struct Synced {
 /// What a write changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Effect {
-    Vow { promised: Ballot, accepted_ballot: Ballot },
+    Promise { promised: Ballot, accepted_ballot: Ballot },
     LogEnd(u64),
 }
 
@@ -53,7 +54,7 @@ impl WriteStream {
             };
             self.written += 1;
             match effect {
-                Effect::Vow { promised, accepted_ballot } => {
+                Effect::Promise { promised, accepted_ballot } => {
                     self.synced.promised = promised;
                     self.synced.accepted_ballot = accepted_ballot;
                 }
@@ -101,7 +102,8 @@ mod tests {
         let ballot = Ballot::new(1, NodeId(1));
         assert_eq!(writes.barrier(), None);
         let first = writes.issue(Effect::LogEnd(7));
-        let second = writes.issue(Effect::Vow { promised: ballot, accepted_ballot: Ballot::ZERO });
+        let second =
+            writes.issue(Effect::Promise { promised: ballot, accepted_ballot: Ballot::ZERO });
         let third = writes.issue(Effect::LogEnd(6));
         assert_eq!(writes.barrier(), Some(third));
         assert_eq!(writes.synced().log_end, 5);

@@ -13,6 +13,9 @@ pub(crate) enum Bug {
     Broker(planted::PlantedBug),
 }
 
+/// Former names of bugs, which command lines may still use, each with the name of today.
+const FORMER_NAMES: &[(&str, &str)] = &[("vow-not-synced", "promise-not-synced")];
+
 impl Bug {
     /// Every bug there is.
     pub(crate) fn all() -> Vec<Bug> {
@@ -41,6 +44,8 @@ impl Bug {
     }
 
     pub(crate) fn by_name(name: &str) -> Option<Bug> {
+        let renamed = FORMER_NAMES.iter().find(|(former, _)| *former == name);
+        let name = renamed.map_or(name, |(_, current)| current);
         Bug::all().into_iter().find(|bug| bug.name() == name)
     }
 
@@ -117,5 +122,17 @@ impl Drop for Plant {
     fn drop(&mut self) {
         synod_log::planted::plant(None);
         planted::plant(None);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_former_name_finds_the_renamed_bug() {
+        for (former, current) in FORMER_NAMES {
+            assert_eq!(Bug::by_name(former).map(Bug::name).as_deref(), Some(*current));
+        }
     }
 }

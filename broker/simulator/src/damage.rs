@@ -17,7 +17,7 @@ use super::agenda::Micros;
 use super::compaction::is_compacted;
 use super::controller::Assignment;
 use super::fault::Damage;
-use super::invariants::s03_vows::ballot;
+use super::invariants::s03_promises::ballot;
 use super::process::{machine_of, node};
 use super::world::World;
 use synod_node::metadata_quorum::METADATA_KEY;

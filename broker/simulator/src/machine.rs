@@ -16,7 +16,7 @@ use super::agenda::Micros;
 use super::copies::OlderCopy;
 use super::damage::Whole;
 use super::entry::Entry;
-use super::invariants::s03_vows::ballot;
+use super::invariants::s03_promises::ballot;
 use super::invariants::s04_decided_end::Held;
 use super::journal::Journal;
 use super::markers::Outgoing;
@@ -376,10 +376,10 @@ impl Machine {
 fn held(process: &Process, key: PartitionKey) -> Option<Held> {
     let partition = process.replica(key)?;
     let journaled = process.journal.partition(key);
-    let vow = journaled.vow.unwrap_or_default();
+    let promise = journaled.vow.unwrap_or_default();
     // What a disk held and has lost to damage still counts: up to the mark its replica says that it
     // is faulty, also after a crash in the middle of the repair, and denies nothing.
     let durable_end = partition.log().durable_end().max(journaled.mark);
     let durable_end = durable_end.max(partition.replica().faulty_end().unwrap_or(0));
-    Some(Held { accepted: ballot(vow.accepted), durable_end })
+    Some(Held { accepted: ballot(promise.accepted), durable_end })
 }

@@ -76,14 +76,14 @@ impl World {
         let back_at = image.filter(has_it).map_or(0, |it| it.end());
         if durable.log_end == 0 && self.invariants.fold.begins_anew((machine.id, *key), back_at) {
             // If the broker died before the journal forgot the replica, it takes that for damaged.
-            self.invariants.vows.forget(id, *key);
+            self.invariants.persisted_promises.forget(id, *key);
             self.invariants.corruption.forget(id, *key);
             self.invariants.deletion.own(broker, *key);
             self.seen.remove(&(broker, *key));
             return Ok(());
         }
         let damaged = self.invariants.corruption.is_damaged(id, *key);
-        self.invariants.vows.recovered(id, *key, durable, damaged)?;
+        self.invariants.persisted_promises.recovered(id, *key, durable, damaged)?;
         self.invariants.deletion.own(broker, *key);
         self.invariants.corruption.recovered(id, *key, durable)?;
         self.seen.remove(&(broker, *key));
@@ -143,7 +143,11 @@ impl World {
         let start = partition.log().start();
         self.trace.note(u64::from(ballot.round) << 32 | decided_end);
         self.invariants.leaders.observe(key, role, ballot)?;
-        self.invariants.vows.promises(node(broker), key, partition.replica().promised())?;
+        self.invariants.persisted_promises.promises(
+            node(broker),
+            key,
+            partition.replica().promised(),
+        )?;
         // Anybody may stand for the metadata group, with whichever voters it knows.
         let counts =
             matches!(role, Role::Leader { .. }) || role == Role::Candidate && key != METADATA_KEY;

@@ -124,7 +124,7 @@ impl World {
     pub(crate) fn forget_disk(&mut self, broker: usize) {
         self.fault_count += 1;
         self.machines[broker].give_up_disk();
-        self.invariants.vows.forget_all(node(broker));
+        self.invariants.persisted_promises.forget_all(node(broker));
         self.invariants.corruption.forget_all(node(broker));
         self.invariants.deletion.forget_all(broker);
     }

@@ -174,7 +174,7 @@ fn three_brokers_become_forty_and_heal() {
 fn planted_bugs_are_found() {
     for (name, first) in [
         ("ack-before-sync", 0),
-        ("vow-not-synced", 0),
+        ("promise-not-synced", 0),
         ("truncate-matching", 8),
         ("majority-minus-one", 0),
         ("accept-over-gap", 1),
@@ -233,7 +233,7 @@ fn planted_bugs_are_found() {
 /// runs just that again.
 #[test]
 fn a_failing_run_shrinks_to_a_command_that_fails_again() {
-    let bug = Bug::by_name("vow-not-synced").expect("a planted bug");
+    let bug = Bug::by_name("promise-not-synced").expect("a planted bug");
     let (seed, outcome) = find(bug, Scale::Small, 0..60).expect("a seed that finds it");
     let run = Run { bug: Some(bug), ..Run::new(seed, Scale::Small) };
     let (small, shrunk) = shrink(&run, &outcome);

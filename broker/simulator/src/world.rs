@@ -447,7 +447,7 @@ impl World {
         if let Some(from) = process.introduction() {
             self.invariants.strangers.sent(node(broker), from, is_copy, message)?;
         }
-        self.invariants.vows.sent(node(broker), key, message, journaled)
+        self.invariants.persisted_promises.sent(node(broker), key, message, journaled)
     }
 
     /// Gives a packet to the network.

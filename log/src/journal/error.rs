@@ -24,13 +24,13 @@ pub enum JournalError {
         /// The largest size.
         limit: usize,
     },
-    /// A vow or an incarnation would go back: the caller's mistake. Nothing was written.
+    /// A promise or an incarnation would go back: the caller's mistake. Nothing was written.
     #[error("a journal record would revert an earlier one{}", match .key {
         Some(key) => format!(" of partition {key}"),
         None => String::new(),
     })]
     Regression {
-        /// The partition of the vow.
+        /// The partition of the promise.
         key: Option<PartitionKey>,
     },
     /// The journal was closed before.

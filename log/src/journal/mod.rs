@@ -1,10 +1,10 @@
-//! The broker's small file of vows and durability marks: all that must be durable and is not
-//! payload.
+//! The broker's small file of persisted promises and durability marks: all that must be durable and
+//! is not payload.
 //!
-//! One journal serves all partitions of a broker, so however many of them vow at once, one sync
-//! makes them all durable. [`Journal`] is the handle: [`Journal::submit`] hands records to the
-//! journal's own thread, which writes whatever has gathered since its last sync as one frame, syncs
-//! once, and then calls back. Nothing waits for a timer, except marks given to
+//! One journal serves all partitions of a broker, so however many of them make a promise at once,
+//! one sync makes them all durable. [`Journal`] is the handle: [`Journal::submit`] hands records to
+//! the journal's own thread, which writes whatever has gathered since its last sync as one frame,
+//! syncs once, and then calls back. Nothing waits for a timer, except marks given to
 //! [`Journal::submit_lazy`], which ride along with whatever comes next and go alone when nothing
 //! comes.
 //!
@@ -27,7 +27,8 @@ mod tests;
 pub use self::error::{JournalError, JournalOpenError};
 pub use self::group::{Journal, JournalConfig, JournalDone, LAZY_DELAY, OpenedJournal};
 pub use self::queue::{JournalQueue, Submission};
-pub use self::record::{Ballot, JournalRecord, Vow};
+pub use self::record::{Ballot, JournalRecord, PersistedPromise};
 pub(crate) use self::record::{take, take_key, take_u32, take_u64};
 pub use self::state::PartitionDurable;
 pub use self::store::{JournalProgress, JournalReport, JournalStore};
+pub use crate::deprecated::in_journal::*;

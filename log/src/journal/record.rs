@@ -1,7 +1,7 @@
 //! What a journal records about a partition, and how a record is written.
 //!
 //! ```text
-//! kind 1  vow          key, promised (round, node), accepted (round, node)
+//! kind 1  promise      key, promised (round, node), accepted (round, node)
 //! kind 2  mark         key, durable end
 //! kind 3  start        key, log start offset
 //! kind 4  forget       key
@@ -25,7 +25,7 @@ pub struct Ballot {
 
 /// A replica's durable promise and acceptance.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Vow {
+pub struct PersistedPromise {
     /// The highest ballot promised. Never goes back.
     pub promised: Ballot,
     /// The ballot under which the whole log was accepted; zero before the first. Never goes back,
@@ -36,12 +36,12 @@ pub struct Vow {
 /// One fact for the journal. Of several about one partition the last counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum JournalRecord {
-    /// The partition's replica vowed.
+    /// The partition's replica made a promise.
     Vow {
         /// The partition.
         key: PartitionKey,
-        /// The vow.
-        vow: Vow,
+        /// The promise.
+        vow: PersistedPromise,
     },
     /// The partition's log was synced up to here. May go back: before a truncation cuts synced
     /// entries, a lower mark is made durable, or recovery would call the cut corruption.
@@ -109,7 +109,7 @@ impl JournalRecord {
             out.extend_from_slice(&key.partition.to_le_bytes());
         }
         match self {
-            Self::Vow { vow: Vow { promised, accepted }, .. } => {
+            Self::Vow { vow: PersistedPromise { promised, accepted }, .. } => {
                 for number in [promised.round, promised.node, accepted.round, accepted.node] {
                     out.extend_from_slice(&number.to_le_bytes());
                 }
@@ -128,7 +128,10 @@ impl JournalRecord {
         Some(match kind {
             1 => Self::Vow {
                 key: take_key(bytes)?,
-                vow: Vow { promised: take_ballot(bytes)?, accepted: take_ballot(bytes)? },
+                vow: PersistedPromise {
+                    promised: take_ballot(bytes)?,
+                    accepted: take_ballot(bytes)?,
+                },
             },
             2 => Self::Mark { key: take_key(bytes)?, durable_end: take_u64(bytes)? },
             3 => Self::Start { key: take_key(bytes)?, offset: take_u64(bytes)? },
@@ -169,12 +172,12 @@ mod tests {
     #[test]
     fn every_kind_survives_and_every_cut_is_noticed() {
         let key = PartitionKey { topic: *b"0123456789abcdef", partition: 7 };
-        let vow = Vow {
+        let promise = PersistedPromise {
             promised: Ballot { round: 5, node: 2 },
             accepted: Ballot { round: 4, node: u32::MAX },
         };
         for record in [
-            JournalRecord::Vow { key, vow },
+            JournalRecord::Vow { key, vow: promise },
             JournalRecord::Mark { key, durable_end: u64::MAX },
             JournalRecord::Start { key, offset: 1 << 40 },
             JournalRecord::Forget { key },

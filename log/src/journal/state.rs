@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use super::record::{Ballot, JournalRecord, Vow};
+use super::record::{Ballot, JournalRecord, PersistedPromise};
 use crate::key::PartitionKey;
 
 /// What the journal knows of one partition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct PartitionDurable {
-    /// The last vow, if the replica ever vowed.
-    pub vow: Option<Vow>,
+    /// The last promise, if the replica ever made one.
+    pub vow: Option<PersistedPromise>,
     /// The last durability mark: first offset that is not known to be synced. 0 without a mark.
     pub mark: u64,
     /// Everything before this offset is deleted, whether or not the log was trimmed so far.
@@ -19,13 +19,13 @@ pub struct PartitionDurable {
 impl PartitionDurable {
     /// The fewest records that add up to this.
     fn records(&self, key: PartitionKey) -> impl Iterator<Item = JournalRecord> {
-        let is_kept = |vow: Vow| vow.accepted <= vow.promised;
+        let is_kept = |promise: PersistedPromise| promise.accepted <= promise.promised;
         assert!(self.vow.is_none_or(is_kept), "what is accepted was promised");
-        let vow = self.vow.map(|vow| JournalRecord::Vow { key, vow });
+        let promise = self.vow.map(|promise| JournalRecord::Vow { key, vow: promise });
         let start = (self.start > 0).then_some(JournalRecord::Start { key, offset: self.start });
         // Always a mark, so that a partition with nothing else stays known.
         let mark = JournalRecord::Mark { key, durable_end: self.mark };
-        vow.into_iter().chain(start).chain([mark])
+        promise.into_iter().chain(start).chain([mark])
     }
 }
 
@@ -43,7 +43,7 @@ pub(super) struct State {
 }
 
 impl State {
-    /// Applies all records, or none when one of them goes back on a vow or an incarnation.
+    /// Applies all records, or none when one of them goes back on a promise or an incarnation.
     pub(super) fn apply(&mut self, records: &[JournalRecord]) -> Result<(), Regression> {
         let mut undo = Vec::new();
         let (incarnation, closed) = (self.incarnation, self.closed);
@@ -69,14 +69,15 @@ impl State {
     fn apply_one(&mut self, record: &JournalRecord) -> bool {
         self.closed = false;
         match *record {
-            JournalRecord::Vow { key, vow } => {
+            JournalRecord::Vow { key, vow: promise } => {
                 let known = self.partitions.get(&key).and_then(|known| known.vow);
                 let known = known.unwrap_or_default();
-                let forward = vow.promised >= known.promised && vow.accepted >= known.accepted;
-                if !forward || vow.accepted > vow.promised {
+                let forward =
+                    promise.promised >= known.promised && promise.accepted >= known.accepted;
+                if !forward || promise.accepted > promise.promised {
                     return false;
                 }
-                self.partitions.entry(key).or_default().vow = Some(vow);
+                self.partitions.entry(key).or_default().vow = Some(promise);
             }
             JournalRecord::Mark { key, durable_end } => {
                 self.partitions.entry(key).or_default().mark = durable_end;
@@ -128,25 +129,25 @@ mod tests {
         PartitionKey { topic: [1; 16], partition }
     }
 
-    fn vow(promised: u32, accepted: u32) -> JournalRecord {
+    fn promise(promised: u32, accepted: u32) -> JournalRecord {
         let ballot = |round| Ballot { round, node: 1 };
-        let vow = Vow { promised: ballot(promised), accepted: ballot(accepted) };
-        JournalRecord::Vow { key: key(0), vow }
+        let promise = PersistedPromise { promised: ballot(promised), accepted: ballot(accepted) };
+        JournalRecord::Vow { key: key(0), vow: promise }
     }
 
     #[test]
-    fn a_vow_never_goes_back_and_a_refused_group_leaves_no_trace() {
+    fn a_promise_never_goes_back_and_a_refused_group_leaves_no_trace() {
         let mut state = State::default();
-        state.apply(&[JournalRecord::Incarnation(1), vow(3, 2)]).expect("forward");
+        state.apply(&[JournalRecord::Incarnation(1), promise(3, 2)]).expect("forward");
         let before = state.clone();
         let mark = JournalRecord::Mark { key: key(1), durable_end: 9 };
         let forget = JournalRecord::Forget { key: key(2) };
-        for wrong in [vow(2, 2), vow(3, 1), vow(3, 4), JournalRecord::Incarnation(1)] {
-            assert_eq!(state.apply(&[mark, vow(5, 5), forget, wrong]), Err(Regression(wrong)));
+        for wrong in [promise(2, 2), promise(3, 1), promise(3, 4), JournalRecord::Incarnation(1)] {
+            assert_eq!(state.apply(&[mark, promise(5, 5), forget, wrong]), Err(Regression(wrong)));
             assert_eq!(state, before);
         }
-        state.apply(&[vow(3, 3), vow(4, 3)]).expect("forward");
-        state.apply(&[JournalRecord::Forget { key: key(0) }, vow(1, 0)]).expect("a new life");
+        state.apply(&[promise(3, 3), promise(4, 3)]).expect("forward");
+        state.apply(&[JournalRecord::Forget { key: key(0) }, promise(1, 0)]).expect("a new life");
     }
 
     #[test]
@@ -154,7 +155,7 @@ mod tests {
         let mut state = State::default();
         let records = [
             JournalRecord::Incarnation(7),
-            vow(3, 2),
+            promise(3, 2),
             JournalRecord::Mark { key: key(0), durable_end: 10 },
             JournalRecord::Start { key: key(0), offset: 4 },
             JournalRecord::Start { key: key(1), offset: 5 },

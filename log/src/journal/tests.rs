@@ -25,10 +25,10 @@ fn key(partition: u32) -> PartitionKey {
     PartitionKey { topic: *b"0123456789abcdef", partition }
 }
 
-fn vow(partition: u32, promised: u32, accepted: u32) -> JournalRecord {
+fn promise(partition: u32, promised: u32, accepted: u32) -> JournalRecord {
     let promised = Ballot { round: promised, node: 1 };
     let accepted = Ballot { round: accepted, node: 1 };
-    JournalRecord::Vow { key: key(partition), vow: Vow { promised, accepted } }
+    JournalRecord::Vow { key: key(partition), vow: PersistedPromise { promised, accepted } }
 }
 
 fn mark(partition: u32, durable_end: u64) -> JournalRecord {
@@ -70,7 +70,7 @@ impl Choices {
                         .accepted
                         .round
                         .max(promised - self.below(2).min(promised.into()) as u32);
-                    vow(partition, promised, accepted)
+                    promise(partition, promised, accepted)
                 }
                 5..8 => mark(partition, self.below(1000)),
                 8 => JournalRecord::Start { key: key(partition), offset: self.below(1000) },
@@ -301,10 +301,10 @@ fn a_lying_disk_is_found_out_or_leaves_a_prefix() {
 fn a_failed_sync_is_final() {
     let disk = disk(3);
     let (mut store, _) = open(&disk).expect("healthy");
-    store.write(&[vow(0, 1, 0)]).expect("healthy");
+    store.write(&[promise(0, 1, 0)]).expect("healthy");
     disk.aim(path(), Fault::SyncError).expect("there");
-    assert!(matches!(store.write(&[vow(0, 2, 0)]), Err(JournalError::Failed(_))));
-    assert!(matches!(store.write(&[vow(0, 3, 0)]), Err(JournalError::Failed(_))));
+    assert!(matches!(store.write(&[promise(0, 2, 0)]), Err(JournalError::Failed(_))));
+    assert!(matches!(store.write(&[promise(0, 3, 0)]), Err(JournalError::Failed(_))));
     assert!(matches!(store.maintain(), Err(JournalError::Failed(_))));
 }
 
@@ -316,7 +316,7 @@ fn a_full_disk_refuses_growth_only() {
     disk.set_capacity(Some(size));
     let mut round = 0;
     let error = loop {
-        match store.write(&[vow(0, round + 1, 0)]) {
+        match store.write(&[promise(0, round + 1, 0)]) {
             Ok(()) => round += 1,
             Err(error) => break error,
         }
@@ -327,9 +327,9 @@ fn a_full_disk_refuses_growth_only() {
     disk.kill();
     disk.set_capacity(None);
     let (mut store, _) = open(&disk).expect("healthy");
-    let known = store.partitions()[&key(0)].vow.expect("vowed");
+    let known = store.partitions()[&key(0)].vow.expect("promised");
     assert_eq!(known.promised.round, round);
-    store.write(&[vow(0, round + 1, 0)]).expect("space again");
+    store.write(&[promise(0, round + 1, 0)]).expect("space again");
 }
 
 #[test]
@@ -337,9 +337,9 @@ fn a_journal_stays_short() {
     let disk = disk(3);
     let (mut store, _) = open(&disk).expect("healthy");
     for round in 1..2000 {
-        store.write(&[vow(round % 3, round, 0)]).expect("healthy");
+        store.write(&[promise(round % 3, round, 0)]).expect("healthy");
         store.maintain().expect("healthy");
-        assert!(store.size() < 8000, "{} bytes after {round} vows", store.size());
+        assert!(store.size() < 8000, "{} bytes after {round} promises", store.size());
     }
     let partitions = store.partitions().clone();
     drop(store);
@@ -374,13 +374,13 @@ fn progress_rises_over_more_rewrites_than_years_bring() {
 }
 
 #[test]
-fn a_vow_that_goes_back_is_refused_and_harms_nothing() {
+fn a_promise_that_goes_back_is_refused_and_harms_nothing() {
     let disk = disk(3);
     let (mut store, _) = open(&disk).expect("healthy");
-    store.write(&[vow(0, 5, 4)]).expect("forward");
-    let back = store.write(&[mark(1, 3), vow(0, 4, 4)]);
+    store.write(&[promise(0, 5, 4)]).expect("forward");
+    let back = store.write(&[mark(1, 3), promise(0, 4, 4)]);
     assert!(matches!(back, Err(JournalError::Regression { key: Some(at) }) if at == key(0)));
-    store.write(&[vow(0, 6, 4)]).expect("forward");
+    store.write(&[promise(0, 6, 4)]).expect("forward");
     drop(store);
     disk.crash();
     let (store, _) = open(&disk).expect("healthy");

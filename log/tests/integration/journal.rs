@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use synod_log::identity::{ClusterId, Identity};
 use synod_log::journal::{
-    Ballot, Journal, JournalConfig, JournalError, JournalRecord, JournalStore, OpenedJournal, Vow,
+    Ballot, Journal, JournalConfig, JournalError, JournalRecord, JournalStore, OpenedJournal,
+    PersistedPromise,
 };
 use synod_log::key::PartitionKey;
 use synod_log::memory::{Fault, MemoryStorage};
@@ -20,9 +21,12 @@ fn key(partition: u32) -> PartitionKey {
     PartitionKey { topic: [7; 16], partition }
 }
 
-fn vow(partition: u32, round: u32) -> JournalRecord {
+fn promise(partition: u32, round: u32) -> JournalRecord {
     let ballot = Ballot { round, node: 1 };
-    JournalRecord::Vow { key: key(partition), vow: Vow { promised: ballot, accepted: ballot } }
+    JournalRecord::Vow {
+        key: key(partition),
+        vow: PersistedPromise { promised: ballot, accepted: ballot },
+    }
 }
 
 fn mark(partition: u32, durable_end: u64) -> JournalRecord {
@@ -87,13 +91,13 @@ fn whatever_gathers_during_a_sync_shares_the_next() {
             result.unwrap();
             sender.send(partition).unwrap();
         };
-        journal.submit(vec![vow(partition, 1)], Some(Box::new(done)));
+        journal.submit(vec![promise(partition, 1)], Some(Box::new(done)));
     }
     let before = count.load(Ordering::SeqCst);
     drop(release);
     let order: Vec<u32> = receiver.iter().take(10_000).collect();
     assert!(order.is_sorted(), "callbacks come in the order of submission");
-    assert_eq!(count.load(Ordering::SeqCst) - before, 1, "ten thousand vows are one sync");
+    assert_eq!(count.load(Ordering::SeqCst) - before, 1, "ten thousand promises are one sync");
     drop(journal);
     assert_eq!(dir.open(JournalConfig::default()).partitions.len(), 10_000);
 }
@@ -110,7 +114,7 @@ fn threads_share_syncs_and_lose_nothing() {
             let journal = journal.clone();
             scope.spawn(move || {
                 for round in 1..=ROUNDS {
-                    journal.submit_and_wait(vec![vow(partition, round)]).unwrap();
+                    journal.submit_and_wait(vec![promise(partition, round)]).unwrap();
                 }
             });
         }
@@ -131,11 +135,11 @@ fn a_full_queue_makes_submitters_wait_and_loses_nothing() {
     let other = journal.clone();
     let submitter = std::thread::spawn(move || {
         for round in 1..=400 {
-            other.submit((0..1000).map(|partition| vow(partition, round)).collect(), None);
+            other.submit((0..1000).map(|partition| promise(partition, round)).collect(), None);
             progress.send(round).unwrap();
         }
     });
-    // 4 MiB of vows fit, and the one that fills the queue; 400 groups are 14 MiB.
+    // 4 MiB of promises fit, and the one that fills the queue; 400 groups are 14 MiB.
     let limit = 4 * 1024 * 1024 / (37 * 1000) + 1;
     for round in submitted.iter().take(limit) {
         assert!(round <= limit as u32);
@@ -201,7 +205,7 @@ fn a_closed_journal_takes_nothing() {
     let journal = dir.open(JournalConfig::default()).journal;
     let clone = journal.clone();
     journal.close().unwrap();
-    assert!(matches!(clone.submit_and_wait(vec![vow(0, 1)]), Err(JournalError::Closed)));
+    assert!(matches!(clone.submit_and_wait(vec![promise(0, 1)]), Err(JournalError::Closed)));
     assert!(dir.open(JournalConfig::default()).partitions.is_empty());
 }
 
@@ -213,20 +217,20 @@ fn a_failed_sync_ends_the_journal_for_everybody() {
     let opened =
         Journal::open(Arc::new(disk.clone()), path, OWNER, JournalConfig::default()).unwrap();
     let journal = opened.journal;
-    journal.submit_and_wait(vec![vow(0, 1)]).unwrap();
+    journal.submit_and_wait(vec![promise(0, 1)]).unwrap();
     let release = hold(&journal);
     let (sender, receiver) = mpsc::channel();
     for partition in 0..20 {
         let sender = sender.clone();
         let done = move |result| sender.send(result).unwrap();
-        journal.submit(vec![vow(partition, 2)], Some(Box::new(done)));
+        journal.submit(vec![promise(partition, 2)], Some(Box::new(done)));
     }
     disk.aim(path, Fault::SyncError).unwrap();
     drop(release);
     for result in receiver.iter().take(20) {
         assert!(matches!(result, Err(JournalError::Failed(_))));
     }
-    let later = journal.submit_and_wait(vec![vow(0, 3)]);
+    let later = journal.submit_and_wait(vec![promise(0, 3)]);
     assert!(matches!(later, Err(JournalError::Failed(_))));
     assert!(journal.close().is_err());
     assert!(matches!(journal.failure(), Some(JournalError::Failed(_))));
@@ -236,17 +240,17 @@ fn a_failed_sync_ends_the_journal_for_everybody() {
 fn one_wrong_submission_does_not_harm_its_company() {
     let dir = Dir::new();
     let journal = dir.open(JournalConfig::default()).journal;
-    journal.submit_and_wait(vec![vow(0, 5)]).unwrap();
+    journal.submit_and_wait(vec![promise(0, 5)]).unwrap();
     let release = hold(&journal);
     let (sender, receiver) = mpsc::channel();
-    for record in [vow(1, 1), vow(0, 4), vow(2, 1)] {
+    for record in [promise(1, 1), promise(0, 4), promise(2, 1)] {
         let sender = sender.clone();
         let done = move |result: Result<(), JournalError>| sender.send(result.is_ok()).unwrap();
         journal.submit(vec![record], Some(Box::new(done)));
     }
     drop(release);
     assert_eq!(receiver.iter().take(3).collect::<Vec<_>>(), [true, false, true]);
-    let many = vec![vow(0, 6); 100_000];
+    let many = vec![promise(0, 6); 100_000];
     assert!(matches!(journal.submit_and_wait(many), Err(JournalError::TooLarge { .. })));
     drop(journal);
     let found = dir.open(JournalConfig::default()).partitions;
@@ -286,8 +290,8 @@ fn the_golden_journal_still_opens() {
 fn write_golden(disk: &MemoryStorage, path: &Path) {
     JournalStore::create(disk, path, OWNER).unwrap();
     let (mut store, _) = JournalStore::open(Arc::new(disk.clone()), path, OWNER).unwrap();
-    store.write(&[vow(0, 8), mark(2, 4)]).unwrap();
-    store.write(&[vow(0, 9), mark(1, 1 << 40), JournalRecord::Forget { key: key(2) }]).unwrap();
+    store.write(&[promise(0, 8), mark(2, 4)]).unwrap();
+    store.write(&[promise(0, 9), mark(1, 1 << 40), JournalRecord::Forget { key: key(2) }]).unwrap();
     store.write(&[JournalRecord::Start { key: key(1), offset: 77 }]).unwrap();
     store.close().unwrap();
 }

@@ -1,6 +1,6 @@
 //! What a replica's disk holds for sure, and what is on its way there.
 
-use synod_log::journal::{PartitionDurable, Vow};
+use synod_log::journal::{PartitionDurable, PersistedPromise};
 
 use super::Marks;
 use super::storing::{Mark, WaitingCut};
@@ -17,7 +17,7 @@ pub(super) struct Durability {
     /// A carrier may hold something of the log.
     pub(super) may_be_carried: bool,
     /// What the journal holds for sure.
-    pub(super) vow: Option<Vow>,
+    pub(super) promise: Option<PersistedPromise>,
     /// … and up to where it holds the log to be deleted.
     pub(super) journaled_start: u64,
 }
@@ -25,12 +25,12 @@ pub(super) struct Durability {
 impl Durability {
     /// What the next incarnation finds in the journal.
     pub(super) fn journaled(&self) -> PartitionDurable {
-        let (vow, mark, start) = (self.vow, self.mark.wanted(), self.journaled_start);
-        PartitionDurable { vow, mark, start }
+        let (promise, mark, start) = (self.promise, self.mark.wanted(), self.journaled_start);
+        PartitionDurable { vow: promise, mark, start }
     }
 
     /// Whether nothing is on its way to the journal that the next incarnation has to know.
     pub(super) fn is_quiet(&self) -> bool {
-        self.cut.is_none() && !self.writes.has_vow_under_way()
+        self.cut.is_none() && !self.writes.has_promise_under_way()
     }
 }

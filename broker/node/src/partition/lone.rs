@@ -50,7 +50,7 @@ pub struct Harness {
 }
 
 impl Harness {
-    /// A new replica that leads round 1, its vow durable.
+    /// A new replica that leads round 1, its promise durable.
     pub(super) fn new() -> Harness {
         let storage = Arc::new(MemoryStorage::new(1));
         storage.create_dir(Path::new("/p")).expect("twin");

@@ -45,7 +45,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
-use synod_log::journal::{self, JournalError, PartitionDurable, Vow};
+use synod_log::journal::{self, JournalError, PartitionDurable, PersistedPromise};
 use synod_log::key::PartitionKey;
 use synod_log::sync::JobPanicked;
 use synod_log::{Log, LogError, ProducerState};
@@ -149,7 +149,7 @@ impl Partition {
         marks: Marks,
     ) -> Partition {
         let readable = log.faulty().is_none() && log.end() == replica.log_end();
-        let vow = Vow {
+        let promise = PersistedPromise {
             promised: journal_ballot(replica.promised()),
             accepted: journal_ballot(replica.accepted_ballot()),
         };
@@ -164,7 +164,7 @@ impl Partition {
                 mark: Mark::new(marked_end),
                 cut: None,
                 may_be_carried: false,
-                vow: (vow != Vow::default()).then_some(vow),
+                promise: (promise != PersistedPromise::default()).then_some(promise),
                 journaled_start: replica.deleted_end(),
             },
             unreadable_from: (!readable).then_some(replica.log_end()),

@@ -246,7 +246,7 @@ fn durable(
     journaled: PartitionDurable,
     faulty: Option<Range<u64>>,
 ) -> Result<Durable, LogError> {
-    let vow = journaled.vow.unwrap_or_default();
+    let promise = journaled.vow.unwrap_or_default();
     let ballot = |ballot: synod_log::journal::Ballot| Ballot {
         round: ballot.round,
         node: NodeId(ballot.node),
@@ -256,8 +256,8 @@ fn durable(
         Some(RoundStart { round, base: entry.start })
     });
     Ok(Durable {
-        promised: ballot(vow.promised),
-        accepted_ballot: ballot(vow.accepted),
+        promised: ballot(promise.promised),
+        accepted_ballot: ballot(promise.accepted),
         log_start: first_batch_base(log)?,
         log_end: faulty.as_ref().map_or(log.durable_end(), |faulty| faulty.start),
         faulty_end: faulty.map(|faulty| faulty.end),

@@ -7,7 +7,8 @@ use synod_paxos::{Message, NodeId, Output, ReadId, Role, WriteId};
 
 use super::writes::{Cut, Write};
 use super::{
-    Effects, EndReason, Outgoing, Partition, PartitionError, Vow, journal_ballot, payload,
+    Effects, EndReason, Outgoing, Partition, PartitionError, PersistedPromise, journal_ballot,
+    payload,
 };
 use crate::limits::{HELD_MESSAGES, PRODUCERS_SIZE};
 use crate::messages::PartitionMessage;
@@ -22,16 +23,16 @@ impl Partition {
     ) -> Result<(), PartitionError> {
         match output {
             Output::Vow { write, promised, accepted_ballot } => {
-                let vow = Vow {
+                let promise = PersistedPromise {
                     promised: journal_ballot(promised),
                     accepted: journal_ballot(accepted_ballot),
                 };
-                if vow.accepted != self.durability.vow.unwrap_or_default().accepted {
+                if promise.accepted != self.durability.promise.unwrap_or_default().accepted {
                     // What lies behind the corruption was not accepted under this ballot. It goes
                     // first, or a repair could bring it back after a crash.
                     self.cut_unreadable()?;
                 }
-                self.durability.writes.push(write, Write::Vow(vow));
+                self.durability.writes.push(write, Write::Promise(promise));
             }
             Output::Append { write, batches } => self.take_append(write, &batches),
             Output::Truncate { write, end } => {

@@ -3,7 +3,7 @@
 use synod_log::LogError;
 use synod_log::batch::Batch;
 use synod_log::jobs::{BackgroundDone, SyncDone, SyncJob};
-use synod_log::journal::{JournalRecord, Vow};
+use synod_log::journal::{JournalRecord, PersistedPromise};
 use synod_log::key::PartitionKey;
 
 use super::writes::{Cut, Write};
@@ -112,9 +112,9 @@ impl Partition {
         effects: &mut Effects,
     ) -> Result<(), PartitionError> {
         match record {
-            JournalRecord::Vow { vow, .. } => {
-                self.durability.vow = Some(*vow);
-                self.durability.writes.vow_durable();
+            JournalRecord::Vow { vow: promise, .. } => {
+                self.durability.promise = Some(*promise);
+                self.durability.writes.promise_durable();
             }
             JournalRecord::Mark { durable_end, .. } => self.mark_durable(*durable_end, effects)?,
             JournalRecord::Start { offset, .. } => {
@@ -195,7 +195,7 @@ impl Partition {
             }
             let Some(write) = self.durability.writes.start_next() else { return Ok(()) };
             match write {
-                Write::Vow(vow) => self.write_vow(vow, effects),
+                Write::Promise(promise) => self.write_promise(promise, effects),
                 Write::Append { end, batches } => {
                     if !self.cut_unreadable()? {
                         return Ok(());
@@ -239,8 +239,8 @@ impl Partition {
         }
     }
 
-    fn write_vow(&mut self, vow: Vow, effects: &mut Effects) {
-        effects.journal.push(JournalRecord::Vow { key: self.key, vow });
+    fn write_promise(&mut self, promise: PersistedPromise, effects: &mut Effects) {
+        effects.journal.push(JournalRecord::Vow { key: self.key, vow: promise });
     }
 
     /// Cuts at once where the journal's mark allows it, else has the mark lowered first: what is

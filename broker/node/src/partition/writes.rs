@@ -1,21 +1,21 @@
 //! The one ordered stream of a replica's writes.
 //!
-//! Vows go to the journal and batches to the log, and the core demands that they become durable in
-//! the order in which it uttered them (contract 2 of its front page). So a write starts only when
-//! nothing before it could be overtaken: appends in a row share their syncs, vows in a row share
-//! the journal's, and everything else waits until all before it is durable.
+//! Promises go to the journal and batches to the log, and the core demands that they become durable
+//! in the order in which it uttered them (contract 2 of its front page). So a write starts only
+//! when nothing before it could be overtaken: appends in a row share their syncs, promises in a row
+//! share the journal's, and everything else waits until all before it is durable.
 
 use std::collections::VecDeque;
 
 use synod_log::batch::Batch;
-use synod_log::journal::Vow;
+use synod_log::journal::PersistedPromise;
 use synod_paxos::WriteId;
 
 /// What is to be done.
 #[derive(Debug)]
 pub(super) enum Write {
-    /// Make a vow durable in the journal.
-    Vow(Vow),
+    /// Make a promise durable in the journal.
+    Promise(PersistedPromise),
     /// Append batches to the log; the first of them continues it.
     Append { end: u64, batches: Vec<Batch> },
     /// Cut the log.
@@ -34,7 +34,7 @@ pub(super) enum Cut {
 /// A write that was given to the journal or the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Started {
-    Vow,
+    Promise,
     /// Durable when the log is up to there.
     Append {
         end: u64,
@@ -46,13 +46,13 @@ enum Started {
 /// Writes that are not durable, in the order in which the core uttered them.
 #[derive(Debug, Default)]
 pub(super) struct WriteStream {
-    /// Writes under way: vows only, appends only, or a single cut.
+    /// Writes under way: promises only, appends only, or a single cut.
     started: VecDeque<(WriteId, Started)>,
     /// Writes that wait for those under way. Their payload is bounded by what a leader keeps in
     /// flight to one follower.
     waiting: VecDeque<(WriteId, Write)>,
-    /// Vows under way that became durable and were not completed.
-    vows_durable: usize,
+    /// Promise writes under way that became durable and were not completed.
+    promises_durable: usize,
     cut_done: bool,
 }
 
@@ -86,10 +86,10 @@ impl WriteStream {
             || self.waiting.iter().any(|(_, write)| matches!(write, Write::Cut(_)))
     }
 
-    /// Whether the journal still has to tell of a vow.
-    pub(super) fn has_vow_under_way(&self) -> bool {
-        let vows = self.started.iter().filter(|(_, started)| *started == Started::Vow);
-        vows.count() > self.vows_durable
+    /// Whether the journal has yet to report a promise as durable.
+    pub(super) fn has_promise_under_way(&self) -> bool {
+        let promises = self.started.iter().filter(|(_, started)| *started == Started::Promise);
+        promises.count() > self.promises_durable
     }
 
     /// The first batch of the next write, if that is an append whose turn has come.
@@ -108,13 +108,13 @@ impl WriteStream {
     pub(super) fn start_next(&mut self) -> Option<Write> {
         let (id, write) = self.waiting.front()?;
         let started = match write {
-            Write::Vow(_) => Started::Vow,
+            Write::Promise(_) => Started::Promise,
             Write::Append { end, .. } => Started::Append { end: *end },
             Write::Cut(_) => Started::Cut,
         };
         let may_start = match self.started.back() {
             None => true,
-            Some((_, Started::Vow)) => started == Started::Vow,
+            Some((_, Started::Promise)) => started == Started::Promise,
             Some((_, Started::Append { .. })) => is_append(started),
             Some((_, Started::Cut)) => false,
         };
@@ -125,9 +125,9 @@ impl WriteStream {
         self.waiting.pop_front().map(|(_, write)| write)
     }
 
-    /// The oldest vow that was under way is durable.
-    pub(super) fn vow_durable(&mut self) {
-        self.vows_durable += 1;
+    /// The oldest promise write that was under way is durable.
+    pub(super) fn promise_durable(&mut self) {
+        self.promises_durable += 1;
     }
 
     /// The cut that was under way is durable.
@@ -141,7 +141,7 @@ impl WriteStream {
         let mut completed = None;
         while let Some(&(id, started)) = self.started.front() {
             match started {
-                Started::Vow if self.vows_durable > 0 => self.vows_durable -= 1,
+                Started::Promise if self.promises_durable > 0 => self.promises_durable -= 1,
                 Started::Append { end } if end <= log_durable_end => {}
                 Started::Cut if self.cut_done => self.cut_done = false,
                 _ => break,
@@ -165,8 +165,8 @@ mod tests {
         Write::Append { end, batches: Vec::new() }
     }
 
-    fn vow() -> Write {
-        Write::Vow(Vow::default())
+    fn promise() -> Write {
+        Write::Promise(PersistedPromise::default())
     }
 
     /// Starts all that may start; tells how many.
@@ -179,21 +179,21 @@ mod tests {
         let mut writes = WriteStream::default();
         writes.push(WriteId(1), append(5));
         writes.push(WriteId(2), append(10));
-        writes.push(WriteId(3), vow());
-        writes.push(WriteId(4), vow());
+        writes.push(WriteId(3), promise());
+        writes.push(WriteId(4), promise());
         writes.push(WriteId(5), append(12));
         assert_eq!(start(&mut writes), 2, "appends in a row");
         assert_eq!(writes.complete(7), Some(WriteId(1)));
         assert_eq!(start(&mut writes), 0, "one is not durable");
         assert_eq!(writes.complete(10), Some(WriteId(2)));
-        assert_eq!(start(&mut writes), 2, "vows in a row");
-        assert!(writes.has_vow_under_way() && !writes.takes_appends());
-        writes.vow_durable();
+        assert_eq!(start(&mut writes), 2, "promises in a row");
+        assert!(writes.has_promise_under_way() && !writes.takes_appends());
+        writes.promise_durable();
         assert_eq!(writes.complete(10), Some(WriteId(3)));
-        assert_eq!(start(&mut writes), 0, "a vow is not durable");
-        writes.vow_durable();
+        assert_eq!(start(&mut writes), 0, "a promise is not durable");
+        writes.promise_durable();
         assert_eq!(writes.complete(10), Some(WriteId(4)));
-        assert!(!writes.has_vow_under_way());
+        assert!(!writes.has_promise_under_way());
         assert_eq!(start(&mut writes), 1);
         assert!(writes.takes_appends());
         writes.push_appended(WriteId(6), 13);
@@ -223,9 +223,9 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "overtook")]
-    fn a_leader_does_not_write_ahead_of_its_vow() {
+    fn a_leader_does_not_write_ahead_of_its_promise() {
         let mut writes = WriteStream::default();
-        writes.push(WriteId(1), vow());
+        writes.push(WriteId(1), promise());
         assert_eq!(start(&mut writes), 1);
         writes.push_appended(WriteId(2), 5);
     }

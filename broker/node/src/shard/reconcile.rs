@@ -139,8 +139,8 @@ impl Reconciler {
     /// Whether a replica that is closed belongs here. A promise of a later round than the metadata
     /// knows shows that it has been given back since, and may have voted.
     fn keeps(&self, key: PartitionKey, entry: &PartitionImage, broker: BrokerId) -> bool {
-        let vow = self.pasts.get(&key).and_then(|past| past.journaled.vow);
-        hosts(entry, broker) || vow.is_some_and(|vow| vow.promised.round > entry.round)
+        let promise = self.pasts.get(&key).and_then(|past| past.journaled.vow);
+        hosts(entry, broker) || promise.is_some_and(|promise| promise.promised.round > entry.round)
     }
 
     /// Whether an attempt to open the partition makes sense now.
@@ -443,12 +443,12 @@ impl Shard {
     fn forget_deleted(&mut self, image: &MetadataImage) {
         let place = self.place;
         for key in std::mem::take(&mut self.reconciler.missing) {
-            let vow = self.reconciler.recovered[&key].vow.unwrap_or_default();
+            let promise = self.reconciler.recovered[&key].vow.unwrap_or_default();
             // If it is being added again already, it has no vote and has promised nothing since.
             let is_new = |it: &PartitionImage| {
                 matches!(it.change.as_deref(), Some(ReplicaChange::Copying(_)))
                     && !it.origin().contains(&place.broker)
-                    && vow.promised.round < it.round
+                    && promise.promised.round < it.round
             };
             let is_deleted = match image.partition(TopicId::of(key), key.partition) {
                 Some(entry) => !entry.is_hosted_by(place.broker) || is_new(entry),

@@ -2,7 +2,7 @@ use std::io;
 use std::path::Path;
 
 use synod_log::identity::ClusterId;
-use synod_log::journal::{Ballot, Vow};
+use synod_log::journal::{Ballot, PersistedPromise};
 use synod_log::{LogConfig, MemoryStorage, data_dir::ClusterClaim, storage::Storage};
 use synod_paxos::NodeId;
 
@@ -153,8 +153,9 @@ fn held_by(broker: u32, round: u32) -> Arc<MetadataImage> {
 /// A shard whose replica of [`KEY`] promised round 7 and stopped, while the metadata is at round 3.
 fn stopped_after_a_promise() -> Shard {
     let mut shard = shard();
-    let vow = Vow { promised: Ballot { round: 7, node: 2 }, ..Vow::default() };
-    let journaled = PartitionDurable { vow: Some(vow), ..PartitionDurable::default() };
+    let promise =
+        PersistedPromise { promised: Ballot { round: 7, node: 2 }, ..PersistedPromise::default() };
+    let journaled = PartitionDurable { vow: Some(promise), ..PartitionDurable::default() };
     let past = Past { journaled, corrupt: Vec::new(), copies: Copies::Several };
     shard.reconciler.pasts.insert(KEY, past);
     shard.handle_image(&held_by(1, 3)).expect("followed");
@@ -195,8 +196,9 @@ fn a_replica_that_is_opened_anew_outlasts_metadata_older_than_its_promise() {
 /// with its journal entry and without its directory.
 fn mark_after_restart(images: &[Arc<MetadataImage>]) -> u64 {
     let mut shard = shard();
-    let vow = Vow { promised: Ballot { round: 2, node: 2 }, ..Vow::default() };
-    let journaled = PartitionDurable { vow: Some(vow), mark: 9, start: 0 };
+    let promise =
+        PersistedPromise { promised: Ballot { round: 2, node: 2 }, ..PersistedPromise::default() };
+    let journaled = PartitionDurable { vow: Some(promise), mark: 9, start: 0 };
     shard.reconciler = Reconciler::new(Arc::new([(KEY, journaled)].into()), Vec::new());
     for image in images {
         shard.handle_image(image).expect("followed");

@@ -32,7 +32,7 @@ struct Source {
 pub(crate) struct Phase1 {
     ballot: Ballot,
     set: ReplicaSet,
-    vow: WriteId,
+    promise_write: WriteId,
     /// The latest promise of every member, observers' included; those do not count.
     promises: BTreeMap<NodeId, Promise>,
     /// Set once the best log is chosen; the choice stands for this ballot, unless the source dies.
@@ -43,25 +43,25 @@ pub(crate) struct Phase1 {
 }
 
 impl Phase1 {
-    /// Vows the ballot and asks everyone for a promise. The requests wait for the own vow: so a
-    /// replica that lost it in a crash has told nobody of the ballot, and one that kept it never
-    /// takes the ballot up again.
+    /// Persists its own promise for the ballot and asks every replica for one. The requests wait
+    /// until the own promise is durable: so a replica that lost it in a crash has told nobody of
+    /// the ballot, and one that kept it never takes the ballot up again.
     pub(crate) fn start(core: &mut Core, ballot: Ballot, set: ReplicaSet) -> Phase1 {
         assert_eq!(ballot.node, core.node(), "a replica stands for itself");
         assert!(set.is_voter(ballot.node), "a candidate votes");
         core.promised = ballot;
         core.has_reported = false;
-        let vow = core.write_vow();
+        let promise_write = core.write_promise();
         let mut phase = Phase1 {
             ballot,
             set,
-            vow,
+            promise_write,
             promises: BTreeMap::new(),
             source: None,
             silent: BTreeSet::new(),
             active_tick: core.tick,
         };
-        phase.prepare_silent(core, Some(vow));
+        phase.prepare_silent(core, Some(promise_write));
         phase
     }
 
@@ -93,10 +93,10 @@ impl Phase1 {
         }
     }
 
-    /// A write completed: perhaps the own vow.
+    /// A write completed: perhaps the own promise.
     pub(crate) fn handle_written(&mut self, core: &mut Core) -> Outcome {
         let node = core.node();
-        if self.promises.contains_key(&node) || !core.writes.is_written(self.vow) {
+        if self.promises.contains_key(&node) || !core.writes.is_written(self.promise_write) {
             return Outcome::Waiting;
         }
         let own = core.promise(core.log.decided_end());
@@ -249,7 +249,7 @@ impl Phase1 {
         if !core.tick.is_multiple_of(resend_ticks) {
             return Outcome::Waiting;
         }
-        if core.writes.is_written(self.vow) {
+        if core.writes.is_written(self.promise_write) {
             self.prepare_silent(core, None);
         }
         if self.source.is_none() {
@@ -295,7 +295,10 @@ impl Phase1 {
         assert!(core.accepted_ballot < self.ballot, "whoever has adopted a log leads");
         assert!(self.active_tick <= core.tick, "ticks only rise");
         let has_own = self.promises.contains_key(&core.node());
-        assert!(!has_own || core.writes.is_written(self.vow), "the own promise is durable");
+        assert!(
+            !has_own || core.writes.is_written(self.promise_write),
+            "the own promise is durable"
+        );
         let Some(source) = &self.source else { return };
         assert!(has_own, "the own promise comes before the choice");
         assert!(self.promises.contains_key(&source.node), "a source has promised");

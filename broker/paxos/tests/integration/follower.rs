@@ -85,11 +85,11 @@ fn only_message(replica: &mut Replica) -> Message {
 // ---- Prepare ---------------------------------------------------------------------------------
 
 #[test]
-fn a_promise_waits_for_the_vow_and_every_append_before_it() {
+fn a_promise_is_sent_after_it_and_every_earlier_append_are_durable() {
     let mut replica = following(2);
     replica.handle_message(LEADER, accept(2, 4, 0)).unwrap();
-    let vow = prepare(ballot(6, 3));
-    replica.handle_message(NodeId(3), vow).unwrap();
+    let higher = prepare(ballot(6, 3));
+    replica.handle_message(NodeId(3), higher).unwrap();
     let all = outputs(&mut replica);
     let appended = all.iter().find_map(|output| match output {
         Output::Append { write, .. } => Some(*write),
@@ -106,13 +106,13 @@ fn a_promise_waits_for_the_vow_and_every_append_before_it() {
 }
 
 #[test]
-fn a_promise_again_needs_no_new_vow_but_waits_for_what_is_under_way() {
+fn a_repeated_promise_is_not_written_again_but_waits_for_writes_under_way() {
     let mut replica = with_log(2);
     replica.handle_message(LEADER, prepare(b5())).unwrap();
     replica.handle_message(LEADER, prepare(b5())).unwrap();
     let all = outputs(&mut replica);
-    let vows = all.iter().filter(|output| matches!(output, Output::Vow { .. })).count();
-    assert_eq!(vows, 1);
+    let promise_writes = all.iter().filter(|output| matches!(output, Output::Vow { .. })).count();
+    assert_eq!(promise_writes, 1);
     let waits = |output: &&Output| matches!(output, Output::Send { after: Some(WriteId(1)), .. });
     assert_eq!(all.iter().filter(waits).count(), 2, "{all:?}");
 }
@@ -129,7 +129,7 @@ fn lower_and_equal_rounds_of_others_are_refused() {
 }
 
 #[test]
-fn a_refusal_does_not_tell_of_a_vow_that_is_not_durable() {
+fn a_refusal_does_not_tell_of_a_promise_that_is_not_durable() {
     let mut replica = with_log(0);
     replica.handle_message(LEADER, prepare(b5())).unwrap();
     outputs(&mut replica);
@@ -185,7 +185,7 @@ fn adopt_appends_first_and_notes_after() {
     assert!(matches!(all[0], Output::Append { write: WriteId(2), .. }), "{all:?}");
     assert!(matches!(all[1], Output::Vow { write: WriteId(3), .. }), "{all:?}");
     replica.handle_written(WriteId(2));
-    assert_eq!(outputs(&mut replica), vec![], "not accepted before the vow is durable");
+    assert_eq!(outputs(&mut replica), vec![], "not accepted before the promise is durable");
     replica.handle_written(WriteId(3));
     let accepted = Accepted { ballot: b5(), durable_end: 4, gap: None };
     assert_eq!(only_message(&mut replica), Message::Accepted(accepted));
@@ -353,12 +353,12 @@ fn what_was_faulty_is_given_up_only_after_the_acceptance_is_noted() {
         .into_iter()
         .map(|output| match output {
             Output::Append { .. } => "append",
-            Output::Vow { .. } => "vow",
+            Output::Vow { .. } => "promise",
             Output::Truncate { end: 4, .. } => "lower the mark",
             _ => "other",
         })
         .collect();
-    assert_eq!(kinds, vec!["append", "vow", "lower the mark"]);
+    assert_eq!(kinds, vec!["append", "promise", "lower the mark"]);
     assert_eq!(replica.faulty_end(), None);
 }
 

@@ -1,5 +1,5 @@
-//! A replica set of one goes the whole way: appointed, vow, own promise, adoption, leader, append,
-//! synced, decided.
+//! A replica set of one goes the whole way: appointed, promise persisted, own promise counted,
+//! adoption, leader, append, synced, decided.
 
 use synod_paxos::{
     AppointError, Ballot, Batch, Durable, NodeId, Output, Proposal, ProposeError, Replica,

@@ -207,8 +207,8 @@ impl Repair {
         device.create_dir(&path)?;
         let mut log = Log::create(device.clone(), &path, LogConfig::default())?;
         log.restart_at(start, &[])?;
-        let vow = self.storage.recovered.get(&METADATA_KEY).and_then(|it| it.vow);
-        let round = i32::try_from(vow.unwrap_or_default().accepted.round)?;
+        let promise = self.storage.recovered.get(&METADATA_KEY).and_then(|it| it.vow);
+        let round = i32::try_from(promise.unwrap_or_default().accepted.round)?;
         let snapshot = image.parts().into_iter().flatten().flat_map(|part| part(image));
         let records: Vec<_> = snapshot.map(|record| MetadataImage::encode(&record)).collect();
         for records in records.chunks(BATCH_RECORDS) {

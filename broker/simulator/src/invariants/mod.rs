@@ -30,7 +30,7 @@
 
 pub(super) mod s01_one_value;
 pub(super) mod s02_one_leader;
-pub(super) mod s03_vows;
+pub(super) mod s03_promises;
 pub(super) mod s04_decided_end;
 pub(super) mod s05_acked;
 pub(super) mod s06_prefixes;
@@ -62,7 +62,7 @@ use synod_log::key::PartitionKey;
 
 use self::s01_one_value::OneValue;
 use self::s02_one_leader::OneLeader;
-use self::s03_vows::Vows;
+use self::s03_promises::PersistedPromises;
 use self::s07_order::Order;
 use self::s09_high_watermark::HighWatermark;
 use self::s09_stable_offset::StableOffset;
@@ -87,7 +87,7 @@ use synod_node::metadata_quorum::METADATA_KEY;
 pub(crate) struct Invariants {
     pub(crate) decided: OneValue,
     pub(crate) leaders: OneLeader,
-    pub(crate) vows: Vows,
+    pub(crate) persisted_promises: PersistedPromises,
     pub(crate) order: Order,
     pub(crate) watermark: HighWatermark,
     pub(crate) stable_offset: StableOffset,

@@ -138,7 +138,7 @@ impl MetadataImage {
 
 #[cfg(test)]
 mod tests {
-    use synod_log::journal::{Ballot, Vow};
+    use synod_log::journal::{Ballot, PersistedPromise};
 
     use super::*;
     use crate::metadata::record::ConfigScope;
@@ -183,8 +183,11 @@ mod tests {
 
     #[test]
     fn whichever_records_are_lost_no_partition_is_and_no_round_or_producer_id_is_reused() {
-        let vow = Vow { promised: Ballot { round: 2, node: 1 }, ..Vow::default() };
-        let journaled = PartitionDurable { vow: Some(vow), ..PartitionDurable::default() };
+        let promise = PersistedPromise {
+            promised: Ballot { round: 2, node: 1 },
+            ..PersistedPromise::default()
+        };
+        let journaled = PartitionDurable { vow: Some(promise), ..PartitionDurable::default() };
         let keys = [id(2).partition(0), id(3).partition(0), id(3).partition(1)];
         let (partitions, records) = (keys.map(|key| (key, journaled)).into(), records());
         for from in 0..records.len() {

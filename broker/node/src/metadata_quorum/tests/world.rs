@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::sync::mpsc;
 use synod_log::data_dir::DataDir;
 use synod_log::identity::DirectoryId;
-use synod_log::journal::{JournalRecord, Vow};
+use synod_log::journal::{JournalRecord, PersistedPromise};
 use synod_log::{Log, LogConfig, MemoryStorage, Storage};
 use synod_paxos::{Ballot, Durable, NodeId, ReplicaConfig, RoundStart};
 
@@ -95,10 +95,10 @@ impl Disk {
         if self.journal.is_empty() {
             return (Log::create(device, path, config).unwrap(), Durable::default());
         }
-        let (mut vow, mut mark) = (Vow::default(), 0);
+        let (mut promise, mut mark) = (PersistedPromise::default(), 0);
         for record in &self.journal {
             match record {
-                JournalRecord::Vow { vow: newer, .. } => vow = *newer,
+                JournalRecord::Vow { vow: newer, .. } => promise = *newer,
                 JournalRecord::Mark { durable_end, .. } => mark = *durable_end,
                 other => panic!("{other:?}"),
             }
@@ -114,8 +114,8 @@ impl Disk {
         };
         let damaged = log.corrupt().iter().chain(corrupt).map(|range| range.start).min();
         let durable = Durable {
-            promised: ballot(vow.promised),
-            accepted_ballot: ballot(vow.accepted),
+            promised: ballot(promise.promised),
+            accepted_ballot: ballot(promise.accepted),
             log_end: damaged.unwrap_or(log.durable_end()),
             faulty_end: damaged.map(|_| log.durable_end().max(mark)),
             rounds: log.epochs().entries().iter().map(round).collect(),

@@ -58,7 +58,7 @@ fn what_is_carried_is_answered_without_a_mark_and_marked_once_it_is_settled() {
 }
 
 #[test]
-fn a_replica_whose_vow_is_not_durable_takes_nothing() {
+fn a_replica_whose_promise_is_not_durable_takes_nothing() {
     let mut harness = Harness::new();
     assert!(!harness.partition.is_ready());
     let early = harness.append(plain(&["a"]), Acks::All);

@@ -148,7 +148,7 @@ fn a_slow_journal_holds_the_log_back_and_nothing_is_promised_early() {
     cluster.quiesce();
     assert_eq!(ok(&mut before), 0);
     cluster.appoint(2);
-    // Broker 3's journal does not answer: its vow for round 2 stays out.
+    // Broker 3's journal does not answer: its promise for round 2 stays out.
     for _ in 0..20 {
         cluster.deliver_all();
         for id in [1, 2] {
@@ -167,7 +167,7 @@ fn a_slow_journal_holds_the_log_back_and_nothing_is_promised_early() {
         }
     }
     assert_eq!(ok(&mut answer), 1);
-    assert_eq!(cluster.partition(3).view().log_end(), 1, "nothing overtakes the vow");
+    assert_eq!(cluster.partition(3).view().log_end(), 1, "nothing overtakes the promise");
     cluster.run(5);
     assert_eq!(cluster.partition(3).decided_end(), 2);
     cluster.assert_equal();

@@ -54,7 +54,7 @@ impl Log {
 /// A write of the ordered stream.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Write {
-    Vow { promised: Ballot, accepted_ballot: Ballot },
+    Promise { promised: Ballot, accepted_ballot: Ballot },
     Append(Vec<Batch>),
     Truncate(u64),
     Restart(u64),
@@ -65,7 +65,7 @@ impl Write {
         Some(match output {
             Output::Vow { write, promised, accepted_ballot } => {
                 let (promised, accepted_ballot) = (*promised, *accepted_ballot);
-                (*write, Write::Vow { promised, accepted_ballot })
+                (*write, Write::Promise { promised, accepted_ballot })
             }
             Output::Append { write, batches } => (*write, Write::Append(batches.clone())),
             Output::Truncate { write, end } => (*write, Write::Truncate(*end)),
@@ -76,7 +76,7 @@ impl Write {
 
     fn apply_to_log(&self, log: &mut Log) {
         match self {
-            Write::Vow { .. } => {}
+            Write::Promise { .. } => {}
             Write::Append(batches) => {
                 for batch in batches {
                     assert_eq!(batch.base, log.end(), "append leaves a gap");
@@ -118,8 +118,8 @@ impl Disk {
         let (write, what) = self.pending.pop_front()?;
         what.apply_to_log(&mut self.log);
         match what {
-            Write::Vow { promised, accepted_ballot } => {
-                assert!(promised >= self.promised, "a vow goes back");
+            Write::Promise { promised, accepted_ballot } => {
+                assert!(promised >= self.promised, "a promise goes back");
                 assert!(accepted_ballot >= self.accepted_ballot, "an acceptance goes back");
                 self.promised = promised;
                 self.accepted_ballot = accepted_ballot;

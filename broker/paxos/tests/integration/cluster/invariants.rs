@@ -88,7 +88,7 @@ impl Invariants {
         let disk = &node.disk;
         match message {
             Message::Promise(m) if disk.promised < m.ballot => {
-                Err(format!("{} tells of a vow for {} that is not synced", node.id(), m.ballot))
+                Err(format!("{} reports a promise for {} that is not synced", node.id(), m.ballot))
             }
             Message::Accepted(m)
                 if disk.accepted_ballot < m.ballot

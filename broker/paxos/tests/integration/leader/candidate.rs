@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn prepares_wait_for_the_own_vow() {
+fn prepares_wait_until_the_own_promise_is_durable() {
     let mut replica = Replica::new(config(), Durable::default());
     replica.handle_appointed(b5(), set()).unwrap();
     let waits = |output: &&Output| matches!(output, Output::Send { after: Some(WriteId(1)), .. });
@@ -11,7 +11,7 @@ fn prepares_wait_for_the_own_vow() {
 }
 
 #[test]
-fn promises_of_others_do_not_make_up_for_the_own_vow() {
+fn promises_of_others_do_not_make_up_for_the_own_promise() {
     let mut replica = Replica::new(config(), Durable::default());
     replica.handle_appointed(b5(), set()).unwrap();
     take(&mut replica, B, Message::Promise(promise(Ballot::ZERO, 0)));

@@ -15,7 +15,7 @@ fn the_adopted_log_is_decided_only_under_the_own_ballot() {
 }
 
 #[test]
-fn the_own_acceptance_counts_when_its_vow_is_durable() {
+fn the_own_acceptance_counts_when_its_promise_is_durable() {
     let mut replica = candidate(0);
     take(&mut replica, B, Message::Promise(promise(Ballot::ZERO, 0)));
     take(&mut replica, B, accepted(0));

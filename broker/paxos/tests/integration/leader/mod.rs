@@ -56,7 +56,7 @@ fn proposal() -> Proposal {
     Proposal { count: 1, size: 100, checksum: 0 }
 }
 
-/// A candidate of ballot 5 with a log of round 1 over `0..end`; its own vow is durable.
+/// A candidate of ballot 5 with a log of round 1 over `0..end`; its own promise is durable.
 fn candidate_with(config: ReplicaConfig, end: u64) -> Replica {
     let durable = Durable {
         promised: ballot(1, 9),

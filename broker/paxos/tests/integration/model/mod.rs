@@ -537,7 +537,7 @@ fn planted_bugs_are_found() {
     let same_round = [ballot(1, 1), ballot(1, 2)];
     let cases = [
         (PlantedBug::AckBeforeSync, bounds(true, &[ballot(2, 2)])),
-        (PlantedBug::VowNotSynced, bounds(false, &competing)),
+        (PlantedBug::PromiseNotSynced, bounds(false, &competing)),
         (PlantedBug::OldBallotCounted, bounds(true, &[ballot(2, 2)])),
         (PlantedBug::AdoptNotesFirst, bounds(false, &[ballot(1, 1), ballot(2, 2), ballot(3, 3)])),
         (PlantedBug::MajorityMinusOne, bounds(false, &competing)),

@@ -21,13 +21,13 @@ struct Said {
 
 /// The most that each replica ever said of itself.
 #[derive(Debug, Default)]
-pub(crate) struct Vows {
+pub(crate) struct PersistedPromises {
     said: BTreeMap<(NodeId, PartitionKey), Said>,
     /// What replicas had promised whose data was removed since.
     promised_before: BTreeMap<(NodeId, PartitionKey), Ballot>,
 }
 
-impl Vows {
+impl PersistedPromises {
     /// A message leaves a broker whose journal holds `journaled`.
     pub(crate) fn sent(
         &mut self,
@@ -37,7 +37,7 @@ impl Vows {
         journaled: PartitionDurable,
     ) -> Checked {
         let said = self.said.entry((node, key)).or_default();
-        let vow = journaled.vow.unwrap_or_default();
+        let promise = journaled.vow.unwrap_or_default();
         let deleted_end = match message {
             Message::Promise(promise) => promise.deleted_end,
             Message::Deleted(deleted) => deleted.end,
@@ -54,13 +54,13 @@ impl Vows {
             Message::Accepted(accepted) => {
                 (accepted.ballot, (accepted.ballot, accepted.durable_end))
             }
-            // What a candidate asks for, it has vowed itself.
+            // What a candidate asks for, it has promised itself.
             Message::Prepare(prepare) => (prepare.ballot, (Ballot::ZERO, 0)),
             _ => return Ok(()),
         };
-        let holds = ballot(vow.promised) >= promised && ballot(vow.accepted) >= accepted.0;
+        let holds = ballot(promise.promised) >= promised && ballot(promise.accepted) >= accepted.0;
         demand(NAME, holds, || {
-            format!("{node} says {message:?} of {key}, its journal holds {vow:?}")
+            format!("{node} says {message:?} of {key}, its journal holds {promise:?}")
         })?;
         said.promised = said.promised.max(promised);
         said.accepted = said.accepted.max(accepted);
