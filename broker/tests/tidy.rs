@@ -212,7 +212,7 @@ const MODULES: [(&str, &[&str]); 4] = [
             "bit_flip jobs reader",
             "check compaction view",
             "log",
-            "carrier",
+            "wal",
         ],
     ),
     (

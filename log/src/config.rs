@@ -29,8 +29,7 @@ pub struct LogConfig {
     /// The most bytes of zeros that are prepared ahead of the writer. Grows up to this in doubling
     /// steps while the partition is written fast, and shrinks again while it is not.
     pub prepare_max_size: u32,
-    /// The most bytes of batches that a sync may leave to a [carrier](crate::carrier). 0: it never
-    /// does.
+    /// The most bytes of batches that a sync may leave to a [WAL](crate::wal). 0: it never does.
     pub carry_max_size: u32,
 }
 

@@ -6,7 +6,7 @@
 //! starts               the same count, where a full disk cannot deny it, and the lineage
 //! meta                 format, cluster id, node id, checksum; written last on a first start
 //! journal              persisted promises and durability marks
-//! carrier/             small appends that are durable and not yet synced in their segments
+//! carrier/             the shared WAL: small appends that are not yet synced in their segments
 //! partitions/          one directory per partition, named by its key
 //!   ….deleted          on the way out, whole or in parts
 //!   ….corrupt          was not readable from its first record on; its peers were asked instead
@@ -46,7 +46,7 @@ const META: &str = "meta";
 const ENROLMENT: &str = "enrolment";
 const STARTS: &str = "starts";
 const JOURNAL: &str = "journal";
-const CARRIER: &str = "carrier";
+const WAL_DIRECTORY: &str = "carrier";
 const PARTITIONS: &str = "partitions";
 const SUSPECT: &str = "suspect";
 const DELETED_SUFFIX: &str = ".deleted";
@@ -263,24 +263,24 @@ impl DataDir {
         self.path.join(JOURNAL)
     }
 
-    /// The directory of the carriers' files. It exists only once something was carried.
+    /// The directory of the WAL files. It exists only once the WAL has been used.
     #[must_use]
-    pub fn carrier_path(&self) -> PathBuf {
-        self.path.join(CARRIER)
+    pub fn wal_path(&self) -> PathBuf {
+        self.path.join(WAL_DIRECTORY)
     }
 
-    /// Notes, durably, whether carriers may hold appends that the partitions' own files lack:
-    /// builds that do not know carriers then refuse the directory. To be noted before there is a
-    /// carrier, and taken back once their files are gone.
+    /// Notes, durably, whether WALs may hold appends that the partitions' own files lack: builds
+    /// that do not know the WAL then refuse the directory. To be noted before there is a WAL, and
+    /// taken back once the WAL files are gone.
     ///
     /// # Errors
     /// See [`DataDirError`].
-    pub fn set_carries(&self, carries: bool) -> Result<(), DataDirError> {
+    pub fn set_uses_wal(&self, uses_wal: bool) -> Result<(), DataDirError> {
         let meta = read_meta(&*self.storage, &self.path)?;
-        if meta.carries() == carries {
+        if meta.uses_wal() == uses_wal {
             return Ok(());
         }
-        let text = meta.carrying(carries).encode();
+        let text = meta.with_wal(uses_wal).encode();
         replace_file(&*self.storage, &self.path.join(META), text.as_bytes())
             .map_err(|source| io_error(&self.path, source))
     }
@@ -525,7 +525,7 @@ fn check_unformatted(storage: &dyn Storage, path: &Path) -> Result<(), DataDirEr
         match entry.name.as_str() {
             LOCK | PARTITIONS | JOURNAL | ENROLMENT | STARTS | NEW_USERS => {}
             "journal.tmp" | "meta.tmp" | "enrolment.tmp" | "starts.tmp" | "lost+found" => {}
-            CARRIER => return Err(lost_meta()),
+            WAL_DIRECTORY => return Err(lost_meta()),
             _ => {
                 return Err(DataDirError::NotOurs { path: path.to_owned(), found: entry.name });
             }

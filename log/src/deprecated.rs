@@ -11,3 +11,84 @@ pub(crate) mod in_journal {
     #[deprecated(since = "0.2.0", note = "renamed to `PersistedPromise`")]
     pub type Vow = crate::journal::PersistedPromise;
 }
+
+/// Former name of [`Wal`](crate::wal::Wal).
+#[deprecated(since = "0.2.0", note = "renamed to `Wal`")]
+pub type Carrier = crate::wal::Wal;
+
+/// Former name of [`WalError`](crate::wal::WalError).
+#[deprecated(since = "0.2.0", note = "renamed to `WalError`")]
+pub type CarrierError = crate::wal::WalError;
+
+/// Former name of [`crate::wal`].
+#[deprecated(since = "0.2.0", note = "renamed to `wal`")]
+pub mod carrier {
+    pub use super::{Carrier, CarrierError};
+    pub use crate::wal::{MAX_FILE_SIZE, MIN_FILE_SIZE, ReplayReport, discard, inspect, replay};
+
+    /// Former name of [`WalOutcome`](crate::wal::WalOutcome).
+    #[deprecated(since = "0.2.0", note = "renamed to `WalOutcome`")]
+    pub type Carried = crate::wal::WalOutcome;
+
+    /// Former name of [`WalDone`](crate::wal::WalDone).
+    #[deprecated(since = "0.2.0", note = "renamed to `WalDone`")]
+    pub type CarrierDone = crate::wal::WalDone;
+
+    /// Former name of [`WalPreparation`](crate::wal::WalPreparation).
+    #[deprecated(since = "0.2.0", note = "renamed to `WalPreparation`")]
+    pub type CarrierPreparation = crate::wal::WalPreparation;
+
+    /// Former name of [`WalPrepared`](crate::wal::WalPrepared).
+    #[deprecated(since = "0.2.0", note = "renamed to `WalPrepared`")]
+    pub type CarrierPrepared = crate::wal::WalPrepared;
+
+    /// Former name of [`WalRound`](crate::wal::WalRound).
+    #[deprecated(since = "0.2.0", note = "renamed to `WalRound`")]
+    pub type CarrierRound = crate::wal::WalRound;
+}
+
+impl crate::DataDir {
+    /// Former name of [`Self::wal_path`].
+    #[deprecated(since = "0.2.0", note = "renamed to `wal_path`")]
+    pub fn carrier_path(&self) -> std::path::PathBuf {
+        self.wal_path()
+    }
+
+    /// Former name of [`Self::set_uses_wal`].
+    ///
+    /// # Errors
+    /// As there.
+    #[deprecated(since = "0.2.0", note = "renamed to `set_uses_wal`")]
+    pub fn set_carries(&self, uses_wal: bool) -> Result<(), crate::DataDirError> {
+        self.set_uses_wal(uses_wal)
+    }
+}
+
+impl crate::SyncJob {
+    /// Former name of [`Self::is_wal_eligible`].
+    #[deprecated(since = "0.2.0", note = "renamed to `is_wal_eligible`")]
+    pub fn is_carriable(&self) -> bool {
+        self.is_wal_eligible()
+    }
+
+    /// Former name of [`Self::without_wal`].
+    #[deprecated(since = "0.2.0", note = "renamed to `without_wal`")]
+    pub fn uncarried(self) -> Self {
+        self.without_wal()
+    }
+}
+
+impl crate::Log {
+    /// Former name of [`Self::wal_end`].
+    #[deprecated(since = "0.2.0", note = "renamed to `wal_end`")]
+    pub fn carried_end(&self) -> u64 {
+        self.wal_end()
+    }
+}
+
+#[cfg(feature = "planted-bugs")]
+impl crate::planted::PlantedBug {
+    /// Former name of [`Self::WalReusedEarly`].
+    #[deprecated(since = "0.2.0", note = "renamed to `WalReusedEarly`")]
+    pub const CarrierReusedEarly: Self = Self::WalReusedEarly;
+}

@@ -30,7 +30,7 @@ pub struct SyncJob {
     pub(crate) end: u64,
     pub(crate) size: usize,
     pub(crate) files: FileSync,
-    /// All that the job is to make durable, if a carrier may do it.
+    /// All that the job is to make durable, if a WAL may do it.
     pub(crate) small: Option<SmallAppend>,
 }
 
@@ -43,7 +43,7 @@ pub(crate) struct FileSync {
     pub(crate) epochs: Option<(Arc<EpochsFile>, EpochsExtension)>,
 }
 
-/// Batches that continue what is durable, few enough to be carried.
+/// Batches that continue what is durable, few enough for the WAL.
 #[derive(Debug)]
 pub(crate) struct SmallAppend {
     pub(crate) base: u64,
@@ -59,8 +59,8 @@ pub(crate) struct SmallAppend {
 pub struct SyncDone {
     pub(crate) id: u64,
     pub(crate) end: u64,
-    /// A [carrier](crate::carrier) holds it; the segments are not synced.
-    pub(crate) is_carried: bool,
+    /// A [WAL](crate::wal) holds it; the segments are not synced.
+    pub(crate) via_wal: bool,
     pub(crate) result: LogResult<()>,
 }
 
@@ -77,15 +77,15 @@ impl SyncJob {
 
     /// Syncs. A failure is final and is never tried again.
     pub fn run(self) -> SyncDone {
-        SyncDone { id: self.id, end: self.end, is_carried: false, result: self.files.run() }
+        SyncDone { id: self.id, end: self.end, via_wal: false, result: self.files.run() }
     }
 
-    /// Whether a [carrier](crate::carrier) may do it instead.
-    pub fn is_carriable(&self) -> bool {
+    /// Whether a [WAL](crate::wal) may do it instead.
+    pub fn is_wal_eligible(&self) -> bool {
         self.small.is_some()
     }
 
-    /// Whether a carrier may do it, and nobody else has a copy of what it makes durable.
+    /// Whether a WAL may do it, and nobody else has a copy of what it makes durable.
     pub fn is_sole_copy(&self) -> bool {
         self.small.as_ref().is_some_and(|small| small.is_sole)
     }
@@ -96,15 +96,15 @@ impl SyncJob {
         self
     }
 
-    /// The same without a carrier.
-    pub fn uncarried(mut self) -> SyncJob {
+    /// The same without a WAL.
+    pub fn without_wal(mut self) -> SyncJob {
         self.small = None;
         self
     }
 
-    /// What a carrier has done.
-    pub(crate) fn carried(self) -> SyncDone {
-        SyncDone { id: self.id, end: self.end, is_carried: true, result: Ok(()) }
+    /// What a WAL has done.
+    pub(crate) fn done_by_wal(self) -> SyncDone {
+        SyncDone { id: self.id, end: self.end, via_wal: true, result: Ok(()) }
     }
 }
 
@@ -170,7 +170,7 @@ pub struct BackgroundDone {
 pub(crate) const DELETED_EXTENSION: &str = "log.deleted";
 
 pub(crate) enum Work {
-    /// Sync what was only carried, in the log's own files.
+    /// Sync what is durable only in the WAL, in the log's own files.
     Settle(FileSync),
     /// Zero-fill a segment ahead of the writer.
     Prepare { segment: Arc<Segment>, target: u64 },

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! data_dir    whose directory it is, its lock, its partitions
-//! carrier     small appends of many logs, one sync for all of them
+//! wal         small appends of many logs, one sync for all of them
 //! journal     promises and durability marks of all partitions, one sync for many
 //! log         one partition: segments of record batches, indexes, producers, recovery
 //! compaction  sealed segments written anew, without what is outdated
@@ -14,8 +14,8 @@
 //! Nothing here knows of Paxos, of requests or of an async runtime. The caller brings those
 //! together and owes this package three things:
 //!
-//! 1. A log's `durable_end` moves only with a finished sync job, or one that a carrier has done.
-//!    Only when the log's own files are synced is a durability mark given to the journal. Before a
+//! 1. A log's `durable_end` moves only with a finished sync job, or one that a WAL has done. Only
+//!    when the log's own files are synced is a durability mark given to the journal. Before a
 //!    truncation cuts synced entries, the lower mark is durable, and what was carried is void.
 //! 2. After a failed write or sync of anything, the data directory is marked suspect and the
 //!    process ends. A shortage (of space, descriptors or memory) is not such a failure: refuse
@@ -23,7 +23,6 @@
 //! 3. What may block runs on the threads of `sync`, and so do reads that are not resident.
 
 pub mod bit_flip;
-pub mod carrier;
 pub mod check;
 pub mod compaction;
 pub mod config;
@@ -61,9 +60,9 @@ pub mod storage;
 pub mod sync;
 pub mod transactions;
 pub mod view;
+pub mod wal;
 mod walk;
 
-pub use crate::carrier::{Carrier, CarrierError};
 pub use crate::compaction::Compaction;
 pub use crate::config::LogConfig;
 pub use crate::data_dir::{ClaimedDir, ClusterClaim, DataDir, DataDirError};
@@ -88,5 +87,6 @@ pub use crate::storage::{File, Storage};
 pub use crate::sync::{JobPanicked, JobReport, SyncPool};
 pub use crate::transactions::{AbortedTransaction, LastMarker, Transactions};
 pub use crate::view::{LogView, Slice};
+pub use crate::wal::{Wal, WalError};
 pub use synod_batch as batch;
 pub use synod_batch::{Batch, BatchError, BatchHeader, Marker};

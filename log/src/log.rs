@@ -11,8 +11,8 @@
 //! | durable end | first offset not known to be synced | up: a sync that returned Ok; down: truncate |
 //! | end | first offset not appended | up: append; down: truncate |
 //!
-//! What lies between the settled and the durable end is held by a [carrier](crate::carrier), which
-//! brings it back to the segments at the next start. Without one the two are the same.
+//! What lies between the settled and the durable end is held by a [WAL](crate::wal), which brings
+//! it back to the segments at the next start. Without one the two are the same.
 //!
 //! # The owner's duties
 //!
@@ -78,8 +78,8 @@ pub struct Log {
     pub(crate) active: Arc<Segment>,
     pub(crate) settled_end: u64,
     pub(crate) durable_end: u64,
-    /// The durable end when a carrier last moved it.
-    pub(crate) carried_end: u64,
+    /// The durable end when a WAL last moved it.
+    pub(crate) wal_end: u64,
     /// What was appended since the last sync was polled.
     pub(crate) unsynced: Unsynced,
     /// A large batch, part of which is written behind the end.
@@ -190,10 +190,10 @@ impl Log {
         self.settled_end
     }
 
-    /// The durable end when a carrier last moved it; 0 before. Up to here a carrier vouches for
-    /// the log, or has done so until the log was settled.
-    pub fn carried_end(&self) -> u64 {
-        self.carried_end
+    /// The durable end when a WAL last moved it; 0 before. Up to here a WAL vouches for the log, or
+    /// has done so until the log was settled.
+    pub fn wal_end(&self) -> u64 {
+        self.wal_end
     }
 
     /// Acknowledged offsets at the log's end that could not be read when it was opened. While there
@@ -352,9 +352,9 @@ impl Log {
         }
         assert!(done.end >= self.durable_end && done.end <= self.end(), "a sync goes forward");
         self.durable_end = done.end;
-        self.upkeep.note_carried(done.is_carried);
-        if done.is_carried {
-            self.carried_end = done.end;
+        self.upkeep.note_wal_sync(done.via_wal);
+        if done.via_wal {
+            self.wal_end = done.end;
         } else {
             self.note_settled(done.end, &in_flight.covered);
         }
@@ -408,7 +408,7 @@ impl Log {
         assert!(self.start() <= self.settled_end, "start is settled");
         assert!(self.settled_end <= self.durable_end, "settled is durable");
         assert!(self.durable_end <= end, "durable is appended");
-        assert!(self.carried_end <= self.durable_end, "carried is durable");
+        assert!(self.wal_end <= self.durable_end, "what the WAL holds is durable");
         assert!(self.stored_epoch_count <= epochs.len(), "stored is known");
         assert!(epochs.last().is_none_or(|epoch| epoch.start < end), "an epoch has a batch");
         assert!(self.durable_dir_changes <= self.dir_changes, "durable is changed");

@@ -18,9 +18,9 @@ pub enum PlantedBug {
     SyncRetried,
     /// What was carried of a log is not made void before the log is cut.
     VoidNotWritten,
-    /// A carrier's file is used again before the logs of what it holds are settled.
-    CarrierReusedEarly,
-    /// A damaged frame of a carrier is taken for the end of what was written.
+    /// A WAL file is used again before the logs of what it holds are settled.
+    WalReusedEarly,
+    /// A damaged frame of a WAL is taken for the end of what was written.
     DamagedFrameEnds,
     /// What is staged of one batch is taken for the beginning of another.
     StagedForAnother,
@@ -35,7 +35,7 @@ impl PlantedBug {
         PlantedBug::DirectoryNotSynced,
         PlantedBug::SyncRetried,
         PlantedBug::VoidNotWritten,
-        PlantedBug::CarrierReusedEarly,
+        PlantedBug::WalReusedEarly,
         PlantedBug::DamagedFrameEnds,
         PlantedBug::StagedForAnother,
     ];

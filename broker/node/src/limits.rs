@@ -5,9 +5,9 @@ use std::time::Duration;
 /// Fetch sessions kept for incremental fetches (KIP-227's default for a broker).
 pub const FETCH_SESSIONS: usize = 1000;
 
-/// Most bytes of batches that a sync may leave to the shard's carrier, where they are written a
-/// second time.
-pub const CARRY_MAX_SIZE: u32 = 16 << 10;
+/// Most bytes of batches that a sync may leave to the shard's WAL, where they are written a second
+/// time.
+pub const WAL_APPEND_MAX_SIZE: u32 = 16 << 10;
 
 /// A shard's tick: what the replicas of the metadata group count in.
 pub const REPLICA_TICK: Duration = Duration::from_millis(50);

@@ -53,7 +53,7 @@ use lags::{LagMonitor, Lags};
 use listeners::{Bound, endpoints};
 use new_users::NewUsers;
 use observe::Observer;
-use open::{discard_carriers, open_metadata, open_storage};
+use open::{discard_wals, open_metadata, open_storage};
 pub use recovery::Recovery;
 pub use repair::{Repair, RepairPlan};
 use shard::{ControlParts, ControlQueues, EventLoopParts, ShardThread};
@@ -414,7 +414,7 @@ impl Server {
             );
             is_clean = false;
         }
-        if is_clean && let Err(error) = discard_carriers(&self.storage.data_dir) {
+        if is_clean && let Err(error) = discard_wals(&self.storage.data_dir) {
             tracing::warn!(%error, "cannot delete the shared WAL; the next startup will replay it");
         }
         self.peers.stop();

@@ -14,7 +14,8 @@ pub(crate) enum Bug {
 }
 
 /// Former names of bugs, which command lines may still use, each with the name of today.
-const FORMER_NAMES: &[(&str, &str)] = &[("vow-not-synced", "promise-not-synced")];
+const FORMER_NAMES: &[(&str, &str)] =
+    &[("carrier-reused-early", "wal-reused-early"), ("vow-not-synced", "promise-not-synced")];
 
 impl Bug {
     /// Every bug there is.
@@ -82,12 +83,12 @@ impl Bug {
         matches!(self, Bug::Broker(bug) if bug.is_of_replicas())
     }
 
-    /// Whether it shows only where small appends are carried.
-    pub(crate) fn is_of_carrier(self) -> bool {
+    /// Whether it shows only where small appends go to the WAL.
+    pub(crate) fn is_of_wal(self) -> bool {
         use synod_log::planted::PlantedBug as InLog;
         matches!(
             self,
-            Bug::Log(InLog::VoidNotWritten | InLog::CarrierReusedEarly | InLog::DamagedFrameEnds)
+            Bug::Log(InLog::VoidNotWritten | InLog::WalReusedEarly | InLog::DamagedFrameEnds)
         )
     }
 

@@ -42,8 +42,8 @@ pub(crate) struct Arguments {
     #[arg(long)]
     governed: bool,
     /// Enable the shared write-ahead log.
-    #[arg(long)]
-    carries: bool,
+    #[arg(long, alias = "carries")]
+    wal: bool,
     /// Run transactional producers, with the real controller.
     #[arg(long)]
     transacts: bool,
@@ -129,10 +129,9 @@ pub(crate) fn run_of(arguments: &Arguments) -> Option<Run> {
 
 /// A seed's run with what there is to be in it.
 fn run_as_told(arguments: &Arguments, seed: u64, scale: Scale) -> Run {
-    let Arguments { governed, carries, transacts, third_party, kv, compacts, still, .. } =
-        *arguments;
+    let Arguments { governed, wal, transacts, third_party, kv, compacts, still, .. } = *arguments;
     let run = Run { third_party, ..Run::new(seed, scale) };
-    Run { governed, carries, transacts, kv, compacts, moves: !still, ..run }
+    Run { governed, wal, transacts, kv, compacts, moves: !still, ..run }
 }
 
 fn run_one(run: &Run) -> bool {
@@ -276,12 +275,12 @@ fn prove(bug: Bug, scale: Scale, arguments: &Arguments) -> bool {
 /// The first seed that finds a planted bug: one that breaks an invariant only because of it.
 pub(crate) fn find(bug: Bug, scale: Scale, seeds: std::ops::Range<u64>) -> Option<(u64, Outcome)> {
     seeds.into_iter().find_map(|seed| {
-        let (governed, carries) = (bug.is_of_controller(), bug.is_of_carrier());
+        let (governed, wal) = (bug.is_of_controller(), bug.is_of_wal());
         let kv = bug.is_of_kv();
         let (transacts, compacts) = (bug.is_of_transactions(), bug.is_of_compaction());
         let run = Run { third_party: bug.is_of_third_party(), ..Run::new(seed, scale) };
         let moves = bug.is_of_replicas() || run.third_party;
-        let clean = Run { governed, carries, transacts, kv, compacts, moves, ..run };
+        let clean = Run { governed, wal, transacts, kv, compacts, moves, ..run };
         let outcome = Run { bug: Some(bug), ..clean.clone() }.execute();
         let found = outcome.violation.is_some() && clean.execute().violation.is_none();
         found.then_some((seed, outcome))

@@ -8,10 +8,10 @@ use std::sync::Arc;
 
 use synod_log::MemoryStorage;
 use synod_log::batch::{BatchHeader, HEADER_SIZE};
-use synod_log::carrier::inspect;
 use synod_log::check::{Found, SegmentDump};
 use synod_log::key::PartitionKey;
 use synod_log::storage::Storage;
+use synod_log::wal::inspect;
 
 use super::agenda::Micros;
 use super::compaction::is_compacted;
@@ -53,7 +53,7 @@ struct Stored {
     header: BatchHeader,
 }
 
-/// A carrier's file as it was before it was damaged, and its disk.
+/// A WAL file as it was before it was damaged, and its disk.
 #[derive(Debug)]
 pub(crate) struct Whole {
     disk: Arc<MemoryStorage>,
@@ -75,8 +75,8 @@ impl World {
         if machine.is_up() || machine.put_aside.is_some() {
             return;
         }
-        if self.options.carries && place.is_multiple_of(4) {
-            return self.damage_carrier(broker, damage, place / 4);
+        if self.options.wal && place.is_multiple_of(4) {
+            return self.damage_wal(broker, damage, place / 4);
         }
         let id = node(broker);
         let hosted = self.controller.hosted(machine.id);
@@ -185,12 +185,12 @@ impl World {
         }
     }
 
-    /// Damages a sector of what is carried, or a bit. What stands there twice survives that; of all
-    /// else a minority of the replicas is damaged at most, as in segments. Nothing vouches for the
-    /// last frame, if it stands there once: it is left alone.
-    fn damage_carrier(&mut self, broker: usize, damage: Damage, place: u64) {
+    /// Damages a sector of the WAL, or a bit. What stands there twice survives that; of all else a
+    /// minority of the replicas is damaged at most, as in segments. Nothing vouches for the last
+    /// frame, if it stands there once: it is left alone.
+    fn damage_wal(&mut self, broker: usize, damage: Damage, place: u64) {
         let machine = &self.machines[broker];
-        if machine.whole_carrier.is_some() {
+        if machine.intact_wal.is_some() {
             return;
         }
         let frames = inspect::frames(&*machine.storage, Path::new("/data/carrier"));
@@ -236,7 +236,7 @@ impl World {
                 self.invariants.corruption.note(id, key, from, end, accepted);
             }
             let path = frame.path.clone();
-            self.machines[broker].whole_carrier = Some(Whole { disk, path, content });
+            self.machines[broker].intact_wal = Some(Whole { disk, path, content });
         }
     }
 
@@ -249,9 +249,9 @@ impl World {
         others < most
     }
 
-    /// A broker that does not start without its carrier gets it back as it was.
-    pub(crate) fn restore_carrier(&mut self, broker: usize) {
-        if let Some(whole) = self.machines[broker].whole_carrier.take() {
+    /// A broker that does not start without its WAL gets it back as it was.
+    pub(crate) fn restore_wal(&mut self, broker: usize) {
+        if let Some(whole) = self.machines[broker].intact_wal.take() {
             drop(whole.disk.install(&whole.path, &whole.content));
         }
     }

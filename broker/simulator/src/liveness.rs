@@ -74,7 +74,7 @@ impl World {
                 self.end(broker, true, None);
             }
             if !self.machines[broker].is_up() {
-                self.restore_carrier(broker);
+                self.restore_wal(broker);
                 self.agenda.add(self.now + 10 * MS, Event::Start { broker });
             } else {
                 self.agenda.add(self.now, Event::Wake { broker });

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;
 use std::sync::Arc;
 
-use synod_log::carrier::{self, Carrier, MIN_FILE_SIZE};
 use synod_log::data_dir::{ClusterClaim, DataDir};
 use synod_log::identity::DirectoryId;
 use synod_log::key::PartitionKey;
 use synod_log::memory::Fault;
+use synod_log::wal::{self, MIN_FILE_SIZE, Wal};
 use synod_log::{ClusterId, Identity, MemoryStorage, Storage};
 use synod_paxos::NodeId;
 
@@ -76,8 +76,8 @@ pub(crate) struct Machine {
     pub(crate) clock_ms: i64,
     /// The power goes off at some operation.
     pub(crate) power_off: bool,
-    /// A carrier's file that was damaged, as long as the process does not start with it.
-    pub(crate) whole_carrier: Option<Whole>,
+    /// A WAL file that was damaged, as long as the process does not start with it.
+    pub(crate) intact_wal: Option<Whole>,
     /// What the disk held for sure when the last process ended.
     held: BTreeMap<PartitionKey, Held>,
 }
@@ -106,7 +106,7 @@ impl Machine {
             slow_disk: (1, 0),
             clock_ms: super::history::FIRST_TIMESTAMP,
             power_off: false,
-            whole_carrier: None,
+            intact_wal: None,
             held: BTreeMap::new(),
         }
     }
@@ -151,7 +151,7 @@ impl Machine {
         Ok(())
     }
 
-    /// Opens the journal of a data directory, and brings back what was carried.
+    /// Opens the journal of a data directory, and replays the WAL.
     fn open(
         &mut self,
         mut data_dir: DataDir,
@@ -169,14 +169,13 @@ impl Machine {
         synod_node::metadata_quorum::correct_metadata(&data_dir, &known)?;
         let config = |key| setting.log_config(key);
         let write = |records: Vec<_>| journal.write_all_now(&records);
-        carrier::replay(&data_dir, &mut known, config, 1, write)?;
+        wal::replay(&data_dir, &mut known, config, 1, write)?;
         let disk = &self.storage;
-        self.whole_carrier.take_if(|whole| whole.is_of(disk));
+        self.intact_wal.take_if(|whole| whole.is_of(disk));
         Ok((Arc::new(data_dir), journal))
     }
 
-    /// The broker's only shard. Its carrier's files are so small that they are used again and
-    /// again.
+    /// The broker's only shard. Its WAL files are so small that they are used again and again.
     fn shard(
         &self,
         pid: u64,
@@ -196,7 +195,7 @@ impl Machine {
             configs: setting.configs(self.id, random.chance(80)),
             data_dir: data_dir.clone(),
             recovered: Arc::new(journal.partitions()),
-            carrier: Carrier::new(device, &data_dir.carrier_path(), 0, random.next(), size),
+            wal: Wal::new(device, &data_dir.wal_path(), 0, random.next(), size),
             compaction_turn: CompactionTurn::default(),
             copy_budgets: Default::default(),
             producer_budget: synod_node::memory::Budgets::default().producers,
@@ -302,7 +301,7 @@ impl Machine {
     /// The disk that it had is gone for ever, and an empty one is in its place.
     pub(crate) fn give_up_disk(&mut self) {
         self.former.entry(self.id).or_insert(std::mem::take(&mut self.held));
-        (self.put_aside, self.copy, self.whole_carrier, self.identity) = (None, None, None, None);
+        (self.put_aside, self.copy, self.intact_wal, self.identity) = (None, None, None, None);
     }
 
     /// What a broker here says of itself.

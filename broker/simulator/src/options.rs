@@ -38,8 +38,8 @@ pub(crate) struct Options {
     pub(crate) fault_interval: Micros,
     /// Leaders are appointed by a script and not by the brokers' own controller.
     pub(crate) scripted: bool,
-    /// Brokers carry small appends.
-    pub(crate) carries: bool,
+    /// Brokers write small appends to the WAL.
+    pub(crate) wal: bool,
     /// The script appoints at random, too.
     pub(crate) errs: bool,
     /// Topics are created and deleted beside the one that is there all the time.
@@ -120,7 +120,7 @@ impl Options {
             faults: Vec::new(),
             fault_interval: SECOND,
             scripted: false,
-            carries: false,
+            wal: false,
             errs: false,
             forgets_producers: false,
             small_log_size: 1 << 20,
@@ -185,7 +185,7 @@ impl Options {
             faults,
             fault_interval: random.pick(&[150, 300, 600, 1200]) * MS,
             scripted: true,
-            carries: false,
+            wal: false,
             errs: random.chance(30),
             trims: random.chance(30),
             forgets_producers: random.chance(25),

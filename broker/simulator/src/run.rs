@@ -29,8 +29,8 @@ pub(crate) struct Run {
     pub(crate) kept: Option<Vec<usize>>,
     /// The brokers' own controller appoints leaders, not a script.
     pub(crate) governed: bool,
-    /// Small appends are carried.
-    pub(crate) carries: bool,
+    /// Small appends go to the WAL.
+    pub(crate) wal: bool,
     /// Producers write in transactions. The real controller appoints leaders then.
     pub(crate) transacts: bool,
     /// Producers behave as librdkafka and Java's client do. This includes `transacts`.
@@ -67,7 +67,7 @@ impl Run {
             bug: None,
             kept: None,
             governed: false,
-            carries: false,
+            wal: false,
             transacts: false,
             third_party: false,
             kv: false,
@@ -79,13 +79,13 @@ impl Run {
 
     /// What the run is like.
     pub(crate) fn options(&self) -> Options {
-        let Run { governed, carries, third_party, kv, compacts, moves, .. } = *self;
+        let Run { governed, wal, third_party, kv, compacts, moves, .. } = *self;
         let transacts = self.transacts || third_party;
         let drawn = Options::draw(self.seed, self.scale);
         let scripted = ![governed, transacts, kv, compacts, moves].contains(&true);
         let options = Options {
             scripted,
-            carries,
+            wal,
             transacts,
             kv,
             compacts,
@@ -151,8 +151,8 @@ impl fmt::Display for Run {
         if self.scale == Scale::Small {
             f.write_str(" --small")?;
         }
-        if self.carries {
-            f.write_str(" --carries")?;
+        if self.wal {
+            f.write_str(" --wal")?;
         }
         if self.governed {
             f.write_str(" --governed")?;

@@ -51,7 +51,7 @@ impl Setting {
         config
             .topic_defaults
             .insert("min.insync.replicas".into(), options.tuning.min_in_sync.to_string());
-        config.storage.carrier_size.0 = u64::from(options.carries);
+        config.storage.carrier_size.0 = u64::from(options.wal);
         let config = Arc::new(config);
         let topic_config = Arc::new(topic_config(&config, options));
         let mut compacted_topic =
@@ -120,7 +120,7 @@ impl Setting {
     }
 
     /// How partitions behave.
-    pub(crate) fn configs(&self, node: NodeId, carries_alone: bool) -> Configs {
+    pub(crate) fn configs(&self, node: NodeId, wal_for_single_appends: bool) -> Configs {
         let (others, compacted) = (self.topic_config.clone(), self.compacted_topic.clone());
         let internal = self.internal_topic.clone();
         let fenced = Arc::new(TopicConfig { fence_lock: Some(LOCK.into()), ..(*internal).clone() });
@@ -136,7 +136,7 @@ impl Setting {
             broker: self.config.clone(),
             topic: Box::new(topic),
             replica: self.replica_config(node),
-            carries_alone,
+            wal_for_single_appends,
         }
     }
 

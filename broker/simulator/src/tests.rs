@@ -22,8 +22,8 @@ const COMPACTION_SEED_COUNT: u64 = 40;
 const SEEDS: [u64; 8] = [673, 1253, 1769, 1783, 1867, 1956, 2180, 2864];
 /// The same with the brokers' own controller.
 const GOVERNED_SEEDS: [u64; 6] = [44, 77, 88, 111, 245, 800_592];
-/// … and with carriers.
-const CARRYING_SEEDS: [u64; 5] = [567, 3645, 6369, 7087, 8898];
+/// … and with the WAL.
+const WAL_SEEDS: [u64; 5] = [567, 3645, 6369, 7087, 8898];
 const TRANSACTING_SEEDS: [u64; 3] = [631, 1395, 2596];
 const MOVING_SEEDS: [u64; 10] = [77, 273, 530, 1056, 1596, 2075, 6068, 6843, 7013, 9083];
 /// … without transactions and compaction.
@@ -50,42 +50,33 @@ fn seeds_that_failed_once_do_not_again() {
     let scripted = SEEDS.map(|seed| Run::new(seed, Scale::Small));
     let governed =
         GOVERNED_SEEDS.map(|seed| Run { governed: true, ..Run::new(seed, Scale::Small) });
-    let carrying = CARRYING_SEEDS.map(|seed| Run {
-        governed: true,
-        carries: true,
-        ..Run::new(seed, Scale::Small)
-    });
+    let with_wal =
+        WAL_SEEDS.map(|seed| Run { governed: true, wal: true, ..Run::new(seed, Scale::Small) });
     let transacting = TRANSACTING_SEEDS.map(|seed| Run {
         governed: true,
         transacts: true,
         ..Run::new(seed, Scale::Small)
     });
     // A coordinator that has not heard of a topic yet.
-    all_hold([Run {
-        carries: true,
-        transacts: true,
-        compacts: true,
-        ..Run::new(629, Scale::Small)
-    }]);
+    all_hold([Run { wal: true, transacts: true, compacts: true, ..Run::new(629, Scale::Small) }]);
     all_hold(MOVING_SEEDS.map(|seed| Run {
-        carries: true,
+        wal: true,
         transacts: true,
         compacts: true,
         moves: true,
         ..Run::new(seed, Scale::Small)
     }));
-    let moving = |seed| Run { carries: true, moves: true, ..Run::new(seed, Scale::Small) };
+    let moving = |seed| Run { wal: true, moves: true, ..Run::new(seed, Scale::Small) };
     all_hold(PLAINLY_MOVING_SEEDS.map(moving));
-    all_hold(scripted.into_iter().chain(governed).chain(carrying).chain(transacting));
+    all_hold(scripted.into_iter().chain(governed).chain(with_wal).chain(transacting));
 }
 
-/// Every other seed carries small appends, as brokers do unless told otherwise.
+/// Every other seed uses the WAL, as brokers do unless told otherwise.
 #[test]
 #[ignore = "slow"]
 fn the_first_seeds_keep_every_invariant_and_come_back_to_life() {
     let stands_still = |seed: &u64| {
-        let run =
-            Run { carries: seed.is_multiple_of(2), moves: true, ..Run::new(*seed, Scale::Small) };
+        let run = Run { wal: seed.is_multiple_of(2), moves: true, ..Run::new(*seed, Scale::Small) };
         !holds(&run).has_moved
     };
     let still: Vec<u64> = (0..SEED_COUNT).filter(stands_still).collect();
@@ -96,7 +87,7 @@ fn the_first_seeds_keep_every_invariant_and_come_back_to_life() {
 #[test]
 #[ignore = "slow"]
 fn safety_does_not_need_the_controller_to_be_right() {
-    let runs = (0..).map(|seed| Run { carries: seed % 2 == 0, ..Run::new(seed, Scale::Small) });
+    let runs = (0..).map(|seed| Run { wal: seed % 2 == 0, ..Run::new(seed, Scale::Small) });
     let errs = |options: Options| options.errs && options.faults.contains(&FaultKind::Appoint);
     all_hold(runs.filter(|run| errs(run.options())).take(SCRIPTED_SEED_COUNT));
 }
@@ -116,7 +107,7 @@ fn transactions_are_whole_whatever_fails() {
 fn third_party_producers_get_what_they_were_told_whatever_fails() {
     all_hold((0..THIRD_PARTY_SEED_COUNT).map(|seed| Run {
         third_party: true,
-        carries: true,
+        wal: true,
         moves: true,
         ..Run::new(seed, Scale::Small)
     }));
@@ -146,7 +137,7 @@ fn corruption_of_every_replica_or_of_the_metadata_log_is_repaired() {
     {
         let runs = (0..).map(|seed| Run {
             governed: true,
-            carries: seed % 2 == 0,
+            wal: seed % 2 == 0,
             ..Run::new(seed, Scale::Small)
         });
         let is_aimed =
@@ -184,7 +175,7 @@ fn planted_bugs_are_found() {
         ("starts-counted", 1),
         ("orphan-directory-deleted", 12),
         ("round-appointed-twice", 0),
-        ("carrier-reused-early", 17),
+        ("wal-reused-early", 17),
         ("deleted-by-leader-alone", 26),
         ("answered-before-decided", 14),
         ("snapshot-part-missing", 9),

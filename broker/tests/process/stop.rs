@@ -118,36 +118,36 @@ fn sigterm_under_load_loses_nothing_acked() {
     }
 }
 
-/// A directory whose carriers may hold appends is of a format that builds without carriers refuse;
-/// an orderly stop leaves none, and a directory that they take.
+/// A directory whose WAL may hold appends is of a format that builds without a WAL refuse; an
+/// orderly stop leaves none, and a directory that they take.
 #[test]
-fn an_orderly_stop_leaves_no_carrier_and_the_plain_format() {
+fn an_orderly_stop_leaves_no_wal_and_the_plain_format() {
     let mut random = Random::from_environment();
     let mut broker = Broker::start_with(&["--set", "storage.carrier_size=1MiB"]);
     let format = |broker: &Broker| {
         let meta = std::fs::read_to_string(broker.data_dir().join("meta")).expect("it is there");
         meta.lines().nth(1).expect("a format").to_owned()
     };
-    let carriers = |broker: &Broker| {
+    let wal_file_count = |broker: &Broker| {
         std::fs::read_dir(broker.data_dir().join("carrier")).map_or(0, Iterator::count)
     };
-    create_topic(&mut Connection::open(broker.kafka()), "carried", 1, &[]);
+    create_topic(&mut Connection::open(broker.kafka()), "small", 1, &[]);
     let mut connection = Connection::open(broker.kafka());
-    let mut load = Load::idempotent("carried", &mut connection);
+    let mut load = Load::idempotent("small", &mut connection);
     for is_orderly in [false, true, false] {
         let mut connection = Connection::open(broker.kafka());
         for tries in 0.. {
             load.run(&mut connection, 50, &mut random);
-            if carriers(&broker) > 0 {
+            if wal_file_count(&broker) > 0 {
                 break;
             }
-            assert!(tries < 1000, "nothing is carried");
+            assert!(tries < 1000, "the WAL is not used");
         }
         assert_eq!(format(&broker), "format 3");
         if is_orderly {
             let (status, _, stderr) = broker.terminate();
             assert_eq!(status.code(), Some(0), "{stderr}");
-            assert_eq!((format(&broker).as_str(), carriers(&broker)), ("format 2", 0));
+            assert_eq!((format(&broker).as_str(), wal_file_count(&broker)), ("format 2", 0));
         } else {
             broker.kill();
             assert_eq!(format(&broker), "format 3");

@@ -9,8 +9,8 @@
 //! ```
 //!
 //! The checksum covers everything before its line. Format 1 had no enrolment beside it. Format 3 is
-//! format 2 while carriers may hold appends that the partitions' own files lack: a build that does
-//! not know them would miss acknowledged records.
+//! format 2 while WALs may hold appends that the partitions' own files lack: a build that does not
+//! know them would miss acknowledged records.
 
 use super::sheet::{self, field};
 use crate::identity::{ClusterId, Identity};
@@ -44,14 +44,14 @@ impl Meta {
         Self { identity, format: Self::PLAIN }
     }
 
-    /// Whether carriers may hold appends.
-    pub(super) fn carries(&self) -> bool {
+    /// Whether WALs may hold appends.
+    pub(super) fn uses_wal(&self) -> bool {
         self.format >= 3
     }
 
-    /// The same directory while carriers may hold appends, or while they hold none.
-    pub(super) fn carrying(self, carries: bool) -> Self {
-        Self { format: if carries { Self::FORMAT } else { Self::PLAIN }, ..self }
+    /// The same directory while WALs may hold appends, or while they hold none.
+    pub(super) fn with_wal(self, uses_wal: bool) -> Self {
+        Self { format: if uses_wal { Self::FORMAT } else { Self::PLAIN }, ..self }
     }
 
     /// Whether an enrolment stood beside it from the beginning.
@@ -91,14 +91,14 @@ mod tests {
     }
 
     #[test]
-    fn only_a_directory_that_carries_is_of_format_3() {
+    fn only_a_directory_that_uses_a_wal_is_of_format_3() {
         let identity = Identity { cluster_id: ClusterId(*b"0123456789abcdef"), node_id: 17 };
         let plain = Meta::new(identity);
-        assert!(!plain.carries() && plain.encode().contains("\nformat 2\n"));
-        let carrying = plain.carrying(true);
-        assert!(carrying.carries() && carrying.encode().contains("\nformat 3\n"));
-        assert_eq!(Meta::decode(carrying.encode().as_bytes()), Ok(carrying));
-        assert_eq!(carrying.carrying(false), plain);
+        assert!(!plain.uses_wal() && plain.encode().contains("\nformat 2\n"));
+        let with_wal = plain.with_wal(true);
+        assert!(with_wal.uses_wal() && with_wal.encode().contains("\nformat 3\n"));
+        assert_eq!(Meta::decode(with_wal.encode().as_bytes()), Ok(with_wal));
+        assert_eq!(with_wal.with_wal(false), plain);
     }
 
     #[test]

@@ -202,7 +202,7 @@ fn a_suspect_directory_says_so_until_it_is_cleared() {
 }
 
 #[test]
-fn a_directory_that_carries_says_so_whenever_the_power_fails() {
+fn a_directory_that_uses_a_wal_says_so_whenever_the_power_fails() {
     let format = |disk: &MemoryStorage| {
         let meta = disk.content(&root().join(META)).expect("there");
         let text = String::from_utf8(meta).expect("text");
@@ -210,19 +210,19 @@ fn a_directory_that_carries_says_so_whenever_the_power_fails() {
     };
     let disk = MemoryStorage::new(0);
     drop(open(&disk).expect("healthy"));
-    for carries in [true, true, false, false] {
-        open(&disk).expect("healthy").set_carries(carries).expect("healthy");
+    for uses_wal in [true, true, false, false] {
+        open(&disk).expect("healthy").set_uses_wal(uses_wal).expect("healthy");
         disk.crash();
-        assert_eq!(format(&disk), if carries { "format 3" } else { "format 2" });
+        assert_eq!(format(&disk), if uses_wal { "format 3" } else { "format 2" });
     }
     let begin = disk.operation_count();
-    open(&disk).expect("healthy").set_carries(true).expect("healthy");
+    open(&disk).expect("healthy").set_uses_wal(true).expect("healthy");
     for operation in 0..disk.operation_count() - begin {
         let disk = MemoryStorage::new(operation);
         drop(open(&disk).expect("healthy"));
         let dir = open(&disk).expect("healthy");
         disk.schedule(disk.operation_count() + operation, Fault::PowerOff);
-        let noted = dir.set_carries(true).is_ok();
+        let noted = dir.set_uses_wal(true).is_ok();
         drop(dir);
         disk.crash();
         // Without the fault, if it has not struck.

@@ -119,7 +119,7 @@ impl Log {
     fn note_cut(&mut self, end: u64) {
         self.settled_end = end;
         self.durable_end = end;
-        self.carried_end = self.carried_end.min(end);
+        self.wal_end = self.wal_end.min(end);
         self.unsynced = Unsynced::from(end);
         self.unstage();
         self.upkeep.forget_settle();

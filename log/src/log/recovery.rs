@@ -144,7 +144,7 @@ pub(crate) fn open(
         active,
         settled_end: durable_end,
         durable_end,
-        carried_end: 0,
+        wal_end: 0,
         unsynced: Unsynced::from(end),
         staged: None,
         rolled: Vec::new(),

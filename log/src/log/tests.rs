@@ -99,8 +99,8 @@ fn what_was_settled_means_nothing_to_a_log_that_a_cut_left_in_pieces() {
     }
     sync(&mut log);
     append(&mut log);
-    let carried = log.poll_sync().expect("there is news").carried();
-    log.handle_synced(carried).expect("a healthy disk");
+    let done = log.poll_sync().expect("there is news").done_by_wal();
+    log.handle_synced(done).expect("a healthy disk");
     log.want_settled();
     let late = upkeep_until(&mut log, WorkKind::Settle);
     disk.schedule(disk.operation_count(), Fault::DiskFull);

@@ -43,7 +43,7 @@ impl Unsynced {
         assert_eq!((first, end), (self.base, log_end), "all that no sync has taken is held");
     }
 
-    /// What may be carried, if that is all that lies behind the durable end.
+    /// What may go to the WAL, if that is all that lies behind the durable end.
     pub(crate) fn into_small(self, durable_end: u64) -> Option<SmallAppend> {
         let Unsynced { base, size, batches } = self;
         let batches = batches.filter(|batches| base == durable_end && !batches.is_empty())?;

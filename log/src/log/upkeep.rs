@@ -58,8 +58,8 @@ pub(crate) struct Upkeep {
     snapshot_wanted: bool,
     /// See [`Log::set_has_readers`].
     has_readers: bool,
-    /// The last sync was a carrier's.
-    carried: bool,
+    /// The last sync was done by the WAL.
+    used_wal: bool,
     settle_wanted: bool,
     /// Up to where the settling under way reaches and what it covers, unless a cut came in between.
     settling: Option<(u64, Covered)>,
@@ -85,7 +85,7 @@ impl Default for Upkeep {
             appended_since_snapshot: 0,
             snapshot_wanted: false,
             has_readers: true,
-            carried: false,
+            used_wal: false,
             settle_wanted: false,
             settling: None,
         }
@@ -123,8 +123,8 @@ impl Upkeep {
     }
 
     /// A sync is done.
-    pub(crate) fn note_carried(&mut self, carried: bool) {
-        self.carried = carried;
+    pub(crate) fn note_wal_sync(&mut self, used_wal: bool) {
+        self.used_wal = used_wal;
     }
 
     /// A cut changed what the settling under way means.
@@ -308,7 +308,7 @@ impl Log {
         self.upkeep.scrub.is_some()
     }
 
-    /// Asks for a sync, as a background job, of what was only carried.
+    /// Asks for a sync, as a background job, of what is durable only in the WAL.
     pub fn want_settled(&mut self) {
         self.upkeep.settle_wanted = true;
     }
@@ -393,7 +393,11 @@ impl Log {
         let size = self.active.size();
         let upkeep = &mut self.upkeep;
         let bulk = upkeep.sync_size >= BULK_SYNC_SIZE;
-        if size == 0 || bulk || upkeep.carried || upkeep.short || !upkeep.is_idle(WorkKind::Prepare)
+        if size == 0
+            || bulk
+            || upkeep.used_wal
+            || upkeep.short
+            || !upkeep.is_idle(WorkKind::Prepare)
         {
             return None;
         }

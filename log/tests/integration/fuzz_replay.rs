@@ -69,14 +69,14 @@ fn journals() {
 }
 
 #[test]
-fn carriers() {
+fn wal_files() {
     let (mut replayed, mut refused) = (0, 0);
-    for (number, content) in corpus("carrier").into_iter().enumerate() {
-        assert!(checks::carrier(&content), "the corpus is sound");
+    for (number, content) in corpus("wal").into_iter().enumerate() {
+        assert!(checks::wal(&content), "the corpus is sound");
         for seed in 0..3000 {
             let mut changed = content.clone();
             Choices(seed << 8 | number as u64).change(&mut changed);
-            match checks::carrier(&changed) {
+            match checks::wal(&changed) {
                 true => replayed += 1,
                 false => refused += 1,
             }

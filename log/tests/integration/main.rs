@@ -6,7 +6,6 @@ mod support;
 
 mod arbitrary;
 mod basic;
-mod carrier;
 mod combined;
 mod compaction;
 mod crash;
@@ -20,3 +19,4 @@ mod os;
 mod repair;
 mod scrub;
 mod transactions;
+mod wal;

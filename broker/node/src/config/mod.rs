@@ -138,7 +138,7 @@ pub struct Storage {
     pub retention_check_interval: Duration,
     /// Threads that sync files.
     pub sync_threads: usize,
-    /// Size of each of the two files per shard in which small appends are carried; 0: none are.
+    /// Size of each of the two files per shard of the shared WAL; 0 turns the WAL off.
     pub carrier_size: ByteSize,
 }
 

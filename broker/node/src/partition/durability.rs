@@ -14,8 +14,8 @@ pub(super) struct Durability {
     pub(super) mark: Mark,
     /// The cut that waits.
     pub(super) cut: Option<WaitingCut>,
-    /// A carrier may hold something of the log.
-    pub(super) may_be_carried: bool,
+    /// A WAL may hold something of the log.
+    pub(super) may_be_in_wal: bool,
     /// What the journal holds for sure.
     pub(super) promise: Option<PersistedPromise>,
     /// … and up to where it holds the log to be deleted.

@@ -19,7 +19,7 @@ pub struct Effects {
     pub lazy_marks: Vec<(PartitionKey, u64)>,
     /// Syncs to start.
     pub syncs: Vec<(PartitionKey, SyncJob)>,
-    /// Partitions of which nothing that was carried before is to come back.
+    /// Partitions whose earlier WAL entries must not be replayed.
     pub voids: Vec<PartitionKey>,
     /// Upkeep to do where it does not block.
     pub background: Vec<(PartitionKey, BackgroundJob)>,

@@ -163,7 +163,7 @@ impl Partition {
                 marks,
                 mark: Mark::new(marked_end),
                 cut: None,
-                may_be_carried: false,
+                may_be_in_wal: false,
                 promise: (promise != PersistedPromise::default()).then_some(promise),
                 journaled_start: replica.deleted_end(),
             },

@@ -44,18 +44,18 @@ pub(super) struct WaitingCut {
 enum Wait {
     /// The mark that allows it.
     Mark,
-    /// The same; then nothing that was carried may come back.
+    /// The same; then no WAL entry may be replayed.
     MarkThenVoid,
     Void,
 }
 
 impl Partition {
     /// How far the log as it is now is durable, by the rule that holds for this replica. Without a
-    /// mark a carrier vouches for what it holds, and for all before.
+    /// mark a WAL vouches for what it holds, and for all before.
     pub(super) fn synced_end(&self) -> u64 {
         match self.durability.marks {
             Marks::BeforeAnswers => {
-                self.log.durable_end().min(self.durability.mark.durable).max(self.log.carried_end())
+                self.log.durable_end().min(self.durability.mark.durable).max(self.log.wal_end())
             }
             Marks::Lazy => self.log.durable_end(),
         }
@@ -150,12 +150,12 @@ impl Partition {
         }
     }
 
-    /// Takes the news that nothing that was carried of the log before comes back any more.
+    /// Notes that the log's earlier WAL entries will no longer be replayed.
     ///
     /// # Errors
     /// As [`Partition::handle_synced`].
     pub fn handle_voided(&mut self, effects: &mut Effects) -> Result<(), PartitionError> {
-        self.durability.may_be_carried = false;
+        self.durability.may_be_in_wal = false;
         if self.durability.cut.is_some_and(|waiting| waiting.waits_for == Wait::Void) {
             self.end_wait()?;
         }
@@ -246,8 +246,8 @@ impl Partition {
     /// Cuts at once where the journal's mark allows it, else has the mark lowered first: what is
     /// missing below a mark after a crash would be taken for corruption.
     fn begin_cut(&mut self, cut: Cut, effects: &mut Effects) -> Result<(), PartitionError> {
-        if self.durability.may_be_carried {
-            return self.begin_cut_of_carried(cut, effects);
+        if self.durability.may_be_in_wal {
+            return self.begin_cut_with_wal(cut, effects);
         }
         match cut {
             Cut::Truncate { end }
@@ -263,9 +263,9 @@ impl Partition {
         }
     }
 
-    /// What a carrier holds of the log would come back with the next start. So the log's own files
-    /// take all of it over first, and vouch for what stays of it; then it is made void.
-    fn begin_cut_of_carried(
+    /// What a WAL holds of the log would come back with the next start. So the log's own files take
+    /// all of it over first, and vouch for what stays of it; then it is made void.
+    fn begin_cut_with_wal(
         &mut self,
         cut: Cut,
         effects: &mut Effects,
@@ -387,21 +387,21 @@ impl Partition {
         Ok(())
     }
 
-    // ---- carriers ----------------------------------------------------------------------------
+    // ---- the shared WAL -------------------------------------------------------------------------
 
-    /// Says whether a carrier may hold something of the log.
-    pub fn set_may_be_carried(&mut self, may_be_carried: bool) {
-        self.durability.may_be_carried = may_be_carried;
+    /// Says whether a WAL may hold something of the log.
+    pub fn set_may_be_in_wal(&mut self, may_be_in_wal: bool) {
+        self.durability.may_be_in_wal = may_be_in_wal;
     }
 
-    /// The next sync, which a carrier may do if the log's mark is where its settled end is: what a
+    /// The next sync, which a WAL may do if the log's mark is where its settled end is: what a
     /// start brings back lies beyond the mark.
     pub(super) fn poll_sync(&mut self) -> Option<SyncJob> {
         let job = self.log.poll_sync()?;
         if self.durability.mark.wanted > self.log.settled_end() || self.durability.cut.is_some() {
-            return Some(job.uncarried());
+            return Some(job.without_wal());
         }
-        self.durability.may_be_carried |= job.is_carriable();
+        self.durability.may_be_in_wal |= job.is_wal_eligible();
         Some(if self.durability.marks == Marks::BeforeAnswers { job.as_sole_copy() } else { job })
     }
 
@@ -417,8 +417,8 @@ impl Partition {
         false
     }
 
-    /// The log of an incarnation that ended is opened anew while a carrier holds some of it. So its
-    /// own files take that over, and the mark tells of it.
+    /// The log of an incarnation that ended is opened anew while a WAL holds some of it. So its own
+    /// files take that over, and the mark tells of it.
     pub(super) fn settle_ended(&mut self, effects: &mut Effects) -> Result<(), PartitionError> {
         if self.durability.cut.is_none() && !self.is_settled() {
             let settled_end = match self.log.settle() {

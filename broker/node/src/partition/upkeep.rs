@@ -11,7 +11,7 @@ use super::{Effects, EndReason, Marks, Partition, PartitionError};
 use crate::config::Config;
 use crate::kafka_config::TopicConfig;
 use crate::limits::{
-    CARRY_MAX_SIZE, CHECK_QUORUM_TICKS, DATA_TICKS, PROBE_TICKS, REPLICA_TICK, RESEND_TICKS,
+    CHECK_QUORUM_TICKS, DATA_TICKS, PROBE_TICKS, REPLICA_TICK, RESEND_TICKS, WAL_APPEND_MAX_SIZE,
 };
 
 /// How often a log's first batch is asked for.
@@ -114,7 +114,7 @@ pub fn log_config(topic: &TopicConfig, broker: &Config) -> LogConfig {
         retention_size: topic.retention_size.filter(|_| topic.delete),
         index_interval_size: at_least_one(topic.index_interval_size),
         producer_expiration_ms: ms(topic.producer_expiration),
-        carry_max_size: if broker.storage.carrier_size.0 > 0 { CARRY_MAX_SIZE } else { 0 },
+        carry_max_size: if broker.storage.carrier_size.0 > 0 { WAL_APPEND_MAX_SIZE } else { 0 },
         ..LogConfig::default()
     }
 }

@@ -23,7 +23,6 @@
 //!
 //! An error means that nothing is known any more of what is durable: the process has to end.
 
-mod carrying;
 mod compaction;
 mod copying;
 mod leadership;
@@ -37,6 +36,7 @@ mod tests;
 mod ticks;
 mod troubles;
 mod unwritten;
+mod wal;
 mod work;
 
 use std::collections::{BTreeMap, HashMap};
@@ -44,10 +44,10 @@ use std::fmt;
 use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 
-use synod_log::carrier::Carrier;
 use synod_log::data_dir::DataDir;
 use synod_log::journal::{JournalError, JournalRecord, PartitionDurable};
 use synod_log::key::PartitionKey;
+use synod_log::wal::Wal;
 use synod_paxos::ReplicaConfig;
 
 use crate::config::Config;
@@ -80,7 +80,7 @@ pub struct ShardParts {
     pub data_dir: Arc<DataDir>,
     /// What the journal held of each partition when the broker started.
     pub recovered: Arc<BTreeMap<PartitionKey, PartitionDurable>>,
-    pub carrier: Carrier,
+    pub wal: Wal,
     /// Shared by all shards of a broker.
     pub compaction_turn: CompactionTurn,
     pub copy_budgets: CopyBudgets,
@@ -120,9 +120,9 @@ pub struct Configs {
     pub broker: Arc<Config>,
     pub topic: Box<TopicConfigs>,
     pub replica: ReplicaConfig,
-    /// Small appends are carried although one of them alone is as quickly synced in its own file:
+    /// Small appends go to the WAL although one of them alone is as quickly synced in its own file:
     /// for simulators, where few come together.
-    pub carries_alone: bool,
+    pub wal_for_single_appends: bool,
 }
 
 /// Partitions by key. Iterated in the same order by each run that does the same.
@@ -143,7 +143,7 @@ pub struct Shard {
     reconciler: Reconciler,
     /// Batches of this turn, by partition.
     appends: BTreeMap<PartitionKey, Vec<Produced>>,
-    carrier: Carrier,
+    wal: Wal,
     compactor: Compactor,
     copier: copying::Copier,
     sizes: sizes::Sizes,
@@ -169,7 +169,7 @@ impl Shard {
             hosts: Hosts::new(parts.kinds),
             reconciler: Reconciler::new(parts.recovered, parts.leftovers),
             appends: BTreeMap::new(),
-            carrier: parts.carrier,
+            wal: parts.wal,
             compactor: Compactor::new(parts.compaction_turn),
             copier: copying::Copier::new(parts.copy_budgets),
             sizes: sizes::Sizes::default(),
@@ -217,11 +217,11 @@ impl Shard {
                     partition.handle_synced(done, effects)?;
                 }
             }
-            Done::Carried(done) => self.handle_carried(done)?,
-            Done::Prepared(prepared) => self.carrier.handle_prepared(prepared)?,
+            Done::Wal(done) => self.handle_wal_done(done)?,
+            Done::Prepared(prepared) => self.wal.handle_prepared(prepared)?,
             Done::Upkeep(key, done) => {
                 if done.is_settle() {
-                    self.carrier.handle_settled(key);
+                    self.wal.handle_settled(key);
                 }
                 if let Some((partition, effects)) = self.partition(key) {
                     partition.handle_background(done, effects)?;
@@ -235,10 +235,10 @@ impl Shard {
             Done::Loaded(key, loaded) => self.hosts.handle_loaded(key, loaded),
             Done::Opened(opened) => self.install(opened)?,
             Done::MetadataOpened(opened) => {
-                let may_be_carried = self.carrier.holds(METADATA_KEY);
+                let may_be_in_wal = self.wal.holds(METADATA_KEY);
                 if let Some(control) = &mut self.control {
                     control.handle_reopened(*opened)?;
-                    control.partition_mut().set_may_be_carried(may_be_carried);
+                    control.partition_mut().set_may_be_in_wal(may_be_in_wal);
                 }
             }
             Done::Compacted(key, pass, step) => self.handle_compacted(key, pass, step)?,
@@ -262,7 +262,7 @@ impl Shard {
                 for record in &records {
                     let Some(key) = record.key() else { continue };
                     if let JournalRecord::Mark { durable_end, .. } = record {
-                        self.carrier.note_mark(key, *durable_end);
+                        self.wal.note_mark(key, *durable_end);
                     }
                     if let Some((partition, effects)) = self.partition(key) {
                         partition.handle_journaled(record, effects)?;

@@ -36,8 +36,8 @@ pub struct Outputs {
 impl Shard {
     /// Gathers what partitions and services have asked for.
     pub(super) fn gather(&mut self, now: Now) -> Result<(), PartitionError> {
-        self.settle_carried();
-        self.void_carried()?;
+        self.settle_wal();
+        self.void_wal()?;
         self.gather_syncs();
         if !self.outputs.syncs.is_empty() {
             self.compactor.turn().note_sync(now);

@@ -320,7 +320,7 @@ impl Shard {
         let mut partition = Partition::new(key, log, replica, view.clone(), marks);
         partition.configure(&config, &self.configs.broker);
         partition.limit_producers(&self.producer_budget);
-        partition.set_may_be_carried(self.carrier.holds(key));
+        partition.set_may_be_in_wal(self.wal.holds(key));
         self.partitions.insert(key, partition);
         Ok(Some(view))
     }

@@ -82,9 +82,9 @@ fn shard() -> Shard {
                 )
             }),
             replica: replica_config(NodeId(1)),
-            carries_alone: false,
+            wal_for_single_appends: false,
         },
-        carrier: Carrier::new(device, &data_dir.carrier_path(), 0, 1, 0),
+        wal: Wal::new(device, &data_dir.wal_path(), 0, 1, 0),
         compaction_turn: CompactionTurn::default(),
         data_dir: Arc::new(data_dir),
         recovered: Arc::default(),

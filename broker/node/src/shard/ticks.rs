@@ -77,7 +77,7 @@ impl Shard {
             let interval = self.configs.broker.storage.retention_check_interval;
             self.clock.retention_due_ms = now.mono_ms.saturating_add(interval.as_millis() as u64);
         }
-        self.carrier.tick();
+        self.wal.tick();
         let (partitions, control) = (&self.partitions, &self.control);
         let again = self.unwritten.take(|key| match control {
             Some(control) if key == METADATA_KEY => Some(control.partition().mark()),

@@ -3,11 +3,11 @@
 use std::io;
 
 use synod_log::LogError;
-use synod_log::carrier::{CarrierDone, CarrierPreparation, CarrierPrepared, CarrierRound};
 use synod_log::data_dir::DataDir;
 use synod_log::jobs::{BackgroundDone, BackgroundJob, SyncDone, SyncJob};
 use synod_log::journal::{JournalError, JournalRecord};
 use synod_log::key::PartitionKey;
+use synod_log::wal::{WalDone, WalPreparation, WalPrepared, WalRound};
 
 use crate::compaction::{Pass, PassStep};
 use crate::host::{Load, Loaded};
@@ -19,8 +19,8 @@ use crate::partition::open::{OpenError, Opened, Past, ToOpen, open_partitions};
 pub enum Sync {
     /// Of one partition's log.
     Log(PartitionKey, SyncJob),
-    /// Of what is carried together.
-    Round(CarrierRound),
+    /// Of appends that share one WAL sync.
+    Round(WalRound),
 }
 
 /// What may take as long as it likes.
@@ -28,8 +28,8 @@ pub enum Sync {
 pub enum Work {
     /// Upkeep of a partition's log.
     Upkeep(PartitionKey, BackgroundJob),
-    /// Preparing room for what is carried.
-    Prepare(CarrierPreparation),
+    /// Preparing room in the WAL.
+    Prepare(WalPreparation),
     /// Folding the log of a replicated state.
     Load(PartitionKey, Load),
     /// Opening partitions' files, or creating them.
@@ -48,9 +48,9 @@ pub enum Work {
 #[derive(Debug)]
 pub enum Done {
     Synced(PartitionKey, SyncDone),
-    Carried(CarrierDone),
+    Wal(WalDone),
     Upkeep(PartitionKey, BackgroundDone),
-    Prepared(CarrierPrepared),
+    Prepared(WalPrepared),
     Loaded(PartitionKey, Loaded),
     Opened(Vec<Opened>),
     MetadataOpened(Box<Result<OpenedMetadata, OpenError>>),
@@ -61,7 +61,7 @@ pub enum Done {
 }
 
 impl Sync {
-    /// Bytes that it makes durable: nothing to speak of for what is carried.
+    /// Bytes that it makes durable: negligible for a WAL round.
     pub fn size(&self) -> usize {
         match self {
             Sync::Log(_, job) => job.size(),
@@ -73,7 +73,7 @@ impl Sync {
     pub fn run(self) -> Done {
         match self {
             Sync::Log(key, job) => Done::Synced(key, job.run()),
-            Sync::Round(round) => Done::Carried(round.run()),
+            Sync::Round(round) => Done::Wal(round.run()),
         }
     }
 }

@@ -33,7 +33,7 @@ pub(super) struct Link {
 }
 
 /// The task behind a link.
-struct Carrier {
+struct LinkTask {
     registry: Arc<PeerRegistry>,
     peer: u32,
     channel: Channel,
@@ -51,7 +51,7 @@ impl Link {
     ) -> Link {
         let queue = Arc::new(Queue::default());
         let metrics = registry.metrics.link(BrokerId(peer).number(), &channel.to_string());
-        let carrier = Carrier {
+        let task = LinkTask {
             registry: registry.clone(),
             peer,
             channel,
@@ -60,7 +60,7 @@ impl Link {
         };
         let stop = stop.child_token();
         let running = stop.clone().drop_guard();
-        tokio::spawn(async move { stop.run_until_cancelled(carrier.run()).await });
+        tokio::spawn(async move { stop.run_until_cancelled(task.run()).await });
         Link { _running: running, queue, metrics }
     }
 
@@ -74,7 +74,7 @@ impl Link {
     }
 }
 
-impl Carrier {
+impl LinkTask {
     async fn run(self) {
         let seed = u64::from(self.peer) << 16 ^ u64::from(std::process::id());
         let mut backoff = Backoff::new(seed ^ hash_of(self.channel));
@@ -85,7 +85,7 @@ impl Carrier {
                 Ok(dialed) => {
                     self.registry.reached(&dialed.from);
                     last = Some(dialed.from.incarnation);
-                    let lasted = self.carry(dialed).await;
+                    let lasted = self.serve(dialed).await;
                     // A peer that takes connections and drops them at once is not hammered.
                     if lasted >= DIAL_PAUSE_LIMIT {
                         backoff.reset();
@@ -113,7 +113,7 @@ impl Carrier {
     }
 
     /// Sends what is queued until the connection breaks; says how long it lasted.
-    async fn carry(&self, dialed: Dialed) -> Duration {
+    async fn serve(&self, dialed: Dialed) -> Duration {
         let began = Instant::now();
         let (peer, channel) = (BrokerId(self.peer).number(), self.channel);
         tracing::debug!(peer, %channel, "connected to a peer");
@@ -155,19 +155,19 @@ impl Carrier {
 }
 
 /// The queue takes messages while this lives.
-struct Connected<'a>(&'a Carrier);
+struct Connected<'a>(&'a LinkTask);
 
 impl Connected<'_> {
-    fn new(carrier: &Carrier) -> Connected<'_> {
-        carrier.queue.connected();
-        carrier.metrics.connected.set(1);
-        Connected(carrier)
+    fn new(task: &LinkTask) -> Connected<'_> {
+        task.queue.connected();
+        task.metrics.connected.set(1);
+        Connected(task)
     }
 }
 
 impl Drop for Connected<'_> {
     fn drop(&mut self) {
-        let Connected(Carrier { queue, metrics, .. }) = self;
+        let Connected(LinkTask { queue, metrics, .. }) = self;
         metrics.dropped.add(queue.disconnected() as u64);
         metrics.connected.set(0);
         metrics.queued_size.set(0);

@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
-use synod_log::carrier::CarrierError;
 use synod_log::data_dir::DataDirError;
 use synod_log::journal::JournalOpenError;
+use synod_log::wal::WalError;
 
 use crate::limits::START_TIMEOUT;
 use synod_node::metadata::{AdminError, BrokerId};
@@ -48,13 +48,13 @@ pub enum ServeError {
         /// What is wrong.
         source: JournalOpenError,
     },
-    /// What small appends were carried in cannot be used.
+    /// The shared WAL cannot be used.
     #[error("data directory {}: {source}", .path.display())]
-    Carrier {
+    Wal {
         /// The data directory.
         path: PathBuf,
         /// What is wrong.
-        source: CarrierError,
+        source: WalError,
     },
     /// The metadata group's log cannot be used.
     #[error("data directory {}: the metadata log cannot be used: {reason}", .path.display())]

@@ -6,11 +6,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use synod_log::LogConfig;
-use synod_log::carrier;
 use synod_log::data_dir::{ClaimedDir, ClusterClaim, DataDir, DataDirError};
 use synod_log::identity::ClusterId;
 use synod_log::journal::JournalConfig;
 use synod_log::sync::SyncPool;
+use synod_log::wal;
 
 use super::ServeError;
 use super::storage::Storage;
@@ -51,18 +51,18 @@ pub(super) fn open_storage(
         ServeError::MetadataLog { path: config.data_dir.clone(), reason: error.to_string() }
     })?;
     let journal = |records| opened.journal.submit_and_wait(records);
-    let report = carrier::replay(
+    let report = wal::replay(
         &data_dir,
         &mut opened.partitions,
         |_| LogConfig::default(),
         config.storage.sync_threads,
         journal,
     )
-    .map_err(|source| ServeError::Carrier { path: config.data_dir.clone(), source })?;
+    .map_err(|source| ServeError::Wal { path: config.data_dir.clone(), source })?;
     if report.replayed_count > 0 || report.lost_count > 0 {
         tracing::info!(?report, "replayed the shared WAL into the partition logs");
     }
-    let carries = note_carriers(&data_dir, config.storage.carrier_size.0 > 0)?;
+    let uses_wal = note_wal_use(&data_dir, config.storage.carrier_size.0 > 0)?;
     let pool = SyncPool::spawn(config.storage.sync_threads).map_err(ServeError::Thread)?;
     let pool = Arc::new(pool);
     let purged = data_dir.clone();
@@ -72,8 +72,8 @@ pub(super) fn open_storage(
         journal: opened.journal,
         pool,
         recovered: Arc::new(opened.partitions),
-        carrier_salt: u128::from_be_bytes(random_id()?) as u64,
-        carries,
+        wal_salt: u128::from_be_bytes(random_id()?) as u64,
+        uses_wal,
         compaction_turn: CompactionTurn::default(),
         copy_budgets: CopyBudgets::default(),
     })
@@ -91,23 +91,23 @@ fn warn_if_accessible(data_dir: &Path) {
     }
 }
 
-/// Notes in the directory whether there will be carriers. Where a full disk does not take that,
-/// nothing is carried in this run.
-fn note_carriers(data_dir: &DataDir, carries: bool) -> Result<bool, ServeError> {
-    match data_dir.set_carries(carries) {
+/// Notes in the directory whether there will be WALs. Where a full disk does not take that, this
+/// run uses no WAL.
+fn note_wal_use(data_dir: &DataDir, uses_wal: bool) -> Result<bool, ServeError> {
+    match data_dir.set_uses_wal(uses_wal) {
         Err(DataDirError::Io { source, .. }) if source.kind() == ErrorKind::StorageFull => {
             tracing::warn!("the disk is full; the shared WAL is disabled until the next startup");
             Ok(false)
         }
-        noted => Ok(noted.map(|()| carries)?),
+        noted => Ok(noted.map(|()| uses_wal)?),
     }
 }
 
-/// Leaves a directory that any build of its format can read: of the clean end of a run, no carrier
-/// is needed any more.
-pub(super) fn discard_carriers(data_dir: &DataDir) -> Result<(), Box<dyn std::error::Error>> {
-    carrier::discard(data_dir)?;
-    Ok(data_dir.set_carries(false)?)
+/// Leaves a directory that any build of its format can read: of the clean end of a run, no WAL is
+/// needed any more.
+pub(super) fn discard_wals(data_dir: &DataDir) -> Result<(), Box<dyn std::error::Error>> {
+    wal::discard(data_dir)?;
+    Ok(data_dir.set_uses_wal(false)?)
 }
 
 /// Opens the metadata group's replica. The peers' protocol learns from it before it speaks for it.

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use synod_log::carrier::Carrier;
 use synod_log::data_dir::DataDir;
 use synod_log::journal::{Journal, PartitionDurable};
 use synod_log::key::PartitionKey;
 use synod_log::sync::SyncPool;
+use synod_log::wal::Wal;
 
 use synod_node::config::Config;
 use synod_node::shard::{CompactionTurn, CopyBudgets};
@@ -20,19 +20,19 @@ pub(super) struct Storage {
     pub(super) pool: Arc<SyncPool>,
     /// What the journal held of each partition when this start opened it.
     pub(super) recovered: Arc<BTreeMap<PartitionKey, PartitionDurable>>,
-    /// Random: what an earlier start carried is not taken for this one's.
-    pub(super) carrier_salt: u64,
-    /// The directory knows that there are carriers; without that nothing is carried.
-    pub(super) carries: bool,
+    /// Random: WAL entries of an earlier incarnation are not taken for this one's.
+    pub(super) wal_salt: u64,
+    /// The directory knows that there are WALs; without that no WAL is used.
+    pub(super) uses_wal: bool,
     pub(super) compaction_turn: CompactionTurn,
     pub(super) copy_budgets: CopyBudgets,
 }
 
 impl Storage {
-    /// A shard's carrier, without files as yet.
-    pub(super) fn new_carrier(&self, shard: usize, config: &Config) -> Carrier {
-        let (device, dir) = (self.data_dir.storage().clone(), self.data_dir.carrier_path());
-        let size = if self.carries { config.storage.carrier_size.0 } else { 0 };
-        Carrier::new(device, &dir, shard, self.carrier_salt, size)
+    /// A shard's WAL, without files as yet.
+    pub(super) fn new_wal(&self, shard: usize, config: &Config) -> Wal {
+        let (device, dir) = (self.data_dir.storage().clone(), self.data_dir.wal_path());
+        let size = if self.uses_wal { config.storage.carrier_size.0 } else { 0 };
+        Wal::new(device, &dir, shard, self.wal_salt, size)
     }
 }

@@ -99,7 +99,7 @@ impl Node {
         }
     }
 
-    /// Nothing is carried here, so nothing has to become void.
+    /// There is no WAL here, so nothing has to become void.
     fn answer_voids(&mut self) {
         for _ in std::mem::take(&mut self.effects.voids) {
             self.with(|partition, effects| partition.handle_voided(effects).expect("cut"));

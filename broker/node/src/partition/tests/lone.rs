@@ -1,6 +1,6 @@
 //! A lone replica.
 
-use synod_log::carrier::{Carried, Carrier};
+use synod_log::wal::{Wal, WalOutcome};
 
 use super::super::lone::{Harness, NODE};
 use super::*;
@@ -22,28 +22,28 @@ fn nothing_is_answered_or_shown_before_sync_and_mark_are_durable() {
 }
 
 #[test]
-fn what_is_carried_is_answered_without_a_mark_and_marked_once_it_is_settled() {
+fn wal_append_is_acked_before_its_durability_mark() {
     let mut harness = Harness::ready();
     // The first sync also makes names durable.
     let mut first = harness.append(plain(&["a"]), Acks::All);
     harness.quiesce();
     assert_eq!(base_of(&mut first), Some(0));
-    let mut carrier = Carrier::new(harness.storage.clone(), Path::new("/carrier"), 0, 1, 1 << 20);
+    let mut wal = Wal::new(harness.storage.clone(), Path::new("/wal"), 0, 1, 1 << 20);
     let mut second = harness.append(plain(&["b", "c"]), Acks::All);
     let (key, job) = harness.effects.syncs.pop().expect("one");
-    assert!(job.is_carriable() && job.is_sole_copy());
-    carrier.add(key, job);
-    assert!(carrier.poll_round().is_none(), "there is no room as yet");
-    let (key, job) = carrier.take_refused().pop().expect("one");
-    let preparation = carrier.poll_preparation().expect("wanted");
-    carrier.handle_prepared(preparation.run()).expect("twin");
-    carrier.add(key, job);
-    let round = carrier.poll_round().expect("room");
-    for carried in carrier.handle_done(round.run()).expect("twin") {
-        let Carried::Synced(_, done) = carried else { panic!("{carried:?}") };
+    assert!(job.is_wal_eligible() && job.is_sole_copy());
+    wal.add(key, job);
+    assert!(wal.poll_round().is_none(), "there is no room as yet");
+    let (key, job) = wal.take_refused().pop().expect("one");
+    let preparation = wal.poll_preparation().expect("wanted");
+    wal.handle_prepared(preparation.run()).expect("twin");
+    wal.add(key, job);
+    let round = wal.poll_round().expect("room");
+    for outcome in wal.handle_done(round.run()).expect("twin") {
+        let WalOutcome::Synced(_, done) = outcome else { panic!("{outcome:?}") };
         harness.partition.handle_synced(done, &mut harness.effects).expect("log");
     }
-    assert_eq!(base_of(&mut second), Some(1), "it is carried");
+    assert_eq!(base_of(&mut second), Some(1), "it is in the WAL");
     assert_eq!(harness.effects.journal, [], "its segment is not synced");
     assert_eq!(harness.partition.mark(), 1);
 

@@ -90,14 +90,14 @@ impl EventLoop {
             broker: broker.config().clone(),
             topic: Box::new(move |image, topic| topics.topic_config(image, topic)),
             replica: replica_config(NodeId(broker.id().0)),
-            carries_alone: false,
+            wal_for_single_appends: false,
         };
         let shard = Shard::new(ShardParts {
             place,
             configs,
             data_dir: storage.data_dir.clone(),
             recovered: storage.recovered.clone(),
-            carrier: storage.new_carrier(index, broker.config()),
+            wal: storage.new_wal(index, broker.config()),
             compaction_turn: storage.compaction_turn.clone(),
             copy_budgets: storage.copy_budgets.clone(),
             producer_budget: broker.state_budgets().producers.clone(),

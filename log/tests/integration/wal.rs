@@ -1,18 +1,18 @@
-//! Logs, a journal and a carrier on one disk, against a naive model: random appends, rounds,
-//! settling, cuts and reuse, and the power goes at any operation. Nothing acknowledged is lost, and
-//! nothing that was cut comes back. `SYNOD_LOG_SEED` runs one seed, which a failure prints.
+//! Logs, a journal and a WAL on one disk, against a naive model: random appends, rounds, settling,
+//! cuts and reuse, and the power goes at any operation. Nothing acknowledged is lost, and nothing
+//! that was cut comes back. `SYNOD_LOG_SEED` runs one seed, which a failure prints.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use synod_log::carrier::{Carried, Carrier, CarrierError, MIN_FILE_SIZE, discard, replay};
 use synod_log::data_dir::{ClusterClaim, DataDir};
 use synod_log::jobs::SyncJob;
 use synod_log::journal::{JournalError, JournalRecord, JournalStore};
 use synod_log::memory::{Fault, MemoryStorage};
 use synod_log::storage::Storage;
+use synod_log::wal::{MIN_FILE_SIZE, Wal, WalError, WalOutcome, discard, replay};
 use synod_log::{ClusterId, Log, LogConfig, LogError, PartitionKey};
 
 use crate::support::{BatchSpec, Random, read_all, small_config};
@@ -35,7 +35,7 @@ struct Model {
     leader_epoch: i32,
     /// A cut to here is under way.
     cut: Option<u64>,
-    /// Nobody else has a copy: it is told of only with its mark, or if it is carried.
+    /// Nobody else has a copy: it is told of only with its mark, or if it is in the WAL.
     is_sole: bool,
 }
 
@@ -43,7 +43,7 @@ struct Model {
 struct Process {
     data_dir: DataDir,
     journal: JournalStore,
-    carrier: Carrier,
+    wal: Wal,
     logs: BTreeMap<PartitionKey, Log>,
     jobs: Vec<(PartitionKey, SyncJob)>,
 }
@@ -62,7 +62,7 @@ struct Run {
 
 #[derive(Debug, Default)]
 struct Seen {
-    carried: u64,
+    appended: u64,
     voided: u64,
     replayed: u64,
     settled: u64,
@@ -113,11 +113,11 @@ impl Run {
     }
 
     /// Starts a process as a broker does.
-    fn start(&mut self) -> Result<(), CarrierError> {
+    fn start(&mut self) -> Result<(), WalError> {
         self.life += 1;
         let storage: Arc<dyn Storage> = Arc::new(self.disk.clone());
         let claim = ClusterClaim::AnyOrNew(ClusterId([1; 16]));
-        let fail = |_| CarrierError::Log(LogError::Poisoned);
+        let fail = |_| WalError::Log(LogError::Poisoned);
         let data_dir =
             DataDir::open(storage.clone(), Path::new("/data"), claim, 1).map_err(|_| fail(()))?;
         let opened =
@@ -138,7 +138,7 @@ impl Run {
         for key in self.models.keys() {
             let path = data_dir.partition_path(*key);
             let mark = known.get(key).map_or(0, |durable| durable.mark);
-            let io = |source| CarrierError::Io { path: path.clone(), source };
+            let io = |source| WalError::Io { path: path.clone(), source };
             let is_there = storage.exists(&path).map_err(io)?
                 && storage.list(&path).map_err(io)?.iter().any(|it| it.name.ends_with(".log"));
             let log = match is_there {
@@ -151,8 +151,8 @@ impl Run {
             logs.insert(*key, log);
         }
         let size = MIN_FILE_SIZE << self.random.below(3);
-        let carrier = Carrier::new(storage, &data_dir.carrier_path(), 0, self.life, size);
-        self.process = Some(Process { data_dir, journal, carrier, logs, jobs: Vec::new() });
+        let wal = Wal::new(storage, &data_dir.wal_path(), 0, self.life, size);
+        self.process = Some(Process { data_dir, journal, wal, logs, jobs: Vec::new() });
         Ok(())
     }
 
@@ -226,9 +226,9 @@ impl Run {
         let Some(process) = &mut self.process else { return Err(Dead) };
         let log = process.logs.get_mut(&key).expect("open");
         let Some(job) = log.poll_sync() else { return Ok(()) };
-        if job.is_carriable() && self.random.chance(80) {
+        if job.is_wal_eligible() && self.random.chance(80) {
             let is_sole = self.models[&key].is_sole;
-            process.carrier.add(key, if is_sole { job.as_sole_copy() } else { job });
+            process.wal.add(key, if is_sole { job.as_sole_copy() } else { job });
         } else {
             process.jobs.push((key, job));
         }
@@ -237,7 +237,7 @@ impl Run {
 
     fn run_direct(&mut self) -> Result<(), Dead> {
         let Some(process) = &mut self.process else { return Err(Dead) };
-        process.jobs.append(&mut process.carrier.take_refused());
+        process.jobs.append(&mut process.wal.take_refused());
         if process.jobs.is_empty() {
             return Ok(());
         }
@@ -253,7 +253,7 @@ impl Run {
         let Some(process) = &self.process else { return };
         let (log, model) = (&process.logs[&key], self.models.get_mut(&key).expect("known"));
         let end = match model.is_sole {
-            true => log.durable_end().min(model.mark).max(log.carried_end()),
+            true => log.durable_end().min(model.mark).max(log.wal_end()),
             false => log.durable_end(),
         };
         model.told_end = model.told_end.max(end);
@@ -262,17 +262,17 @@ impl Run {
     /// Returns whether a round was run.
     fn round(&mut self) -> Result<(), Dead> {
         let Some(process) = &mut self.process else { return Err(Dead) };
-        if let Some(preparation) = process.carrier.poll_preparation() {
-            process.carrier.handle_prepared(preparation.run())?;
+        if let Some(preparation) = process.wal.poll_preparation() {
+            process.wal.handle_prepared(preparation.run())?;
         }
-        let Some(round) = process.carrier.poll_round() else { return Ok(()) };
-        for carried in process.carrier.handle_done(round.run())? {
-            match carried {
-                Carried::Synced(key, done) => {
-                    self.seen.carried += 1;
+        let Some(round) = process.wal.poll_round() else { return Ok(()) };
+        for outcome in process.wal.handle_done(round.run())? {
+            match outcome {
+                WalOutcome::Synced(key, done) => {
+                    self.seen.appended += 1;
                     process.logs.get_mut(&key).expect("open").handle_synced(done)?;
                 }
-                Carried::Voided(_) => self.seen.voided += 1,
+                WalOutcome::Voided(_) => self.seen.voided += 1,
             }
         }
         (0..KEY_COUNT).for_each(|partition| self.tell(key(partition)));
@@ -287,7 +287,7 @@ impl Run {
                 let is_settle = done.is_settle();
                 log.handle_background(done)?;
                 if is_settle {
-                    process.carrier.handle_settled(*key);
+                    process.wal.handle_settled(*key);
                     self.seen.settled += 1;
                 }
             }
@@ -298,12 +298,12 @@ impl Run {
     fn settle(&mut self) -> Result<(), Dead> {
         if let Some(process) = &mut self.process {
             if self.random.chance(20) {
-                process.carrier.tick();
+                process.wal.tick();
             }
-            while let Some((key, end)) = process.carrier.poll_settle() {
+            while let Some((key, end)) = process.wal.poll_settle() {
                 let log = process.logs.get_mut(&key).expect("open");
                 if log.settled_end() >= end || log.settled_end() == log.durable_end() {
-                    process.carrier.handle_settled(key);
+                    process.wal.handle_settled(key);
                 } else {
                     log.want_settled();
                 }
@@ -311,7 +311,7 @@ impl Run {
         }
         self.background()?;
         let Some(process) = &mut self.process else { return Err(Dead) };
-        for key in process.carrier.poll_marks() {
+        for key in process.wal.poll_marks() {
             self.journal_mark(key)?;
         }
         Ok(())
@@ -330,7 +330,7 @@ impl Run {
         let most = self.models[&key].cut.unwrap_or(u64::MAX);
         let durable_end = process.logs[&key].settled_end().min(most);
         process.journal.write(&[JournalRecord::Mark { key, durable_end }])?;
-        process.carrier.note_mark(key, durable_end);
+        process.wal.note_mark(key, durable_end);
         self.models.get_mut(&key).expect("known").mark = durable_end;
         Ok(())
     }
@@ -349,7 +349,7 @@ impl Run {
         process.logs.get_mut(&key).expect("open").settle()?;
         self.journal_mark(key)?;
         let Some(process) = &mut self.process else { return Err(Dead) };
-        if process.carrier.void(key) {
+        if process.wal.void(key) {
             let before = self.seen.voided;
             for tries in 0.. {
                 assert!(tries < 50, "a void finds room");
@@ -378,7 +378,7 @@ impl Run {
         self.disk.clear_faults();
         match started {
             Ok(()) => {}
-            Err(CarrierError::Log(_) | CarrierError::Io { .. } | CarrierError::Journal(_)) => {
+            Err(WalError::Log(_) | WalError::Io { .. } | WalError::Journal(_)) => {
                 return self.die();
             }
             Err(error) => panic!("{error}"),
@@ -397,7 +397,7 @@ impl Run {
         self.die();
     }
 
-    /// A clean end: what the carrier holds is not needed any more.
+    /// A clean end: what the WAL holds is not needed any more.
     fn stop(&mut self) -> Result<(), Dead> {
         for partition in 0..KEY_COUNT {
             let Some(process) = &mut self.process else { return Err(Dead) };
@@ -456,7 +456,7 @@ fn nothing_told_is_lost_and_nothing_cut_comes_back() {
     let mut all = Seen::default();
     for seed in 0..100 {
         let seen = run(seed);
-        all.carried += seen.carried;
+        all.appended += seen.appended;
         all.voided += seen.voided;
         all.replayed += seen.replayed;
         all.settled += seen.settled;
@@ -464,13 +464,13 @@ fn nothing_told_is_lost_and_nothing_cut_comes_back() {
     }
     println!("{all:?}");
     assert!(
-        all.carried > 1000 && all.voided > 100 && all.replayed > 100 && all.settled > 100,
+        all.appended > 1000 && all.voided > 100 && all.replayed > 100 && all.settled > 100,
         "{all:?}"
     );
     assert!(all.stopped > 20, "{all:?}");
 }
 
-/// The model can fail: where the carrier is not told of a cut, what was cut comes back.
+/// The model can fail: where the WAL is not told of a cut, what was cut comes back.
 #[cfg(feature = "planted-bugs")]
 #[test]
 fn what_is_not_made_void_is_found() {
@@ -517,11 +517,11 @@ fn a_file_that_is_used_again_at_once_may_be_torn() {
     let mut torn_count = 0;
     for seed in 0..100 {
         let mut whole = begin(seed);
-        let mut heads = whole.carrier_heads();
+        let mut heads = whole.wal_heads();
         let mut turns = Vec::new();
         for _ in 0..150 {
-            let operation = whole.carry_and_settle().unwrap_or_else(|_| panic!("seed {seed}"));
-            let before = std::mem::replace(&mut heads, whole.carrier_heads());
+            let operation = whole.append_and_settle().unwrap_or_else(|_| panic!("seed {seed}"));
+            let before = std::mem::replace(&mut heads, whole.wal_heads());
             let is_turn = |(before, after): (&Vec<u8>, &Vec<u8>)| {
                 before != after && before.iter().any(|byte| *byte != 0)
             };
@@ -533,7 +533,7 @@ fn a_file_that_is_used_again_at_once_may_be_torn() {
             let mut run = begin(seed);
             // The write has been done, its sync has not.
             run.disk.schedule(turn + 1, Fault::PowerOff);
-            while run.carry_and_settle().is_ok() {}
+            while run.append_and_settle().is_ok() {}
             run.process = None;
             run.disk.crash();
             run.start().unwrap_or_else(|error| panic!("seed {seed}, operation {turn}: {error}"));
@@ -545,13 +545,13 @@ fn a_file_that_is_used_again_at_once_may_be_torn() {
 }
 
 impl Run {
-    /// Appends to a log, carries it, and settles everything. Returns where the round began.
-    fn carry_and_settle(&mut self) -> Result<u64, Dead> {
+    /// Appends to a log and to the WAL, and settles everything. Returns where the round began.
+    fn append_and_settle(&mut self) -> Result<u64, Dead> {
         self.append()?;
         self.sync()?;
         let Some(process) = &mut self.process else { return Err(Dead) };
-        if let Some(preparation) = process.carrier.poll_preparation() {
-            process.carrier.handle_prepared(preparation.run())?;
+        if let Some(preparation) = process.wal.poll_preparation() {
+            process.wal.handle_prepared(preparation.run())?;
         }
         let operation = self.disk.operation_count();
         self.round()?;
@@ -564,8 +564,8 @@ impl Run {
         Ok(operation)
     }
 
-    /// What stands at the beginning of the carrier's files.
-    fn carrier_heads(&self) -> Vec<Vec<u8>> {
+    /// What stands at the beginning of the WAL files.
+    fn wal_heads(&self) -> Vec<Vec<u8>> {
         let head = |slot| {
             let path = format!("/data/carrier/0-{slot}");
             let content = self.disk.content(Path::new(&path)).unwrap_or_default();

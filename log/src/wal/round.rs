@@ -1,4 +1,4 @@
-//! What a carrier gives away to be done where blocking is allowed.
+//! What a WAL gives away to be done where blocking is allowed.
 
 use std::io::{self, IoSlice};
 use std::ops::Range;
@@ -9,58 +9,58 @@ use crate::log_error::{LogError, LogResult};
 use crate::storage::{File, Storage};
 
 /// One write and one sync that make everything in them durable. Blocks; the result goes back to
-/// [`Carrier::handle_done`](super::Carrier::handle_done).
+/// [`Wal::handle_done`](super::Wal::handle_done).
 #[derive(Debug)]
 #[must_use]
-pub struct CarrierRound {
+pub struct WalRound {
     pub(super) file: Arc<dyn File>,
     pub(super) path: PathBuf,
     pub(super) bytes: Vec<u8>,
     pub(super) position: u64,
 }
 
-/// What became of a [`CarrierRound`].
+/// What became of a [`WalRound`].
 #[derive(Debug)]
 #[must_use]
-pub struct CarrierDone {
+pub struct WalDone {
     pub(super) result: LogResult<()>,
 }
 
-impl CarrierRound {
+impl WalRound {
     /// Writes and syncs. A failure is final and is never tried again.
-    pub fn run(self) -> CarrierDone {
+    pub fn run(self) -> WalDone {
         let written = self.file.write_at(&[IoSlice::new(&self.bytes)], self.position);
         let written = written.map_err(LogError::io(&self.path));
         let synced = |()| self.file.sync().map_err(LogError::io(&self.path));
-        CarrierDone { result: written.and_then(synced) }
+        WalDone { result: written.and_then(synced) }
     }
 }
 
-/// Makes room in a carrier's file. Blocks, for longer than a sync; the result goes back to
-/// [`Carrier::handle_prepared`](super::Carrier::handle_prepared).
+/// Makes room in a WAL file. Blocks, for longer than a sync; the result goes back to
+/// [`Wal::handle_prepared`](super::Wal::handle_prepared).
 #[derive(Debug)]
 #[must_use]
-pub struct CarrierPreparation {
+pub struct WalPreparation {
     pub(super) storage: Arc<dyn Storage>,
     pub(super) path: PathBuf,
     pub(super) file: Option<Arc<dyn File>>,
     pub(super) range: Range<u64>,
 }
 
-/// What became of a [`CarrierPreparation`].
+/// What became of a [`WalPreparation`].
 #[derive(Debug)]
 #[must_use]
-pub struct CarrierPrepared {
+pub struct WalPrepared {
     /// Where the prepared space ends.
     pub(super) end: u64,
     pub(super) result: LogResult<Arc<dyn File>>,
 }
 
-impl CarrierPreparation {
+impl WalPreparation {
     /// Creates the file where it is missing, and fills the range with durable zeros.
-    pub fn run(self) -> CarrierPrepared {
+    pub fn run(self) -> WalPrepared {
         let result = self.prepare().map_err(LogError::io(&self.path));
-        CarrierPrepared { end: self.range.end, result }
+        WalPrepared { end: self.range.end, result }
     }
 
     fn prepare(&self) -> io::Result<Arc<dyn File>> {

@@ -1,4 +1,4 @@
-//! Brings what was carried back to the logs, before anything else looks at them.
+//! Replays the WAL into the logs, before anything else looks at them.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -10,7 +10,7 @@ use std::thread;
 
 use bytes::Bytes;
 
-use super::error::CarrierError;
+use super::error::WalError;
 use super::frame::{FRAMES_START, Header, HeaderFound, SECTOR_SIZE};
 use super::recover::{Content, Piece, Pieces, recover};
 use super::store::file_path;
@@ -23,7 +23,7 @@ use crate::log::Log;
 use crate::log_error::LogError;
 use crate::storage::{Access, File, Storage};
 
-/// No carrier's file gets longer than this; a longer one is not read into memory.
+/// No WAL file gets longer than this; a longer one is not read into memory.
 pub const MAX_FILE_SIZE: u64 = 1 << 30;
 
 /// Marks that are journaled together.
@@ -38,40 +38,40 @@ const READ_SIZE: usize = 1 << 20;
 /// What a replay did.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReplayReport {
-    /// Partitions of which something was carried.
+    /// Partitions that had entries in the WAL.
     pub partition_count: usize,
     /// Logs that got batches back.
     pub replayed_count: usize,
-    /// Logs whose carried batches are lost. They are reported as faulty when they are opened.
+    /// Logs whose batches in the WAL are lost. They are reported as faulty when they are opened.
     pub lost_count: usize,
 }
 
-/// Brings the logs of a directory up to what its carriers hold, notes that in the journal, and then
-/// removes the carriers' files. A crash in between costs nothing: it is simply done again. To be
-/// done before any log is opened, and before there is a new carrier.
+/// Brings the logs of a directory up to what its WALs hold, notes that in the journal, and then
+/// removes the WAL files. A crash in between costs nothing: it is simply done again. To be done
+/// before any log is opened, and before there is a new WAL.
 ///
 /// `known` is what the journal holds and is kept up to date; `journal` makes records durable
 /// before it returns. Each log waits for syncs of its own, so that `thread_count` of them are
 /// brought up to date at a time.
 ///
 /// # Errors
-/// See [`CarrierError`].
+/// See [`WalError`].
 pub fn replay(
     data_dir: &DataDir,
     known: &mut BTreeMap<PartitionKey, PartitionDurable>,
     config: impl Fn(PartitionKey) -> LogConfig,
     thread_count: usize,
     mut journal: impl FnMut(Vec<JournalRecord>) -> Result<(), JournalError>,
-) -> Result<ReplayReport, CarrierError> {
+) -> Result<ReplayReport, WalError> {
     let storage = &**data_dir.storage();
-    let dir = data_dir.carrier_path();
+    let dir = data_dir.wal_path();
     let mut report = ReplayReport::default();
     if !storage.exists(&dir).map_err(io_error(&dir))? {
         return Ok(report);
     }
     let mut outdated = Vec::new();
     let mut marks = Vec::new();
-    for paths in carriers(storage, &dir)? {
+    for paths in file_pairs(storage, &dir)? {
         let read = paths.into_iter().map(|path| read(storage, path)).collect::<Result<_, _>>()?;
         let (pieces, files) = recover(read)?;
         outdated.extend(files.into_iter().map(|file| file.path));
@@ -103,25 +103,25 @@ pub fn replay(
     for (key, durable_end) in marks {
         known.entry(key).or_default().mark = durable_end;
     }
-    // The older file of each carrier first: it holds what the other one may say is void.
+    // The older file of each WAL first: it holds what the other one may say is void.
     for path in outdated {
         remove(storage, &dir, &path)?;
     }
     Ok(report)
 }
 
-/// Removes the carriers' files at a clean end: every log is settled and its mark durable, so
-/// nothing in them counts any more. Where a header cannot be read they are left to the next start.
+/// Removes the WAL files at a clean end: every log is settled and its mark durable, so nothing in
+/// them counts any more. Where a header cannot be read they are left to the next start.
 ///
 /// # Errors
-/// See [`CarrierError`].
-pub fn discard(data_dir: &DataDir) -> Result<(), CarrierError> {
+/// See [`WalError`].
+pub fn discard(data_dir: &DataDir) -> Result<(), WalError> {
     let storage = &**data_dir.storage();
-    let dir = data_dir.carrier_path();
+    let dir = data_dir.wal_path();
     if !storage.exists(&dir).map_err(io_error(&dir))? {
         return Ok(());
     }
-    for paths in carriers(storage, &dir)? {
+    for paths in file_pairs(storage, &dir)? {
         let mut files = Vec::new();
         for path in paths {
             files.push((generation(storage, &path)?, path));
@@ -136,14 +136,14 @@ pub fn discard(data_dir: &DataDir) -> Result<(), CarrierError> {
 }
 
 /// Which use of a file was its last; 0 if it was never used.
-fn generation(storage: &dyn Storage, path: &Path) -> Result<u64, CarrierError> {
+fn generation(storage: &dyn Storage, path: &Path) -> Result<u64, WalError> {
     let file = storage.open_file(path, Access::ReadOnly).map_err(io_error(path))?;
     let mut head = vec![0; file.size().min(FRAMES_START) as usize];
     file.read_at(&mut head, 0).map_err(io_error(path))?;
     match Header::find(&head) {
         HeaderFound::Good(header) => Ok(header.seal.generation),
         HeaderFound::Unused => Ok(0),
-        HeaderFound::Newer(_) | HeaderFound::Unreadable => Err(CarrierError::Damaged {
+        HeaderFound::Newer(_) | HeaderFound::Unreadable => Err(WalError::Damaged {
             path: path.to_owned(),
             position: 0,
             reason: "its header cannot be read",
@@ -151,7 +151,7 @@ fn generation(storage: &dyn Storage, path: &Path) -> Result<u64, CarrierError> {
     }
 }
 
-fn remove(storage: &dyn Storage, dir: &Path, path: &Path) -> Result<(), CarrierError> {
+fn remove(storage: &dyn Storage, dir: &Path, path: &Path) -> Result<(), WalError> {
     storage.remove_file(path).map_err(io_error(path))?;
     storage.sync_dir(dir).map_err(io_error(dir))
 }
@@ -160,12 +160,12 @@ fn mark(key: PartitionKey, durable_end: u64) -> JournalRecord {
     JournalRecord::Mark { key, durable_end }
 }
 
-/// A log that may lack what was carried of it.
+/// A log that may lack batches which the WAL holds.
 struct Behind {
     key: PartitionKey,
     config: LogConfig,
     mark: u64,
-    /// End of what was carried.
+    /// End of its batches in the WAL.
     end: u64,
     pieces: Vec<Piece>,
 }
@@ -176,7 +176,7 @@ fn behind(
     known: &BTreeMap<PartitionKey, PartitionDurable>,
     config: &impl Fn(PartitionKey) -> LogConfig,
     pieces: Pieces,
-) -> Result<Vec<Behind>, CarrierError> {
+) -> Result<Vec<Behind>, WalError> {
     let mut found = Vec::new();
     for (key, pieces) in pieces {
         let mark = known.get(&key).map(|durable| durable.mark);
@@ -196,7 +196,7 @@ fn behind(
 
 /// Opens a log and appends what it lacks, as far as it takes it. Gives the end up to which it is
 /// sound and synced then.
-fn extend(data_dir: &DataDir, behind: Behind) -> Result<u64, CarrierError> {
+fn extend(data_dir: &DataDir, behind: Behind) -> Result<u64, WalError> {
     let (storage, path) = (data_dir.storage(), data_dir.partition_path(behind.key));
     if !storage.exists(&path).map_err(io_error(&path))? {
         return Ok(0);
@@ -237,7 +237,7 @@ fn on_threads<T: Send, R: Send>(
 }
 
 /// Appends what lies behind the log's end, as far as it follows without a gap.
-fn append_missing(log: &mut Log, pieces: Vec<Piece>) -> Result<(), CarrierError> {
+fn append_missing(log: &mut Log, pieces: Vec<Piece>) -> Result<(), WalError> {
     for piece in pieces {
         if piece.end <= log.end() {
             continue;
@@ -270,17 +270,14 @@ fn batches_from(mut bytes: Bytes, from: u64, end: u64) -> Option<Vec<Batch>> {
     (next == end).then_some(missing)
 }
 
-/// The files of each carrier.
-pub(super) fn carriers(
-    storage: &dyn Storage,
-    dir: &Path,
-) -> Result<Vec<Vec<PathBuf>>, CarrierError> {
+/// The files of each WAL.
+pub(super) fn file_pairs(storage: &dyn Storage, dir: &Path) -> Result<Vec<Vec<PathBuf>>, WalError> {
     let mut shards: BTreeMap<usize, Vec<PathBuf>> = BTreeMap::new();
     for entry in storage.list(dir).map_err(io_error(dir))? {
         let Some((shard, slot)) = parse_name(&entry.name) else { continue };
         let path = file_path(dir, shard, slot);
         if entry.size > MAX_FILE_SIZE {
-            return Err(CarrierError::TooLong { path, size: entry.size });
+            return Err(WalError::TooLong { path, size: entry.size });
         }
         shards.entry(shard).or_default().push(path);
     }
@@ -295,7 +292,7 @@ fn parse_name(name: &str) -> Option<(usize, usize)> {
 
 /// Reads a file. A sector that the device cannot read becomes what is no part of any frame; a
 /// device that cannot read many is no device to trust.
-fn read(storage: &dyn Storage, path: PathBuf) -> Result<Content, CarrierError> {
+fn read(storage: &dyn Storage, path: PathBuf) -> Result<Content, WalError> {
     let file = storage.open_file(&path, Access::ReadOnly).map_err(io_error(&path))?;
     let mut bytes = vec![0; file.size() as usize];
     let mut unreadable_count = 0;
@@ -332,7 +329,7 @@ fn read_sectors(
     Ok(())
 }
 
-fn io_error(path: &Path) -> impl FnOnce(io::Error) -> CarrierError {
+fn io_error(path: &Path) -> impl FnOnce(io::Error) -> WalError {
     let path: PathBuf = path.to_owned();
-    move |source| CarrierError::Io { path, source }
+    move |source| WalError::Io { path, source }
 }

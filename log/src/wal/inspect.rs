@@ -1,11 +1,11 @@
-//! What a carrier's files hold, frame by frame, for whoever wants to damage them in a known way.
+//! What a WAL's files hold, frame by frame, for whoever wants to damage them in a known way.
 
 use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use super::frame::{FRAMES_START, Frame, Header, HeaderFound, Kind, SECTOR_SIZE, Seal, Summary};
-use super::replay::carriers;
+use super::replay::file_pairs;
 use crate::key::PartitionKey;
 use crate::storage::{Storage, read_file};
 
@@ -25,13 +25,13 @@ pub struct FrameFound {
     floor: u64,
 }
 
-/// Everything in a directory of carriers that is intact and followed by nothing damaged.
+/// Everything in a WAL directory that is intact and followed by nothing damaged.
 ///
 /// # Errors
 /// Whatever the storage reports.
 pub fn frames(storage: &dyn Storage, dir: &Path) -> io::Result<Vec<FrameFound>> {
     let mut all = Vec::new();
-    for paths in carriers(storage, dir).map_err(io::Error::other)? {
+    for paths in file_pairs(storage, dir).map_err(io::Error::other)? {
         let mut used = Vec::new();
         for path in paths {
             let bytes = read_file(storage, &path, super::MAX_FILE_SIZE)?;

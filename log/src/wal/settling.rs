@@ -1,4 +1,4 @@
-//! Which partitions are being settled, a few at a time, so that a carrier's file becomes free.
+//! Which partitions are being settled, a few at a time, so that a WAL file becomes free.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -22,7 +22,7 @@ impl Settling {
 
     /// Adds partitions that are to be settled.
     pub(super) fn begin(&mut self, keys: impl Iterator<Item = PartitionKey>) {
-        // Both files of a carrier may hold something of the same partition.
+        // Both files of a WAL may hold something of the same partition.
         let mut known: BTreeSet<PartitionKey> = self.waiting.iter().copied().collect();
         self.waiting.extend(keys.filter(|key| known.insert(*key)));
     }

@@ -1,4 +1,4 @@
-//! How carried batches lie in a carrier file.
+//! The format of a WAL file.
 //!
 //! Two equal headers, each in a sector of its own, then frames:
 //!
@@ -156,7 +156,7 @@ pub(super) struct Line {
 pub(super) enum Kind {
     /// Batches, back to back, in so many bytes.
     Batches { base: u64, end: u64, size: u32 },
-    /// Nothing that was carried before counts any more.
+    /// The partition's earlier entries no longer count.
     Void,
 }
 

@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::error::CarrierError;
+use super::error::WalError;
 use super::frame::{
     FRAMES_START, Frame, Header, Kind, Line, Link, SECTOR_SIZE, Seal, encode_frame,
 };
 use super::recover::{Content, Pieces, recover};
-use super::round::CarrierDone;
-use super::store::{Carried, Carrier, MIN_FILE_SIZE};
+use super::round::WalDone;
+use super::store::{MIN_FILE_SIZE, Wal, WalOutcome};
 use crate::batch::Batch;
 use crate::config::LogConfig;
 use crate::jobs::SyncJob;
@@ -26,7 +26,7 @@ fn key(partition: u32) -> PartitionKey {
     PartitionKey { topic: [7; 16], partition }
 }
 
-/// Writes frames as a carrier does.
+/// Writes frames as the WAL does.
 struct Writer {
     bytes: Vec<u8>,
     seal: Seal,
@@ -75,9 +75,9 @@ impl Writer {
 
 const SEAL: Seal = Seal { salt: 0x1234_5678_9abc_def0, generation: 1 };
 
-fn read(files: &[&[u8]]) -> Result<Pieces, CarrierError> {
+fn read(files: &[&[u8]]) -> Result<Pieces, WalError> {
     let content = |(i, bytes): (usize, &&[u8])| Content {
-        path: format!("/carrier/0-{i}").into(),
+        path: format!("/wal/0-{i}").into(),
         bytes: Bytes::copy_from_slice(bytes),
     };
     Ok(recover(files.iter().enumerate().map(content).collect())?.0)
@@ -169,7 +169,7 @@ fn any_flipped_bit_is_named_or_refused() {
                     dropped += 1;
                 }
                 Ok(found) => lost += u32::from(!check(&found, &expected, &what)),
-                Err(CarrierError::Damaged { .. }) => refused += 1,
+                Err(WalError::Damaged { .. }) => refused += 1,
                 Err(error) => panic!("{what}: {error}"),
             }
         }
@@ -193,7 +193,7 @@ fn a_lost_sector_is_named_or_refused() {
                     true => whole += 1,
                     false => lost += 1,
                 },
-                Err(CarrierError::Damaged { .. }) => refused += 1,
+                Err(WalError::Damaged { .. }) => refused += 1,
                 Err(error) => panic!("{start} from {from}: {error}"),
             }
         }
@@ -222,7 +222,7 @@ fn what_lies_below_the_floor_is_no_loss() {
                 assert_eq!(ends(&found, 0), [7, 8], "sector at {sector}");
                 harmless += 1;
             }
-            Err(CarrierError::Damaged { .. }) => refused += 1,
+            Err(WalError::Damaged { .. }) => refused += 1,
             Err(error) => panic!("{error}"),
         }
     }
@@ -250,7 +250,7 @@ fn the_next_file_vouches_for_the_last_frame() {
     let found = read(&[&file, &second]).expect("named");
     assert!(!check(&found, &expected, "the last frame is damaged"));
     file[last - 500..last + 100].fill(0);
-    assert!(matches!(read(&[&file, &second]), Err(CarrierError::Damaged { .. })));
+    assert!(matches!(read(&[&file, &second]), Err(WalError::Damaged { .. })));
     // Half a use is as good as none.
     assert_eq!(ends(&read(&[&second]).expect("the older one was removed"), 0), [5]);
 }
@@ -267,7 +267,7 @@ fn headers_are_told_apart() {
     let one_copy = with(0, &[0; SECTOR_SIZE]);
     assert_eq!(ends(&read(&[&first, &one_copy]).expect("one copy is left"), 0).len(), 5);
     let none = with(0, &[0; 2 * SECTOR_SIZE]);
-    let refused = |files: &[&[u8]]| matches!(read(files), Err(CarrierError::Damaged { .. }));
+    let refused = |files: &[&[u8]]| matches!(read(files), Err(WalError::Damaged { .. }));
     assert!(refused(&[&second, &[0; 4096]]), "its header is gone");
     assert!(!refused(&[&first, &none]), "never used");
     assert!(refused(&[&first, &with(0, &[1; 2 * SECTOR_SIZE])]));
@@ -277,7 +277,7 @@ fn headers_are_told_apart() {
         newer[copy + 8] = 9;
     }
     let result = read(&[&first, &newer]);
-    assert!(matches!(result, Err(CarrierError::NewerFormat { found: 9, .. })), "{result:?}");
+    assert!(matches!(result, Err(WalError::NewerFormat { found: 9, .. })), "{result:?}");
 }
 
 #[test]
@@ -309,7 +309,7 @@ fn what_a_client_wrote_is_not_taken_for_a_frame() {
     assert!(read(&[&file]).expect("torn").is_empty());
 }
 
-/// The corpus of the fuzz target is two files of a carrier, one after the other.
+/// The corpus of the fuzz target is two files of a WAL, one after the other.
 #[test]
 fn the_corpus_is_what_is_written_today() {
     let (mut first, batch) = (Writer::new(SEAL, 1, 0), corpus_batch());
@@ -331,7 +331,7 @@ fn the_corpus_is_what_is_written_today() {
     files.resize(size, 0);
     second.resize(size, 0);
     files.append(&mut second);
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/fuzz/corpus/carrier/golden");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/fuzz/corpus/wal/golden");
     if std::env::var_os("SYNOD_LOG_REWRITE_FIXTURES").is_some() {
         std::fs::write(path, &files).expect("written");
     }
@@ -383,34 +383,34 @@ fn what_follows_a_full_disk_counts() {
         Log::create(Arc::new(disk.clone()), Path::new("/log"), config).expect("a new log");
     let first = append(&mut log).run();
     log.handle_synced(first).expect("synced");
-    let dir = Path::new("/carrier");
-    let mut carrier = Carrier::new(Arc::new(disk.clone()), dir, 0, 1, 2 * MIN_FILE_SIZE);
-    carrier.add(key(0), append(&mut log));
-    assert!(carrier.poll_round().is_none(), "no space is prepared");
-    for (_, job) in carrier.take_refused() {
+    let dir = Path::new("/wal");
+    let mut wal = Wal::new(Arc::new(disk.clone()), dir, 0, 1, 2 * MIN_FILE_SIZE);
+    wal.add(key(0), append(&mut log));
+    assert!(wal.poll_round().is_none(), "no space is prepared");
+    for (_, job) in wal.take_refused() {
         log.handle_synced(job.run()).expect("synced");
     }
-    let preparation = carrier.poll_preparation().expect("space is wanted");
-    carrier.handle_prepared(preparation.run()).expect("prepared");
-    let mut carry = |carrier: &mut Carrier| {
-        carrier.add(key(0), append(&mut log));
-        let round = carrier.poll_round().expect("there is room");
-        let carried = carrier.handle_done(round.run()).expect("written");
-        for done in carried {
-            if let Carried::Synced(_, done) = done {
-                log.handle_synced(done).expect("carried");
+    let preparation = wal.poll_preparation().expect("space is wanted");
+    wal.handle_prepared(preparation.run()).expect("prepared");
+    let mut append_to_wal = |wal: &mut Wal| {
+        wal.add(key(0), append(&mut log));
+        let round = wal.poll_round().expect("there is room");
+        let outcomes = wal.handle_done(round.run()).expect("written");
+        for done in outcomes {
+            if let WalOutcome::Synced(_, done) = done {
+                log.handle_synced(done).expect("a healthy disk");
             }
         }
         log.end()
     };
-    let end = carry(&mut carrier);
-    carrier.note_mark(key(0), end);
-    assert!(carrier.void(key(0)), "it is held");
-    let _lost = carrier.poll_round().expect("a void");
-    carrier.tick();
+    let end = append_to_wal(&mut wal);
+    wal.note_mark(key(0), end);
+    assert!(wal.void(key(0)), "it is held");
+    let _lost = wal.poll_round().expect("a void");
+    wal.tick();
     let full = LogError::io(dir)(io::ErrorKind::StorageFull.into());
-    assert!(carrier.handle_done(CarrierDone { result: Err(full) }).expect("no failure").is_empty());
-    let end = carry(&mut carrier);
+    assert!(wal.handle_done(WalDone { result: Err(full) }).expect("no failure").is_empty());
+    let end = append_to_wal(&mut wal);
     let file = disk.content(&dir.join("0-0")).expect("the first file");
     assert_eq!(ends(&read(&[&file]).expect("sound"), 0), [end]);
 }

@@ -4,5 +4,5 @@
 mod checks;
 
 libfuzzer_sys::fuzz_target!(|content: &[u8]| {
-    checks::carrier(content);
+    checks::wal(content);
 });

@@ -1,4 +1,4 @@
-//! How carried batches are lost, or cannot be brought to their logs.
+//! How batches in the WAL are lost, or cannot be brought to their logs.
 
 use std::io;
 use std::path::PathBuf;
@@ -6,9 +6,9 @@ use std::path::PathBuf;
 use crate::journal::JournalError;
 use crate::log_error::LogError;
 
-/// Why what a carrier holds could not be brought to the logs. A start ends with it.
+/// Why what a WAL holds could not be brought to the logs. A start ends with it.
 #[derive(Debug, thiserror::Error)]
-pub enum CarrierError {
+pub enum WalError {
     /// The storage reported an error.
     #[error("{}: {source}", .path.display())]
     Io {
@@ -46,7 +46,7 @@ pub enum CarrierError {
         /// What is wrong.
         reason: &'static str,
     },
-    /// The file is longer than any carrier's gets.
+    /// The file is longer than any WAL file gets.
     #[error("{} has {size} bytes, more than the maximum size of a WAL file", .path.display())]
     TooLong {
         /// The file.

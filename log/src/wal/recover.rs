@@ -1,4 +1,4 @@
-//! Reads a pair of carrier files back: what was carried, what was never acknowledged, what is lost.
+//! Reads a pair of WAL files back: what was appended, what was never acknowledged, what is lost.
 //!
 //! Writing and syncing alternate, one frame at a time, so an intact frame proves that every frame
 //! before it was synced, also those of the file before. From that follow the rules:
@@ -16,12 +16,12 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 
-use super::error::CarrierError;
+use super::error::WalError;
 use super::frame::{FORMAT, FRAMES_START, Frame, Header, HeaderFound, Kind, Line, Seal, Summary};
 use crate::key::PartitionKey;
 use crate::planted::{PlantedBug, is_planted};
 
-/// Batches that were carried together.
+/// Batches that were appended to the WAL together.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Piece {
     /// Number of the frame.
@@ -32,7 +32,7 @@ pub(super) struct Piece {
     pub(super) batches: Option<Bytes>,
 }
 
-/// What still counts of each partition, in the order in which it was carried. Between two pieces
+/// What still counts of each partition, in the order in which it was appended. Between two pieces
 /// lies what was synced in other ways.
 pub(super) type Pieces = BTreeMap<PartitionKey, Vec<Piece>>;
 
@@ -43,13 +43,13 @@ pub(super) struct Content {
     pub(super) bytes: Bytes,
 }
 
-/// Reads the files of one carrier, of which one or both may be missing. Also gives them in the
-/// order in which they were used.
+/// Reads the files of one WAL, of which one or both may be missing. Also gives them in the order in
+/// which they were used.
 ///
 /// # Errors
 /// `NewerFormat`, `Damaged`.
-pub(super) fn recover(files: Vec<Content>) -> Result<(Pieces, Vec<Content>), CarrierError> {
-    assert!(files.len() <= 2, "a carrier has two files");
+pub(super) fn recover(files: Vec<Content>) -> Result<(Pieces, Vec<Content>), WalError> {
+    assert!(files.len() <= 2, "a WAL has two files");
     let mut used = Vec::new();
     let mut unused = Vec::new();
     for file in files {
@@ -58,7 +58,7 @@ pub(super) fn recover(files: Vec<Content>) -> Result<(Pieces, Vec<Content>), Car
             HeaderFound::Unused => unused.push(file),
             HeaderFound::Newer(found) => {
                 let (path, supported) = (file.path, FORMAT);
-                return Err(CarrierError::NewerFormat { path, found, supported });
+                return Err(WalError::NewerFormat { path, found, supported });
             }
             HeaderFound::Unreadable => return Err(damaged(&file, 0, "its header cannot be read")),
         }
@@ -99,7 +99,7 @@ struct Found {
     /// The greatest floor of all intact frames.
     floor: u64,
     /// Damaged frames of which nothing tells what they held.
-    gone: Vec<(u64, CarrierError)>,
+    gone: Vec<(u64, WalError)>,
 }
 
 struct Scan<'a> {
@@ -112,7 +112,7 @@ struct Scan<'a> {
 }
 
 impl Scan<'_> {
-    fn run(mut self, header: &Header) -> Result<(), CarrierError> {
+    fn run(mut self, header: &Header) -> Result<(), WalError> {
         let bytes = self.file.bytes.clone();
         let (mut sequence, mut previous) = (header.sequence, header.previous);
         loop {
@@ -192,7 +192,7 @@ impl Scan<'_> {
     }
 
     /// A write that was torn lies inside the file all the same: the space was there before.
-    fn refuse_if_cut(&self, sequence: u64) -> Result<(), CarrierError> {
+    fn refuse_if_cut(&self, sequence: u64) -> Result<(), WalError> {
         let torn = Summary::in_front(&self.file.bytes, self.at, self.seal);
         match torn.filter(|torn| torn.sequence == sequence) {
             Some(torn) if torn.end(self.at) > self.file.bytes.len() => {
@@ -202,11 +202,11 @@ impl Scan<'_> {
         }
     }
 
-    fn damaged(&self, reason: &'static str) -> CarrierError {
+    fn damaged(&self, reason: &'static str) -> WalError {
         damaged(self.file, self.at, reason)
     }
 }
 
-fn damaged(file: &Content, position: usize, reason: &'static str) -> CarrierError {
-    CarrierError::Damaged { path: file.path.clone(), position: position as u64, reason }
+fn damaged(file: &Content, position: usize, reason: &'static str) -> WalError {
+    WalError::Damaged { path: file.path.clone(), position: position as u64, reason }
 }

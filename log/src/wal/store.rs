@@ -1,4 +1,4 @@
-//! One shard's carrier: what waits to be carried, which file it goes to, and when a file is free
+//! One shard's WAL: what waits to be appended, which file it goes to, and when a file is free
 //! again.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -10,7 +10,7 @@ use super::frame::{
     most_size,
 };
 use super::replay::MAX_FILE_SIZE;
-use super::round::{CarrierDone, CarrierPreparation, CarrierPrepared, CarrierRound};
+use super::round::{WalDone, WalPreparation, WalPrepared, WalRound};
 use super::settling::Settling;
 use crate::jobs::{SyncDone, SyncJob};
 use crate::key::PartitionKey;
@@ -24,20 +24,20 @@ const PREPARE_STEP: u64 = 1 << 20;
 /// Most bytes of a file that are kept for voids.
 const MOST_VOID_ROOM: u64 = 64 << 10;
 
-/// The smallest size that a carrier works with, in bytes per file.
+/// The smallest size that a WAL works with, in bytes per file.
 pub const MIN_FILE_SIZE: u64 = 16 << 10;
 
 const _: () = assert!(MIN_FILE_SIZE / 8 >= most_size(1, 0, 2), "what is kept for voids takes one");
 
-/// Ticks after which what lies in a carrier is settled although there is room.
+/// Ticks after which what lies in a WAL is settled although there is room.
 const QUIET_TICKS: u64 = 5;
 
 /// What is durable now.
 #[derive(Debug)]
-pub enum Carried {
+pub enum WalOutcome {
     /// A log's sync is done.
     Synced(PartitionKey, SyncDone),
-    /// Nothing that was carried of the partition before comes back any more.
+    /// The partition's earlier entries will no longer be replayed.
     Voided(PartitionKey),
 }
 
@@ -88,23 +88,23 @@ struct Place {
     sequence: u64,
 }
 
-/// Carries the small appends of many logs in one file, so that one sync makes all of them durable.
-/// The caller
+/// A write-ahead log for the small appends of many logs, so that one sync makes all of them
+/// durable. The caller
 ///
-/// 1. gives it the jobs of logs whose [`SyncJob::is_carriable`] says so, with [`Carrier::add`];
-/// 2. polls [`Carrier::poll_round`], runs it, hands the result to [`Carrier::handle_done`] and what
-///    that gives to the logs; one round is out at a time, and what comes meanwhile waits for the
-///    next one;
-/// 3. runs the jobs of [`Carrier::take_refused`], for which there is no room, as ever;
-/// 4. does the same with [`Carrier::poll_preparation`] in the background;
-/// 5. settles the logs of [`Carrier::poll_settle`], and tells of it with
-///    [`Carrier::handle_settled`]; then gives the marks of [`Carrier::poll_marks`] to the journal,
-///    and tells of every mark that is durable there with [`Carrier::note_mark`];
+/// 1. gives it the jobs of logs whose [`SyncJob::is_wal_eligible`] says so, with [`Wal::add`];
+/// 2. polls [`Wal::poll_round`], runs it, hands the result to [`Wal::handle_done`] and what that
+///    gives to the logs; one round is out at a time, and what comes meanwhile waits for the next
+///    one;
+/// 3. runs the jobs of [`Wal::take_refused`], for which there is no room, as ever;
+/// 4. does the same with [`Wal::poll_preparation`] in the background;
+/// 5. settles the logs of [`Wal::poll_settle`], and tells of it with [`Wal::handle_settled`]; then
+///    gives the marks of [`Wal::poll_marks`] to the journal, and tells of every mark that is
+///    durable there with [`Wal::note_mark`];
 /// 6. before it cuts a log, makes the log settled, its mark durable, and then what was carried of
-///    it void, with [`Carrier::void`]; the same when a partition is forgotten;
-/// 7. calls [`Carrier::tick`] about once a second.
+///    it void, with [`Wal::void`]; the same when a partition is forgotten;
+/// 7. calls [`Wal::tick`] about once a second.
 #[derive(Debug)]
-pub struct Carrier {
+pub struct Wal {
     storage: Arc<dyn Storage>,
     dir: PathBuf,
     shard: usize,
@@ -136,10 +136,9 @@ impl Slot {
     }
 }
 
-impl Carrier {
-    /// A carrier without files: those of an earlier process were replayed and removed. `salt` is
-    /// random; files get `file_size` bytes, less than [`MIN_FILE_SIZE`] means that nothing is
-    /// carried.
+impl Wal {
+    /// A WAL without files: those of an earlier process were replayed and removed. `salt` is
+    /// random; files get `file_size` bytes, less than [`MIN_FILE_SIZE`] turns the WAL off.
     #[must_use]
     pub fn new(
         storage: Arc<dyn Storage>,
@@ -172,24 +171,24 @@ impl Carrier {
         }
     }
 
-    /// Whether anything is carried at all.
+    /// Whether the WAL is turned on.
     #[must_use]
     pub fn is_on(&self) -> bool {
         self.file_size >= MIN_FILE_SIZE
     }
 
-    /// Takes a carriable job, to be carried with the next round.
+    /// Takes an eligible job, to be appended with the next round.
     ///
     /// # Panics
-    /// If the job is not carriable.
+    /// If the job is not eligible for the WAL.
     pub fn add(&mut self, key: PartitionKey, job: SyncJob) {
-        assert!(job.is_carriable(), "only small appends are carried");
-        assert!(job.carried_size() <= MAX_BATCHES_SIZE, "one frame takes the whole job");
+        assert!(job.is_wal_eligible(), "only small appends go to the WAL");
+        assert!(job.wal_size() <= MAX_BATCHES_SIZE, "one frame takes the whole job");
         self.waiting.push_back(Item::Append(key, job));
     }
 
     /// Asks for what was carried of a partition to be void. `false` if nothing was: then there is
-    /// nothing to wait for, else [`Carried::Voided`] tells when it is.
+    /// nothing to wait for, else [`WalOutcome::Voided`] tells when it is.
     pub fn void(&mut self, key: PartitionKey) -> bool {
         let holds = self.holds(key);
         if holds && !is_planted(PlantedBug::VoidNotWritten) {
@@ -218,7 +217,7 @@ impl Carrier {
     /// The next round, unless one is out or nothing waits that has room. A frame without anything
     /// in it follows once nothing before is needed, or nothing in the other file, and says so: what
     /// rots there then, or is written over, is no loss.
-    pub fn poll_round(&mut self) -> Option<CarrierRound> {
+    pub fn poll_round(&mut self) -> Option<WalRound> {
         let last_filled = self.last_filled.max(1);
         let is_news = |floor: u64| self.floor >= floor && self.told_floor < floor;
         let tells = is_news(last_filled + 1) || is_news(self.slots[self.current].first);
@@ -239,7 +238,7 @@ impl Carrier {
         Some(round)
     }
 
-    /// Jobs that found no room; they are to be run as if there were no carrier.
+    /// Jobs that found no room; they are to be run as if there were no WAL.
     pub fn take_refused(&mut self) -> Vec<(PartitionKey, SyncJob)> {
         std::mem::take(&mut self.refused)
     }
@@ -251,7 +250,7 @@ impl Carrier {
     ///
     /// # Panics
     /// If no round is out.
-    pub fn handle_done(&mut self, done: CarrierDone) -> LogResult<Vec<Carried>> {
+    pub fn handle_done(&mut self, done: WalDone) -> LogResult<Vec<WalOutcome>> {
         let round = self.under_way.take();
         assert!(round.is_some(), "only the round that is out comes back");
         let Some(UnderWay { items, place }) = round else { return Ok(Vec::new()) };
@@ -271,18 +270,18 @@ impl Carrier {
             }
             result => result?,
         }
-        let mut carried = Vec::new();
+        let mut outcomes = Vec::new();
         for item in items {
-            carried.push(match item {
-                Item::Append(key, job) => Carried::Synced(key, job.carried()),
+            outcomes.push(match item {
+                Item::Append(key, job) => WalOutcome::Synced(key, job.done_by_wal()),
                 Item::Void(key) => {
                     self.forget(key);
-                    Carried::Voided(key)
+                    WalOutcome::Voided(key)
                 }
             });
         }
         self.check();
-        Ok(carried)
+        Ok(outcomes)
     }
 
     fn check(&self) {
@@ -326,7 +325,7 @@ impl Carrier {
             true => 0,
         };
         let size = match self.waiting.front() {
-            Some(Item::Append(_, job)) => job.carried_size(),
+            Some(Item::Append(_, job)) => job.wal_size(),
             Some(Item::Void(_)) | None => 0,
         };
         let need = reserve + most_size(1, size, 2);
@@ -343,7 +342,7 @@ impl Carrier {
     fn may_turn(&self, need: u64) -> bool {
         let other = &self.slots[1 - self.current];
         let is_free = other.needed.is_empty() && self.told_floor >= self.slots[self.current].first;
-        (is_free || is_planted(PlantedBug::CarrierReusedEarly))
+        (is_free || is_planted(PlantedBug::WalReusedEarly))
             && other.prepared_end >= FRAMES_START + need
     }
 
@@ -357,7 +356,7 @@ impl Carrier {
         slot.generation = before + 1;
         slot.first = self.place.sequence;
         self.place.position = FRAMES_START;
-        if !is_planted(PlantedBug::CarrierReusedEarly) {
+        if !is_planted(PlantedBug::WalReusedEarly) {
             let full = &self.slots[1 - self.current];
             self.settling.begin(full.needed.keys().copied());
         }
@@ -378,7 +377,7 @@ impl Carrier {
         while let Some(item) = self.waiting.front() {
             let (key, kind) = match item {
                 Item::Void(key) => (*key, Kind::Void),
-                Item::Append(key, job) => (*key, job.carried_kind()),
+                Item::Append(key, job) => (*key, job.wal_kind()),
             };
             let more = if let Kind::Batches { size, .. } = kind { size as usize } else { 0 };
             let fits = lines.len() < MAX_ENTRY_COUNT
@@ -394,7 +393,7 @@ impl Carrier {
         (items, lines, size)
     }
 
-    fn encode(&mut self, items: Vec<Item>, lines: &[Line], batches_size: usize) -> CarrierRound {
+    fn encode(&mut self, items: Vec<Item>, lines: &[Line], batches_size: usize) -> WalRound {
         assert_eq!(items.len(), lines.len(), "every item has its line");
         let is_precious = |item: &Item| match item {
             Item::Append(_, job) => job.is_sole_copy(),
@@ -416,7 +415,7 @@ impl Carrier {
         let crc = encode_frame(&mut bytes, position, seal, link, lines, |out| {
             for item in &items {
                 if let Item::Append(_, job) = item {
-                    job.carry_into(out);
+                    job.encode_into(out);
                 }
             }
         });
@@ -438,11 +437,11 @@ impl Carrier {
         let path = file_path(&self.dir, self.shard, self.current);
         let file = slot.file.clone();
         let Some(file) = file else { unreachable!("a prepared slot has a file") };
-        CarrierRound { file, path, bytes, position }
+        WalRound { file, path, bytes, position }
     }
 
     /// Space to prepare, if there soon is need of it and none is being prepared.
-    pub fn poll_preparation(&mut self) -> Option<CarrierPreparation> {
+    pub fn poll_preparation(&mut self) -> Option<WalPreparation> {
         let begun = self.wanted || self.slots[0].file.is_some();
         if self.preparing.is_some() || self.disk_full || !begun || !self.is_on() {
             return None;
@@ -462,7 +461,7 @@ impl Carrier {
         let end = (slot.prepared_end + step + self.void_room()).min(self.file_size);
         self.wanted = false;
         self.preparing = Some(at);
-        Some(CarrierPreparation {
+        Some(WalPreparation {
             storage: self.storage.clone(),
             path: file_path(&self.dir, self.shard, at),
             file: slot.file.clone(),
@@ -470,15 +469,15 @@ impl Carrier {
         })
     }
 
-    /// Takes in what a preparation did. A full disk is no error: nothing is carried that has no
-    /// room.
+    /// Takes in what a preparation did. A full disk is no error: jobs that find no room bypass the
+    /// WAL.
     ///
     /// # Errors
     /// What it failed with otherwise. The process has to end then.
     ///
     /// # Panics
     /// If no preparation is out.
-    pub fn handle_prepared(&mut self, prepared: CarrierPrepared) -> LogResult<()> {
+    pub fn handle_prepared(&mut self, prepared: WalPrepared) -> LogResult<()> {
         let at = self.preparing.take();
         assert!(at.is_some(), "only the preparation that is out comes back");
         let file = match prepared.result {
@@ -542,7 +541,7 @@ impl Carrier {
         self.settling.poll_marks()
     }
 
-    /// A partition's mark is durable in the journal: up to there no carrier is needed.
+    /// A partition's mark is durable in the journal: up to there no WAL is needed.
     pub fn note_mark(&mut self, key: PartitionKey, durable_mark: u64) {
         for slot in &mut self.slots {
             if slot.needed.get(&key).is_some_and(|held| held.end <= durable_mark) {
@@ -563,22 +562,22 @@ impl Carrier {
     }
 }
 
-/// Where a file of a carrier lies.
+/// Where a file of a WAL lies.
 pub(super) fn file_path(dir: &Path, shard: usize, slot: usize) -> PathBuf {
     dir.join(format!("{shard}-{slot}"))
 }
 
 impl SyncJob {
-    fn carried_size(&self) -> usize {
+    fn wal_size(&self) -> usize {
         self.small.as_ref().map_or(0, |small| small.size)
     }
 
-    fn carried_kind(&self) -> Kind {
+    fn wal_kind(&self) -> Kind {
         let base = self.small.as_ref().map_or(self.end, |small| small.base);
-        Kind::Batches { base, end: self.end, size: self.carried_size() as u32 }
+        Kind::Batches { base, end: self.end, size: self.wal_size() as u32 }
     }
 
-    fn carry_into(&self, out: &mut Vec<u8>) {
+    fn encode_into(&self, out: &mut Vec<u8>) {
         for batch in self.small.iter().flat_map(|small| &small.batches) {
             batch.parts().iter().for_each(|part| out.extend_from_slice(part));
         }

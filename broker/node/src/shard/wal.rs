@@ -1,0 +1,83 @@
+//! Small appends of many partitions that one sync makes durable together: what the shard gives to
+//! its WAL, and what it does so that the WAL files become free again.
+//!
+//! A sync costs a device about the same whatever file it is for. So where a turn asks for several,
+//! or one would have to be followed by a mark in the journal, the small ones are appended to the
+//! WAL.
+
+use synod_log::jobs::SyncJob;
+use synod_log::journal::JournalRecord;
+use synod_log::key::PartitionKey;
+use synod_log::wal::{WalDone, WalOutcome};
+
+use super::{Shard, Sync, Work};
+use crate::partition::PartitionError;
+
+impl Shard {
+    /// Has the WAL make void what is not to come back. Where it holds nothing of a partition, that
+    /// is so already.
+    pub(super) fn void_wal(&mut self) -> Result<(), PartitionError> {
+        while let Some(key) = self.effects.voids.pop() {
+            if !self.wal.void(key) {
+                self.handle_voided(key)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Gathers the syncs of the turn, and gives the WAL what it may do of them.
+    pub(super) fn gather_syncs(&mut self) {
+        let jobs = &mut self.effects.syncs;
+        let small = jobs.iter().filter(|(_, job)| job.is_wal_eligible()).count();
+        let several = self.configs.wal_for_single_appends || small + self.wal.waiting_count() > 1;
+        let via_wal = |(_, job): &mut (PartitionKey, SyncJob)| {
+            job.is_wal_eligible() && (several || job.is_sole_copy())
+        };
+        for (key, job) in jobs.extract_if(.., via_wal) {
+            self.wal.add(key, job);
+        }
+        let syncs = &mut self.outputs.syncs;
+        syncs.extend(self.wal.poll_round().map(Sync::Round));
+        jobs.append(&mut self.wal.take_refused());
+        syncs.extend(jobs.drain(..).map(|(key, job)| Sync::Log(key, job)));
+        self.outputs.work.extend(self.wal.poll_preparation().map(Work::Prepare));
+    }
+
+    /// A round is durable, or can never be.
+    pub(super) fn handle_wal_done(&mut self, done: WalDone) -> Result<(), PartitionError> {
+        for outcome in self.wal.handle_done(done)? {
+            match outcome {
+                WalOutcome::Synced(key, done) => {
+                    if let Some((partition, effects)) = self.partition(key) {
+                        partition.handle_synced(done, effects)?;
+                    }
+                }
+                WalOutcome::Voided(key) => self.handle_voided(key)?,
+            }
+        }
+        Ok(())
+    }
+
+    fn handle_voided(&mut self, key: PartitionKey) -> Result<(), PartitionError> {
+        match self.partition(key) {
+            Some((partition, effects)) => partition.handle_voided(effects),
+            None => Ok(()),
+        }
+    }
+
+    /// Has the logs settled that hold a file of the WAL, and then their marks journaled.
+    pub(super) fn settle_wal(&mut self) {
+        while let Some((key, end)) = self.wal.poll_settle() {
+            let partition = self.partition(key);
+            if partition.is_none_or(|(partition, effects)| partition.settle_log(end, effects)) {
+                self.wal.handle_settled(key);
+            }
+        }
+        for key in self.wal.poll_marks() {
+            let open = self.partition(key).map(|(partition, _)| partition.mark());
+            if let Some(durable_end) = open.or_else(|| self.reconciler.past_mark(key)) {
+                self.effects.journal.push(JournalRecord::Mark { key, durable_end });
+            }
+        }
+    }
+}
