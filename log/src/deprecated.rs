@@ -92,3 +92,18 @@ impl crate::planted::PlantedBug {
     #[deprecated(since = "0.2.0", note = "renamed to `WalReusedEarly`")]
     pub const CarrierReusedEarly: Self = Self::WalReusedEarly;
 }
+
+impl crate::Wal {
+    /// Former name of [`Self::invalidate`].
+    #[deprecated(since = "0.2.0", note = "renamed to `invalidate`")]
+    pub fn void(&mut self, key: crate::PartitionKey) -> bool {
+        self.invalidate(key)
+    }
+}
+
+#[cfg(feature = "planted-bugs")]
+impl crate::planted::PlantedBug {
+    /// Former name of [`Self::InvalidationNotWritten`].
+    #[deprecated(since = "0.2.0", note = "renamed to `InvalidationNotWritten`")]
+    pub const VoidNotWritten: Self = Self::InvalidationNotWritten;
+}

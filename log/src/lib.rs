@@ -16,7 +16,8 @@
 //!
 //! 1. A log's `durable_end` moves only with a finished sync job, or one that a WAL has done. Only
 //!    when the log's own files are synced is a durability mark given to the journal. Before a
-//!    truncation cuts synced entries, the lower mark is durable, and what was carried is void.
+//!    truncation cuts synced entries, the lower mark is durable, and the log's WAL entries are
+//!    invalidated.
 //! 2. After a failed write or sync of anything, the data directory is marked suspect and the
 //!    process ends. A shortage (of space, descriptors or memory) is not such a failure: refuse
 //!    appends, keep serving.

@@ -16,8 +16,8 @@ pub enum PlantedBug {
     DirectoryNotSynced,
     /// A sync that failed is tried again and believed.
     SyncRetried,
-    /// What was carried of a log is not made void before the log is cut.
-    VoidNotWritten,
+    /// A log's WAL entries are not invalidated before the log is cut.
+    InvalidationNotWritten,
     /// A WAL file is used again before the logs of what it holds are settled.
     WalReusedEarly,
     /// A damaged frame of a WAL is taken for the end of what was written.
@@ -34,7 +34,7 @@ impl PlantedBug {
         PlantedBug::CutNotZeroed,
         PlantedBug::DirectoryNotSynced,
         PlantedBug::SyncRetried,
-        PlantedBug::VoidNotWritten,
+        PlantedBug::InvalidationNotWritten,
         PlantedBug::WalReusedEarly,
         PlantedBug::DamagedFrameEnds,
         PlantedBug::StagedForAnother,

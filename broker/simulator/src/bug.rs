@@ -14,8 +14,11 @@ pub(crate) enum Bug {
 }
 
 /// Former names of bugs, which command lines may still use, each with the name of today.
-const FORMER_NAMES: &[(&str, &str)] =
-    &[("carrier-reused-early", "wal-reused-early"), ("vow-not-synced", "promise-not-synced")];
+const FORMER_NAMES: &[(&str, &str)] = &[
+    ("void-not-written", "invalidation-not-written"),
+    ("carrier-reused-early", "wal-reused-early"),
+    ("vow-not-synced", "promise-not-synced"),
+];
 
 impl Bug {
     /// Every bug there is.
@@ -88,7 +91,9 @@ impl Bug {
         use synod_log::planted::PlantedBug as InLog;
         matches!(
             self,
-            Bug::Log(InLog::VoidNotWritten | InLog::WalReusedEarly | InLog::DamagedFrameEnds)
+            Bug::Log(
+                InLog::InvalidationNotWritten | InLog::WalReusedEarly | InLog::DamagedFrameEnds
+            )
         )
     }
 

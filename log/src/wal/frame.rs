@@ -14,7 +14,7 @@
 //!         48     zeros to 512
 //!
 //! summary  0  4  size of the batches   line    0 20  partition
-//!          4  4  CRC-32 of the frame before   20  1  kind: 1 batches, 2 void
+//!          4  4  CRC-32 of the frame before   20  1  kind: 1 batches, 2 invalidation
 //!          8  8  number                       21  8  base offset
 //!         16  8  floor                        29  8  end offset
 //!         24  4  copies, 1 or 2               37  4  size of the batches
@@ -157,21 +157,21 @@ pub(super) enum Kind {
     /// Batches, back to back, in so many bytes.
     Batches { base: u64, end: u64, size: u32 },
     /// The partition's earlier entries no longer count.
-    Void,
+    Invalidation,
 }
 
 impl Line {
     fn size(&self) -> usize {
         match self.kind {
             Kind::Batches { size, .. } => size as usize,
-            Kind::Void => 0,
+            Kind::Invalidation => 0,
         }
     }
 
     fn encode(&self, out: &mut Vec<u8>) {
         let (kind, base, end, size) = match self.kind {
             Kind::Batches { base, end, size } => (1, base, end, size),
-            Kind::Void => (2, 0, 0, 0),
+            Kind::Invalidation => (2, 0, 0, 0),
         };
         assert!(kind == 2 || base < end, "batches have offsets");
         out.extend_from_slice(&self.key.topic);
@@ -188,7 +188,7 @@ impl Line {
         let (base, end, size) = (take_u64(bytes)?, take_u64(bytes)?, take_u32(bytes)?);
         let kind = match kind {
             1 if base < end => Kind::Batches { base, end, size },
-            2 => Kind::Void,
+            2 => Kind::Invalidation,
             _ => return None,
         };
         Some(Line { key, kind })

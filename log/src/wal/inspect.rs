@@ -19,7 +19,7 @@ pub struct FrameFound {
     /// Nothing behind it proves that it was ever synced.
     pub is_last: bool,
     /// Offsets of which batches in it count: not below a floor, and of no partition that a later
-    /// frame makes void.
+    /// frame invalidates.
     pub batches: Vec<(PartitionKey, Range<u64>)>,
     sequence: u64,
     floor: u64,
@@ -85,7 +85,7 @@ fn scan(path: &Path, bytes: &[u8], seal: Seal, found: &mut Vec<FrameFound>) {
         for line in &frame.summary.lines {
             match line.kind {
                 Kind::Batches { base, end, .. } => batches.push((line.key, base..end)),
-                Kind::Void => {
+                Kind::Invalidation => {
                     batches.retain(|(key, _)| *key != line.key);
                     for earlier in found.iter_mut() {
                         earlier.batches.retain(|(key, _)| *key != line.key);

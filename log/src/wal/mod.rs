@@ -12,12 +12,12 @@
 //! since what is missing below the mark is corruption of segments.
 //!
 //! The WAL knows nothing of truncation: the next startup would replay entries that were cut from
-//! the log. So before a log is cut, a *void* makes all of that count for nothing, durably.
+//! the log. So before a log is cut, a durable *invalidation* cancels all of its earlier entries.
 //!
 //! Like the journal's store, this is without a thread and without a clock: [`Wal`] decides, what it
 //! hands out blocks. The form of the files is in `frame.rs`, the rules of reading them back in
 //! `recover.rs`. Its promise: what a round made durable is there after any crash, or the log is
-//! reported as faulty, or the start refused; and what was made void does not come back.
+//! reported as faulty, or the start refused; and what was invalidated is not replayed.
 //!
 //! [replays]: replay
 

@@ -159,7 +159,7 @@ impl Scan<'_> {
 
     fn note(&mut self, sequence: u64, line: Line, batches: Option<Bytes>) {
         match line.kind {
-            Kind::Void => drop(self.found.pieces.remove(&line.key)),
+            Kind::Invalidation => drop(self.found.pieces.remove(&line.key)),
             Kind::Batches { base, end, .. } => {
                 let piece = Piece { sequence, base, end, batches };
                 self.found.pieces.entry(line.key).or_default().push(piece);

@@ -103,7 +103,7 @@ pub fn replay(
     for (key, durable_end) in marks {
         known.entry(key).or_default().mark = durable_end;
     }
-    // The older file of each WAL first: it holds what the other one may say is void.
+    // The older file of each WAL first: it holds what the other one may invalidate.
     for path in outdated {
         remove(storage, &dir, &path)?;
     }

@@ -21,13 +21,14 @@ use crate::storage::{File, Storage};
 /// Space is prepared in steps of at most this many bytes.
 const PREPARE_STEP: u64 = 1 << 20;
 
-/// Most bytes of a file that are kept for voids.
-const MOST_VOID_ROOM: u64 = 64 << 10;
+/// Most bytes of a file that are kept for invalidations.
+const MAX_INVALIDATION_RESERVE: u64 = 64 << 10;
 
 /// The smallest size that a WAL works with, in bytes per file.
 pub const MIN_FILE_SIZE: u64 = 16 << 10;
 
-const _: () = assert!(MIN_FILE_SIZE / 8 >= most_size(1, 0, 2), "what is kept for voids takes one");
+const _: () =
+    assert!(MIN_FILE_SIZE / 8 >= most_size(1, 0, 2), "what is kept for invalidations takes one");
 
 /// Ticks after which what lies in a WAL is settled although there is room.
 const QUIET_TICKS: u64 = 5;
@@ -45,7 +46,7 @@ pub enum WalOutcome {
 #[derive(Debug)]
 enum Item {
     Append(PartitionKey, SyncJob),
-    Void(PartitionKey),
+    Invalidation(PartitionKey),
 }
 
 /// One of the two files.
@@ -100,8 +101,8 @@ struct Place {
 /// 5. settles the logs of [`Wal::poll_settle`], and tells of it with [`Wal::handle_settled`]; then
 ///    gives the marks of [`Wal::poll_marks`] to the journal, and tells of every mark that is
 ///    durable there with [`Wal::note_mark`];
-/// 6. before it cuts a log, makes the log settled, its mark durable, and then what was carried of
-///    it void, with [`Wal::void`]; the same when a partition is forgotten;
+/// 6. before it cuts a log, makes the log settled, its mark durable, and then invalidates its
+///    entries with [`Wal::invalidate`]; the same when a partition is forgotten;
 /// 7. calls [`Wal::tick`] about once a second.
 #[derive(Debug)]
 pub struct Wal {
@@ -187,12 +188,12 @@ impl Wal {
         self.waiting.push_back(Item::Append(key, job));
     }
 
-    /// Asks for what was carried of a partition to be void. `false` if nothing was: then there is
-    /// nothing to wait for, else [`WalOutcome::Voided`] tells when it is.
-    pub fn void(&mut self, key: PartitionKey) -> bool {
+    /// Asks for a partition's entries to be invalidated. `false` if it has none: then there is
+    /// nothing to wait for, else [`WalOutcome::Voided`] reports when they are.
+    pub fn invalidate(&mut self, key: PartitionKey) -> bool {
         let holds = self.holds(key);
-        if holds && !is_planted(PlantedBug::VoidNotWritten) {
-            self.waiting.push_back(Item::Void(key));
+        if holds && !is_planted(PlantedBug::InvalidationNotWritten) {
+            self.waiting.push_back(Item::Invalidation(key));
             return true;
         }
         false
@@ -208,7 +209,7 @@ impl Wal {
             || self.under_way.iter().flat_map(|round| &round.items).any(is_of)
     }
 
-    /// How many jobs and voids wait for a round.
+    /// How many jobs and invalidations wait for a round.
     #[must_use]
     pub fn waiting_count(&self) -> usize {
         self.waiting.len()
@@ -274,7 +275,7 @@ impl Wal {
         for item in items {
             outcomes.push(match item {
                 Item::Append(key, job) => WalOutcome::Synced(key, job.done_by_wal()),
-                Item::Void(key) => {
+                Item::Invalidation(key) => {
                     self.forget(key);
                     WalOutcome::Voided(key)
                 }
@@ -310,23 +311,24 @@ impl Wal {
 
     // ---- room --------------------------------------------------------------------------------
 
-    /// Bytes of each file that only voids may use: cuts must not wait for what they hinder.
-    fn void_room(&self) -> u64 {
-        (self.file_size / 8).min(MOST_VOID_ROOM)
+    /// Bytes of each file that only invalidations may use: cuts must not wait for what they hinder.
+    fn invalidation_reserve(&self) -> u64 {
+        (self.file_size / 8).min(MAX_INVALIDATION_RESERVE)
     }
 
     /// Turns to the other file if this one is full. Bytes that the next frame may take.
     fn find_room(&mut self) -> Option<u64> {
-        let voids_only = self.waiting.iter().all(|item| matches!(item, Item::Void(_)));
-        let reserve = match voids_only {
-            false => self.void_room(),
+        let invalidations_only =
+            self.waiting.iter().all(|item| matches!(item, Item::Invalidation(_)));
+        let reserve = match invalidations_only {
+            false => self.invalidation_reserve(),
             // One more frame has to say that the other file is free, before that is used again.
             true if self.floor < self.slots[self.current].first => most_size(0, 0, 2),
             true => 0,
         };
         let size = match self.waiting.front() {
             Some(Item::Append(_, job)) => job.wal_size(),
-            Some(Item::Void(_)) | None => 0,
+            Some(Item::Invalidation(_)) | None => 0,
         };
         let need = reserve + most_size(1, size, 2);
         if self.place.position + need > self.file_size && self.may_turn(need) {
@@ -366,7 +368,7 @@ impl Wal {
         for item in std::mem::take(&mut self.waiting) {
             match item {
                 Item::Append(key, job) => self.refused.push((key, job)),
-                void @ Item::Void(_) => self.waiting.push_back(void),
+                invalidation @ Item::Invalidation(_) => self.waiting.push_back(invalidation),
             }
         }
     }
@@ -376,7 +378,7 @@ impl Wal {
         let (mut items, mut lines, mut size) = (Vec::new(), Vec::new(), 0);
         while let Some(item) = self.waiting.front() {
             let (key, kind) = match item {
-                Item::Void(key) => (*key, Kind::Void),
+                Item::Invalidation(key) => (*key, Kind::Invalidation),
                 Item::Append(key, job) => (*key, job.wal_kind()),
             };
             let more = if let Kind::Batches { size, .. } = kind { size as usize } else { 0 };
@@ -397,7 +399,7 @@ impl Wal {
         assert_eq!(items.len(), lines.len(), "every item has its line");
         let is_precious = |item: &Item| match item {
             Item::Append(_, job) => job.is_sole_copy(),
-            Item::Void(_) => true,
+            Item::Invalidation(_) => true,
         };
         let copies = if items.is_empty() || items.iter().any(is_precious) { 2 } else { 1 };
         let slot = &mut self.slots[self.current];
@@ -450,7 +452,7 @@ impl Wal {
         let left = self.slots[self.current].prepared_end.saturating_sub(self.place.position);
         let is_half_full = self.place.position >= self.file_size / 2;
         let lacks = |slot: usize| self.slots[slot].prepared_end < self.file_size;
-        let at = if lacks(self.current) && left < self.void_room() + step / 2 {
+        let at = if lacks(self.current) && left < self.invalidation_reserve() + step / 2 {
             self.current
         } else if is_half_full && self.slots[1 - self.current].prepared_end == 0 {
             1 - self.current
@@ -458,7 +460,7 @@ impl Wal {
             return None;
         };
         let slot = &self.slots[at];
-        let end = (slot.prepared_end + step + self.void_room()).min(self.file_size);
+        let end = (slot.prepared_end + step + self.invalidation_reserve()).min(self.file_size);
         self.wanted = false;
         self.preparing = Some(at);
         Some(WalPreparation {
@@ -524,7 +526,7 @@ impl Wal {
             let held = self.slots.iter().filter_map(|slot| slot.needed.get(&key));
             match held.map(|held| held.end).max() {
                 Some(end) => return Some((key, end)),
-                // A mark came, or a void.
+                // A mark came, or an invalidation.
                 None => self.settling.handle_settled(key),
             }
         }

@@ -55,8 +55,8 @@ impl Writer {
         });
     }
 
-    fn void(&mut self, partition: u32) {
-        self.write_lines(2, &[Line { key: key(partition), kind: Kind::Void }], |_| {});
+    fn invalidate(&mut self, partition: u32) {
+        self.write_lines(2, &[Line { key: key(partition), kind: Kind::Invalidation }], |_| {});
     }
 
     fn write_lines(&mut self, copies: usize, lines: &[Line], batches: impl FnOnce(&mut Vec<u8>)) {
@@ -89,7 +89,7 @@ fn sample(copies: usize) -> Writer {
     writer.write(1, &[(0, 0, 100), (1, 0, 700)]);
     writer.write(2, &[(2, 0, 300)]);
     writer.write(1, &[(0, 1, 10), (1, 1, 20), (3, 0, 900)]);
-    writer.void(3);
+    writer.invalidate(3);
     writer.write(1, &[(0, 2, 40), (3, 1, 50)]);
     writer.write(copies, &[(2, 1, 200), (0, 3, 30)]);
     writer
@@ -122,7 +122,7 @@ fn what_was_written_is_read() {
     assert_eq!(ends(&pieces, 0), [1, 2, 3, 4]);
     assert_eq!(ends(&pieces, 1), [1, 2]);
     assert_eq!(ends(&pieces, 2), [1, 2]);
-    assert_eq!(ends(&pieces, 3), [2], "what was before the void is gone");
+    assert_eq!(ends(&pieces, 3), [2], "what was before the invalidation is gone");
     let batches = pieces[&key(2)][1].batches.clone().expect("there");
     assert_eq!(batches, (0..200).map(|i| (i + 1) as u8 ^ 2).collect::<Vec<_>>());
     assert!(read(&[]).expect("nothing").is_empty());
@@ -208,7 +208,7 @@ fn what_lies_below_the_floor_is_no_loss() {
         writer.write(1, &[(0, base, 40), (1, base, 40)]);
     }
     writer.link.floor = 7;
-    writer.void(1);
+    writer.invalidate(1);
     let file = writer.file();
     let sound = read(&[&file]).expect("sound");
     assert_eq!((ends(&sound, 0), ends(&sound, 1)), (vec![7, 8], vec![]));
@@ -321,7 +321,7 @@ fn the_corpus_is_what_is_written_today() {
             out.extend_from_slice(&batch[8..]);
         });
     };
-    first.void(0);
+    first.invalidate(0);
     (0..4).for_each(|base| write(&mut first, 1 + base as usize % 2, base));
     let seal = Seal { generation: 2, ..SEAL };
     let mut second = Writer::new(seal, first.link.sequence, first.link.previous);
@@ -405,8 +405,8 @@ fn what_follows_a_full_disk_counts() {
     };
     let end = append_to_wal(&mut wal);
     wal.note_mark(key(0), end);
-    assert!(wal.void(key(0)), "it is held");
-    let _lost = wal.poll_round().expect("a void");
+    assert!(wal.invalidate(key(0)), "it is held");
+    let _lost = wal.poll_round().expect("an invalidation");
     wal.tick();
     let full = LogError::io(dir)(io::ErrorKind::StorageFull.into());
     assert!(wal.handle_done(WalDone { result: Err(full) }).expect("no failure").is_empty());

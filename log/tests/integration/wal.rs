@@ -63,7 +63,7 @@ struct Run {
 #[derive(Debug, Default)]
 struct Seen {
     appended: u64,
-    voided: u64,
+    invalidated: u64,
     replayed: u64,
     settled: u64,
     stopped: u64,
@@ -272,7 +272,7 @@ impl Run {
                     self.seen.appended += 1;
                     process.logs.get_mut(&key).expect("open").handle_synced(done)?;
                 }
-                WalOutcome::Voided(_) => self.seen.voided += 1,
+                WalOutcome::Voided(_) => self.seen.invalidated += 1,
             }
         }
         (0..KEY_COUNT).for_each(|partition| self.tell(key(partition)));
@@ -349,13 +349,13 @@ impl Run {
         process.logs.get_mut(&key).expect("open").settle()?;
         self.journal_mark(key)?;
         let Some(process) = &mut self.process else { return Err(Dead) };
-        if process.wal.void(key) {
-            let before = self.seen.voided;
+        if process.wal.invalidate(key) {
+            let before = self.seen.invalidated;
             for tries in 0.. {
-                assert!(tries < 50, "a void finds room");
+                assert!(tries < 50, "an invalidation finds room");
                 self.round()?;
                 self.settle()?;
-                if self.seen.voided > before {
+                if self.seen.invalidated > before {
                     break;
                 }
             }
@@ -457,14 +457,14 @@ fn nothing_told_is_lost_and_nothing_cut_comes_back() {
     for seed in 0..100 {
         let seen = run(seed);
         all.appended += seen.appended;
-        all.voided += seen.voided;
+        all.invalidated += seen.invalidated;
         all.replayed += seen.replayed;
         all.settled += seen.settled;
         all.stopped += seen.stopped;
     }
     println!("{all:?}");
     assert!(
-        all.appended > 1000 && all.voided > 100 && all.replayed > 100 && all.settled > 100,
+        all.appended > 1000 && all.invalidated > 100 && all.replayed > 100 && all.settled > 100,
         "{all:?}"
     );
     assert!(all.stopped > 20, "{all:?}");
@@ -473,10 +473,10 @@ fn nothing_told_is_lost_and_nothing_cut_comes_back() {
 /// The model can fail: where the WAL is not told of a cut, what was cut comes back.
 #[cfg(feature = "planted-bugs")]
 #[test]
-fn what_is_not_made_void_is_found() {
+fn a_missing_invalidation_is_found() {
     use synod_log::planted::{PlantedBug, plant};
 
-    plant(Some(PlantedBug::VoidNotWritten));
+    plant(Some(PlantedBug::InvalidationNotWritten));
     let is_found = (0..20).any(|seed| std::panic::catch_unwind(|| run(seed)).is_err());
     plant(None);
     assert!(is_found);

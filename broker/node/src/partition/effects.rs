@@ -20,7 +20,7 @@ pub struct Effects {
     /// Syncs to start.
     pub syncs: Vec<(PartitionKey, SyncJob)>,
     /// Partitions whose earlier WAL entries must not be replayed.
-    pub voids: Vec<PartitionKey>,
+    pub invalidations: Vec<PartitionKey>,
     /// Upkeep to do where it does not block.
     pub background: Vec<(PartitionKey, BackgroundJob)>,
     /// To be sent; everything that they wait for is durable.

@@ -45,8 +45,8 @@ enum Wait {
     /// The mark that allows it.
     Mark,
     /// The same; then no WAL entry may be replayed.
-    MarkThenVoid,
-    Void,
+    MarkThenInvalidation,
+    Invalidation,
 }
 
 impl Partition {
@@ -138,12 +138,12 @@ impl Partition {
             Some(WaitingCut { waits_for, .. }) if durable_end == self.durability.mark.wanted => {
                 match waits_for {
                     Wait::Mark => self.end_wait(),
-                    Wait::MarkThenVoid => {
-                        *waits_for = Wait::Void;
-                        effects.voids.push(self.key);
+                    Wait::MarkThenInvalidation => {
+                        *waits_for = Wait::Invalidation;
+                        effects.invalidations.push(self.key);
                         Ok(())
                     }
-                    Wait::Void => Ok(()),
+                    Wait::Invalidation => Ok(()),
                 }
             }
             _ => Ok(()),
@@ -154,9 +154,9 @@ impl Partition {
     ///
     /// # Errors
     /// As [`Partition::handle_synced`].
-    pub fn handle_voided(&mut self, effects: &mut Effects) -> Result<(), PartitionError> {
+    pub fn handle_invalidated(&mut self, effects: &mut Effects) -> Result<(), PartitionError> {
         self.durability.may_be_in_wal = false;
-        if self.durability.cut.is_some_and(|waiting| waiting.waits_for == Wait::Void) {
+        if self.durability.cut.is_some_and(|waiting| waiting.waits_for == Wait::Invalidation) {
             self.end_wait()?;
         }
         self.step(effects)
@@ -264,7 +264,8 @@ impl Partition {
     }
 
     /// What a WAL holds of the log would come back with the next start. So the log's own files take
-    /// all of it over first, and vouch for what stays of it; then it is made void.
+    /// all of it over first, and vouch for what stays of it; then the WAL's entries are
+    /// invalidated.
     fn begin_cut_with_wal(
         &mut self,
         cut: Cut,
@@ -276,16 +277,16 @@ impl Partition {
         };
         let waits_for = match cut {
             Cut::Truncate { .. } if is_planted(PlantedBug::MarkNotLowered) => {
-                effects.voids.push(self.key);
-                Wait::Void
+                effects.invalidations.push(self.key);
+                Wait::Invalidation
             }
             Cut::Truncate { end } => {
                 self.set_mark(end.min(settled_end), effects);
-                Wait::MarkThenVoid
+                Wait::MarkThenInvalidation
             }
             Cut::Restart { .. } => {
                 self.set_mark(self.durability.mark.wanted.max(settled_end), effects);
-                Wait::MarkThenVoid
+                Wait::MarkThenInvalidation
             }
         };
         self.durability.cut = Some(WaitingCut { cut, waits_for });

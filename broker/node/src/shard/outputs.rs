@@ -37,7 +37,7 @@ impl Shard {
     /// Gathers what partitions and services have asked for.
     pub(super) fn gather(&mut self, now: Now) -> Result<(), PartitionError> {
         self.settle_wal();
-        self.void_wal()?;
+        self.invalidate_wal_entries()?;
         self.gather_syncs();
         if !self.outputs.syncs.is_empty() {
             self.compactor.turn().note_sync(now);

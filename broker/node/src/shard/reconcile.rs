@@ -377,7 +377,7 @@ impl Shard {
         if reconciler.recovered.contains_key(&key) {
             reconciler.released.insert(key);
         }
-        self.effects.voids.push(key);
+        self.effects.invalidations.push(key);
         self.delete(key);
     }
 

@@ -14,12 +14,12 @@ use super::{Shard, Sync, Work};
 use crate::partition::PartitionError;
 
 impl Shard {
-    /// Has the WAL make void what is not to come back. Where it holds nothing of a partition, that
-    /// is so already.
-    pub(super) fn void_wal(&mut self) -> Result<(), PartitionError> {
-        while let Some(key) = self.effects.voids.pop() {
-            if !self.wal.void(key) {
-                self.handle_voided(key)?;
+    /// Has the WAL invalidate the entries that must not be replayed. Where it holds nothing of a
+    /// partition, that is so already.
+    pub(super) fn invalidate_wal_entries(&mut self) -> Result<(), PartitionError> {
+        while let Some(key) = self.effects.invalidations.pop() {
+            if !self.wal.invalidate(key) {
+                self.handle_invalidated(key)?;
             }
         }
         Ok(())
@@ -52,15 +52,15 @@ impl Shard {
                         partition.handle_synced(done, effects)?;
                     }
                 }
-                WalOutcome::Voided(key) => self.handle_voided(key)?,
+                WalOutcome::Voided(key) => self.handle_invalidated(key)?,
             }
         }
         Ok(())
     }
 
-    fn handle_voided(&mut self, key: PartitionKey) -> Result<(), PartitionError> {
+    fn handle_invalidated(&mut self, key: PartitionKey) -> Result<(), PartitionError> {
         match self.partition(key) {
-            Some((partition, effects)) => partition.handle_voided(effects),
+            Some((partition, effects)) => partition.handle_invalidated(effects),
             None => Ok(()),
         }
     }

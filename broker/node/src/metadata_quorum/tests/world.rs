@@ -300,10 +300,11 @@ impl World {
             }
             let effects = std::mem::take(&mut node.effects);
             assert!(effects.messages.is_empty() && effects.resignations.is_empty());
-            let idle =
-                effects.syncs.is_empty() && effects.journal.is_empty() && effects.voids.is_empty();
-            for _ in effects.voids {
-                node.group.partition().handle_voided(&mut node.effects).unwrap();
+            let idle = effects.syncs.is_empty()
+                && effects.journal.is_empty()
+                && effects.invalidations.is_empty();
+            for _ in effects.invalidations {
+                node.group.partition().handle_invalidated(&mut node.effects).unwrap();
             }
             for (_, job) in effects.background {
                 node.group.partition().handle_background(job.run(), &mut node.effects).unwrap();

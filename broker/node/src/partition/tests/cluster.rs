@@ -99,15 +99,15 @@ impl Node {
         }
     }
 
-    /// There is no WAL here, so nothing has to become void.
-    fn answer_voids(&mut self) {
-        for _ in std::mem::take(&mut self.effects.voids) {
-            self.with(|partition, effects| partition.handle_voided(effects).expect("cut"));
+    /// There is no WAL here, so nothing has to be invalidated.
+    fn complete_invalidations(&mut self) {
+        for _ in std::mem::take(&mut self.effects.invalidations) {
+            self.with(|partition, effects| partition.handle_invalidated(effects).expect("cut"));
         }
     }
 
     pub(crate) fn write_journal(&mut self) {
-        self.answer_voids();
+        self.complete_invalidations();
         let Some(journal) = &mut self.journal else { return };
         let lazy = std::mem::take(&mut self.effects.lazy_marks);
         let lazy =
@@ -278,7 +278,7 @@ impl Cluster {
             let idle = |node: &Node| {
                 node.effects.syncs.is_empty()
                     && node.effects.journal.is_empty()
-                    && node.effects.voids.is_empty()
+                    && node.effects.invalidations.is_empty()
                     && node.effects.messages.is_empty()
             };
             if self.nodes.iter().all(idle) {
