@@ -107,3 +107,48 @@ impl crate::planted::PlantedBug {
     #[deprecated(since = "0.2.0", note = "renamed to `InvalidationNotWritten`")]
     pub const VoidNotWritten: Self = Self::InvalidationNotWritten;
 }
+
+impl crate::Log {
+    /// Former name of [`Self::segment_synced_end`].
+    #[deprecated(since = "0.2.0", note = "renamed to `segment_synced_end`")]
+    pub fn settled_end(&self) -> u64 {
+        self.segment_synced_end()
+    }
+
+    /// Former name of [`Self::sync_segments`].
+    ///
+    /// # Errors
+    /// As there.
+    #[deprecated(since = "0.2.0", note = "renamed to `sync_segments`")]
+    pub fn settle(&mut self) -> Result<u64, crate::LogError> {
+        self.sync_segments()
+    }
+
+    /// Former name of [`Self::want_segment_sync`].
+    #[deprecated(since = "0.2.0", note = "renamed to `want_segment_sync`")]
+    pub fn want_settled(&mut self) {
+        self.want_segment_sync()
+    }
+}
+
+impl crate::BackgroundDone {
+    /// Former name of [`Self::is_segment_sync`].
+    #[deprecated(since = "0.2.0", note = "renamed to `is_segment_sync`")]
+    pub fn is_settle(&self) -> bool {
+        self.is_segment_sync()
+    }
+}
+
+impl crate::Wal {
+    /// Former name of [`Self::poll_segment_sync`].
+    #[deprecated(since = "0.2.0", note = "renamed to `poll_segment_sync`")]
+    pub fn poll_settle(&mut self) -> Option<(crate::PartitionKey, u64)> {
+        self.poll_segment_sync()
+    }
+
+    /// Former name of [`Self::handle_segments_synced`].
+    #[deprecated(since = "0.2.0", note = "renamed to `handle_segments_synced`")]
+    pub fn handle_settled(&mut self, key: crate::PartitionKey) {
+        self.handle_segments_synced(key)
+    }
+}

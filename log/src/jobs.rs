@@ -140,9 +140,9 @@ impl fmt::Debug for SyncJob {
 }
 
 impl BackgroundDone {
-    /// Whether it was asked for by [`Log::want_settled`](crate::Log::want_settled).
-    pub fn is_settle(&self) -> bool {
-        self.kind == WorkKind::Settle
+    /// Whether it was asked for by [`Log::want_segment_sync`](crate::Log::want_segment_sync).
+    pub fn is_segment_sync(&self) -> bool {
+        self.kind == WorkKind::SegmentSync
     }
 }
 
@@ -171,7 +171,7 @@ pub(crate) const DELETED_EXTENSION: &str = "log.deleted";
 
 pub(crate) enum Work {
     /// Sync what is durable only in the WAL, in the log's own files.
-    Settle(FileSync),
+    SegmentSync(FileSync),
     /// Zero-fill a segment ahead of the writer.
     Prepare { segment: Arc<Segment>, target: u64 },
     /// Store the full blocks of an index.
@@ -207,7 +207,7 @@ pub(crate) enum Work {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum WorkKind {
-    Settle,
+    SegmentSync,
     Prepare,
     StoreIndex,
     Seal,
@@ -226,7 +226,7 @@ impl fmt::Debug for BackgroundJob {
 impl Work {
     pub(crate) fn kind(&self) -> WorkKind {
         match self {
-            Self::Settle(_) => WorkKind::Settle,
+            Self::SegmentSync(_) => WorkKind::SegmentSync,
             Self::Prepare { .. } => WorkKind::Prepare,
             Self::StoreIndex { .. } => WorkKind::StoreIndex,
             Self::Seal { .. } => WorkKind::Seal,
@@ -245,7 +245,7 @@ impl Work {
             | Self::Seal { segment, .. }
             | Self::Evict { segment, .. }
             | Self::Scrub { segment, .. } => Some(segment),
-            Self::Settle(_) | Self::Snapshot { .. } | Self::Remove { .. } => None,
+            Self::SegmentSync(_) | Self::Snapshot { .. } | Self::Remove { .. } => None,
         }
     }
 }
@@ -256,7 +256,7 @@ impl BackgroundJob {
         let kind = self.0.kind();
         let segment = self.0.segment().cloned();
         let result = match self.0 {
-            Work::Settle(files) => files.run(),
+            Work::SegmentSync(files) => files.run(),
             Work::Prepare { segment, target } => {
                 segment.prepare(target).map_err(LogError::io(segment.path()))
             }

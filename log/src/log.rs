@@ -2,17 +2,17 @@
 //!
 //! # Pointers
 //!
-//! `start ≤ settled_end ≤ durable_end ≤ end`, all offsets, checked after every step:
+//! `start ≤ segment_synced_end ≤ durable_end ≤ end`, all offsets, checked after every step:
 //!
 //! | pointer | meaning | moves |
 //! |---|---|---|
 //! | start | first offset that is still held | up: trim, retention, restart |
-//! | settled end | first offset not known to be synced in the segments | up: a sync of them; down: truncate |
+//! | segment-synced end | first offset not known to be synced in the segments | up: a sync of them; down: truncate |
 //! | durable end | first offset not known to be synced | up: a sync that returned Ok; down: truncate |
 //! | end | first offset not appended | up: append; down: truncate |
 //!
-//! What lies between the settled and the durable end is held by a [WAL](crate::wal), which brings
-//! it back to the segments at the next start. Without one the two are the same.
+//! What lies between the segment-synced end and the durable end is held by a [WAL](crate::wal),
+//! which brings it back to the segments at the next start. Without one the two are the same.
 //!
 //! # The owner's duties
 //!
@@ -20,8 +20,8 @@
 //! 1. polls [`Log::poll_sync`] and runs the job on a thread that may block, hands the result to
 //!    [`Log::handle_synced`], and ends the process if that reports a failure;
 //! 2. does the same with [`Log::poll_background`] and [`Log::handle_background`];
-//! 3. notes the settled end in the journal as the partition's mark, and passes the last mark to
-//!    [`Log::open`];
+//! 3. notes the segment-synced end in the journal as the partition's mark, and passes the last mark
+//!    to [`Log::open`];
 //! 4. makes a *lower* mark durable before it truncates below the last one, since whatever is
 //!    missing below the mark after a crash is taken for corruption, never for a truncation;
 //! 5. calls [`Log::tick`] about once a second and [`Log::retain`] every few minutes.
@@ -76,7 +76,7 @@ pub struct Log {
     pub(crate) shared: Arc<Shared>,
     /// The last segment of the shared list.
     pub(crate) active: Arc<Segment>,
-    pub(crate) settled_end: u64,
+    pub(crate) segment_synced_end: u64,
     pub(crate) durable_end: u64,
     /// The durable end when a WAL last moved it.
     pub(crate) wal_end: u64,
@@ -186,12 +186,12 @@ impl Log {
 
     /// First offset that is not known to be on the device in the log's own files: up to here its
     /// mark in the journal may go.
-    pub fn settled_end(&self) -> u64 {
-        self.settled_end
+    pub fn segment_synced_end(&self) -> u64 {
+        self.segment_synced_end
     }
 
     /// The durable end when a WAL last moved it; 0 before. Up to here a WAL vouches for the log, or
-    /// has done so until the log was settled.
+    /// has done so until the segments were synced.
     pub fn wal_end(&self) -> u64 {
         self.wal_end
     }
@@ -275,7 +275,7 @@ impl Log {
     fn begin_sync(&mut self) -> SyncJob {
         assert!(!self.poisoned, "after a failure no sync proves anything");
         assert!(self.sync.is_none(), "one sync is out at a time");
-        assert!(self.settled_end < self.end(), "a sync has something to do");
+        assert!(self.segment_synced_end < self.end(), "a sync has something to do");
         let id = self.next_sync_id;
         self.next_sync_id += 1;
         self.upkeep.note_sync();
@@ -308,8 +308,8 @@ impl Log {
     }
 
     /// The log's own files are synced up to `end`.
-    pub(crate) fn note_settled(&mut self, end: u64, covered: &Covered) {
-        self.settled_end = self.settled_end.max(end);
+    pub(crate) fn note_segments_synced(&mut self, end: u64, covered: &Covered) {
+        self.segment_synced_end = self.segment_synced_end.max(end);
         self.sync_before_append = false;
         self.stored_epoch_count = self.stored_epoch_count.max(covered.epoch_count);
         self.durable_dir_changes = self.durable_dir_changes.max(covered.dir_changes);
@@ -320,7 +320,7 @@ impl Log {
             }
             !synced
         });
-        if self.settled_end == self.end() && self.active.is_open_until_synced() {
+        if self.segment_synced_end == self.end() && self.active.is_open_until_synced() {
             self.active.close();
         }
     }
@@ -356,7 +356,7 @@ impl Log {
         if done.via_wal {
             self.wal_end = done.end;
         } else {
-            self.note_settled(done.end, &in_flight.covered);
+            self.note_segments_synced(done.end, &in_flight.covered);
         }
         self.check();
         Ok(self.durable_end)
@@ -367,10 +367,10 @@ impl Log {
     ///
     /// # Errors
     /// As [`Log::handle_synced`].
-    pub fn settle(&mut self) -> LogResult<u64> {
+    pub fn sync_segments(&mut self) -> LogResult<u64> {
         self.refuse_if_poisoned()?;
         self.sync_all()?;
-        Ok(self.settled_end)
+        Ok(self.segment_synced_end)
     }
 
     /// Makes everything durable, stores what shortens the next start, and gives the log up. Jobs
@@ -405,8 +405,11 @@ impl Log {
     /// Asserts what must always hold.
     pub(crate) fn check(&self) {
         let (end, epochs) = (self.end(), self.epochs.entries());
-        assert!(self.start() <= self.settled_end, "start is settled");
-        assert!(self.settled_end <= self.durable_end, "settled is durable");
+        assert!(self.start() <= self.segment_synced_end, "the start is synced to the segments");
+        assert!(
+            self.segment_synced_end <= self.durable_end,
+            "what is synced to the segments is durable"
+        );
         assert!(self.durable_end <= end, "durable is appended");
         assert!(self.wal_end <= self.durable_end, "what the WAL holds is durable");
         assert!(self.stored_epoch_count <= epochs.len(), "stored is known");
@@ -439,13 +442,13 @@ impl Log {
 
     /// Syncs everything on this thread.
     pub(crate) fn sync_all(&mut self) -> LogResult<()> {
-        if self.settled_end == self.end() {
+        if self.segment_synced_end == self.end() {
             return Ok(());
         }
         let in_flight = self.sync.take();
         let job = self.begin_sync();
         self.handle_synced(job.run())?;
-        assert_eq!(self.settled_end, self.end(), "all is settled");
+        assert_eq!(self.segment_synced_end, self.end(), "all is synced to the segments");
         self.sync = in_flight.map(|s| SyncInFlight { void: true, ..s });
         Ok(())
     }

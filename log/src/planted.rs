@@ -18,7 +18,7 @@ pub enum PlantedBug {
     SyncRetried,
     /// A log's WAL entries are not invalidated before the log is cut.
     InvalidationNotWritten,
-    /// A WAL file is used again before the logs of what it holds are settled.
+    /// A WAL file is used again before its entries are synced to their segments.
     WalReusedEarly,
     /// A damaged frame of a WAL is taken for the end of what was written.
     DamagedFrameEnds,

@@ -45,7 +45,7 @@ impl Log {
     /// that. Records without a timestamp are as old as their file. The active segment takes no
     /// part.
     pub fn dirt(&self, upto: u64, newest_ms: Option<i64>) -> Dirt {
-        let (compacted_end, limit) = (self.compacted_end(), upto.min(self.settled_end));
+        let (compacted_end, limit) = (self.compacted_end(), upto.min(self.segment_synced_end));
         let segments = self.shared.segments();
         let mut dirt = Dirt::default();
         for segment in segments.iter().take_while(|s| s.is_sealed() && s.end() <= limit) {
@@ -89,7 +89,7 @@ impl Log {
         let segments = self.shared.segments();
         let count = segments.partition_point(|segment| segment.base() < upto);
         let is_ready = |segment: &Arc<Segment>| {
-            segment.is_sealed() && segment.end() <= decided_end.min(self.settled_end)
+            segment.is_sealed() && segment.end() <= decided_end.min(self.segment_synced_end)
         };
         let sources = &segments[..count];
         let first = sources.first().map_or(0, |segment| segment.base());
@@ -158,7 +158,7 @@ impl Log {
 
     /// Seals the active segment: now if nothing is under way, else with the next append.
     fn roll_soon(&mut self) -> LogResult<()> {
-        let is_idle = self.settled_end == self.end() && self.sync.is_none();
+        let is_idle = self.segment_synced_end == self.end() && self.sync.is_none();
         if !is_idle {
             self.upkeep.roll_wanted = true;
             return Ok(());

@@ -54,7 +54,7 @@ impl Log {
         self.poisoned = done.is_err();
         done?;
         assert_eq!(self.end(), end, "a log ends where it was cut");
-        assert_eq!(self.settled_end, end, "what a cut leaves is durable");
+        assert_eq!(self.segment_synced_end, end, "what a cut leaves is durable");
         self.check_segments();
         self.check();
         Ok(())
@@ -117,12 +117,12 @@ impl Log {
 
     /// Everything up to the new end is durable, and nothing is under way.
     fn note_cut(&mut self, end: u64) {
-        self.settled_end = end;
+        self.segment_synced_end = end;
         self.durable_end = end;
         self.wal_end = self.wal_end.min(end);
         self.unsynced = Unsynced::from(end);
         self.unstage();
-        self.upkeep.forget_settle();
+        self.upkeep.forget_segment_sync();
     }
 
     /// Moves the log's start up to `new_start`; it may lie inside a batch. Segments that end before
@@ -143,7 +143,7 @@ impl Log {
         if new_start <= self.start() {
             return Ok(());
         }
-        if new_start > self.settled_end {
+        if new_start > self.segment_synced_end {
             self.sync_all()?;
         }
         let segments = self.shared.segments();
@@ -180,7 +180,10 @@ impl Log {
 
     /// Moves the start and drops the segments that end at or before it, all but the active one.
     pub(crate) fn drop_segments_before(&mut self, new_start: u64) {
-        assert!(new_start >= self.start() && new_start <= self.settled_end, "start is settled");
+        assert!(
+            new_start >= self.start() && new_start <= self.segment_synced_end,
+            "the start is synced to the segments"
+        );
         let segments = self.shared.segments();
         let sealed = &segments[..segments.len() - 1];
         let dropped = sealed.partition_point(|s| s.end() <= new_start);

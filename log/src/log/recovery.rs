@@ -142,7 +142,7 @@ pub(crate) fn open(
         storage: storage.clone(),
         config,
         active,
-        settled_end: durable_end,
+        segment_synced_end: durable_end,
         durable_end,
         wal_end: 0,
         unsynced: Unsynced::from(end),

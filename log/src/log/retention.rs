@@ -7,7 +7,7 @@ use crate::segment::Segment;
 impl Log {
     /// Drops the oldest segments that `retention_ms` or `retention_size` no longer asks for, and
     /// returns the new start if it moved. Only what lies below `upto`, the decided end, and is
-    /// settled is dropped. `now_ms` is wall time.
+    /// synced to the segments is dropped. `now_ms` is wall time.
     ///
     /// A segment's age is that of its greatest timestamp, or that of its file where no record has
     /// one. The active segment is rolled first if it is to go as well. Files are removed in the
@@ -17,7 +17,7 @@ impl Log {
     /// [`LogError::Io`] poisons the log. A full disk is no error.
     pub fn retain(&mut self, now_ms: i64, upto: u64) -> LogResult<Option<u64>> {
         self.refuse_if_poisoned()?;
-        let limit = upto.min(self.settled_end);
+        let limit = upto.min(self.segment_synced_end);
         let segments = self.shared.segments();
         let expired = segments
             .iter()
@@ -68,7 +68,7 @@ impl Log {
     /// Begins a new, empty active segment. The old one is wholly durable.
     pub(super) fn roll(&mut self) -> LogResult<()> {
         assert!(self.active.size() > 0, "an empty segment is not rolled");
-        assert!(self.settled_end == self.end(), "what is rolled here is durable");
+        assert!(self.segment_synced_end == self.end(), "what is rolled here is durable");
         let dir = self.dir.clone();
         let segment = self.create_segment(self.end()).map_err(|error| self.refused(error, &dir))?;
         if let Err(error) = self.storage.sync_dir(&self.dir) {

@@ -91,7 +91,7 @@ fn an_index_that_is_written_anew_while_its_segment_fills_up_costs_no_batch() {
 }
 
 #[test]
-fn what_was_settled_means_nothing_to_a_log_that_a_cut_left_in_pieces() {
+fn a_late_segment_sync_is_ignored_after_a_failed_truncation() {
     let disk = MemoryStorage::new(0);
     let mut log = log(&disk);
     while log.view().segment_count() == 1 {
@@ -101,8 +101,8 @@ fn what_was_settled_means_nothing_to_a_log_that_a_cut_left_in_pieces() {
     append(&mut log);
     let done = log.poll_sync().expect("there is news").done_by_wal();
     log.handle_synced(done).expect("a healthy disk");
-    log.want_settled();
-    let late = upkeep_until(&mut log, WorkKind::Settle);
+    log.want_segment_sync();
+    let late = upkeep_until(&mut log, WorkKind::SegmentSync);
     disk.schedule(disk.operation_count(), Fault::DiskFull);
     assert!(matches!(log.truncate(1), Err(LogError::Shortage { .. })));
     log.handle_background(late.run()).expect("a healthy disk");

@@ -60,9 +60,10 @@ pub(crate) struct Upkeep {
     has_readers: bool,
     /// The last sync was done by the WAL.
     used_wal: bool,
-    settle_wanted: bool,
-    /// Up to where the settling under way reaches and what it covers, unless a cut came in between.
-    settling: Option<(u64, Covered)>,
+    segment_sync_wanted: bool,
+    /// Up to where the segment sync under way reaches and what it covers, unless a cut came in
+    /// between.
+    segment_sync: Option<(u64, Covered)>,
 }
 
 impl Default for Upkeep {
@@ -86,8 +87,8 @@ impl Default for Upkeep {
             snapshot_wanted: false,
             has_readers: true,
             used_wal: false,
-            settle_wanted: false,
-            settling: None,
+            segment_sync_wanted: false,
+            segment_sync: None,
         }
     }
 }
@@ -127,10 +128,10 @@ impl Upkeep {
         self.used_wal = used_wal;
     }
 
-    /// A cut changed what the settling under way means.
-    pub(crate) fn forget_settle(&mut self) {
-        self.settle_wanted = false;
-        self.settling = None;
+    /// A cut changed what the segment sync under way means.
+    pub(crate) fn forget_segment_sync(&mut self) {
+        self.segment_sync_wanted = false;
+        self.segment_sync = None;
     }
 
     /// An append reserved space; `late` if the background had not prepared it in time.
@@ -150,9 +151,9 @@ impl Upkeep {
     }
 
     pub(crate) fn check(&self, durable_end: u64) {
-        let Some((end, _)) = &self.settling else { return };
-        assert!(*end <= durable_end, "what is being settled is durable");
-        assert!(!self.is_idle(WorkKind::Settle), "what is being settled has a job");
+        let Some((end, _)) = &self.segment_sync else { return };
+        assert!(*end <= durable_end, "a segment sync covers only what is durable");
+        assert!(!self.is_idle(WorkKind::SegmentSync), "a segment sync has a job");
     }
 
     fn is_idle(&self, kind: WorkKind) -> bool {
@@ -167,7 +168,7 @@ impl Log {
             return None;
         }
         let work = self
-            .next_settle()
+            .next_segment_sync()
             .or_else(|| self.next_removal())
             .or_else(|| self.next_preparation())
             .or_else(|| self.next_index_store())
@@ -193,9 +194,9 @@ impl Log {
         }
         match done.result {
             // It means nothing to a log that a cut has left in pieces.
-            Ok(()) if done.kind == WorkKind::Settle && !self.poisoned => {
-                if let Some((end, covered)) = self.upkeep.settling.take() {
-                    self.note_settled(end, &covered);
+            Ok(()) if done.kind == WorkKind::SegmentSync && !self.poisoned => {
+                if let Some((end, covered)) = self.upkeep.segment_sync.take() {
+                    self.note_segments_synced(end, &covered);
                 }
                 self.check();
                 Ok(())
@@ -207,8 +208,8 @@ impl Log {
             Ok(()) => Ok(()),
             Err(LogError::Shortage { .. }) => {
                 self.upkeep.short = true;
-                if done.kind == WorkKind::Settle {
-                    self.upkeep.settling = None;
+                if done.kind == WorkKind::SegmentSync {
+                    self.upkeep.segment_sync = None;
                 }
                 Ok(())
             }
@@ -264,7 +265,7 @@ impl Log {
         }
         self.upkeep.short = false;
         self.upkeep.sync_waits = false;
-        if self.settled_end == self.end() {
+        if self.segment_synced_end == self.end() {
             self.active.close_if_scarce();
         }
         self.upkeep.now_ms = now_ms;
@@ -309,21 +310,21 @@ impl Log {
     }
 
     /// Asks for a sync, as a background job, of what is durable only in the WAL.
-    pub fn want_settled(&mut self) {
-        self.upkeep.settle_wanted = true;
+    pub fn want_segment_sync(&mut self) {
+        self.upkeep.segment_sync_wanted = true;
     }
 
-    fn next_settle(&mut self) -> Option<Work> {
-        if !self.upkeep.settle_wanted || !self.upkeep.is_idle(WorkKind::Settle) {
+    fn next_segment_sync(&mut self) -> Option<Work> {
+        if !self.upkeep.segment_sync_wanted || !self.upkeep.is_idle(WorkKind::SegmentSync) {
             return None;
         }
-        self.upkeep.settle_wanted = false;
-        if self.settled_end == self.durable_end {
+        self.upkeep.segment_sync_wanted = false;
+        if self.segment_synced_end == self.durable_end {
             return None;
         }
         let (files, covered) = self.file_sync();
-        self.upkeep.settling = Some((self.durable_end, covered));
-        Some(Work::Settle(files))
+        self.upkeep.segment_sync = Some((self.durable_end, covered));
+        Some(Work::SegmentSync(files))
     }
 
     /// Says whether somebody is likely to read what is appended from now on. What nobody reads does
@@ -475,7 +476,7 @@ impl Log {
 
     /// Stores the index and the producer states of a log that is being closed.
     pub(crate) fn store_hints(&mut self) {
-        assert_eq!(self.settled_end, self.end(), "hints tell of what is durable");
+        assert_eq!(self.segment_synced_end, self.end(), "hints tell of what is durable");
         // Below this size the walk of the next start is not worth a file.
         const WORTH_SIZE: u64 = 64 << 10;
         let worth = self.upkeep.appended_since_snapshot > WORTH_SIZE || !self.producers.is_empty();

@@ -7,9 +7,9 @@
 //! segments follow with the next sync that goes to them, or in the background.
 //!
 //! A WAL has two files of a fixed size and fills them in turn. A file is used again when everything
-//! in it is *settled*: the segments are synced, and the journal's marks say so. Until then a start
-//! [replays] what the segments may lack. The durability mark of a log follows its settled end,
-//! since what is missing below the mark is corruption of segments.
+//! in it is synced to the segments, and the journal's marks say so. Until then a start [replays]
+//! what the segments may lack. The durability mark of a log follows its segment-synced end, since
+//! what is missing below the mark is corruption of segments.
 //!
 //! The WAL knows nothing of truncation: the next startup would replay entries that were cut from
 //! the log. So before a log is cut, a durable *invalidation* cancels all of its earlier entries.
@@ -28,7 +28,7 @@ pub mod inspect;
 mod recover;
 mod replay;
 mod round;
-mod settling;
+mod segment_syncs;
 mod store;
 #[cfg(test)]
 mod tests;

@@ -110,8 +110,8 @@ pub fn replay(
     Ok(report)
 }
 
-/// Removes the WAL files at a clean end: every log is settled and its mark durable, so nothing in
-/// them counts any more. Where a header cannot be read they are left to the next start.
+/// Removes the WAL files at a clean end: every log's segments are synced and its mark durable, so
+/// nothing in them counts any more. Where a header cannot be read they are left to the next start.
 ///
 /// # Errors
 /// See [`WalError`].
@@ -208,7 +208,7 @@ fn extend(data_dir: &DataDir, behind: Behind) -> Result<u64, WalError> {
         Err(error) => return Err(error.into()),
     };
     append_missing(&mut log, behind.pieces)?;
-    Ok(log.settle()?)
+    Ok(log.sync_segments()?)
 }
 
 /// Does the work for all items, so many at a time.

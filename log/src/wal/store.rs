@@ -11,7 +11,7 @@ use super::frame::{
 };
 use super::replay::MAX_FILE_SIZE;
 use super::round::{WalDone, WalPreparation, WalPrepared, WalRound};
-use super::settling::Settling;
+use super::segment_syncs::SegmentSyncs;
 use crate::jobs::{SyncDone, SyncJob};
 use crate::key::PartitionKey;
 use crate::log_error::{LogError, LogResult};
@@ -30,7 +30,7 @@ pub const MIN_FILE_SIZE: u64 = 16 << 10;
 const _: () =
     assert!(MIN_FILE_SIZE / 8 >= most_size(1, 0, 2), "what is kept for invalidations takes one");
 
-/// Ticks after which what lies in a WAL is settled although there is room.
+/// Ticks after which the WAL's entries are synced to their segments although there is room.
 const QUIET_TICKS: u64 = 5;
 
 /// What is durable now.
@@ -98,11 +98,11 @@ struct Place {
 ///    one;
 /// 3. runs the jobs of [`Wal::take_refused`], for which there is no room, as ever;
 /// 4. does the same with [`Wal::poll_preparation`] in the background;
-/// 5. settles the logs of [`Wal::poll_settle`], and tells of it with [`Wal::handle_settled`]; then
-///    gives the marks of [`Wal::poll_marks`] to the journal, and tells of every mark that is
-///    durable there with [`Wal::note_mark`];
-/// 6. before it cuts a log, makes the log settled, its mark durable, and then invalidates its
-///    entries with [`Wal::invalidate`]; the same when a partition is forgotten;
+/// 5. syncs the segments of the logs of [`Wal::poll_segment_sync`], and tells of it with
+///    [`Wal::handle_segments_synced`]; then gives the marks of [`Wal::poll_marks`] to the journal,
+///    and tells of every mark that is durable there with [`Wal::note_mark`];
+/// 6. before it cuts a log, syncs the log's segments, makes its mark durable, and then invalidates
+///    its entries with [`Wal::invalidate`]; the same when a partition is forgotten;
 /// 7. calls [`Wal::tick`] about once a second.
 #[derive(Debug)]
 pub struct Wal {
@@ -117,7 +117,7 @@ pub struct Wal {
     waiting: VecDeque<Item>,
     under_way: Option<UnderWay>,
     refused: Vec<(PartitionKey, SyncJob)>,
-    settling: Settling,
+    segment_syncs: SegmentSyncs,
     /// The slot that is being prepared.
     preparing: Option<usize>,
     /// Number of the first frame that is needed, as of the last tick.
@@ -161,7 +161,7 @@ impl Wal {
             waiting: VecDeque::new(),
             under_way: None,
             refused: Vec::new(),
-            settling: Settling::default(),
+            segment_syncs: SegmentSyncs::default(),
             preparing: None,
             floor: 0,
             last_filled: 0,
@@ -360,7 +360,7 @@ impl Wal {
         self.place.position = FRAMES_START;
         if !is_planted(PlantedBug::WalReusedEarly) {
             let full = &self.slots[1 - self.current];
-            self.settling.begin(full.needed.keys().copied());
+            self.segment_syncs.begin(full.needed.keys().copied());
         }
     }
 
@@ -498,9 +498,10 @@ impl Wal {
         Ok(())
     }
 
-    // ---- settling ----------------------------------------------------------------------------
+    // ---- segment syncs --------------------------------------------------------------------------
 
-    /// Lets time pass: a full disk is tried again, and what has been quiet for long is settled.
+    /// Lets time pass: a full disk is tried again, and what has been quiet for long is synced to
+    /// its segments.
     pub fn tick(&mut self) {
         self.ticks += 1;
         self.disk_full = false;
@@ -508,39 +509,40 @@ impl Wal {
         let floor = needed.map(|held| held.since).min().unwrap_or(self.place.sequence);
         assert!(floor >= self.floor, "what no longer counts does not count again");
         self.floor = floor;
-        if self.settling.is_idle() {
+        if self.segment_syncs.is_idle() {
             let ticks = self.ticks;
             let is_due =
                 |slot: usize, held: &Held| slot != self.current || ticks - held.tick >= QUIET_TICKS;
             let slots = self.slots.iter().enumerate();
             let due = slots.flat_map(|(slot, it)| it.needed.iter().map(move |held| (slot, held)));
             let due = due.filter(|(slot, (_, held))| is_due(*slot, held));
-            self.settling.begin(due.map(|(_, (key, _))| *key));
+            self.segment_syncs.begin(due.map(|(_, (key, _))| *key));
         }
         self.check();
     }
 
-    /// A partition to be settled, with the end up to which it has to be. Few at a time.
-    pub fn poll_settle(&mut self) -> Option<(PartitionKey, u64)> {
-        while let Some(key) = self.settling.poll() {
+    /// A partition whose segments are to be synced, with the end that the sync has to reach. Few at
+    /// a time.
+    pub fn poll_segment_sync(&mut self) -> Option<(PartitionKey, u64)> {
+        while let Some(key) = self.segment_syncs.poll() {
             let held = self.slots.iter().filter_map(|slot| slot.needed.get(&key));
             match held.map(|held| held.end).max() {
                 Some(end) => return Some((key, end)),
                 // A mark came, or an invalidation.
-                None => self.settling.handle_settled(key),
+                None => self.segment_syncs.handle_segments_synced(key),
             }
         }
         None
     }
 
-    /// A partition is settled, or is not here any more.
-    pub fn handle_settled(&mut self, key: PartitionKey) {
-        self.settling.handle_settled(key);
+    /// A partition's segments are synced, or it is not here any more.
+    pub fn handle_segments_synced(&mut self, key: PartitionKey) {
+        self.segment_syncs.handle_segments_synced(key);
     }
 
-    /// The partitions whose marks are to be durable now, once all that were to be settled are.
+    /// The partitions whose marks are to be durable now, once all requested segment syncs are done.
     pub fn poll_marks(&mut self) -> Vec<PartitionKey> {
-        self.settling.poll_marks()
+        self.segment_syncs.poll_marks()
     }
 
     /// A partition's mark is durable in the journal: up to there no WAL is needed.

@@ -1,6 +1,6 @@
-//! Logs, a journal and a WAL on one disk, against a naive model: random appends, rounds, settling,
-//! cuts and reuse, and the power goes at any operation. Nothing acknowledged is lost, and nothing
-//! that was cut comes back. `SYNOD_LOG_SEED` runs one seed, which a failure prints.
+//! Logs, a journal and a WAL on one disk, against a naive model: random appends, rounds, segment
+//! syncs, cuts and reuse, and the power goes at any operation. Nothing acknowledged is lost, and
+//! nothing that was cut comes back. `SYNOD_LOG_SEED` runs one seed, which a failure prints.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -65,7 +65,7 @@ struct Seen {
     appended: u64,
     invalidated: u64,
     replayed: u64,
-    settled: u64,
+    synced: u64,
     stopped: u64,
 }
 
@@ -171,7 +171,7 @@ impl Run {
             model.batches.split_off(&log.end());
             model.end = log.end();
             // What a start finds is durable before anybody hears of it.
-            log.settle()?;
+            log.sync_segments()?;
             marks.push(JournalRecord::Mark { key: *key, durable_end: log.end() });
             model.told_end = told;
         }
@@ -190,7 +190,7 @@ impl Run {
             60..68 => self.run_direct(),
             68..85 => self.round(),
             85..88 => self.background(),
-            88..93 => self.settle(),
+            88..93 => self.sync_segments(),
             93..96 => self.mark(),
             _ => self.cut(),
         }
@@ -284,28 +284,29 @@ impl Run {
         for (key, log) in &mut process.logs {
             while let Some(job) = log.poll_background() {
                 let done = job.run();
-                let is_settle = done.is_settle();
+                let is_segment_sync = done.is_segment_sync();
                 log.handle_background(done)?;
-                if is_settle {
-                    process.wal.handle_settled(*key);
-                    self.seen.settled += 1;
+                if is_segment_sync {
+                    process.wal.handle_segments_synced(*key);
+                    self.seen.synced += 1;
                 }
             }
         }
         Ok(())
     }
 
-    fn settle(&mut self) -> Result<(), Dead> {
+    fn sync_segments(&mut self) -> Result<(), Dead> {
         if let Some(process) = &mut self.process {
             if self.random.chance(20) {
                 process.wal.tick();
             }
-            while let Some((key, end)) = process.wal.poll_settle() {
+            while let Some((key, end)) = process.wal.poll_segment_sync() {
                 let log = process.logs.get_mut(&key).expect("open");
-                if log.settled_end() >= end || log.settled_end() == log.durable_end() {
-                    process.wal.handle_settled(key);
+                if log.segment_synced_end() >= end || log.segment_synced_end() == log.durable_end()
+                {
+                    process.wal.handle_segments_synced(key);
                 } else {
-                    log.want_settled();
+                    log.want_segment_sync();
                 }
             }
         }
@@ -328,7 +329,7 @@ impl Run {
         let Some(process) = &mut self.process else { return Err(Dead) };
         // A mark that was lowered for a cut is not raised before it.
         let most = self.models[&key].cut.unwrap_or(u64::MAX);
-        let durable_end = process.logs[&key].settled_end().min(most);
+        let durable_end = process.logs[&key].segment_synced_end().min(most);
         process.journal.write(&[JournalRecord::Mark { key, durable_end }])?;
         process.wal.note_mark(key, durable_end);
         self.models.get_mut(&key).expect("known").mark = durable_end;
@@ -346,7 +347,7 @@ impl Run {
         let end = bases[bases.len() - 1 - self.random.below(bases.len().min(6) as u64) as usize];
         model.cut = Some(end);
         let Some(process) = &mut self.process else { return Err(Dead) };
-        process.logs.get_mut(&key).expect("open").settle()?;
+        process.logs.get_mut(&key).expect("open").sync_segments()?;
         self.journal_mark(key)?;
         let Some(process) = &mut self.process else { return Err(Dead) };
         if process.wal.invalidate(key) {
@@ -354,7 +355,7 @@ impl Run {
             for tries in 0.. {
                 assert!(tries < 50, "an invalidation finds room");
                 self.round()?;
-                self.settle()?;
+                self.sync_segments()?;
                 if self.seen.invalidated > before {
                     break;
                 }
@@ -401,7 +402,7 @@ impl Run {
     fn stop(&mut self) -> Result<(), Dead> {
         for partition in 0..KEY_COUNT {
             let Some(process) = &mut self.process else { return Err(Dead) };
-            process.logs.get_mut(&key(partition)).expect("open").settle()?;
+            process.logs.get_mut(&key(partition)).expect("open").sync_segments()?;
             self.journal_mark(key(partition))?;
             self.tell(key(partition));
         }
@@ -459,12 +460,12 @@ fn nothing_told_is_lost_and_nothing_cut_comes_back() {
         all.appended += seen.appended;
         all.invalidated += seen.invalidated;
         all.replayed += seen.replayed;
-        all.settled += seen.settled;
+        all.synced += seen.synced;
         all.stopped += seen.stopped;
     }
     println!("{all:?}");
     assert!(
-        all.appended > 1000 && all.invalidated > 100 && all.replayed > 100 && all.settled > 100,
+        all.appended > 1000 && all.invalidated > 100 && all.replayed > 100 && all.synced > 100,
         "{all:?}"
     );
     assert!(all.stopped > 20, "{all:?}");
@@ -520,7 +521,8 @@ fn a_file_that_is_used_again_at_once_may_be_torn() {
         let mut heads = whole.wal_heads();
         let mut turns = Vec::new();
         for _ in 0..150 {
-            let operation = whole.append_and_settle().unwrap_or_else(|_| panic!("seed {seed}"));
+            let operation =
+                whole.append_and_sync_segments().unwrap_or_else(|_| panic!("seed {seed}"));
             let before = std::mem::replace(&mut heads, whole.wal_heads());
             let is_turn = |(before, after): (&Vec<u8>, &Vec<u8>)| {
                 before != after && before.iter().any(|byte| *byte != 0)
@@ -533,7 +535,7 @@ fn a_file_that_is_used_again_at_once_may_be_torn() {
             let mut run = begin(seed);
             // The write has been done, its sync has not.
             run.disk.schedule(turn + 1, Fault::PowerOff);
-            while run.append_and_settle().is_ok() {}
+            while run.append_and_sync_segments().is_ok() {}
             run.process = None;
             run.disk.crash();
             run.start().unwrap_or_else(|error| panic!("seed {seed}, operation {turn}: {error}"));
@@ -545,8 +547,8 @@ fn a_file_that_is_used_again_at_once_may_be_torn() {
 }
 
 impl Run {
-    /// Appends to a log and to the WAL, and settles everything. Returns where the round began.
-    fn append_and_settle(&mut self) -> Result<u64, Dead> {
+    /// Appends to a log and to the WAL, and syncs all segments. Returns where the round began.
+    fn append_and_sync_segments(&mut self) -> Result<u64, Dead> {
         self.append()?;
         self.sync()?;
         let Some(process) = &mut self.process else { return Err(Dead) };
@@ -558,7 +560,7 @@ impl Run {
         self.run_direct()?;
         for partition in 0..KEY_COUNT {
             let Some(process) = &mut self.process else { return Err(Dead) };
-            process.logs.get_mut(&key(partition)).expect("open").settle()?;
+            process.logs.get_mut(&key(partition)).expect("open").sync_segments()?;
             self.journal_mark(key(partition))?;
         }
         Ok(operation)

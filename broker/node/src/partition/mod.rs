@@ -327,7 +327,7 @@ impl Partition {
             }
             self.watch_followers();
         } else {
-            self.settle_ended(effects)?;
+            self.sync_ended_log(effects)?;
         }
         self.check_appointment(effects);
         Ok(())
@@ -436,7 +436,7 @@ impl Partition {
     /// with. The owner drops this one and opens the log anew.
     pub fn poll_ended(&self) -> Option<Ended> {
         let reason = self.ended.clone()?;
-        let quiet = self.jobs_out == 0 && self.durability.is_quiet() && self.is_settled();
+        let quiet = self.jobs_out == 0 && self.durability.is_quiet() && self.are_segments_synced();
         quiet.then(|| {
             let journaled = self.durability.journaled();
             Ended { reason, journaled, corrupt: self.unreadable() }

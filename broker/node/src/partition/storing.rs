@@ -86,7 +86,7 @@ impl Partition {
     /// Has the journal note how far the log's own files are synced, if that is news: after a sync,
     /// and after whatever else has the log sync them, such as trimming it.
     pub(super) fn raise_mark(&mut self, effects: &mut Effects) {
-        let durable_end = self.log.settled_end();
+        let durable_end = self.log.segment_synced_end();
         if durable_end <= self.durability.mark.wanted
             || self.durability.cut.is_some()
             || self.ended.is_some()
@@ -271,8 +271,8 @@ impl Partition {
         cut: Cut,
         effects: &mut Effects,
     ) -> Result<(), PartitionError> {
-        let settled_end = match self.log.settle() {
-            Ok(settled_end) => settled_end,
+        let segment_synced_end = match self.log.sync_segments() {
+            Ok(segment_synced_end) => segment_synced_end,
             Err(error) => return self.end_if_short(error),
         };
         let waits_for = match cut {
@@ -281,11 +281,11 @@ impl Partition {
                 Wait::Invalidation
             }
             Cut::Truncate { end } => {
-                self.set_mark(end.min(settled_end), effects);
+                self.set_mark(end.min(segment_synced_end), effects);
                 Wait::MarkThenInvalidation
             }
             Cut::Restart { .. } => {
-                self.set_mark(self.durability.mark.wanted.max(settled_end), effects);
+                self.set_mark(self.durability.mark.wanted.max(segment_synced_end), effects);
                 Wait::MarkThenInvalidation
             }
         };
@@ -395,11 +395,13 @@ impl Partition {
         self.durability.may_be_in_wal = may_be_in_wal;
     }
 
-    /// The next sync, which a WAL may do if the log's mark is where its settled end is: what a
-    /// start brings back lies beyond the mark.
+    /// The next sync, which a WAL may do if the log's mark is where its segment-synced end is: what
+    /// a start brings back lies beyond the mark.
     pub(super) fn poll_sync(&mut self) -> Option<SyncJob> {
         let job = self.log.poll_sync()?;
-        if self.durability.mark.wanted > self.log.settled_end() || self.durability.cut.is_some() {
+        if self.durability.mark.wanted > self.log.segment_synced_end()
+            || self.durability.cut.is_some()
+        {
             return Some(job.without_wal());
         }
         self.durability.may_be_in_wal |= job.is_wal_eligible();
@@ -408,32 +410,35 @@ impl Partition {
 
     /// Has the log's own files synced up to `end` in the background, as far as it is durable. True
     /// if nothing is left to be done.
-    pub fn settle_log(&mut self, end: u64, effects: &mut Effects) -> bool {
-        let settled_end = self.log.settled_end();
-        if self.ended.is_some() || settled_end >= end || settled_end == self.log.durable_end() {
+    pub fn sync_segments_to(&mut self, end: u64, effects: &mut Effects) -> bool {
+        let segment_synced_end = self.log.segment_synced_end();
+        if self.ended.is_some()
+            || segment_synced_end >= end
+            || segment_synced_end == self.log.durable_end()
+        {
             return true;
         }
-        self.log.want_settled();
+        self.log.want_segment_sync();
         self.poll_jobs(effects);
         false
     }
 
     /// The log of an incarnation that ended is opened anew while a WAL holds some of it. So its own
     /// files take that over, and the mark tells of it.
-    pub(super) fn settle_ended(&mut self, effects: &mut Effects) -> Result<(), PartitionError> {
-        if self.durability.cut.is_none() && !self.is_settled() {
-            let settled_end = match self.log.settle() {
+    pub(super) fn sync_ended_log(&mut self, effects: &mut Effects) -> Result<(), PartitionError> {
+        if self.durability.cut.is_none() && !self.are_segments_synced() {
+            let segment_synced_end = match self.log.sync_segments() {
                 // The next tick tries again.
                 Err(LogError::Shortage { .. }) => return Ok(()),
-                settled => settled?,
+                synced => synced?,
             };
-            self.set_mark(self.durability.mark.wanted.max(settled_end), effects);
+            self.set_mark(self.durability.mark.wanted.max(segment_synced_end), effects);
         }
         Ok(())
     }
 
-    pub(super) fn is_settled(&self) -> bool {
-        self.log.settled_end() >= self.log.durable_end()
+    pub(super) fn are_segments_synced(&self) -> bool {
+        self.log.segment_synced_end() >= self.log.durable_end()
     }
 
     /// Ends this incarnation with everything synced. The mark that is to be journaled then, if the

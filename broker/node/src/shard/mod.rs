@@ -220,8 +220,8 @@ impl Shard {
             Done::Wal(done) => self.handle_wal_done(done)?,
             Done::Prepared(prepared) => self.wal.handle_prepared(prepared)?,
             Done::Upkeep(key, done) => {
-                if done.is_settle() {
-                    self.wal.handle_settled(key);
+                if done.is_segment_sync() {
+                    self.wal.handle_segments_synced(key);
                 }
                 if let Some((partition, effects)) = self.partition(key) {
                     partition.handle_background(done, effects)?;

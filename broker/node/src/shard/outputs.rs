@@ -36,7 +36,7 @@ pub struct Outputs {
 impl Shard {
     /// Gathers what partitions and services have asked for.
     pub(super) fn gather(&mut self, now: Now) -> Result<(), PartitionError> {
-        self.settle_wal();
+        self.free_wal_files();
         self.invalidate_wal_entries()?;
         self.gather_syncs();
         if !self.outputs.syncs.is_empty() {

@@ -65,12 +65,13 @@ impl Shard {
         }
     }
 
-    /// Has the logs settled that hold a file of the WAL, and then their marks journaled.
-    pub(super) fn settle_wal(&mut self) {
-        while let Some((key, end)) = self.wal.poll_settle() {
+    /// Syncs the segments of the logs that keep a WAL file in use, and then journals their marks.
+    pub(super) fn free_wal_files(&mut self) {
+        while let Some((key, end)) = self.wal.poll_segment_sync() {
             let partition = self.partition(key);
-            if partition.is_none_or(|(partition, effects)| partition.settle_log(end, effects)) {
-                self.wal.handle_settled(key);
+            if partition.is_none_or(|(partition, effects)| partition.sync_segments_to(end, effects))
+            {
+                self.wal.handle_segments_synced(key);
             }
         }
         for key in self.wal.poll_marks() {

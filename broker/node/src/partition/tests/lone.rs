@@ -48,13 +48,13 @@ fn wal_append_is_acked_before_its_durability_mark() {
     assert_eq!(harness.partition.mark(), 1);
 
     harness.effects.background.clear();
-    assert!(!harness.partition.settle_log(3, &mut harness.effects));
+    assert!(!harness.partition.sync_segments_to(3, &mut harness.effects));
     for (_, job) in std::mem::take(&mut harness.effects.background) {
         harness.partition.handle_background(job.run(), &mut harness.effects).expect("log");
     }
     let mark = JournalRecord::Mark { key: KEY, durable_end: 3 };
     assert_eq!(harness.effects.journal, [mark]);
-    assert!(harness.partition.settle_log(3, &mut harness.effects), "it is done");
+    assert!(harness.partition.sync_segments_to(3, &mut harness.effects), "it is done");
 }
 
 #[test]

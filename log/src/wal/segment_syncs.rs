@@ -1,26 +1,27 @@
-//! Which partitions are being settled, a few at a time, so that a WAL file becomes free.
+//! The partitions whose segments are being synced, a few at a time, so that a WAL file becomes
+//! free.
 
 use std::collections::{BTreeSet, VecDeque};
 
 use crate::key::PartitionKey;
 
-/// How many logs are settled at a time.
+/// How many logs are synced at a time.
 const LIMIT: usize = 2;
 
-/// Runs of settling: each settles its logs first, then has all their marks journaled together.
+/// Runs of segment syncs: each syncs its logs first, then has all their marks journaled together.
 #[derive(Debug, Default)]
-pub(super) struct Settling {
+pub(super) struct SegmentSyncs {
     waiting: VecDeque<PartitionKey>,
     under_way: BTreeSet<PartitionKey>,
-    settled: Vec<PartitionKey>,
+    synced: Vec<PartitionKey>,
 }
 
-impl Settling {
+impl SegmentSyncs {
     pub(super) fn is_idle(&self) -> bool {
-        self.waiting.is_empty() && self.under_way.is_empty() && self.settled.is_empty()
+        self.waiting.is_empty() && self.under_way.is_empty() && self.synced.is_empty()
     }
 
-    /// Adds partitions that are to be settled.
+    /// Adds partitions whose segments are to be synced.
     pub(super) fn begin(&mut self, keys: impl Iterator<Item = PartitionKey>) {
         // Both files of a WAL may hold something of the same partition.
         let mut known: BTreeSet<PartitionKey> = self.waiting.iter().copied().collect();
@@ -37,16 +38,16 @@ impl Settling {
         Some(key)
     }
 
-    pub(super) fn handle_settled(&mut self, key: PartitionKey) {
+    pub(super) fn handle_segments_synced(&mut self, key: PartitionKey) {
         if self.under_way.remove(&key) {
-            self.settled.push(key);
+            self.synced.push(key);
         }
     }
 
     /// The partitions of a run that is over.
     pub(super) fn poll_marks(&mut self) -> Vec<PartitionKey> {
         if self.waiting.is_empty() && self.under_way.is_empty() {
-            std::mem::take(&mut self.settled)
+            std::mem::take(&mut self.synced)
         } else {
             Vec::new()
         }
@@ -58,15 +59,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_partition_that_both_files_are_needed_for_is_settled_once() {
+    fn a_partition_with_entries_in_both_files_is_synced_once() {
         let key = |partition| PartitionKey { topic: [7; 16], partition };
-        let mut settling = Settling::default();
-        settling.begin([1, 2, 1].into_iter().map(key));
+        let mut segment_syncs = SegmentSyncs::default();
+        segment_syncs.begin([1, 2, 1].into_iter().map(key));
         for partition in [1, 2] {
-            assert_eq!(settling.poll(), Some(key(partition)));
-            settling.handle_settled(key(partition));
+            assert_eq!(segment_syncs.poll(), Some(key(partition)));
+            segment_syncs.handle_segments_synced(key(partition));
         }
-        assert_eq!(settling.poll(), None);
-        assert_eq!(settling.poll_marks(), [key(1), key(2)]);
+        assert_eq!(segment_syncs.poll(), None);
+        assert_eq!(segment_syncs.poll_marks(), [key(1), key(2)]);
     }
 }
