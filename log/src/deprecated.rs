@@ -152,3 +152,18 @@ impl crate::Wal {
         self.handle_segments_synced(key)
     }
 }
+
+/// Re-exported by [`crate::identity`].
+pub(crate) mod in_identity {
+    /// Former name of [`InitialMembership`](crate::identity::InitialMembership).
+    #[deprecated(since = "0.2.0", note = "renamed to `InitialMembership`")]
+    pub type Membership = crate::identity::InitialMembership;
+}
+
+impl crate::ClaimedDir {
+    /// Former name of [`Self::initial_membership`].
+    #[deprecated(since = "0.2.0", note = "renamed to `initial_membership`")]
+    pub fn membership(&self) -> Option<&crate::identity::InitialMembership> {
+        self.initial_membership()
+    }
+}

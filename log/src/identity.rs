@@ -1,5 +1,6 @@
 //! Whose data this is: the cluster and the node that wrote it.
 
+pub use crate::deprecated::in_identity::*;
 use std::fmt;
 use std::str::FromStr;
 
@@ -114,14 +115,14 @@ pub struct Member {
 
 /// A cluster of several brokers, as it formed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Membership {
+pub struct InitialMembership {
     /// The cluster.
     pub cluster_id: ClusterId,
     /// Its voters in order of node id.
     pub members: Vec<Member>,
 }
 
-impl Membership {
+impl InitialMembership {
     /// The directory of a node, if it is a voter.
     #[must_use]
     pub fn directory(&self, node_id: u32) -> Option<DirectoryId> {

@@ -1,12 +1,12 @@
 //! Who a data directory is in its cluster.
 
-use synod_log::identity::{ClusterId, DirectoryId, Member, Membership};
+use synod_log::identity::{ClusterId, DirectoryId, InitialMembership, Member};
 use synod_log::{ClaimedDir, DataDirError};
 use synod_node::metadata::{BrokerId, Roster};
 
 /// The id under which a directory votes.
 pub fn id_of(claimed: &ClaimedDir) -> BrokerId {
-    let mut members = claimed.membership().into_iter().flat_map(|it| &it.members);
+    let mut members = claimed.initial_membership().into_iter().flat_map(|it| &it.members);
     BrokerId(
         members
             .find(|it| it.directory == claimed.directory())
@@ -33,8 +33,12 @@ pub fn enrol(
 }
 
 /// What a broker tells its peers that has founded nothing together with them.
-pub fn sole_membership(cluster_id: ClusterId, id: BrokerId, directory: DirectoryId) -> Membership {
-    Membership { cluster_id, members: vec![Member { node_id: id.0, directory }] }
+pub fn sole_membership(
+    cluster_id: ClusterId,
+    id: BrokerId,
+    directory: DirectoryId,
+) -> InitialMembership {
+    InitialMembership { cluster_id, members: vec![Member { node_id: id.0, directory }] }
 }
 
 fn unfit(claimed: &ClaimedDir) -> DataDirError {

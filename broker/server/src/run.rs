@@ -225,7 +225,7 @@ impl Server {
     fn start(entry: Entry) -> Result<Server, ServeError> {
         let Entry { config, metrics, health, listeners, http, peers, own, claimed } = entry;
         let (id, incarnation, is_sole) =
-            (peers.id(), own.incarnation, claimed.membership().is_none());
+            (peers.id(), own.incarnation, claimed.initial_membership().is_none());
         health.set(Readiness::Starting("opening partitions".into()));
         let storage = open_storage(&config, claimed, &metrics)?;
         if is_sole {

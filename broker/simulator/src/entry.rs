@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::mpsc::{Receiver, TryRecvError};
 
 use synod_log::data_dir::ClaimedDir;
-use synod_log::identity::Membership;
+use synod_log::identity::InitialMembership;
 use synod_log::key::PartitionKey;
 use synod_log::storage::Storage;
 use synod_node::controller::request::Admit;
@@ -53,7 +53,8 @@ impl World {
         let claimed = machine.entry.as_ref().map(|entry| &entry.claimed);
         let is_sole =
             self.options.founder_count == 1 && broker == 0 && !self.controller.has_brokers();
-        if !is_sole && claimed.is_some_and(|it| it.membership().is_none() && !it.is_alone()) {
+        if !is_sole && claimed.is_some_and(|it| it.initial_membership().is_none() && !it.is_alone())
+        {
             self.agenda.add(self.now + self.random.below(ROUND), Event::Form { broker, pid });
             return Ok(());
         }
@@ -106,7 +107,7 @@ impl World {
             let refusal = it.fits(&own, None).err();
             match round.hear(&own, (node(other).0, "there"), &it, refusal) {
                 Ok(None) => {}
-                Ok(Some(membership)) => return self.join(broker, membership),
+                Ok(Some(initial_membership)) => return self.join(broker, initial_membership),
                 Err(reason) => {
                     // What only the operator can mend: the process ends and is started again.
                     self.trace.say(self.now, format_args!("{} gives up: {reason}", node(broker)));
@@ -115,8 +116,8 @@ impl World {
                 }
             }
         }
-        if let Some(membership) = round.agreed(&own) {
-            return self.join(broker, membership);
+        if let Some(initial_membership) = round.agreed(&own) {
+            return self.join(broker, initial_membership);
         }
         if let Some(entry) = &mut self.machines[broker].entry {
             entry.introduction.tell_found(round.into_found());
@@ -174,17 +175,17 @@ impl World {
     }
 
     /// The broker becomes, durably, a part of the cluster.
-    fn join(&mut self, broker: usize, mut membership: Membership) -> Checked {
+    fn join(&mut self, broker: usize, mut initial_membership: InitialMembership) -> Checked {
         let Some(entry) = &mut self.machines[broker].entry else { return Ok(()) };
         if is_planted(PlantedBug::UnknownIncarnationVotes) {
             let directory = entry.claimed.directory();
-            let me = membership.members.iter_mut().find(|it| it.node_id == node(broker).0);
+            let me = initial_membership.members.iter_mut().find(|it| it.node_id == node(broker).0);
             me.into_iter().for_each(|me| me.directory = directory);
         }
         let pid = entry.pid;
-        self.trace.say(self.now, format_args!("{} joins {membership:?}", node(broker)));
-        self.invariants.strangers.formed(node(broker), &membership)?;
-        match entry.claimed.join(membership) {
+        self.trace.say(self.now, format_args!("{} joins {initial_membership:?}", node(broker)));
+        self.invariants.strangers.formed(node(broker), &initial_membership)?;
+        match entry.claimed.join(initial_membership) {
             Ok(()) => self.enter(broker, pid),
             Err(error) => {
                 self.not_started(broker, &error);

@@ -217,9 +217,10 @@ impl Machine {
         let id = node(self.broker).0;
         let claimed = DataDir::claim(device, Path::new(DATA), id, DirectoryId(fresh[0]))?;
         let incarnation = Incarnation { start: claimed.start(), random: fresh[1] };
-        let (directory, membership) = (claimed.directory(), claimed.membership());
+        let (directory, initial_membership) = (claimed.directory(), claimed.initial_membership());
         let (lineage, list) = (claimed.starts().lineage(), "all brokers of the run".to_owned());
-        let introduction = Introduction::new(id, directory, incarnation, lineage, list, membership);
+        let introduction =
+            Introduction::new(id, directory, incarnation, lineage, list, initial_membership);
         self.entry = Some(Entry { pid, claimed, introduction, admission: None });
         Ok(())
     }
@@ -234,10 +235,10 @@ impl Machine {
         };
         let me = NodeId(id_of(&claimed).0);
         let sole = sole_membership(CLUSTER, id_of(&claimed), claimed.directory());
-        let membership = claimed.membership().unwrap_or(&sole);
+        let initial_membership = claimed.initial_membership().unwrap_or(&sole);
         (self.id, introduction.node) = (me, me.0);
-        introduction.join(membership);
-        let founders = membership
+        introduction.join(initial_membership);
+        let founders = initial_membership
             .members
             .iter()
             .map(|it| (it.node_id, it.directory.to_string(), it.node_id.to_string()));

@@ -15,7 +15,7 @@ use super::{
     ClusterClaim, DataDir, DataDirError, ENROLMENT, JOURNAL, META, PARTITIONS, STARTS, check_owner,
     check_unformatted, create_dirs, format, io_error, read_meta, sync_parents, take_lock,
 };
-use crate::identity::{ClusterId, DirectoryId, Identity, Membership};
+use crate::identity::{ClusterId, DirectoryId, Identity, InitialMembership};
 use crate::storage::{Lock, Storage, read_file, replace_file};
 
 /// A locked directory that has an id. Nothing in it may be used before it is
@@ -99,7 +99,7 @@ impl DataDir {
             node_id,
             starts: 0,
             is_formatted,
-            membership: None,
+            initial_membership: None,
             roster: None,
         });
         if enrolment.node_id == Self::UNNUMBERED {
@@ -143,8 +143,8 @@ impl ClaimedDir {
 
     /// The cluster of several brokers that the directory is part of, if there is one.
     #[must_use]
-    pub fn membership(&self) -> Option<&Membership> {
-        self.enrolment.membership.as_ref()
+    pub fn initial_membership(&self) -> Option<&InitialMembership> {
+        self.enrolment.initial_membership.as_ref()
     }
 
     /// The node that the directory is of.
@@ -166,20 +166,20 @@ impl ClaimedDir {
     pub fn admit(
         &mut self,
         node_id: u32,
-        membership: Membership,
+        initial_membership: InitialMembership,
         roster: String,
     ) -> Result<(), DataDirError> {
         assert!(self.meta.is_none(), "what holds data is of its cluster already");
         let enrolment = &mut self.enrolment;
-        (enrolment.node_id, enrolment.membership, enrolment.roster) =
-            (node_id, Some(membership), Some(roster));
+        (enrolment.node_id, enrolment.initial_membership, enrolment.roster) =
+            (node_id, Some(initial_membership), Some(roster));
         self.write().map_err(|source| io_error(&self.path, source))
     }
 
     /// Whether it holds the data of a broker that is its own cluster.
     #[must_use]
     pub fn is_alone(&self) -> bool {
-        self.meta.is_some() && self.enrolment.membership.is_none()
+        self.meta.is_some() && self.enrolment.initial_membership.is_none()
     }
 
     /// The directory itself.
@@ -193,11 +193,11 @@ impl ClaimedDir {
     ///
     /// # Errors
     /// Whatever the storage reports.
-    pub fn join(&mut self, membership: Membership) -> Result<(), DataDirError> {
+    pub fn join(&mut self, initial_membership: InitialMembership) -> Result<(), DataDirError> {
         assert!(self.meta.is_none(), "what holds data is of its cluster already");
-        let own = membership.directory(self.enrolment.node_id);
+        let own = initial_membership.directory(self.enrolment.node_id);
         assert_eq!(own, Some(self.enrolment.directory), "a member of the cluster");
-        self.enrolment.membership = Some(membership);
+        self.enrolment.initial_membership = Some(initial_membership);
         self.write().map_err(|source| io_error(&self.path, source))
     }
 
@@ -207,8 +207,8 @@ impl ClaimedDir {
     /// # Errors
     /// See [`DataDirError`].
     pub fn open(mut self, cluster: ClusterClaim) -> Result<DataDir, DataDirError> {
-        let cluster = match &self.enrolment.membership {
-            Some(membership) => ClusterClaim::Expect(membership.cluster_id),
+        let cluster = match &self.enrolment.initial_membership {
+            Some(initial_membership) => ClusterClaim::Expect(initial_membership.cluster_id),
             None => cluster,
         };
         let is_new = self.meta.is_none();

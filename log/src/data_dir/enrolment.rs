@@ -21,7 +21,7 @@
 
 use super::meta::MetaError;
 use super::sheet::{self, field};
-use crate::identity::{DirectoryId, Member, Membership};
+use crate::identity::{DirectoryId, InitialMembership, Member};
 
 const TITLE: &str = "# Synod data directory: its id and its cluster";
 
@@ -33,7 +33,7 @@ pub(super) struct Enrolment {
     pub(super) starts: u64,
     /// The rest of the directory has been made: what is missing of it now was lost.
     pub(super) is_formatted: bool,
-    pub(super) membership: Option<Membership>,
+    pub(super) initial_membership: Option<InitialMembership>,
     pub(super) roster: Option<String>,
 }
 
@@ -44,16 +44,16 @@ impl Enrolment {
     pub(super) const MAX_SIZE: u64 = 4 << 20;
 
     pub(super) fn encode(&self) -> String {
-        let Self { directory, node_id, starts, is_formatted, membership, roster } = self;
+        let Self { directory, node_id, starts, is_formatted, initial_membership, roster } = self;
         let formatted = if *is_formatted { "yes" } else { "no" };
         let mut text = format!(
             "{TITLE}\nformat {}\ndirectory {directory}\nnode {node_id}\nstarts {starts}\n\
              formatted {formatted}\n",
             if roster.is_some() { Self::FORMAT } else { 1 }
         );
-        if let Some(membership) = membership {
-            text.push_str(&format!("cluster {}\n", membership.cluster_id));
-            for Member { node_id, directory } in &membership.members {
+        if let Some(initial_membership) = initial_membership {
+            text.push_str(&format!("cluster {}\n", initial_membership.cluster_id));
+            for Member { node_id, directory } in &initial_membership.members {
                 text.push_str(&format!("member {node_id} {directory}\n"));
             }
         }
@@ -72,7 +72,7 @@ impl Enrolment {
         let starts = field(lines.next(), "starts").ok_or(damaged("no starts"))?;
         let is_formatted = lines.next() == Some("formatted yes");
         let mut lines = lines.peekable();
-        let membership = match field(lines.peek().copied(), "cluster") {
+        let initial_membership = match field(lines.peek().copied(), "cluster") {
             Some(cluster_id) => {
                 lines.next();
                 let mut members = Vec::new();
@@ -80,12 +80,13 @@ impl Enrolment {
                     members.push(member);
                     lines.next();
                 }
-                Some(Membership { cluster_id, members })
+                Some(InitialMembership { cluster_id, members })
             }
             None => None,
         };
         let roster = field(lines.next(), "roster");
-        let enrolment = Self { directory, node_id, starts, is_formatted, membership, roster };
+        let enrolment =
+            Self { directory, node_id, starts, is_formatted, initial_membership, roster };
         // There is one way to write it, so this compares the checksum and all else.
         if enrolment.encode() == text {
             Ok(enrolment)
@@ -114,11 +115,11 @@ mod tests {
             node_id: 17,
             starts: 3,
             is_formatted: false,
-            membership: None,
+            initial_membership: None,
         };
         let formed = Enrolment {
             is_formatted: true,
-            membership: Some(Membership {
+            initial_membership: Some(InitialMembership {
                 cluster_id: ClusterId([9; 16]),
                 members: vec![member(3), member(17)],
             }),

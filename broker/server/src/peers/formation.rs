@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use futures_util::future::join_all;
-use synod_log::identity::{ClusterId, DirectoryId, Member, Membership};
+use synod_log::identity::{ClusterId, DirectoryId, InitialMembership, Member};
 
 use super::dial::{DialError, probe};
 use super::frame::FrameError;
@@ -69,7 +69,7 @@ impl Formation {
     pub(super) async fn run(
         mut self,
         report: &(dyn Fn(String) + Sync),
-    ) -> Result<Membership, FormationError> {
+    ) -> Result<InitialMembership, FormationError> {
         loop {
             let own = self.registry.own();
             let registry = self.registry.clone();
@@ -81,13 +81,13 @@ impl Formation {
             let nodes = others.iter().map(|voter| voter.node_id).chain([own.node]);
             let mut round = Round::new(nodes);
             for (voter, reply) in others.iter().zip(replies) {
-                if let Some(membership) = self.look_at(&own, voter, reply, &mut round)? {
-                    return Ok(membership);
+                if let Some(initial_membership) = self.look_at(&own, voter, reply, &mut round)? {
+                    return Ok(initial_membership);
                 }
             }
             self.check_dispute(&round)?;
-            if let Some(membership) = round.agreed(&own) {
-                return Ok(membership);
+            if let Some(initial_membership) = round.agreed(&own) {
+                return Ok(initial_membership);
             }
             self.report(&round, report);
             self.registry.tell_found(round.found);
@@ -102,7 +102,7 @@ impl Formation {
         voter: &Voter,
         reply: Result<HelloReply, DialError>,
         round: &mut Round,
-    ) -> Result<Option<Membership>, FormationError> {
+    ) -> Result<Option<InitialMembership>, FormationError> {
         let place = format!("broker {} at {}", voter.node_id, voter.address);
         let reply = match reply {
             Ok(reply) => reply,
@@ -129,17 +129,17 @@ impl Formation {
         if let Err(mismatch) = own.fits(&reply.from, None) {
             self.registry.mind(mismatch);
         }
-        let membership = round.hear(own, (voter.node_id, &place), &reply.from, refusal);
+        let initial_membership = round.hear(own, (voter.node_id, &place), &reply.from, refusal);
         let is_ours = reply.from.address().is_some()
             || own.fits(&reply.from, None) == Err(Mismatch::OwnDirectory);
         let is_formed = is_ours && reply.from.disowns(own);
-        let membership = membership.map_err(if is_formed {
+        let initial_membership = initial_membership.map_err(if is_formed {
             FormationError::Formed
         } else {
             FormationError::Misfit
         })?;
         self.registry.note_found(&reply.from);
-        Ok(membership)
+        Ok(initial_membership)
     }
 
     /// A dispute may be old news of an earlier start of this broker; one that stays is real.
@@ -189,14 +189,14 @@ impl Round {
         (meant, place): (u32, &str),
         it: &Introduction,
         refusal: Option<Mismatch>,
-    ) -> Result<Option<Membership>, String> {
+    ) -> Result<Option<InitialMembership>, String> {
         let mismatch = own.fits(it, Some(meant)).err().or(refusal.map(Mismatch::reversed));
         if let Some(mismatch) = mismatch {
             return Err(format!("{place}: {}", mismatch.describe(own, it)));
         }
-        if let Some(membership) = it.membership() {
-            return match self.check_membership(&membership) {
-                Ok(()) => Ok(Some(membership)),
+        if let Some(initial_membership) = it.initial_membership() {
+            return match self.check_membership(&initial_membership) {
+                Ok(()) => Ok(Some(initial_membership)),
                 Err(problem) => Err(format!("{place} reports a cluster {problem}")),
             };
         }
@@ -220,7 +220,7 @@ impl Round {
 
     /// The cluster, if all voters answered and tell of the same. What was told in this round is
     /// what was found in it, here and everywhere.
-    pub fn agreed(&self, own: &Introduction) -> Option<Membership> {
+    pub fn agreed(&self, own: &Introduction) -> Option<InitialMembership> {
         let mut members = self.found.clone();
         members.push((own.node, own.directory));
         members.sort_unstable();
@@ -229,13 +229,13 @@ impl Round {
     }
 
     /// A list that is not what its id says, or not of these voters, was made up.
-    fn check_membership(&self, membership: &Membership) -> Result<(), &'static str> {
-        let members = membership.members.iter();
+    fn check_membership(&self, initial_membership: &InitialMembership) -> Result<(), &'static str> {
+        let members = initial_membership.members.iter();
         let list = members.map(|member| (member.node_id, member.directory.0)).collect();
-        if membership_of(list) != *membership {
+        if membership_of(list) != *initial_membership {
             return Err("whose id does not match its members");
         }
-        let named = membership.members.iter().map(|member| member.node_id);
+        let named = initial_membership.members.iter().map(|member| member.node_id);
         if !named.eq(self.voters.iter().copied()) {
             return Err("whose voters differ from the cluster list");
         }
@@ -250,7 +250,7 @@ impl Round {
 }
 
 /// The cluster of these voters.
-fn membership_of(mut members: Vec<(u32, [u8; 16])>) -> Membership {
+fn membership_of(mut members: Vec<(u32, [u8; 16])>) -> InitialMembership {
     members.sort_unstable();
     let mut bytes = Vec::with_capacity(members.len() * 20);
     for (node, directory) in &members {
@@ -260,7 +260,7 @@ fn membership_of(mut members: Vec<(u32, [u8; 16])>) -> Membership {
     let members = members
         .into_iter()
         .map(|(node_id, directory)| Member { node_id, directory: DirectoryId(directory) });
-    Membership { cluster_id: ClusterId(hash(&bytes)), members: members.collect() }
+    InitialMembership { cluster_id: ClusterId(hash(&bytes)), members: members.collect() }
 }
 
 /// FNV-1a with 128 bits. The directories' ids are random already; this only folds them into one.

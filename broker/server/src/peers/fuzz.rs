@@ -58,7 +58,7 @@ fn compare(other: &Introduction) {
     if let Err(mismatch) = own.fits(other, None).and(own.follows(other)) {
         assert!(!mismatch.describe(&own, other).is_empty());
     }
-    drop((other.membership(), other.address()));
+    drop((other.initial_membership(), other.address()));
 }
 
 /// Accepted messages are the same after they were sent on.

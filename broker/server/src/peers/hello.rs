@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use synod_log::identity::{ClusterId, DirectoryId, Lineage, Member, Membership};
+use synod_log::identity::{ClusterId, DirectoryId, InitialMembership, Lineage, Member};
 use synod_node::config::HostPort;
 use synod_node::metadata::{AdminError, BrokerId};
 
@@ -213,7 +213,7 @@ impl Introduction {
         incarnation: Incarnation,
         lineage: Lineage,
         voters: String,
-        membership: Option<&Membership>,
+        initial_membership: Option<&InitialMembership>,
     ) -> Introduction {
         let mut introduction = Introduction {
             node,
@@ -227,8 +227,8 @@ impl Introduction {
             cluster: None,
             members: vec![(node, directory.0)],
         };
-        if let Some(membership) = membership {
-            introduction.join(membership);
+        if let Some(initial_membership) = initial_membership {
+            introduction.join(initial_membership);
         }
         introduction
     }
@@ -310,9 +310,9 @@ impl Introduction {
     }
 
     /// Tells of the cluster that was formed.
-    pub fn join(&mut self, membership: &Membership) {
-        self.cluster = Some(membership.cluster_id.0);
-        let members = membership.members.iter();
+    pub fn join(&mut self, initial_membership: &InitialMembership) {
+        self.cluster = Some(initial_membership.cluster_id.0);
+        let members = initial_membership.members.iter();
         self.members = members.map(|member| (member.node_id, member.directory.0)).collect();
     }
 
@@ -325,12 +325,12 @@ impl Introduction {
     }
 
     /// The formed cluster that this side belongs to.
-    pub fn membership(&self) -> Option<Membership> {
+    pub fn initial_membership(&self) -> Option<InitialMembership> {
         let members = self.members.iter().map(|(node_id, directory)| Member {
             node_id: *node_id,
             directory: DirectoryId(*directory),
         });
-        Some(Membership { cluster_id: ClusterId(self.cluster?), members: members.collect() })
+        Some(InitialMembership { cluster_id: ClusterId(self.cluster?), members: members.collect() })
     }
 
     /// Whether both can be of one cluster. `meant` is the node that the dialer means to reach,

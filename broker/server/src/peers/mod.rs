@@ -59,7 +59,7 @@ pub use tunnel::Tunnel;
 
 use std::sync::Arc;
 
-use synod_log::identity::{ClusterId, DirectoryId, Lineage, Membership};
+use synod_log::identity::{ClusterId, DirectoryId, InitialMembership, Lineage};
 use synod_log::journal::Journal;
 use synod_node::messages::Incarnation;
 use synod_node::metadata::{BrokerId, Roster};
@@ -94,7 +94,7 @@ pub(crate) struct Own {
     /// The founders, if there were several and this broker is given their list.
     pub(crate) cluster: Option<Cluster>,
     /// The cluster that it belongs to, if that has formed.
-    pub(crate) membership: Option<Membership>,
+    pub(crate) initial_membership: Option<InitialMembership>,
     pub(crate) security: PeerSecurity,
     /// Where others are to reach it.
     pub(crate) address: HostPort,
@@ -104,9 +104,15 @@ impl Peers {
     pub(crate) fn new(own: Own, metrics: Arc<Metrics>) -> Peers {
         let voters = own.cluster.as_ref().map_or(&[][..], Cluster::voters);
         let list = own.cluster.as_ref().map_or_else(String::new, Cluster::to_string);
-        let Own { node, directory, incarnation, lineage, membership, .. } = own;
-        let introduction =
-            Introduction::new(node, directory, incarnation, lineage, list, membership.as_ref());
+        let Own { node, directory, incarnation, lineage, initial_membership, .. } = own;
+        let introduction = Introduction::new(
+            node,
+            directory,
+            incarnation,
+            lineage,
+            list,
+            initial_membership.as_ref(),
+        );
         let registry = Arc::new(PeerRegistry::new(
             introduction,
             (voters.to_vec(), own.address),
@@ -125,21 +131,21 @@ impl Peers {
     }
 
     /// Finds the cluster that this broker is to be a part of, or forms it with the others; `report`
-    /// is told now and then what is missing. The caller makes the membership durable and then calls
-    /// [`Peers::join`]. May be cancelled.
+    /// is told now and then what is missing. The caller makes the initial membership durable and
+    /// then calls [`Peers::join`]. May be cancelled.
     ///
     /// # Errors
     /// Something is wrong that only the operator can mend.
     pub(crate) async fn form(
         &self,
         report: &(dyn Fn(String) + Sync),
-    ) -> Result<Membership, FormationError> {
+    ) -> Result<InitialMembership, FormationError> {
         Formation::new(self.registry.clone()).run(report).await
     }
 
     /// From now on this broker introduces itself as a member of a formed cluster, which is durable.
-    pub(crate) fn join(&self, membership: &Membership) {
-        self.registry.join(membership);
+    pub(crate) fn join(&self, initial_membership: &InitialMembership) {
+        self.registry.join(initial_membership);
     }
 
     /// From now on this broker knows by which starts other brokers asked to be registered, and

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
-use synod_log::identity::{DirectoryId, Membership};
+use synod_log::identity::{DirectoryId, InitialMembership};
 use synod_log::journal::Journal;
 use synod_node::metadata::{BrokerId, Roster};
 use synod_paxos::NodeId;
@@ -162,8 +162,8 @@ impl PeerRegistry {
     }
 
     /// From now on this broker introduces itself as a member.
-    pub(super) fn join(&self, membership: &Membership) {
-        lock(&self.own).join(membership);
+    pub(super) fn join(&self, initial_membership: &InitialMembership) {
+        lock(&self.own).join(initial_membership);
         if self.contacts.roster().version == 0 {
             self.set_roster(self.founders());
         }

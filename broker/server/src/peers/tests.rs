@@ -50,7 +50,7 @@ fn own(node: u32, start: u64, addresses: &[SocketAddr]) -> Own {
         incarnation: Incarnation { start, random: [start as u8; 16] },
         lineage: Lineage::NEW,
         cluster: Some(list.join(",").parse().expect("a cluster list")),
-        membership: Some(Membership { cluster_id, members: members.collect() }),
+        initial_membership: Some(InitialMembership { cluster_id, members: members.collect() }),
     }
 }
 

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use synod_log::data_dir::{ClaimedDir, DataDir};
-use synod_log::identity::{DirectoryId, Membership};
+use synod_log::identity::{DirectoryId, InitialMembership};
 use synod_log::os::OsStorage;
 
 use super::ServeError;
@@ -92,7 +92,7 @@ impl Entry {
             incarnation,
             lineage: claimed.starts().lineage(),
             cluster: founders(&config).cloned(),
-            membership: None,
+            initial_membership: None,
             security: security.peers,
             address: peer.advertised(listeners.peer_address),
         };
@@ -111,7 +111,7 @@ impl Entry {
     /// # Errors
     /// The other brokers and this one do not fit together.
     pub(super) async fn join_cluster(&mut self) -> Result<(), ServeError> {
-        if self.claimed.membership().is_none() && !self.claimed.is_alone() {
+        if self.claimed.initial_membership().is_none() && !self.claimed.is_alone() {
             let seeds: Vec<Seed> = self.config.seeds().cloned().collect();
             if !seeds.is_empty() {
                 self.apply(&seeds, false).await?;
@@ -126,10 +126,10 @@ impl Entry {
     async fn form(&mut self, list: &Cluster) -> Result<(), ServeError> {
         let report = |text| self.health.set(Readiness::Starting(text));
         match self.peers.form(&report).await {
-            Ok(membership) => {
-                tracing::info!("formed the cluster: {}", describe(&membership));
-                self.claimed.join(membership.clone())?;
-                self.peers.join(&membership);
+            Ok(initial_membership) => {
+                tracing::info!("formed the cluster: {}", describe(&initial_membership));
+                self.claimed.join(initial_membership.clone())?;
+                self.peers.join(&initial_membership);
                 Ok(())
             }
             Err(FormationError::Misfit(text)) => Err(ServeError::Cluster(text)),
@@ -173,7 +173,11 @@ fn meet_peers(
     metrics: &Arc<Metrics>,
 ) -> Result<Peers, ServeError> {
     let peers = Peers::new(
-        Own { node: id_of(claimed).0, membership: claimed.membership().cloned(), ..own },
+        Own {
+            node: id_of(claimed).0,
+            initial_membership: claimed.initial_membership().cloned(),
+            ..own
+        },
         metrics.clone(),
     );
     if let Some(roster) = roster_of(claimed)? {
@@ -203,7 +207,7 @@ fn founders(config: &Config) -> Option<&Cluster> {
 
 /// A directory is of one cluster for ever, and until that has a roster it has its founders.
 fn check_membership(claimed: &ClaimedDir, config: &Config) -> Result<(), ServeError> {
-    let reason = match (founders(config), claimed.membership()) {
+    let reason = match (founders(config), claimed.initial_membership()) {
         _ if claimed.roster().is_some() => return Ok(()),
         (None, None) if config.join.is_some() && claimed.is_alone() => {
             "it belongs to a single-broker cluster, which other brokers can join but which cannot \
@@ -211,10 +215,10 @@ fn check_membership(claimed: &ClaimedDir, config: &Config) -> Result<(), ServeEr
                 .to_owned()
         }
         (None, None) => return Ok(()),
-        (None, Some(membership)) => format!(
+        (None, Some(initial_membership)) => format!(
             "it belongs to a cluster of several brokers ({}); start it with its cluster list, or \
              with another directory",
-            describe(membership)
+            describe(initial_membership)
         ),
         (Some(_), None) if claimed.is_alone() => {
             "it belongs to a single-broker cluster, which cannot become part of another: start the \
@@ -222,23 +226,23 @@ fn check_membership(claimed: &ClaimedDir, config: &Config) -> Result<(), ServeEr
                 .to_owned()
         }
         (Some(_), None) => return Ok(()),
-        (Some(cluster), Some(membership)) => {
-            let nodes = membership.members.iter().map(|member| member.node_id);
+        (Some(cluster), Some(initial_membership)) => {
+            let nodes = initial_membership.members.iter().map(|member| member.node_id);
             if nodes.eq(cluster.voters().iter().map(|voter| voter.node_id)) {
                 return Ok(());
             }
             format!(
                 "it belongs to a cluster ({}) whose brokers differ from the cluster list \
                  ({cluster}); correct the list",
-                describe(membership)
+                describe(initial_membership)
             )
         }
     };
     Err(ServeError::Membership { path: claimed.path().to_owned(), reason })
 }
 
-fn describe(membership: &Membership) -> String {
+fn describe(initial_membership: &InitialMembership) -> String {
     let nodes: Vec<String> =
-        membership.members.iter().map(|member| member.node_id.to_string()).collect();
-    format!("id {}, brokers {}", membership.cluster_id, nodes.join(", "))
+        initial_membership.members.iter().map(|member| member.node_id.to_string()).collect();
+    format!("id {}, brokers {}", initial_membership.cluster_id, nodes.join(", "))
 }

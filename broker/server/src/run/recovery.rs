@@ -49,7 +49,7 @@ impl Recovery {
             DirectoryId(random_id()?),
         )?;
         let (me, kept, founders) =
-            (id_of(&claimed), roster_of(&claimed)?, claimed.membership().cloned());
+            (id_of(&claimed), roster_of(&claimed)?, claimed.initial_membership().cloned());
         let config = Config { data_dir: path.to_owned(), ..Config::default() };
         let storage = open_storage(&config, claimed, &Arc::new(Metrics::new()))?;
         let (log, round) = open_log(&storage, METADATA_KEY)?;

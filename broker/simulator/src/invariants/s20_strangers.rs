@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use synod_log::identity::Membership;
+use synod_log::identity::InitialMembership;
 use synod_paxos::{Message, NodeId};
 use synod_server::simulation::Introduction;
 
@@ -15,17 +15,21 @@ pub(crate) const NAME: &str = "S20 no unknown incarnation votes";
 /// The cluster as it formed.
 #[derive(Debug, Default)]
 pub(crate) struct Strangers {
-    formed: Option<Membership>,
+    formed: Option<InitialMembership>,
     directories: BTreeMap<u32, [u8; 16]>,
 }
 
 impl Strangers {
     /// A broker joins a cluster.
-    pub(crate) fn formed(&mut self, node: NodeId, membership: &Membership) -> Checked {
-        let first = self.formed.get_or_insert_with(|| membership.clone());
+    pub(crate) fn formed(
+        &mut self,
+        node: NodeId,
+        initial_membership: &InitialMembership,
+    ) -> Checked {
+        let first = self.formed.get_or_insert_with(|| initial_membership.clone());
         self.directories.extend(first.members.iter().map(|it| (it.node_id, it.directory.0)));
-        demand(NAME, first.cluster_id == membership.cluster_id, || {
-            format!("{node} joins {membership:?}, others are in {first:?}")
+        demand(NAME, first.cluster_id == initial_membership.cluster_id, || {
+            format!("{node} joins {initial_membership:?}, others are in {first:?}")
         })
     }
 

@@ -16,20 +16,20 @@ fn claim(disk: &MemoryStorage) -> Result<ClaimedDir, DataDirError> {
     DataDir::claim(Arc::new(disk.clone()), root(), 2, NEW)
 }
 
-fn membership(own: DirectoryId) -> Membership {
+fn initial_membership(own: DirectoryId) -> InitialMembership {
     let member = |node_id, directory| Member { node_id, directory };
     let members = vec![member(1, DirectoryId([1; 16])), member(2, own)];
-    Membership { cluster_id: CLUSTER, members }
+    InitialMembership { cluster_id: CLUSTER, members }
 }
 
 /// One start of a broker: claims, joins its cluster if it has none, opens.
 fn start(disk: &MemoryStorage) -> Result<(DirectoryId, u64, DataDir), DataDirError> {
     let mut claimed = claim(disk)?;
-    if claimed.membership().is_none() {
-        claimed.join(membership(claimed.directory()))?;
+    if claimed.initial_membership().is_none() {
+        claimed.join(initial_membership(claimed.directory()))?;
     }
     let (directory, number) = (claimed.directory(), claimed.start());
-    assert_eq!(claimed.membership(), Some(&membership(directory)));
+    assert_eq!(claimed.initial_membership(), Some(&initial_membership(directory)));
     Ok((directory, number, claimed.open(ALONE)?))
 }
 
@@ -39,7 +39,7 @@ fn each_start_is_counted_and_the_id_stays() {
     for expected in 1..=4 {
         let claimed = claim(&disk).expect("healthy");
         assert_eq!((claimed.directory(), claimed.start()), (NEW, expected));
-        assert_eq!(claimed.membership(), None);
+        assert_eq!(claimed.initial_membership(), None);
         assert!(matches!(claim(&disk), Err(DataDirError::InUse { .. })));
         drop(claimed);
         disk.crash();
@@ -87,7 +87,7 @@ fn the_power_may_go_anywhere() {
         let mut joined = false;
         if let Ok(mut claimed) = claim(&disk) {
             told = Some(claimed.start());
-            if claimed.join(membership(NEW)).is_ok() {
+            if claimed.join(initial_membership(NEW)).is_ok() {
                 joined = true;
                 assert!(claimed.open(ALONE).is_err(), "operation {operation}");
             }
@@ -100,7 +100,10 @@ fn the_power_may_go_anywhere() {
             assert_eq!(claimed.directory(), NEW, "operation {operation}");
             assert!(claimed.start() > number, "operation {operation}");
         }
-        assert!(!joined || claimed.membership() == Some(&membership(NEW)), "{operation}");
+        assert!(
+            !joined || claimed.initial_membership() == Some(&initial_membership(NEW)),
+            "{operation}"
+        );
         drop(claimed);
         let (_, _, dir) = start(&disk).expect("a whole directory");
         assert_eq!(dir.identity().cluster_id, CLUSTER);

@@ -14,7 +14,7 @@ use crate::metrics::Metrics;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
-type Formed = Result<Membership, FormationError>;
+type Formed = Result<InitialMembership, FormationError>;
 
 /// A broker that may have formed its cluster.
 struct Voter {
@@ -49,7 +49,7 @@ fn own(node: u32, disk: u8, list: &str) -> Own {
         incarnation: Incarnation { start: 1, random: [disk; 16] },
         lineage: Lineage::NEW,
         cluster: Some(list.parse().expect("a list")),
-        membership: None,
+        initial_membership: None,
     }
 }
 
@@ -60,9 +60,9 @@ fn start(listener: TcpListener, own: Own) -> Voter {
     let forming = peers.clone();
     let (round, rounds) = watch::channel(0);
     let formed = tokio::spawn(async move {
-        let membership = forming.form(&|_| round.send_modify(|count| *count += 1)).await?;
-        forming.join(&membership);
-        Ok(membership)
+        let initial_membership = forming.form(&|_| round.send_modify(|count| *count += 1)).await?;
+        forming.join(&initial_membership);
+        Ok(initial_membership)
     });
     Voter { peers, formed, rounds }
 }
@@ -173,8 +173,8 @@ async fn two_brokers_with_one_node_id_do_not_form_a_cluster() {
     let mut second_self = start(elsewhere, own(1, 11, &list));
     let mut first = start(listeners.next().expect("two"), own(1, 10, &list));
     let mut second = start(listeners.next().expect("two"), own(2, 20, &list));
-    let membership = result(&mut first).await.expect("formed");
-    assert_eq!(result(&mut second).await.expect("formed"), membership);
+    let initial_membership = result(&mut first).await.expect("formed");
+    assert_eq!(result(&mut second).await.expect("formed"), initial_membership);
     refusal(&mut second_self, &["broker 1", "node_id is taken"]).await;
 }
 
