@@ -167,3 +167,22 @@ impl crate::ClaimedDir {
         self.initial_membership()
     }
 }
+
+impl crate::DataDir {
+    /// Former name of [`Self::keep_membership`].
+    ///
+    /// # Errors
+    /// As there.
+    #[deprecated(since = "0.2.0", note = "renamed to `keep_membership`")]
+    pub fn keep_roster(&self, membership: &str) -> std::io::Result<()> {
+        self.keep_membership(membership)
+    }
+}
+
+impl crate::ClaimedDir {
+    /// Former name of [`Self::current_membership`].
+    #[deprecated(since = "0.2.0", note = "renamed to `current_membership`")]
+    pub fn roster(&self) -> Option<&str> {
+        self.current_membership()
+    }
+}

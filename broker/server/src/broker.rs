@@ -34,7 +34,7 @@ use synod_node::directory::Directory;
 use synod_node::groups::{GroupCounters, Overviews};
 use synod_node::kafka_config::{ConfigView, StaticConfigs, TopicConfig, address_limits};
 use synod_node::memory::Budgets;
-use synod_node::metadata::{BrokerId, IncarnationId, MetadataImage, Roster, TopicImage};
+use synod_node::metadata::{BrokerId, IncarnationId, Membership, MetadataImage, TopicImage};
 use synod_node::metadata_quorum::METADATA_KEY;
 use synod_node::partition::ReplicaStatus;
 use synod_node::partition::{Trouble, Troubles};
@@ -312,8 +312,8 @@ impl Broker {
     }
 
     /// The cluster's brokers.
-    pub(crate) fn roster(&self) -> Arc<Roster> {
-        self.parts.contacts.roster()
+    pub(crate) fn membership(&self) -> Arc<Membership> {
+        self.parts.contacts.membership()
     }
 
     /// The brokers that are gone, if nothing can be written because of that.
@@ -350,7 +350,7 @@ impl Broker {
             || self.standings.lags_metadata(self.id(), &image);
         let fault = match is_stale {
             true => MetadataFault::Stale,
-            false if awaits_vote(&image, &self.roster(), self.id()) => MetadataFault::NotVoting,
+            false if awaits_vote(&image, &self.membership(), self.id()) => MetadataFault::NotVoting,
             false => return None,
         };
         (self.is_registered(&image) && self.majority_lost().is_none()).then_some(fault)

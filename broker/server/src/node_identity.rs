@@ -2,7 +2,7 @@
 
 use synod_log::identity::{ClusterId, DirectoryId, InitialMembership, Member};
 use synod_log::{ClaimedDir, DataDirError};
-use synod_node::metadata::{BrokerId, Roster};
+use synod_node::metadata::{BrokerId, Membership};
 
 /// The id under which a directory votes.
 pub fn id_of(claimed: &ClaimedDir) -> BrokerId {
@@ -14,22 +14,22 @@ pub fn id_of(claimed: &ClaimedDir) -> BrokerId {
     )
 }
 
-/// The roster that it keeps, unless its cluster still has the founders.
-pub fn roster_of(claimed: &ClaimedDir) -> Result<Option<Roster>, DataDirError> {
-    let decode = |text: &str| Roster::decode(text.as_bytes()).ok_or_else(|| unfit(claimed));
-    claimed.roster().map(decode).transpose()
+/// The membership that it keeps, unless its cluster still has the founders.
+pub fn membership_of(claimed: &ClaimedDir) -> Result<Option<Membership>, DataDirError> {
+    let decode = |text: &str| Membership::decode(text.as_bytes()).ok_or_else(|| unfit(claimed));
+    claimed.current_membership().map(decode).transpose()
 }
 
 /// Makes an admission durable.
 pub fn enrol(
     claimed: &mut ClaimedDir,
     cluster_id: ClusterId,
-    roster: &Roster,
+    membership: &Membership,
 ) -> Result<(), DataDirError> {
     let directory = claimed.directory();
-    let own = roster.members.iter().find(|it| it.directory == Some(directory.to_string()));
+    let own = membership.members.iter().find(|it| it.directory == Some(directory.to_string()));
     let id = own.ok_or_else(|| unfit(claimed))?.id;
-    claimed.admit(id.number(), sole_membership(cluster_id, id, directory), roster.encode())
+    claimed.admit(id.number(), sole_membership(cluster_id, id, directory), membership.encode())
 }
 
 /// What a broker tells its peers that has founded nothing together with them.

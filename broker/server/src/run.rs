@@ -64,7 +64,9 @@ use synod_node::controller::request::RegisterBroker;
 use synod_node::kafka_config::StaticConfigs;
 use synod_node::messages::Incarnation;
 use synod_node::metadata::{IncarnationId, LEVEL, MetadataImage, TopicImage};
-use synod_node::metadata_quorum::{GroupParts, KeepRoster, METADATA_KEY, MetadataConfig, Publish};
+use synod_node::metadata_quorum::{
+    GroupParts, KeepMembership, METADATA_KEY, MetadataConfig, Publish,
+};
 use synod_node::shard::shard_of;
 use synod_node::transactions::Ended;
 
@@ -303,7 +305,7 @@ impl Server {
             }
             Some(image.image().end())
         };
-        if broker.roster().members.len() > 1 {
+        if broker.membership().members.len() > 1 {
             return self.wait_for_peers(registered).await;
         }
         let started = async {
@@ -446,11 +448,11 @@ fn group_parts(
     let group = GroupParts {
         opened: open_metadata(storage, config, &metadata, peers)?,
         replica: metadata.replica.clone(),
-        keep_roster: keep_roster(storage, peers),
+        keep_membership: keep_membership(storage, peers),
         publish: Publish(Box::new(move |image| publisher.publish(image))),
         context: Arc::new(ControllerContext {
             broker: id,
-            roster: peers.roster(),
+            membership: peers.membership(),
             ..ControllerContext::new(config)?
         }),
         registration: RegisterBroker {
@@ -477,9 +479,9 @@ fn leftovers(storage: &Storage) -> Result<Vec<PartitionKey>, ServeError> {
     Ok(leftovers)
 }
 
-fn keep_roster(storage: &Storage, peers: &Peers) -> KeepRoster {
+fn keep_membership(storage: &Storage, peers: &Peers) -> KeepMembership {
     let (data_dir, peers) = (storage.data_dir.clone(), peers.clone());
-    KeepRoster(Box::new(move |roster| {
-        data_dir.keep_roster(&roster.encode()).map(|()| peers.set_roster(roster))
+    KeepMembership(Box::new(move |membership| {
+        data_dir.keep_membership(&membership.encode()).map(|()| peers.set_membership(membership))
     }))
 }

@@ -15,7 +15,7 @@ use super::agenda::{MS, Micros};
 use super::fault::Repeat;
 use super::machine::SCRIPTED;
 use synod_log::random::Random;
-use synod_node::metadata::roster::MOST_VOTERS;
+use synod_node::metadata::membership::MOST_VOTERS;
 use synod_node::metadata::{BrokerId, LEVEL, MetadataImage, MetadataRecord, TopicId};
 
 /// A leader that cannot lead for this long is replaced.
@@ -113,7 +113,7 @@ impl Controller {
             let new = next.partition(TopicId::of(key), key.partition);
             new.is_some_and(|new| has_new(&old.replicas, &new.replicas))
         });
-        if let (Some(old), Some(new)) = (self.image.roster(), next.roster()) {
+        if let (Some(old), Some(new)) = (self.image.membership(), next.membership()) {
             self.moved.voters |= has_new(&old.voters, &new.voters);
         }
     }
@@ -153,7 +153,7 @@ impl Controller {
     /// Whether some partition is to have other replicas than it has.
     pub(crate) fn is_moving(&self) -> bool {
         let image = &self.image;
-        image.roster().is_some_and(|it| !it.old_voters.is_empty())
+        image.membership().is_some_and(|it| !it.old_voters.is_empty())
             || image
                 .partitions()
                 .any(|(_, it)| it.change.is_some() || it.hosts().any(|id| image.is_released(id)))

@@ -97,7 +97,7 @@ impl World {
             && (broker >= founders
                 || founders == 1
                 || was_founder
-                || self.controller.image().roster().is_some())
+                || self.controller.image().membership().is_some())
         {
             return self.apply(broker, pid);
         }
@@ -135,9 +135,10 @@ impl World {
         };
         match entry.admission.as_ref().map(Receiver::try_recv) {
             Some(Err(TryRecvError::Empty)) => Ok(()),
-            Some(Ok(Ok(Answer::Admitted(Ok(roster))))) => {
-                let enrolled = enrol(&mut entry.claimed, cluster, &roster);
-                self.trace.say(self.now, format_args!("{} is admitted: {roster:?}", node(broker)));
+            Some(Ok(Ok(Answer::Admitted(Ok(membership))))) => {
+                let enrolled = enrol(&mut entry.claimed, cluster, &membership);
+                self.trace
+                    .say(self.now, format_args!("{} is admitted: {membership:?}", node(broker)));
                 if self.machines[broker].put_aside.is_some() {
                     self.forget_disk(broker);
                 }

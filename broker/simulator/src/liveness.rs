@@ -329,7 +329,7 @@ impl World {
     pub(crate) fn describe(&self) -> String {
         let mut lines = vec![format!("clients: {}", self.clients.open_batches())];
         let image = self.controller.image();
-        lines.extend(image.roster().map(|it| it.encode()));
+        lines.extend(image.membership().map(|it| it.encode()));
         lines.extend(
             image
                 .partitions()

@@ -26,13 +26,15 @@ use synod_log::random::Random;
 use synod_node::controller::{ControllerContext, RegisterBroker};
 use synod_node::messages::Incarnation;
 use synod_node::metadata::record::{Endpoint, Listener};
-use synod_node::metadata::{BrokerId, IncarnationId, LEVEL, MetadataImage, Roster};
+use synod_node::metadata::{BrokerId, IncarnationId, LEVEL, Membership, MetadataImage};
 use synod_node::metadata_quorum::{
-    Control, GroupParts, KeepRoster, METADATA_KEY, Publish, known_starts, open_metadata,
+    Control, GroupParts, KeepMembership, METADATA_KEY, Publish, known_starts, open_metadata,
 };
 use synod_node::partition::{Copies, EndReason, Partition, Past};
 use synod_node::shard::{CompactionTurn, Place, Shard, ShardParts};
-use synod_server::simulation::{ImagePublisher, Introduction, id_of, roster_of, sole_membership};
+use synod_server::simulation::{
+    ImagePublisher, Introduction, id_of, membership_of, sole_membership,
+};
 
 /// Where a broker's data is on its disk.
 pub(crate) const DATA: &str = "/data";
@@ -242,11 +244,13 @@ impl Machine {
             .members
             .iter()
             .map(|it| (it.node_id, it.directory.to_string(), it.node_id.to_string()));
-        let roster = Arc::new(roster_of(&claimed)?.unwrap_or_else(|| Roster::of(founders)));
+        let membership =
+            Arc::new(membership_of(&claimed)?.unwrap_or_else(|| Membership::of(founders)));
         let (data_dir, mut journal) =
             self.open(claimed.open(ClusterClaim::AnyOrNew(CLUSTER))?, setting)?;
         let (config, kept_in) = (setting.metadata_config(me), data_dir.clone());
-        let copies = if roster.voters == [BrokerId(me.0)] { Copies::One } else { Copies::Several };
+        let copies =
+            if membership.voters == [BrokerId(me.0)] { Copies::One } else { Copies::Several };
         let journaled = journal.partition(METADATA_KEY);
         let past = Past { journaled, corrupt: Vec::new(), copies };
         let write = &mut |record| journal.write_now(record);
@@ -260,10 +264,12 @@ impl Machine {
         let group = GroupParts {
             opened,
             replica: config.replica.clone(),
-            keep_roster: KeepRoster(Box::new(move |roster| kept_in.keep_roster(&roster.encode()))),
+            keep_membership: KeepMembership(Box::new(move |membership| {
+                kept_in.keep_membership(&membership.encode())
+            })),
             publish: Publish(Box::new(move |image| publisher.publish(image))),
             context: Arc::new(ControllerContext {
-                roster,
+                membership,
                 level: self.level,
                 ..setting.context(BrokerId(me.0))
             }),

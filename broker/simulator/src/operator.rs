@@ -23,7 +23,7 @@ impl World {
             let machine = &self.machines[broker];
             // A released directory goes on for a while, unless it hears of that.
             let is_released =
-                image.roster().is_some_and(|it| it.released.contains(&BrokerId(machine.id.0)));
+                image.membership().is_some_and(|it| it.released.contains(&BrokerId(machine.id.0)));
             if is_released
                 && machine.identity.is_some()
                 && machine.put_aside.is_none()
@@ -80,7 +80,7 @@ impl World {
     /// In the end each broker is to serve again.
     fn repair(&self, broker: usize) -> Option<Operation> {
         let (id, image) = (broker as i32 + 1, self.controller.image());
-        let member = image.roster()?.numbered(id)?;
+        let member = image.membership()?.numbered(id)?;
         let waiting =
             self.machines[broker].entry.as_ref().map(|it| it.claimed.directory().to_string());
         let is_lost = self.machines[broker].put_aside.is_none() || self.may_lose_disks();

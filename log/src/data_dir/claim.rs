@@ -34,16 +34,17 @@ impl DataDir {
     /// The node id of whoever takes the directory's own, or waits to be allotted one.
     pub const UNNUMBERED: u32 = u32::MAX;
 
-    /// Keeps the cluster's roster, one line of text, durably.
+    /// Keeps the cluster's membership, one line of text, durably.
     ///
     /// # Errors
     /// Whatever the storage reports.
-    pub fn keep_roster(&self, roster: &str) -> io::Result<()> {
+    pub fn keep_membership(&self, current_membership: &str) -> io::Result<()> {
         let path = self.path.join(ENROLMENT);
         let found = Enrolment::decode(&read_file(&*self.storage, &path, Enrolment::MAX_SIZE)?);
         let found =
             found.map_err(|_| io::Error::other(format!("{} is corrupt", path.display())))?;
-        let enrolment = Enrolment { roster: Some(roster.to_owned()), ..found };
+        let enrolment =
+            Enrolment { current_membership: Some(current_membership.to_owned()), ..found };
         replace_file(&*self.storage, &path, enrolment.encode().as_bytes())
     }
 
@@ -100,7 +101,7 @@ impl DataDir {
             starts: 0,
             is_formatted,
             initial_membership: None,
-            roster: None,
+            current_membership: None,
         });
         if enrolment.node_id == Self::UNNUMBERED {
             enrolment.node_id = node_id;
@@ -153,10 +154,10 @@ impl ClaimedDir {
         self.enrolment.node_id
     }
 
-    /// What was [kept](DataDir::keep_roster) last.
+    /// What was [kept](DataDir::keep_membership) last.
     #[must_use]
-    pub fn roster(&self) -> Option<&str> {
-        self.enrolment.roster.as_deref()
+    pub fn current_membership(&self) -> Option<&str> {
+        self.enrolment.current_membership.as_deref()
     }
 
     /// Makes the directory, durably, a part of a running cluster that has admitted it.
@@ -167,12 +168,12 @@ impl ClaimedDir {
         &mut self,
         node_id: u32,
         initial_membership: InitialMembership,
-        roster: String,
+        current_membership: String,
     ) -> Result<(), DataDirError> {
         assert!(self.meta.is_none(), "what holds data is of its cluster already");
         let enrolment = &mut self.enrolment;
-        (enrolment.node_id, enrolment.initial_membership, enrolment.roster) =
-            (node_id, Some(initial_membership), Some(roster));
+        (enrolment.node_id, enrolment.initial_membership, enrolment.current_membership) =
+            (node_id, Some(initial_membership), Some(current_membership));
         self.write().map_err(|source| io_error(&self.path, source))
     }
 

@@ -34,7 +34,7 @@ pub(super) struct Enrolment {
     /// The rest of the directory has been made: what is missing of it now was lost.
     pub(super) is_formatted: bool,
     pub(super) initial_membership: Option<InitialMembership>,
-    pub(super) roster: Option<String>,
+    pub(super) current_membership: Option<String>,
 }
 
 impl Enrolment {
@@ -44,12 +44,19 @@ impl Enrolment {
     pub(super) const MAX_SIZE: u64 = 4 << 20;
 
     pub(super) fn encode(&self) -> String {
-        let Self { directory, node_id, starts, is_formatted, initial_membership, roster } = self;
+        let Self {
+            directory,
+            node_id,
+            starts,
+            is_formatted,
+            initial_membership,
+            current_membership,
+        } = self;
         let formatted = if *is_formatted { "yes" } else { "no" };
         let mut text = format!(
             "{TITLE}\nformat {}\ndirectory {directory}\nnode {node_id}\nstarts {starts}\n\
              formatted {formatted}\n",
-            if roster.is_some() { Self::FORMAT } else { 1 }
+            if current_membership.is_some() { Self::FORMAT } else { 1 }
         );
         if let Some(initial_membership) = initial_membership {
             text.push_str(&format!("cluster {}\n", initial_membership.cluster_id));
@@ -57,8 +64,8 @@ impl Enrolment {
                 text.push_str(&format!("member {node_id} {directory}\n"));
             }
         }
-        if let Some(roster) = roster {
-            text.push_str(&format!("roster {roster}\n"));
+        if let Some(current_membership) = current_membership {
+            text.push_str(&format!("roster {current_membership}\n"));
         }
         sheet::seal(&text)
     }
@@ -84,9 +91,15 @@ impl Enrolment {
             }
             None => None,
         };
-        let roster = field(lines.next(), "roster");
-        let enrolment =
-            Self { directory, node_id, starts, is_formatted, initial_membership, roster };
+        let current_membership = field(lines.next(), "roster");
+        let enrolment = Self {
+            directory,
+            node_id,
+            starts,
+            is_formatted,
+            initial_membership,
+            current_membership,
+        };
         // There is one way to write it, so this compares the checksum and all else.
         if enrolment.encode() == text {
             Ok(enrolment)
@@ -110,7 +123,7 @@ mod tests {
     fn any_damage_is_noticed() {
         let member = |node_id| Member { node_id, directory: DirectoryId([node_id as u8; 16]) };
         let alone = Enrolment {
-            roster: None,
+            current_membership: None,
             directory: DirectoryId(*b"0123456789abcdef"),
             node_id: 17,
             starts: 3,

@@ -5,9 +5,9 @@ use super::operations::{check_level, refused};
 use crate::config::HostPort;
 use crate::controller::request::Admit;
 use crate::metadata::cordon::{REBALANCING, flag};
+use crate::metadata::membership::Member;
 use crate::metadata::record::ConfigScope;
-use crate::metadata::roster::Member;
-use crate::metadata::{AdminError, BrokerId, MetadataImage, MetadataRecord, Roster};
+use crate::metadata::{AdminError, BrokerId, Membership, MetadataImage, MetadataRecord};
 
 /// Most brokers of a cluster.
 const MOST_MEMBERS: usize = 4096;
@@ -17,8 +17,8 @@ pub fn admit(
     image: &MetadataImage,
     request: &Admit,
     context: &ControllerContext,
-) -> (Vec<MetadataRecord>, Result<Roster, AdminError>) {
-    let known = context.roster(image);
+) -> (Vec<MetadataRecord>, Result<Membership, AdminError>) {
+    let known = context.membership(image);
     let id = match check_level(image).and_then(|()| place(image, known, request)) {
         Ok(id) => id,
         Err(error) => return (Vec::new(), Err(error)),
@@ -30,17 +30,21 @@ pub fn admit(
     if before == Some(&member) && known.version > 0 {
         return (Vec::new(), Ok(known.clone()));
     }
-    let mut roster = known.next();
-    roster.put(member);
-    let mut records = vec![roster.clone().into()];
+    let mut membership = known.next();
+    membership.put(member);
+    let mut records = vec![membership.clone().into()];
     if context.rebalances {
         records.push(flag(ConfigScope::Broker(id), REBALANCING, true));
     }
-    (records, Ok(roster))
+    (records, Ok(membership))
 }
 
-fn place(image: &MetadataImage, roster: &Roster, request: &Admit) -> Result<BrokerId, AdminError> {
-    let find = |is: &dyn Fn(&Member) -> bool| roster.members.iter().find(|it| is(it));
+fn place(
+    image: &MetadataImage,
+    membership: &Membership,
+    request: &Admit,
+) -> Result<BrokerId, AdminError> {
+    let find = |is: &dyn Fn(&Member) -> bool| membership.members.iter().find(|it| is(it));
     if let Some(hidden) =
         find(&|it| it.address.parse().is_ok_and(|it: HostPort| it.is_unspecified()))
     {
@@ -52,7 +56,7 @@ fn place(image: &MetadataImage, roster: &Roster, request: &Admit) -> Result<Brok
     let own = find(&|it| it.directory.as_ref() == Some(&request.directory));
     let neighbour = find(&|it| it.address == request.address);
     let meant = own.or_else(|| match request.number {
-        Some(number) => roster.numbered(number.cast_signed()),
+        Some(number) => membership.numbered(number.cast_signed()),
         None => neighbour.or_else(|| find(&|it| it.directory.is_none())),
     });
     match (meant, neighbour) {
@@ -72,16 +76,16 @@ fn place(image: &MetadataImage, roster: &Roster, request: &Admit) -> Result<Brok
         _ if request.only_replaces => {
             Err(refused("the cluster has no broker with this id: start it with --join"))
         }
-        _ if roster.members.len() >= MOST_MEMBERS => {
+        _ if membership.members.len() >= MOST_MEMBERS => {
             Err(refused(format!("a cluster has at most {MOST_MEMBERS} brokers")))
         }
-        _ => unused_id(roster, request.number)
+        _ => unused_id(membership, request.number)
             .ok_or_else(|| refused("this id cannot be used: choose another node_id")),
     }
 }
 
-fn unused_id(roster: &Roster, number: Option<u32>) -> Option<BrokerId> {
-    let ever = || roster.ids().chain(roster.released.iter().copied());
+fn unused_id(membership: &Membership, number: Option<u32>) -> Option<BrokerId> {
+    let ever = || membership.ids().chain(membership.released.iter().copied());
     let number = number.or_else(|| ever().map(|id| id.number() + 1).max())?;
     i32::try_from(number).ok()?;
     ever()

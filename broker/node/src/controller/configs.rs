@@ -77,7 +77,7 @@ fn resource_records(
         && after.get(MAINTENANCE).is_some_and(|value| value == "true")
         && !image.is_in_maintenance(id)
     {
-        check_sole_maintenance(image, context.roster(image), id.as_wire())?;
+        check_sole_maintenance(image, context.membership(image), id.as_wire())?;
     }
     check_together(|key| {
         let name = match scope {

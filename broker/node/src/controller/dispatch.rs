@@ -19,7 +19,7 @@ use super::{
 };
 use crate::failure_detection::connectivity::Connectivity;
 use crate::metadata::ids::TopicId;
-use crate::metadata::roster::Roster;
+use crate::metadata::membership::Membership;
 use crate::metadata::{BrokerId, MetadataImage, MetadataRecord, error::AdminError};
 use crate::security::Change;
 use crate::state_log::{NotDone, StateLog};
@@ -85,8 +85,8 @@ pub enum Answer {
     Elections(Vec<ElectionOutcome>),
     /// For users, access rules and quotas: what has changed.
     Security(Outcomes<Vec<Change>>),
-    /// For an empty data directory: the roster that has it.
-    Admitted(Result<Roster, AdminError>),
+    /// For an empty data directory: the membership that includes it.
+    Admitted(Result<Membership, AdminError>),
     /// For an operation.
     Outlook(Result<Outlook, AdminError>),
 }

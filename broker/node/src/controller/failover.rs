@@ -158,7 +158,7 @@ pub(super) fn suspects(
         image.brokers().filter(is_there).map(|broker| broker.id).collect();
     let hubs: BTreeSet<BrokerId> =
         there.iter().copied().filter(|it| connectivity.is_hub(*it)).collect();
-    let released = image.roster().into_iter().flat_map(|roster| &roster.released);
+    let released = image.membership().into_iter().flat_map(|membership| &membership.released);
     let mut suspects: BTreeMap<_, _> = released.map(|id| (*id, Suspect::Lost)).collect();
     for broker in image.brokers() {
         let linked = |other: &BrokerId| connectivity.is_linked(broker.id, *other);

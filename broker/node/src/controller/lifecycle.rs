@@ -3,7 +3,7 @@
 use super::ControllerContext;
 use crate::controller::request::{BeginControl, ProducerIdBlock, RegisterBroker};
 use crate::metadata::GROWTH_LEVEL;
-use crate::metadata::roster::Member;
+use crate::metadata::membership::Member;
 use crate::metadata::{
     BrokerId, MetadataImage, MetadataRecord,
     error::{AdminError, AdminErrorKind as Kind},
@@ -36,11 +36,11 @@ pub fn begin_control(
     }
     let (broker, round) = (request.broker, request.round);
     records.push(MetadataRecord::ControllerElected { broker, round });
-    let (roster, logged) = (&context.roster, image.roster().map(|it| it.version));
-    // Only an operator makes a roster that the log does not have: the log's end may be lost.
-    let is_recovered = roster.version > logged.unwrap_or(0);
-    if is_recovered || logged.is_none() && !roster.is_small() {
-        records.push(MetadataRecord::RosterChanged { roster: roster.clone() });
+    let (membership, logged) = (&context.membership, image.membership().map(|it| it.version));
+    // Only an operator makes a membership that the log does not have: the log's end may be lost.
+    let is_recovered = membership.version > logged.unwrap_or(0);
+    if is_recovered || logged.is_none() && !membership.is_small() {
+        records.push(MetadataRecord::MembershipChanged { membership: membership.clone() });
     }
     if is_recovered {
         records.extend(allocate_producer_ids(image, broker, SKIPPED_PRODUCER_IDS).0);
@@ -98,12 +98,12 @@ pub fn register_broker(image: &MetadataImage, request: &RegisterBroker) -> Answe
     {
         records.push(MetadataRecord::LeadershipRenewed { broker });
     }
-    if let (Some(roster), Some(address)) = (image.roster(), request.address.clone())
-        && let Some(member) = roster.member(broker).filter(|it| it.address != address)
+    if let (Some(membership), Some(address)) = (image.membership(), request.address.clone())
+        && let Some(member) = membership.member(broker).filter(|it| it.address != address)
     {
-        let mut roster = roster.next();
-        roster.put(Member { address, ..member.clone() });
-        records.push(roster.into());
+        let mut membership = membership.next();
+        membership.put(Member { address, ..member.clone() });
+        records.push(membership.into());
     }
     (records, Ok(()))
 }

@@ -71,11 +71,11 @@ pub(super) fn is_whole(image: &MetadataImage, known: &PartitionImage) -> bool {
 
 /// The brokers that a partition goes on with, if an operator has written off its majority.
 fn remains(image: &MetadataImage, known: &PartitionImage) -> Option<Vec<BrokerId>> {
-    let (roster, voters) = (image.roster()?, known.established());
+    let (membership, voters) = (image.membership()?, known.established());
     let is_left = |it: &BrokerId| !image.is_released(*it);
     let count = voters.iter().copied().filter(is_left).count();
     let is_lost = 2 * count <= voters.len() && (count, voters.len()) != (1, 2);
-    let is_agreed = voters.iter().any(|it| roster.written_off.contains(it));
+    let is_agreed = voters.iter().any(|it| membership.written_off.contains(it));
     (is_lost && is_agreed).then(|| known.hosts().filter(is_left).collect())
 }
 

@@ -33,8 +33,8 @@ use std::time::Duration;
 use crate::config::Config;
 use crate::kafka_config::config_view::{ConfigView, StaticConfigs};
 use crate::metadata::internal_topics::replication_factors;
+use crate::metadata::membership::Membership;
 use crate::metadata::record::LEVEL;
-use crate::metadata::roster::Roster;
 use crate::metadata::{BrokerId, error::AdminError, image::MetadataImage};
 
 pub use admission::admit;
@@ -86,8 +86,8 @@ pub struct ControllerContext {
     pub rebalances: bool,
     /// The newest version that this broker knows.
     pub level: u16,
-    /// The roster that this broker started with.
-    pub roster: Arc<Roster>,
+    /// The membership that this broker started with.
+    pub membership: Arc<Membership>,
     /// Defaults of topic settings in the broker's configuration.
     pub statics: StaticConfigs,
 }
@@ -110,15 +110,15 @@ impl ControllerContext {
             level: LEVEL,
             grown_replication_factor: config.grown_replicas("default_replication_factor"),
             internal_replication_factors: replication_factors(config),
-            roster: Arc::new(Roster::of([(config.node_id, String::new(), String::new())])),
+            membership: Arc::new(Membership::of([(config.node_id, String::new(), String::new())])),
             statics: StaticConfigs::new(config)?,
         })
     }
 
     /// The cluster's brokers.
     #[must_use]
-    pub fn roster<'a>(&'a self, image: &'a MetadataImage) -> &'a Roster {
-        image.roster().unwrap_or(&self.roster)
+    pub fn membership<'a>(&'a self, image: &'a MetadataImage) -> &'a Membership {
+        image.membership().unwrap_or(&self.membership)
     }
 
     /// The values of settings on this broker.

@@ -12,11 +12,11 @@ use super::voters::LEAST_VOTERS;
 use crate::controller::plan::outlook;
 use crate::controller::request::Operate;
 use crate::metadata::cordon::{DRAINED, MAINTENANCE, REBALANCING, flag};
+use crate::metadata::membership::{MOST_VOTERS, Member};
 use crate::metadata::record::ConfigScope;
-use crate::metadata::roster::{MOST_VOTERS, Member};
 use crate::metadata::{
-    AdminError, AdminErrorKind as Kind, BrokerId, GROWTH_LEVEL, MetadataImage, MetadataRecord,
-    Roster, named, named_all,
+    AdminError, AdminErrorKind as Kind, BrokerId, GROWTH_LEVEL, Membership, MetadataImage,
+    MetadataRecord, named, named_all,
 };
 use crate::planted::{PlantedBug, is_planted};
 
@@ -45,11 +45,11 @@ fn records(image: &MetadataImage, request: &Operate, context: &ControllerContext
     ) {
         check_level(image)?;
     }
-    let roster = context.roster(image);
+    let membership = context.membership(image);
     let member = |number: i32| {
         let unknown =
             || AdminError::new(Kind::UnknownBroker, format!("No broker {number} is registered."));
-        roster.numbered(number).ok_or_else(unknown)
+        membership.numbered(number).ok_or_else(unknown)
     };
     let set = |number, name, is_set| {
         member(number).map(|it| flag(ConfigScope::Broker(it.id), name, is_set))
@@ -63,15 +63,17 @@ fn records(image: &MetadataImage, request: &Operate, context: &ControllerContext
         Operation::Rebalance => vec![flag(ConfigScope::AllBrokers, REBALANCING, true)],
         Operation::EndMaintenance(id) => vec![set(id, MAINTENANCE, false)?],
         Operation::BeginMaintenance(id) => {
-            check_sole_maintenance(image, roster, id)?;
+            check_sole_maintenance(image, membership, id)?;
             vec![set(id, MAINTENANCE, true)?]
         }
-        Operation::Replace(id) => replace(image, roster, member(id)?, request)?,
-        Operation::Remove(id) => remove(image, roster, member(id)?.id, request.dry_run)?,
-        Operation::Vote(id, votes) => vote(image, roster, member(id)?, votes)?,
-        Operation::Upgrade(version) => upgrade(image, roster, version.unwrap_or(context.level))?,
+        Operation::Replace(id) => replace(image, membership, member(id)?, request)?,
+        Operation::Remove(id) => remove(image, membership, member(id)?.id, request.dry_run)?,
+        Operation::Vote(id, votes) => vote(image, membership, member(id)?, votes)?,
+        Operation::Upgrade(version) => {
+            upgrade(image, membership, version.unwrap_or(context.level))?
+        }
         Operation::UnsafeRecover(ref numbers) => {
-            let mut next = roster.next();
+            let mut next = membership.next();
             for number in numbers {
                 check_down(image, member(*number)?.id)?;
                 next.write_off(*number);
@@ -81,13 +83,18 @@ fn records(image: &MetadataImage, request: &Operate, context: &ControllerContext
     })
 }
 
-fn replace(image: &MetadataImage, roster: &Roster, member: &Member, request: &Operate) -> Records {
+fn replace(
+    image: &MetadataImage,
+    membership: &Membership,
+    member: &Member,
+    request: &Operate,
+) -> Records {
     let id = member.id;
     if member.directory.is_none() {
         return Ok(Vec::new());
     }
     check_down(image, id)?;
-    check_majority(image, roster)?;
+    check_majority(image, membership)?;
     let needed =
         image.partitions().filter(|(_, it)| it.established().contains(&id) && !is_whole(image, it));
     let needed: Vec<_> = needed.map(|(key, _)| key).collect();
@@ -108,7 +115,7 @@ fn replace(image: &MetadataImage, roster: &Roster, member: &Member, request: &Op
             named(topic.partition(*index))
         )));
     }
-    let mut next = roster.next();
+    let mut next = membership.next();
     match is_planted(PlantedBug::IdInherited) {
         true => next.put(Member { directory: None, ..member.clone() }),
         false => next.replace(member),
@@ -117,13 +124,13 @@ fn replace(image: &MetadataImage, roster: &Roster, member: &Member, request: &Op
 }
 
 /// A dry run tells of the drain that comes first, and of what no drain would change.
-fn remove(image: &MetadataImage, roster: &Roster, id: BrokerId, dry_run: bool) -> Records {
-    check_majority(image, roster)?;
+fn remove(image: &MetadataImage, membership: &Membership, id: BrokerId, dry_run: bool) -> Records {
+    check_majority(image, membership)?;
     let count = image.partitions().filter(|(_, it)| it.is_hosted_by(id)).count();
-    let votes = roster.is_voter(id) && image.is_live(id);
+    let votes = membership.is_voter(id) && image.is_live(id);
     let may_vote =
         |it: &&Member| it.id != id && it.votes != Some(false) && !image.is_drained(it.id);
-    if votes && roster.members.iter().filter(may_vote).count() < LEAST_VOTERS {
+    if votes && membership.members.iter().filter(may_vote).count() < LEAST_VOTERS {
         return Err(refused(format!(
             "Broker {id} is a metadata voter, and the cluster needs three. Add a broker, or stop \
              this one."
@@ -144,14 +151,14 @@ fn remove(image: &MetadataImage, roster: &Roster, id: BrokerId, dry_run: bool) -
              a voter."
         )));
     }
-    let mut next = roster.next();
+    let mut next = membership.next();
     next.release(id);
     Ok(vec![next.into()])
 }
 
-fn vote(image: &MetadataImage, roster: &Roster, member: &Member, votes: bool) -> Records {
+fn vote(image: &MetadataImage, membership: &Membership, member: &Member, votes: bool) -> Records {
     let id = member.id;
-    match (votes, roster.voters.contains(&id)) {
+    match (votes, membership.voters.contains(&id)) {
         (true, true) => {
             return Err(AdminError::new(
                 Kind::DuplicateVoter,
@@ -163,11 +170,11 @@ fn vote(image: &MetadataImage, roster: &Roster, member: &Member, votes: bool) ->
         }
         _ => {}
     }
-    if !roster.old_voters.is_empty() || votes && !image.is_live(id) {
+    if !membership.old_voters.is_empty() || votes && !image.is_live(id) {
         let message = format!("Broker {id} is down, or a change of voters is in progress.");
         return Err(AdminError::new(Kind::OutcomeUnknown, message));
     }
-    let mut next = roster.next();
+    let mut next = membership.next();
     next.put(Member { votes: Some(votes), ..member.clone() });
     let count = |wish| {
         next.members.iter().filter(|it| it.votes == wish && !image.is_drained(it.id)).count()
@@ -182,9 +189,9 @@ fn vote(image: &MetadataImage, roster: &Roster, member: &Member, votes: bool) ->
     Ok(vec![next.into()])
 }
 
-fn upgrade(image: &MetadataImage, roster: &Roster, version: u16) -> Records {
+fn upgrade(image: &MetadataImage, membership: &Membership, version: u16) -> Records {
     let level = |id| image.broker(id).map_or(image.version(), |it| it.level);
-    let problem = match roster.ids().find(|id| level(*id) < version) {
+    let problem = match membership.ids().find(|id| level(*id) < version) {
         _ if version == image.version() => return Ok(Vec::new()),
         _ if version < image.version() => {
             format!("The cluster version is {} and cannot be lowered.", image.version())
@@ -201,8 +208,8 @@ fn upgrade(image: &MetadataImage, roster: &Roster, version: u16) -> Records {
 }
 
 /// A voter that counts as lost may yet help to decide its own release, and be missed after that.
-fn check_majority(image: &MetadataImage, roster: &Roster) -> Result<(), AdminError> {
-    let mut sets = [&roster.voters, &roster.old_voters].into_iter();
+fn check_majority(image: &MetadataImage, membership: &Membership) -> Result<(), AdminError> {
+    let mut sets = [&membership.voters, &membership.old_voters].into_iter();
     match sets.all(|it| it.is_empty() || image.has_live_majority(it)) {
         true => Ok(()),
         false => Err(refused("Too few metadata voters are running; start them first.")),
@@ -212,10 +219,10 @@ fn check_majority(image: &MetadataImage, roster: &Roster) -> Result<(), AdminErr
 /// Only one broker is in maintenance at a time.
 pub(super) fn check_sole_maintenance(
     image: &MetadataImage,
-    roster: &Roster,
+    membership: &Membership,
     number: i32,
 ) -> Result<(), AdminError> {
-    match roster.ids().find(|it| image.is_in_maintenance(*it) && it.as_wire() != number) {
+    match membership.ids().find(|it| image.is_in_maintenance(*it) && it.as_wire() != number) {
         Some(other) => {
             Err(refused(format!("Broker {other} is in maintenance; end its maintenance first.")))
         }

@@ -56,10 +56,10 @@ pub fn plan(image: &MetadataImage, survey: &Survey) -> Vec<Move> {
     let takes = |id: &BrokerId| is_general || image.has_flag(ConfigScope::Broker(*id), REBALANCING);
     let ids = || image.brokers().map(|it| it.id);
     let takers: BTreeSet<BrokerId> = ids().filter(takes).collect();
-    let released = image.roster().into_iter().flat_map(|it| &it.released);
+    let released = image.membership().into_iter().flat_map(|it| &it.released);
     let mut leavers: BTreeSet<BrokerId> = released.chain(&survey.abandoned).copied().collect();
     // One whose new disk is awaited is not registered.
-    let members = image.roster().into_iter().flat_map(|it| it.ids());
+    let members = image.membership().into_iter().flat_map(|it| it.ids());
     leavers.extend(ids().chain(members).filter(|id| image.is_drained(*id)));
     let hosts_any =
         || image.partitions().any(|(_, it)| it.target().iter().any(|id| leavers.contains(id)));
@@ -145,7 +145,9 @@ pub fn outlook(image: &MetadataImage, survey: &Survey) -> Outlook {
     let is_stranded =
         |it: &&PlannedMove| it.from == it.to && it.adding.is_empty() && it.stuck.is_some();
     let mut voters = image.voters();
-    voters.extend(image.roster().map(|it| without(&it.old_voters, &it.voters)).unwrap_or_default());
+    voters.extend(
+        image.membership().map(|it| without(&it.old_voters, &it.voters)).unwrap_or_default(),
+    );
     Outlook {
         version: image.version(),
         voters: wire(&voters),

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::link_history::{CALM_TICKS, Links};
-use crate::metadata::roster::Roster;
+use crate::metadata::membership::Membership;
 use crate::metadata::{BrokerId, IncarnationId, image::BrokerImage};
 
 /// A broker is not judged by its links before it has been heard for this long: when it starts, it
@@ -66,7 +66,7 @@ pub struct Connectivity {
     tick: u64,
     heard: BTreeMap<BrokerId, Heard>,
     links: Links,
-    roster: Arc<Roster>,
+    membership: Arc<Membership>,
 }
 
 impl Connectivity {
@@ -81,20 +81,20 @@ impl Connectivity {
             tick: 0,
             heard,
             links,
-            roster: Arc::default(),
+            membership: Arc::default(),
         }
     }
 
     /// The cluster has these brokers from now on.
-    pub fn handle_roster(&mut self, roster: Arc<Roster>) {
-        self.heard.retain(|broker, _| roster.member(*broker).is_some());
-        self.roster = roster;
+    pub fn handle_membership(&mut self, membership: Arc<Membership>) {
+        self.heard.retain(|broker, _| membership.member(*broker).is_some());
+        self.membership = membership;
     }
 
-    /// See [`Roster::is_hub`]. Two others count as linked while both are linked to this broker.
+    /// See [`Membership::is_hub`]. Two others count as linked while both are linked to this broker.
     #[must_use]
     pub fn is_hub(&self, broker: BrokerId) -> bool {
-        self.roster.is_hub(broker)
+        self.membership.is_hub(broker)
     }
 
     /// Whose link to `other` is known, and stands for that of `broker`.
@@ -203,7 +203,7 @@ impl Connectivity {
     pub fn is_linked(&self, a: BrokerId, b: BrokerId) -> bool {
         if a != b && !self.is_hub(a) && !self.is_hub(b) {
             let is_there =
-                |it| self.sees(it) || self.roster.voters.iter().any(|hub| self.tells(*hub, it));
+                |it| self.sees(it) || self.membership.voters.iter().any(|hub| self.tells(*hub, it));
             return is_there(a) && is_there(b);
         }
         a == b || self.hears(a, b) && self.hears(b, a) || self.tells(a, b) || self.tells(b, a)

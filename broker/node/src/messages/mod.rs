@@ -64,11 +64,11 @@ pub enum ControlMessage {
     LagAnswer(Vec<LagTold>),
     /// Which replicas lag, as far as the sender knows.
     Standing(Standing),
-    /// The metadata group's `Prepare`, of a ballot with the voters of this roster. Under the first
-    /// roster it travels as any other message.
-    Candidacy { roster: u64, prepare: Prepare },
-    /// The newest roster that the sender knows to be decided.
-    Roster { version: u64, body: Bytes },
+    /// The metadata group's `Prepare`, of a ballot with the voters of this membership. Under the
+    /// first membership it travels as any other message.
+    Candidacy { membership: u64, prepare: Prepare },
+    /// The newest membership that the sender knows to be decided.
+    Membership { version: u64, body: Bytes },
 }
 
 /// Which replicas are not in sync: of the sender's own those that are out of service, and the
@@ -124,7 +124,10 @@ impl ControlMessage {
                 matches!(it.message, Message::Learn(_) | Message::Learned(_))
             }
             other => {
-                matches!(other, ControlMessage::Candidacy { .. } | ControlMessage::Roster { .. })
+                matches!(
+                    other,
+                    ControlMessage::Candidacy { .. } | ControlMessage::Membership { .. }
+                )
             }
         }
     }
@@ -143,7 +146,7 @@ impl ControlMessage {
             }
             ControlMessage::Partition(message) => message.cost(),
             ControlMessage::Candidacy { .. } => MESSAGE_FORM_SIZE,
-            ControlMessage::Roster { body, .. }
+            ControlMessage::Membership { body, .. }
             | ControlMessage::Request { body, .. }
             | ControlMessage::Answer { body, .. } => MESSAGE_FORM_SIZE + body.len(),
             ControlMessage::LagQuestion(asked) => MESSAGE_FORM_SIZE + size_of_val(&asked[..]),

@@ -16,7 +16,7 @@ use synod_log::key::PartitionKey;
 
 pub use self::salvage::Salvage;
 pub use super::broker_image::BrokerImage;
-use super::roster::Roster;
+use super::membership::Membership;
 use super::{
     CompactionImage, METADATA_TOPIC, ReplicaChange,
     ids::{BrokerId, TopicId},
@@ -45,7 +45,7 @@ pub struct MetadataImage {
     default_configs: Arc<ConfigMap>,
     security: SecurityImage,
     version: u16,
-    roster: Option<Arc<Roster>>,
+    membership: Option<Arc<Membership>>,
     producer_id_end: u64,
     partition_count: usize,
     deleted: Arc<VecDeque<TopicId>>,
@@ -361,7 +361,7 @@ impl MetadataImage {
             MetadataRecord::TopicSnapshot { topic } => self.restore_topic(topic)?,
             MetadataRecord::SecurityChanged { change } => self.security.apply(change),
             MetadataRecord::VersionRaised { version } => self.raise_version(*version)?,
-            MetadataRecord::RosterChanged { roster } => self.set_roster(roster)?,
+            MetadataRecord::MembershipChanged { membership } => self.set_membership(membership)?,
             MetadataRecord::SnapshotEnded => self.is_partial = false,
         }
         Ok(())
@@ -407,7 +407,7 @@ impl MetadataImage {
             producer_id_end: self.producer_id_end,
             deleted: self.deleted.iter().copied().collect(),
             version: self.version,
-            roster: self.roster.clone(),
+            membership: self.membership.clone(),
         })
     }
 
@@ -426,7 +426,7 @@ impl MetadataImage {
             producer_id_end: cluster.producer_id_end,
             deleted: Arc::new(cluster.deleted.iter().copied().collect()),
             version: cluster.version,
-            roster: cluster.roster.clone(),
+            membership: cluster.membership.clone(),
             is_partial: true,
             ..Self::default()
         };

@@ -14,8 +14,8 @@ use serde::{Deserialize, Serialize};
 
 use super::ids::{BrokerId, IncarnationId, TopicId};
 use super::image::{BrokerImage, ConfigMap, TopicImage};
+use super::membership::Membership;
 use super::replica_change::ReplicaChange;
-use super::roster::Roster;
 use crate::security::Change;
 
 /// One decided fact.
@@ -213,15 +213,17 @@ pub enum MetadataRecord {
         version: u16,
     },
     /// Brokers joined or left, or others vote.
-    RosterChanged {
+    #[serde(rename = "roster_changed")]
+    MembershipChanged {
         /// All of them.
-        roster: Arc<Roster>,
+        #[serde(rename = "roster")]
+        membership: Arc<Membership>,
     },
 }
 
-impl From<Roster> for MetadataRecord {
-    fn from(roster: Roster) -> Self {
-        Self::RosterChanged { roster: Arc::new(roster) }
+impl From<Membership> for MetadataRecord {
+    fn from(membership: Membership) -> Self {
+        Self::MembershipChanged { membership: Arc::new(membership) }
     }
 }
 
@@ -278,8 +280,8 @@ pub struct ClusterSnapshot {
     #[serde(default, skip_serializing_if = "is_first_level")]
     pub version: u16,
     /// The brokers, unless they are the founders.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub roster: Option<Arc<Roster>>,
+    #[serde(rename = "roster", default, skip_serializing_if = "Option::is_none")]
+    pub membership: Option<Arc<Membership>>,
 }
 
 fn is_zero(number: &u64) -> bool {
@@ -428,7 +430,7 @@ mod tests {
         let (topic, broker) = (topic(), BrokerId(1));
         ClusterSnapshot {
             version: 0,
-            roster: None,
+            membership: None,
             cluster_id: "c".into(),
             controller: Some((broker, 3)),
             brokers: vec![BrokerImage {
@@ -512,7 +514,7 @@ mod tests {
             MetadataRecord::ReplicasSettled { topic, partition: 0 },
             Change::CredentialRemoved { user: "alice".into(), mechanism: Sha256 }.into(),
             MetadataRecord::VersionRaised { version: 5 },
-            Roster::of([(1, "d".into(), "a:1".into())]).into(),
+            Membership::of([(1, "d".into(), "a:1".into())]).into(),
         ]
     }
 

@@ -17,18 +17,20 @@ use synod_paxos::{
     ReplicaConfig, Role,
 };
 
+use super::memberships::{KeepMembership, Memberships};
 use super::open::OpenedMetadata;
 use super::publish::Publish;
 use super::registering::Registering;
 use super::requests::{Controller, Requests};
-use super::rosters::{KeepRoster, Rosters};
 use super::service::MetadataService;
 use crate::controller::{Ask, ControllerContext, ControllerRequest, RegisterBroker};
 use crate::failure_detection::connectivity::{Connectivity, Report, Sighting};
 use crate::host::{Host, Load, Loaded};
 use crate::limits::{BROKER_TIMEOUT_TICKS, HEARTBEAT_TICKS};
 use crate::messages::{BrokerHeartbeat, ControlMessage, Incarnation, LinkedPeer, PartitionMessage};
-use crate::metadata::{AdminError, BrokerId, IncarnationId, MetadataImage, Roster, TopicId, named};
+use crate::metadata::{
+    AdminError, BrokerId, IncarnationId, Membership, MetadataImage, TopicId, named,
+};
 use crate::partition::{Copies, Effects, Marks, Partition, PartitionError};
 use crate::planted::{PlantedBug, is_planted};
 use crate::state_log::{Now, Service};
@@ -42,7 +44,7 @@ pub const METADATA_KEY: PartitionKey =
 pub struct GroupParts {
     pub opened: OpenedMetadata,
     pub replica: ReplicaConfig,
-    pub keep_roster: KeepRoster,
+    pub keep_membership: KeepMembership,
     pub publish: Publish,
     pub context: Arc<ControllerContext>,
     /// This start of the broker.
@@ -58,7 +60,7 @@ pub struct GroupParts {
 #[derive(Debug)]
 pub struct Group {
     me: NodeId,
-    rosters: Rosters,
+    memberships: Memberships,
     replica: ReplicaConfig,
     partition: Partition,
     host: Host<MetadataService>,
@@ -75,15 +77,15 @@ pub struct Group {
 impl Group {
     pub fn new(parts: GroupParts) -> Group {
         let me = parts.replica.node;
-        let rosters = Rosters::new(parts.context.roster.clone(), parts.keep_roster);
+        let memberships = Memberships::new(parts.context.membership.clone(), parts.keep_membership);
         let mut connectivity = Connectivity::new(BrokerId(me.0), BROKER_TIMEOUT_TICKS);
-        connectivity.handle_roster(rosters.kept.clone());
+        connectivity.handle_membership(memberships.kept.clone());
         let promised = parts.opened.durable.promised;
         let election = Election::new(
             ElectionConfig {
                 heartbeat_ticks: HEARTBEAT_TICKS,
                 timeout_ticks: BROKER_TIMEOUT_TICKS,
-                ..ElectionConfig::new(me, rosters.kept.replica_set(), parts.seed)
+                ..ElectionConfig::new(me, memberships.kept.replica_set(), parts.seed)
             },
             promised,
         );
@@ -100,7 +102,7 @@ impl Group {
             me,
             partition: begin(parts.opened, &parts.replica),
             replica: parts.replica,
-            rosters,
+            memberships,
             host: Host::new(service),
             election,
             told: (Role::Follower, promised),
@@ -120,7 +122,7 @@ impl Group {
         self.election.handle_tick();
         // The core's own heartbeats measure contact: they go both ways.
         self.partition.tick(&|_| false, effects)?;
-        let Roster { voters, old_voters, .. } = &*self.rosters.kept;
+        let Membership { voters, old_voters, .. } = &*self.memberships.kept;
         let voters = || voters.iter().chain(old_voters).map(|it| NodeId(it.0)).collect();
         self.partition.request_repair(voters, effects);
         let controller = self.controller();
@@ -146,12 +148,12 @@ impl Group {
         match message {
             _ if from == self.me => {}
             // Also of a broker that joined while this one was away.
-            ControlMessage::Roster { version, body } => {
-                match version.cmp(&self.rosters.kept.version) {
-                    Ordering::Less => self.tell_roster(from),
+            ControlMessage::Membership { version, body } => {
+                match version.cmp(&self.memberships.kept.version) {
+                    Ordering::Less => self.send_membership(from),
                     Ordering::Equal => {}
-                    Ordering::Greater => Roster::decode(&body)
-                        .map_or(Ok(()), |it| self.handle_roster(&Arc::new(it)))?,
+                    Ordering::Greater => Membership::decode(&body)
+                        .map_or(Ok(()), |it| self.handle_membership(&Arc::new(it)))?,
                 }
             }
             _ if !self.is_member(from) => tracing::debug!(
@@ -159,8 +161,8 @@ impl Group {
                 "dropped a message from a broker that is not a cluster member"
             ),
             ControlMessage::Heartbeat(heartbeat) => self.handle_heartbeat(from, heartbeat),
-            ControlMessage::Candidacy { roster, prepare } => {
-                self.handle_candidacy(from, roster, prepare, effects)?
+            ControlMessage::Candidacy { membership, prepare } => {
+                self.handle_candidacy(from, membership, prepare, effects)?
             }
             ControlMessage::Partition(PartitionMessage {
                 key: METADATA_KEY,
@@ -199,22 +201,23 @@ impl Group {
     }
 
     fn is_member(&self, node: NodeId) -> bool {
-        self.rosters.kept.member(BrokerId(node.0)).is_some()
+        self.memberships.kept.member(BrokerId(node.0)).is_some()
     }
 
     fn exchanges_heartbeats(&self, node: NodeId) -> bool {
-        node != self.me && [self.me, node].iter().any(|it| self.rosters.kept.is_hub(BrokerId(it.0)))
+        node != self.me
+            && [self.me, node].iter().any(|it| self.memberships.kept.is_hub(BrokerId(it.0)))
     }
 
     fn handle_candidacy(
         &mut self,
         from: NodeId,
-        roster: u64,
+        membership: u64,
         prepare: Prepare,
         effects: &mut Effects,
     ) -> Result<(), PartitionError> {
-        if roster != self.rosters.kept.version {
-            self.tell_roster(from);
+        if membership != self.memberships.kept.version {
+            self.send_membership(from);
             return Ok(());
         }
         let message = PartitionMessage {
@@ -227,42 +230,50 @@ impl Group {
         self.partition.handle_message(from, message, effects)
     }
 
-    fn handle_roster(&mut self, roster: &Arc<Roster>) -> Result<(), PartitionError> {
-        if self.rosters.keep(roster)? {
-            let voters: Vec<u32> = roster.voters.iter().map(|it| it.number()).collect();
-            tracing::info!(brokers = roster.members.len(), ?voters, "cluster membership changed");
+    fn handle_membership(&mut self, membership: &Arc<Membership>) -> Result<(), PartitionError> {
+        if self.memberships.keep(membership)? {
+            let voters: Vec<u32> = membership.voters.iter().map(|it| it.number()).collect();
+            tracing::info!(
+                brokers = membership.members.len(),
+                ?voters,
+                "cluster membership changed"
+            );
             self.tell_role();
             let set = match self.partition.replica().replica_set() {
                 Some(old) if is_planted(PlantedBug::OldVotersDecide) => old.clone(),
-                _ => roster.replica_set(),
+                _ => membership.replica_set(),
             };
             self.election.handle_set(set);
-            Arc::make_mut(&mut self.host.service_mut().connectivity).handle_roster(roster.clone());
+            Arc::make_mut(&mut self.host.service_mut().connectivity)
+                .handle_membership(membership.clone());
         }
         Ok(())
     }
 
-    fn tell_roster(&mut self, to: NodeId) {
-        self.host.service_mut().out.push((to, self.rosters.message()));
+    fn send_membership(&mut self, to: NodeId) {
+        self.host.service_mut().out.push((to, self.memberships.message()));
     }
 
     /// Whoever sends no heartbeats may not know that it should.
     fn tell_unheard(&mut self) {
-        let (connectivity, roster) = (&self.host.service().connectivity, &self.rosters.kept);
-        if roster.version > 0 && connectivity.tick().is_multiple_of(BROKER_TIMEOUT_TICKS.into()) {
+        let (connectivity, membership) =
+            (&self.host.service().connectivity, &self.memberships.kept);
+        if membership.version > 0 && connectivity.tick().is_multiple_of(BROKER_TIMEOUT_TICKS.into())
+        {
             let expected =
-                roster.ids().map(|id| NodeId(id.0)).filter(|it| self.exchanges_heartbeats(*it));
+                membership.ids().map(|id| NodeId(id.0)).filter(|it| self.exchanges_heartbeats(*it));
             let unheard: Vec<_> =
                 expected.filter(|it| connectivity.steady_ticks(BrokerId(it.0)) == 0).collect();
-            unheard.into_iter().for_each(|node| self.tell_roster(node));
+            unheard.into_iter().for_each(|node| self.send_membership(node));
         }
     }
 
-    /// Whether this broker leads with a roster that another has followed. It proposes nothing.
+    /// Whether this broker leads with a membership that a newer one has replaced. It proposes
+    /// nothing.
     fn is_outdated(&self) -> bool {
         let newest =
-            self.image().roster().map_or(0, |it| it.version).max(self.rosters.kept.version);
-        matches!(self.partition.role(), Role::Leader { .. }) && self.rosters.stood_with < newest
+            self.image().membership().map_or(0, |it| it.version).max(self.memberships.kept.version);
+        matches!(self.partition.role(), Role::Leader { .. }) && self.memberships.stood_with < newest
     }
 
     fn handle_heartbeat(&mut self, from: NodeId, heartbeat: BrokerHeartbeat) {
@@ -338,7 +349,7 @@ impl Group {
 
     /// Whether other voters could repair this replica.
     pub(super) fn copies(&self) -> Copies {
-        let Roster { voters, old_voters, .. } = &*self.rosters.kept;
+        let Membership { voters, old_voters, .. } = &*self.memberships.kept;
         let is_only = voters.iter().chain(old_voters).all(|it| it.0 == self.me.0);
         if is_only { Copies::One } else { Copies::Several }
     }
@@ -386,11 +397,11 @@ impl Group {
             let registration = self.registering.hurry(image)?;
             registration.into_iter().for_each(|it| self.host.service_mut().requests.add(it));
         }
-        if let Some(roster) =
-            self.image().roster().filter(|it| it.version > self.rosters.kept.version)
+        if let Some(membership) =
+            self.image().membership().filter(|it| it.version > self.memberships.kept.version)
         {
             // Nothing is in flight just after a decision: nobody loses an answer by a new ballot.
-            self.handle_roster(&roster.clone())?;
+            self.handle_membership(&membership.clone())?;
             self.elect(effects)?;
             self.host.follow(&mut self.partition, now)?;
         }
@@ -442,9 +453,9 @@ impl Group {
                         ballot = %ballot.round,
                         "starting an election to become the controller"
                     );
-                    self.partition.appoint(ballot, self.rosters.kept.replica_set(), effects)?;
+                    self.partition.appoint(ballot, self.memberships.kept.replica_set(), effects)?;
                     if self.partition.ballot() == ballot {
-                        self.rosters.stood_with = self.rosters.kept.version;
+                        self.memberships.stood_with = self.memberships.kept.version;
                     }
                     self.tell_role();
                 }
@@ -503,11 +514,11 @@ impl Group {
     fn collect(&mut self, effects: &mut Effects) {
         let out = &mut self.host.service_mut().out;
         for outgoing in effects.messages.extract_if(.., |it| it.message.key == METADATA_KEY) {
-            let message = match (&outgoing.message.message, self.rosters.stood_with) {
-                // It has waited for the disk, and may be of an earlier roster.
+            let message = match (&outgoing.message.message, self.memberships.stood_with) {
+                // It has waited for the disk, and may be of an earlier membership.
                 (Message::Prepare(it), _) if it.ballot != self.partition.ballot() => continue,
-                (Message::Prepare(it), roster @ 1..) => {
-                    ControlMessage::Candidacy { roster, prepare: it.clone() }
+                (Message::Prepare(it), membership @ 1..) => {
+                    ControlMessage::Candidacy { membership, prepare: it.clone() }
                 }
                 _ => ControlMessage::Partition(outgoing.message),
             };

@@ -8,13 +8,13 @@
 mod codec;
 mod group;
 mod known;
+mod memberships;
 mod open;
 mod publish;
 mod registering;
 mod released;
 mod reopening;
 mod requests;
-mod rosters;
 mod served;
 mod service;
 mod steward;
@@ -36,10 +36,10 @@ use crate::state_log::Now;
 pub use crate::state_log::batches::decode;
 pub use group::{Group, GroupParts, METADATA_KEY};
 pub use known::{fold_all, known_starts};
+pub use memberships::KeepMembership;
 pub use open::{MetadataConfig, OpenedMetadata, correct_metadata, open_metadata};
 pub use publish::Publish;
 use reopening::Reopening;
-pub use rosters::KeepRoster;
 
 /// The metadata group, whose log is opened anew when it had to stop; lives on one shard.
 #[derive(Debug)]

@@ -70,7 +70,7 @@ impl MetadataService {
     pub(super) fn handle_tick(&mut self, controller: Controller) {
         Arc::make_mut(&mut self.connectivity).handle_tick();
         self.supervisor.handle_tick();
-        // A controller that merely stands again, with another roster, goes on where it was.
+        // A controller that merely stands again, with another membership, goes on where it was.
         if matches!(controller, Controller::There(_)) {
             self.supervisor.steward = Steward::default();
         }

@@ -103,13 +103,13 @@ impl Steward {
         }
         self.note_lost(tick, image, context);
         self.look_tick = tick + LOOK_TICKS;
-        let roster = context.roster(image);
+        let membership = context.membership(image);
         let is_news = self.planned_end != image.end();
         let mut records = Vec::new();
-        if !self.lost_since.is_empty() || is_news && !roster.released.is_empty() {
+        if !self.lost_since.is_empty() || is_news && !membership.released.is_empty() {
             records = unblock(image, connectivity, context, &self.survey);
         }
-        let resting = roster.ids().filter(|id| image.is_in_maintenance(*id));
+        let resting = membership.ids().filter(|id| image.is_in_maintenance(*id));
         records.extend(resting.flat_map(|id| relieve(image, id, connectivity)));
         if !records.is_empty() {
             return records;
@@ -118,8 +118,9 @@ impl Steward {
             records.extend(self.upgrade(tick, image, context));
         }
         if image.has_level(GROWTH_LEVEL) {
-            records
-                .extend(choose_voters(image, roster, connectivity, &self.survey).map(Into::into));
+            records.extend(
+                choose_voters(image, membership, connectivity, &self.survey).map(Into::into),
+            );
             if context.rebalances
                 && self.lost_since.len() == self.survey.abandoned.len()
                 && tick >= self.skew_tick.max(since) + SKEW_TICKS
@@ -153,7 +154,7 @@ impl Steward {
     }
 
     fn note_lost(&mut self, tick: u64, image: &MetadataImage, context: &ControllerContext) {
-        let lost = context.roster(image).ids().filter(|id| !image.is_live(*id));
+        let lost = context.membership(image).ids().filter(|id| !image.is_live(*id));
         let since = |id| self.lost_since.get(&id).filter(|_| !image.is_in_maintenance(id)).copied();
         self.lost_since = lost.map(|id| (id, since(id).unwrap_or(tick))).collect();
         let over = self
@@ -175,7 +176,7 @@ impl Steward {
     ) -> Option<MetadataRecord> {
         let is_newer =
             |id| image.broker(id).is_some_and(|it| !it.lost && it.level >= context.level);
-        let are_newer = context.roster(image).ids().all(is_newer);
+        let are_newer = context.membership(image).ids().all(is_newer);
         self.upgraded_since = self.upgraded_since.or(Some(tick)).filter(|_| are_newer);
         has_passed(context.upgrade_delay, tick - self.upgraded_since?)
             .then_some(MetadataRecord::VersionRaised { version: context.level })

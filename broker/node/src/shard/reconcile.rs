@@ -16,7 +16,7 @@ use synod_paxos::{Ballot, NodeId, Replica, ReplicaSet};
 
 use super::{Shard, Work};
 use crate::limits::{MOST_OPENED, SHARD_BLOCKING_THREADS};
-use crate::metadata::roster::nodes;
+use crate::metadata::membership::nodes;
 use crate::metadata::{
     BrokerId, MetadataImage, PartitionImage, ReplicaChange, TopicId, TopicImage, named,
 };

@@ -43,11 +43,12 @@ impl Shard {
         if self.clock.ticks.is_multiple_of(DATA_TICKS) {
             let since = std::mem::replace(&mut self.clock.replicas_ticked_ms, now.mono_ms);
             let image = self.reconciler.image();
-            let large = image.roster().filter(|roster| !roster.is_hub(self.place.broker));
+            let large =
+                image.membership().filter(|membership| !membership.is_hub(self.place.broker));
             for partition in self.partitions.values_mut() {
-                if let Some(roster) = large {
+                if let Some(membership) = large {
                     partition.presume_contact(|NodeId(id)| {
-                        !roster.is_hub(BrokerId(id)) && image.is_live(BrokerId(id))
+                        !membership.is_hub(BrokerId(id)) && image.is_live(BrokerId(id))
                     });
                 }
                 partition.tick(&|node| heard(node, since), &mut self.effects)?;

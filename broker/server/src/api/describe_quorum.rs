@@ -15,7 +15,7 @@ use super::produce::wire_offset;
 use crate::clock::unix_time_ms;
 use crate::context::Context;
 use crate::health::isr::Followed;
-use synod_node::metadata::{BrokerId, METADATA_TOPIC, MetadataImage, Roster, record};
+use synod_node::metadata::{BrokerId, METADATA_TOPIC, Membership, MetadataImage, record};
 
 /// What the brokers' addresses for each other are called.
 const PEER: &str = "PEER";
@@ -28,13 +28,16 @@ pub(super) async fn handle(
     if let Err(error_code) = context.check_cluster() {
         return DescribeQuorumResponse { error_code, ..Default::default() };
     }
-    let roster = context.broker().roster();
+    let membership = context.broker().membership();
     let image = context.image();
     let group = Group {
         image: &image,
         is_led: context.broker().majority_lost().is_none(),
-        members: roster.ids().map(|id| (id, context.broker().standings().followed(id))).collect(),
-        roster: &roster,
+        members: membership
+            .ids()
+            .map(|id| (id, context.broker().standings().followed(id)))
+            .collect(),
+        membership: &membership,
         now_ms: unix_time_ms(),
     };
     group.answer(request)
@@ -45,7 +48,7 @@ struct Group<'a> {
     image: &'a MetadataImage,
     /// Whether it has a majority.
     is_led: bool,
-    roster: &'a Roster,
+    membership: &'a Membership,
     members: Vec<(BrokerId, Option<Followed>)>,
     now_ms: i64,
 }
@@ -60,7 +63,7 @@ impl Group<'_> {
         let topic_name = Str::from_static(METADATA_TOPIC);
         DescribeQuorumResponse {
             topics: vec![TopicResponse { topic_name, partitions }],
-            nodes: self.roster.voters.iter().filter_map(|id| self.node(*id)).collect(),
+            nodes: self.membership.voters.iter().filter_map(|id| self.node(*id)).collect(),
             ..DescribeQuorumResponse::default()
         }
     }
@@ -90,7 +93,7 @@ impl Group<'_> {
             ReplicaState {
                 replica_id,
                 replica_directory_id: self
-                    .roster
+                    .membership
                     .member(*id)
                     .and_then(|it| it.directory.as_ref()?.parse().ok())
                     .unwrap_or_default(),
@@ -106,13 +109,13 @@ impl Group<'_> {
             current_voters: self
                 .members
                 .iter()
-                .filter(|it| self.roster.is_voter(it.0))
+                .filter(|it| self.membership.is_voter(it.0))
                 .map(state)
                 .collect(),
             observers: self
                 .members
                 .iter()
-                .filter(|it| !self.roster.is_voter(it.0))
+                .filter(|it| !self.membership.is_voter(it.0))
                 .map(state)
                 .collect(),
             ..PartitionResponse::default()

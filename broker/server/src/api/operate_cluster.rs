@@ -66,7 +66,7 @@ async fn unverified_beside(context: &Context, number: i32) -> Vec<(TopicId, u32,
     let deadline = Instant::now() + STANDING_MAX_AGE;
     loop {
         let image = context.image();
-        let Some(member) = context.broker().roster().numbered(number).cloned() else {
+        let Some(member) = context.broker().membership().numbered(number).cloned() else {
             return Vec::new();
         };
         let unverified = context.broker().standings().unverified_beside(&image, member.id);
@@ -156,9 +156,9 @@ async fn vote(
     if cluster.is_some_and(|it| context.image().cluster_id().is_none_or(|own| **own != *it)) {
         return Err((ErrorCode::INCONSISTENT_CLUSTER_ID, None));
     }
-    let roster = context.broker().roster();
+    let membership = context.broker().membership();
     let Some(member) =
-        roster.numbered(number).filter(|it| it.directory == Some(directory.to_string()))
+        membership.numbered(number).filter(|it| it.directory == Some(directory.to_string()))
     else {
         let code = if votes { ErrorCode::INVALID_REQUEST } else { ErrorCode::VOTER_NOT_FOUND };
         return Err((
@@ -167,13 +167,15 @@ async fn vote(
         ));
     };
     // Kafka's request is about the present, while the controller would note a wish.
-    if !votes && !roster.is_voter(member.id) {
+    if !votes && !membership.is_voter(member.id) {
         let message = format!("Broker {number} is not a voter.");
         return Err((ErrorCode::VOTER_NOT_FOUND, Some(message.into())));
     }
     operate(context, ClusterOperation::Vote(number, votes), false).await?;
     let is_done = |image: &MetadataImage| {
-        image.roster().is_some_and(|it| it.old_voters.is_empty() && it.is_voter(member.id) == votes)
+        image
+            .membership()
+            .is_some_and(|it| it.old_voters.is_empty() && it.is_voter(member.id) == votes)
     };
     let mut images = context.broker().image_reader().clone();
     let done =

@@ -16,8 +16,8 @@ impl Context {
             return Some((host.as_str().into(), i32::from(*port)));
         }
         // It was alone when it registered, and others have joined it since.
-        let roster = self.broker().roster();
-        let other = roster.member(broker.id).filter(|it| it.id != self.broker().id());
+        let membership = self.broker().membership();
+        let other = membership.member(broker.id).filter(|it| it.id != self.broker().id());
         if let Some(address) = other.and_then(|it| it.address.parse::<HostPort>().ok()) {
             return Some((address.host().into(), i32::from(*port)));
         }

@@ -9,7 +9,7 @@ use synod_node::controller::{
         ShutDown, TopicRef,
     },
 };
-use synod_node::metadata::Roster;
+use synod_node::metadata::Membership;
 use synod_node::metadata::{
     BrokerId,
     error::{AdminError, AdminErrorKind},
@@ -148,7 +148,7 @@ impl ControllerHandle {
     ///
     /// # Errors
     /// It is not, or nothing is known about it.
-    pub(crate) async fn admit(&self, request: Admit) -> Result<Roster, AdminError> {
+    pub(crate) async fn admit(&self, request: Admit) -> Result<Membership, AdminError> {
         match self.ask(Ask::Admit(request)).await? {
             Answer::Admitted(outcome) => outcome,
             _ => Err(mismatch()),

@@ -1,5 +1,5 @@
 //! How an empty data directory becomes part of a running cluster: it asks any broker, which asks
-//! the controller, and gets the roster that has it.
+//! the controller, and gets the membership that includes it.
 
 use std::io;
 use std::net::IpAddr;
@@ -10,7 +10,7 @@ use synod_log::DataDir;
 use synod_log::identity::{ClusterId, DirectoryId};
 use synod_node::config::{HostPort, Seed};
 use synod_node::controller::request::Admit;
-use synod_node::metadata::Roster;
+use synod_node::metadata::Membership;
 
 use super::channel::Channel;
 use super::dial::{DialError, ask, probe};
@@ -20,7 +20,7 @@ use super::registry::PeerRegistry;
 use crate::handles::controller::ControllerHandle;
 use crate::limits::DIAL_BACK_TIMEOUT;
 
-/// The cluster's id and its roster, or why there is no admission now.
+/// The cluster's id and its membership, or why there is no admission now.
 #[derive(Serialize, Deserialize)]
 struct Admission(Result<([u8; 16], String), String>);
 
@@ -39,7 +39,7 @@ pub(super) async fn apply(
     registry: &PeerRegistry,
     seed: &Seed,
     only_replaces: bool,
-) -> Result<(ClusterId, Roster), String> {
+) -> Result<(ClusterId, Membership), String> {
     let mut hello = registry.hello(seed.node_id.unwrap_or(0), Channel::Join { only_replaces });
     hello.from.voters = format!("@{}", registry.address);
     let asked = ask(&seed.address, &hello, &registry.security, FrameDecoder::for_admission()).await;
@@ -58,10 +58,10 @@ pub(super) async fn apply(
     })?;
     let Admission(outcome) =
         decode(&frame, Kind::Admission).map_err(|_| "it runs an older release")?;
-    let (cluster, roster) = outcome?;
+    let (cluster, membership) = outcome?;
     Ok((
         ClusterId(cluster),
-        Roster::decode(roster.as_bytes()).ok_or("it sent an invalid cluster membership")?,
+        Membership::decode(membership.as_bytes()).ok_or("it sent an invalid cluster membership")?,
     ))
 }
 
@@ -112,8 +112,9 @@ async fn check_addresses(
     address: &HostPort,
     remote: IpAddr,
 ) -> Result<(), String> {
-    let (directory, roster) = (DirectoryId(from.directory).to_string(), registry.contacts.roster());
-    let admitted = roster.members.iter().find(|it| it.directory.as_ref() == Some(&directory));
+    let (directory, membership) =
+        (DirectoryId(from.directory).to_string(), registry.contacts.membership());
+    let admitted = membership.members.iter().find(|it| it.directory.as_ref() == Some(&directory));
     if admitted.is_some_and(|it| it.address == address.to_string()) {
         // It asks again because the response was lost.
         return Ok(());

@@ -10,7 +10,7 @@ use synod_paxos::NodeId;
 use synod_wire::health::MajorityLost;
 
 use crate::limits::GONE_AFTER;
-use synod_node::metadata::{BrokerId, Roster};
+use synod_node::metadata::{BrokerId, Membership};
 
 /// When a heartbeat of each peer arrived last, by the monotonic clock. Written where heartbeats
 /// arrive, read by all shards without a lock. Nothing here is needed for safety.
@@ -23,7 +23,7 @@ pub(crate) struct Contacts {
 
 #[derive(Debug, Default)]
 struct Peers {
-    roster: Arc<Roster>,
+    membership: Arc<Membership>,
     contacts: BTreeMap<NodeId, Arc<Contact>>,
 }
 
@@ -37,9 +37,9 @@ struct Contact {
 
 impl Contacts {
     /// Nobody has been heard yet.
-    pub(crate) fn new(me: BrokerId, roster: Arc<Roster>) -> Contacts {
+    pub(crate) fn new(me: BrokerId, membership: Arc<Membership>) -> Contacts {
         let contacts = Contacts { origin: Instant::now(), me, peers: ArcSwap::default() };
-        contacts.set_roster(roster);
+        contacts.set_membership(membership);
         contacts
     }
 
@@ -48,7 +48,7 @@ impl Contacts {
     pub(crate) fn among(count: u32) -> Contacts {
         Contacts::new(
             BrokerId(1),
-            Arc::new(Roster::of((1..=count).map(|id| (id, String::new(), String::new())))),
+            Arc::new(Membership::of((1..=count).map(|id| (id, String::new(), String::new())))),
         )
     }
 
@@ -59,17 +59,17 @@ impl Contacts {
         self
     }
 
-    pub(super) fn set_roster(&self, roster: Arc<Roster>) {
-        let contacts = roster
+    pub(super) fn set_membership(&self, membership: Arc<Membership>) {
+        let contacts = membership
             .ids()
             .map(|id| (NodeId(id.0), self.of(NodeId(id.0)).unwrap_or_default()))
             .collect();
-        self.peers.store(Arc::new(Peers { roster, contacts }));
+        self.peers.store(Arc::new(Peers { membership, contacts }));
     }
 
-    /// The newest roster that this broker knows.
-    pub(crate) fn roster(&self) -> Arc<Roster> {
-        self.peers.load().roster.clone()
+    /// The newest membership that this broker knows.
+    pub(crate) fn membership(&self) -> Arc<Membership> {
+        self.peers.load().membership.clone()
     }
 
     /// Notes that a heartbeat of `node` arrived now. Strangers are not noted.
@@ -105,7 +105,7 @@ impl Contacts {
 
     /// The cluster's majority is out of reach, as far as heartbeats tell.
     pub(crate) fn majority_lost(&self) -> Option<MajorityLost> {
-        let voters = &self.roster().voters;
+        let voters = &self.membership().voters;
         let silent = voters.iter().filter(|id| self.is_silent(**id));
         MajorityLost::of(&silent.map(|id| id.as_wire()).collect::<Vec<_>>(), voters.len())
     }

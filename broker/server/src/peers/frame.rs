@@ -102,7 +102,7 @@ impl FrameDecoder {
         FrameDecoder { header_limit: HELLO_FRAME_SIZE, payload_limit: 0, is_checked: false }
     }
 
-    /// For an admission, which has the whole roster.
+    /// For an admission, which has the whole membership.
     pub(super) fn for_admission() -> FrameDecoder {
         FrameDecoder { header_limit: PEER_HEADER_SIZE, ..FrameDecoder::for_hello() }
     }

@@ -2,7 +2,7 @@
 
 use bytes::BytesMut;
 use synod_node::messages::ControlMessage;
-use synod_node::metadata::Roster;
+use synod_node::metadata::Membership;
 use tokio_util::codec::Decoder;
 
 use super::dialer::{Dialer, dialer_of};
@@ -64,8 +64,8 @@ fn compare(other: &Introduction) {
 /// Accepted messages are the same after they were sent on.
 fn repack(messages: Vec<ControlMessage>) {
     for message in &messages {
-        if let ControlMessage::Roster { body, .. } = message {
-            drop(Roster::decode(body));
+        if let ControlMessage::Membership { body, .. } = message {
+            drop(Membership::decode(body));
         }
     }
     let mut packed = Vec::new();

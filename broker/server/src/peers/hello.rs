@@ -35,8 +35,8 @@ pub struct Introduction {
     pub(crate) progress: Option<Progress>,
     /// How far the journals of others had come when this broker heard them last.
     pub(crate) heard: Vec<(u32, Incarnation, u64)>,
-    /// Its `cluster` setting in canonical form; empty without one. Once the cluster has a roster,
-    /// `@` and its own address instead.
+    /// Its `cluster` setting in canonical form; empty without one. Once the cluster's membership
+    /// has changed, `@` and its own address instead.
     pub(crate) voters: String,
     /// The cluster it belongs to, once that has formed.
     pub cluster: Option<[u8; 16]>,

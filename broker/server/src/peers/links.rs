@@ -1,11 +1,11 @@
-//! The links of one channel to all peers, as many as the roster has at any time.
+//! The links of one channel to all peers, as many as the membership has at any time.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use synod_node::messages::{ControlMessage, PartitionMessage};
-use synod_node::metadata::Roster;
+use synod_node::metadata::Membership;
 use synod_paxos::NodeId;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -42,21 +42,21 @@ impl ControlLinks {
     ) -> ControlLinks {
         let all =
             ControlLinks { links: Arc::default(), _running: Arc::new(stop.clone().drop_guard()) };
-        let (links, mut rosters, ended) =
-            (all.links.clone(), registry.roster.subscribe(), stop.clone());
-        let follow = move |roster: Arc<Roster>| {
+        let (links, mut memberships, ended) =
+            (all.links.clone(), registry.membership.subscribe(), stop.clone());
+        let follow = move |membership: Arc<Membership>| {
             let start = |peer| Arc::new(Link::start(&registry, peer, channel, &stop));
             let link =
                 |peer| links.load().get(&NodeId(peer)).cloned().unwrap_or_else(|| start(peer));
-            let peers = roster.ids().filter(|id| id.0 != registry.node());
+            let peers = membership.ids().filter(|id| id.0 != registry.node());
             links.store(Arc::new(peers.map(|id| (NodeId(id.0), link(id.0))).collect()));
         };
-        let first = rosters.borrow_and_update().clone();
+        let first = memberships.borrow_and_update().clone();
         follow(first);
         tokio::spawn(ended.run_until_cancelled_owned(async move {
-            while rosters.changed().await.is_ok() {
-                let roster = rosters.borrow_and_update().clone();
-                follow(roster);
+            while memberships.changed().await.is_ok() {
+                let membership = memberships.borrow_and_update().clone();
+                follow(membership);
             }
         }));
         all

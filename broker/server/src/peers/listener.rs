@@ -191,7 +191,7 @@ impl Door {
     async fn judge(&self, hello: &Hello, is_authenticated: bool) -> Result<Session, Refusal> {
         let own = self.registry.own();
         own.fits(&hello.from, None).map_err(Refusal::Mismatch)?;
-        if self.registry.contacts.roster().released.contains(&BrokerId(hello.from.node)) {
+        if self.registry.contacts.membership().released.contains(&BrokerId(hello.from.node)) {
             return Err(Refusal::Mismatch(Mismatch::Released));
         }
         if hello.channel == Channel::Control {
@@ -211,7 +211,8 @@ impl Door {
             return Err(Refusal::Forming);
         }
         // A broker may have joined unnoticed. That claim needs the same proof as a join itself.
-        let is_member = self.registry.contacts.roster().member(BrokerId(hello.from.node)).is_some();
+        let is_member =
+            self.registry.contacts.membership().member(BrokerId(hello.from.node)).is_some();
         if !is_member && !is_authenticated && self.inbound.get().is_none_or(|it| it.join_needs_mtls)
         {
             return Err(Refusal::Unverified);

@@ -62,7 +62,7 @@ use std::sync::Arc;
 use synod_log::identity::{ClusterId, DirectoryId, InitialMembership, Lineage};
 use synod_log::journal::Journal;
 use synod_node::messages::Incarnation;
-use synod_node::metadata::{BrokerId, Roster};
+use synod_node::metadata::{BrokerId, Membership};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -205,7 +205,7 @@ impl Peers {
         &self,
         seed: &Seed,
         only_replaces: bool,
-    ) -> Result<(ClusterId, Roster), String> {
+    ) -> Result<(ClusterId, Membership), String> {
         admission::apply(&self.registry, seed, only_replaces).await
     }
 
@@ -220,14 +220,14 @@ impl Peers {
     }
 
     /// The cluster's brokers.
-    pub(crate) fn roster(&self) -> Arc<Roster> {
-        self.registry.contacts.roster()
+    pub(crate) fn membership(&self) -> Arc<Membership> {
+        self.registry.contacts.membership()
     }
 
     /// From now on there are links to these brokers.
-    pub(crate) fn set_roster(&self, roster: &Arc<Roster>) {
-        self.registry.set_roster(roster.clone());
-        self.door.turn_out(&roster.released);
+    pub(crate) fn set_membership(&self, membership: &Arc<Membership>) {
+        self.registry.set_membership(membership.clone());
+        self.door.turn_out(&membership.released);
     }
 
     /// Returns once a peer has said that the cluster has released this broker's directory.

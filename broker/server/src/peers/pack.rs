@@ -57,11 +57,11 @@ enum Envelope {
     LagAnswer(Vec<LagTold>),
     Standing(Standing),
     Candidacy {
-        roster: u64,
+        membership: u64,
         #[serde(with = "PrepareForm")]
         prepare: synod_paxos::Prepare,
     },
-    Roster {
+    Membership {
         version: u64,
         body: Bytes,
     },
@@ -182,10 +182,10 @@ impl Envelope {
             ControlMessage::LagQuestion(asked) => Envelope::LagQuestion(asked),
             ControlMessage::LagAnswer(told) => Envelope::LagAnswer(told),
             ControlMessage::Standing(standing) => Envelope::Standing(standing),
-            ControlMessage::Candidacy { roster, prepare } => {
-                Envelope::Candidacy { roster, prepare }
+            ControlMessage::Candidacy { membership, prepare } => {
+                Envelope::Candidacy { membership, prepare }
             }
-            ControlMessage::Roster { version, body } => Envelope::Roster { version, body },
+            ControlMessage::Membership { version, body } => Envelope::Membership { version, body },
         }
     }
 
@@ -242,10 +242,10 @@ impl Envelope {
             Envelope::LagQuestion(asked) => ControlMessage::LagQuestion(asked),
             Envelope::LagAnswer(told) => ControlMessage::LagAnswer(told),
             Envelope::Standing(standing) => ControlMessage::Standing(standing),
-            Envelope::Candidacy { roster, prepare } => {
-                ControlMessage::Candidacy { roster, prepare }
+            Envelope::Candidacy { membership, prepare } => {
+                ControlMessage::Candidacy { membership, prepare }
             }
-            Envelope::Roster { version, body } => ControlMessage::Roster { version, body },
+            Envelope::Membership { version, body } => ControlMessage::Membership { version, body },
         }
     }
 }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use synod_log::identity::{DirectoryId, InitialMembership};
 use synod_log::journal::Journal;
-use synod_node::metadata::{BrokerId, Roster};
+use synod_node::metadata::{BrokerId, Membership};
 use synod_paxos::NodeId;
 use tokio::sync::watch;
 
@@ -34,8 +34,8 @@ pub(super) struct PeerRegistry {
     list: Vec<Voter>,
     /// Where others are to reach this broker.
     pub(super) address: HostPort,
-    pub(super) roster: watch::Sender<Arc<Roster>>,
-    /// Peers that were found elsewhere than list and roster say.
+    pub(super) membership: watch::Sender<Arc<Membership>>,
+    /// Peers that were found elsewhere than the list and the membership say.
     moved: Mutex<BTreeMap<u32, HostPort>>,
     /// Who answered at each peer's address last.
     found: Mutex<BTreeMap<u32, Found>>,
@@ -81,7 +81,7 @@ impl PeerRegistry {
             contacts: Arc::new(Contacts::new(BrokerId(own.node), Arc::default())),
             own: Mutex::new(own),
             journal: OnceLock::new(),
-            roster: watch::Sender::default(),
+            membership: watch::Sender::default(),
             moved: Mutex::default(),
             found: Mutex::default(),
             verifying: Mutex::default(),
@@ -96,12 +96,12 @@ impl PeerRegistry {
             list,
             address,
         };
-        registry.set_roster(registry.founders());
+        registry.set_membership(registry.founders());
         registry
     }
 
     /// The brokers of the list, or this one alone, with the directories that are known of them.
-    fn founders(&self) -> Arc<Roster> {
+    fn founders(&self) -> Arc<Membership> {
         let own = self.own();
         let alone = self
             .list
@@ -109,7 +109,7 @@ impl PeerRegistry {
             .then(|| Voter { node_id: own.node, address: self.address.clone() });
         let directory =
             |node| own.member(node).map(|it| DirectoryId(it).to_string()).unwrap_or_default();
-        Arc::new(Roster::of(
+        Arc::new(Membership::of(
             self.list
                 .iter()
                 .chain(&alone)
@@ -118,14 +118,14 @@ impl PeerRegistry {
     }
 
     /// The cluster has these brokers from now on.
-    pub(super) fn set_roster(&self, roster: Arc<Roster>) {
-        if roster.version > 0 {
+    pub(super) fn set_membership(&self, membership: Arc<Membership>) {
+        if membership.version > 0 {
             lock(&self.own).voters = format!("@{}", self.address);
         }
-        self.contacts.set_roster(roster.clone());
-        let before = self.roster.send_replace(roster.clone());
+        self.contacts.set_membership(membership.clone());
+        let before = self.membership.send_replace(membership.clone());
         lock(&self.moved)
-            .retain(|node, _| before.member(BrokerId(*node)) == roster.member(BrokerId(*node)));
+            .retain(|node, _| before.member(BrokerId(*node)) == membership.member(BrokerId(*node)));
     }
 
     /// The brokers of the cluster list without this one.
@@ -133,13 +133,14 @@ impl PeerRegistry {
         self.list.iter().filter(|it| it.node_id != self.node()).cloned().collect()
     }
 
-    /// Where a peer is dialed: where it was found last, or as the list says, or as the roster does.
+    /// Where a peer is dialed: where it was found last, or as the list says, or as the membership
+    /// does.
     pub(super) fn address_of(&self, node: u32) -> Option<HostPort> {
         let listed = || Some(self.list.iter().find(|it| it.node_id == node)?.address.clone());
         let moved = lock(&self.moved).get(&node).cloned();
         moved
             .or_else(listed)
-            .or_else(|| self.roster.borrow().member(BrokerId(node))?.address.parse().ok())
+            .or_else(|| self.membership.borrow().member(BrokerId(node))?.address.parse().ok())
     }
 
     /// What this broker says of itself now.
@@ -164,8 +165,8 @@ impl PeerRegistry {
     /// From now on this broker introduces itself as a member.
     pub(super) fn join(&self, initial_membership: &InitialMembership) {
         lock(&self.own).join(initial_membership);
-        if self.contacts.roster().version == 0 {
-            self.set_roster(self.founders());
+        if self.contacts.membership().version == 0 {
+            self.set_membership(self.founders());
         }
     }
 
@@ -177,8 +178,8 @@ impl PeerRegistry {
     /// From now on this broker knows by which starts others asked to be registered.
     pub(super) fn learn(&self, known: impl IntoIterator<Item = (u32, Incarnation)>) {
         let mut own = lock(&self.own);
-        let (me, roster) = (own.node, self.contacts.roster());
-        let is_peer = |node| node != me && roster.member(BrokerId(node)).is_some();
+        let (me, membership) = (own.node, self.contacts.membership());
+        let is_peer = |node| node != me && membership.member(BrokerId(node)).is_some();
         for (node, start) in known.into_iter().filter(|(node, _)| is_peer(*node)) {
             own.learn(node, start);
         }
@@ -285,9 +286,9 @@ impl PeerRegistry {
                 mismatch: Mismatch::OtherDirectory | Mismatch::OtherCopy { .. },
                 ..
             } => false,
-            // It has another directory by now, which the next roster will tell.
+            // It has another directory by now, which the next membership will tell.
             DialError::Mismatch { mismatch: Mismatch::WrongNode { .. }, .. }
-                if self.contacts.roster().version > 0 =>
+                if self.contacts.membership().version > 0 =>
             {
                 false
             }
@@ -308,7 +309,7 @@ impl PeerRegistry {
         if is_misfit {
             let mut misfits = lock(&self.misfits);
             misfits.insert(voter.node_id, text);
-            let count = self.contacts.roster().members.len();
+            let count = self.contacts.membership().members.len();
             // The others may be wrong as well as this broker: it is lost with a majority of them.
             if 2 * misfits.len() >= count {
                 let texts: Vec<&str> = misfits.values().map(String::as_str).collect();

@@ -171,7 +171,7 @@ async fn a_secured_broker_takes_unauthenticated_connections_only_from_members() 
         let _first = side_with(a, own(1, 1, &[first, second]), join_needs_mtls);
         let member = side(b, own(2, 1, &[first, second]));
         let unknown = side(c, Own { address: third.into(), ..own(3, 1, &[first, second, third]) });
-        unknown.peers.set_roster(&Arc::new(unknown.peers.roster().next()));
+        unknown.peers.set_membership(&Arc::new(unknown.peers.membership().next()));
         for (side, is_taken) in [(member, true), (unknown, !join_needs_mtls)] {
             let registry = &side.peers.registry;
             let hello = registry.hello(1, Channel::Control);

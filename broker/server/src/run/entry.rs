@@ -14,7 +14,7 @@ use super::addresses::{PeerAddresses, local_address, retry};
 use super::listeners::Listeners;
 use crate::http::{Health, HttpServer, Readiness};
 use crate::metrics::Metrics;
-use crate::node_identity::{enrol, id_of, roster_of};
+use crate::node_identity::{enrol, id_of, membership_of};
 use crate::peers::{FormationError, Own, Peers};
 use crate::random::random_id;
 use crate::random::random_topic_id;
@@ -102,7 +102,7 @@ impl Entry {
 
     /// Whether this broker needs others to become ready.
     pub(super) fn waits(&self) -> bool {
-        self.config.join.is_some() || self.peers.roster().members.len() > 1
+        self.config.join.is_some() || self.peers.membership().members.len() > 1
     }
 
     /// Makes this broker durably a part of its cluster: waits for all founders if that is still to
@@ -146,7 +146,7 @@ impl Entry {
 
     /// Asks until this directory is admitted: an operator may have to give up another one first.
     async fn apply(&mut self, seeds: &[Seed], only_replaces: bool) -> Result<(), ServeError> {
-        let (cluster_id, roster) = retry(&self.health, async || {
+        let (cluster_id, membership) = retry(&self.health, async || {
             let mut reasons = Vec::new();
             for seed in seeds {
                 match self.peers.apply(seed, only_replaces).await {
@@ -157,7 +157,7 @@ impl Entry {
             Err(format!("waiting to join {}", reasons.join("; ")))
         })
         .await;
-        enrol(&mut self.claimed, cluster_id, &roster)?;
+        enrol(&mut self.claimed, cluster_id, &membership)?;
         tracing::info!("admitted to cluster {cluster_id} as broker {}", self.claimed.node_id());
         self.peers.stop();
         self.peers = meet_peers(self.own.clone(), &self.claimed, &self.listeners, &self.metrics)?;
@@ -180,8 +180,8 @@ fn meet_peers(
         },
         metrics.clone(),
     );
-    if let Some(roster) = roster_of(claimed)? {
-        peers.set_roster(&Arc::new(roster));
+    if let Some(membership) = membership_of(claimed)? {
+        peers.set_membership(&Arc::new(membership));
     }
     peers.listen(tokio::net::TcpListener::from_std(listeners.peer.try_clone()?)?);
     Ok(peers)
@@ -192,12 +192,14 @@ fn other_brokers(config: &Config, used: Option<&ClaimedDir>) -> Result<Vec<HostP
     let listed = founders(config).into_iter().flat_map(Cluster::voters);
     let listed = listed.filter(|it| it.node_id != config.node_id).map(|it| it.address.clone());
     let configured = config.seeds().map(|it| it.address.clone()).chain(listed);
-    let roster = used.map(roster_of).transpose()?.flatten();
-    let Some((roster, own)) = roster.zip(used.map(id_of)) else { return Ok(configured.collect()) };
-    let members = roster.members.iter().filter(|it| it.id != own);
+    let membership = used.map(membership_of).transpose()?.flatten();
+    let Some((membership, own)) = membership.zip(used.map(id_of)) else {
+        return Ok(configured.collect());
+    };
+    let members = membership.members.iter().filter(|it| it.id != own);
     let members = members.filter_map(|it| it.address.parse().ok());
     // The last broker of a cluster must not wait for the names of those that were removed.
-    Ok(configured.chain(members).filter(|_| roster.members.len() > 1).collect())
+    Ok(configured.chain(members).filter(|_| membership.members.len() > 1).collect())
 }
 
 /// The list of the founders, if there are several.
@@ -205,10 +207,11 @@ fn founders(config: &Config) -> Option<&Cluster> {
     config.cluster.as_ref().filter(|cluster| cluster.voters().len() > 1)
 }
 
-/// A directory is of one cluster for ever, and until that has a roster it has its founders.
+/// A directory is of one cluster for ever, and until its membership changes it consists of its
+/// founders.
 fn check_membership(claimed: &ClaimedDir, config: &Config) -> Result<(), ServeError> {
     let reason = match (founders(config), claimed.initial_membership()) {
-        _ if claimed.roster().is_some() => return Ok(()),
+        _ if claimed.current_membership().is_some() => return Ok(()),
         (None, None) if config.join.is_some() && claimed.is_alone() => {
             "it belongs to a single-broker cluster, which other brokers can join but which cannot \
              join another: start the broker without --join, or with an empty directory"

@@ -16,7 +16,7 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(10);
 /// leader at once instead of missing one until the silence is noticed. Waits a moment at most:
 /// without a controller the others help themselves.
 pub(super) async fn hand_over(broker: &Broker) {
-    if broker.roster().members.len() == 1 {
+    if broker.membership().members.len() == 1 {
         return;
     }
     let led = led_with_others(broker);

@@ -81,7 +81,7 @@ fn bind(
 pub(super) fn endpoints(peers: &Peers, listeners: &Listeners, http: SocketAddr) -> Vec<Endpoint> {
     let is_local =
         |it: &Bound| it.address.ip().is_loopback() && it.listener.config.advertise.is_none();
-    let has_remote_peers = peers.roster().members.len() > 1 && !peers.address().is_loopback();
+    let has_remote_peers = peers.membership().members.len() > 1 && !peers.address().is_loopback();
     if has_remote_peers && listeners.kafka.iter().all(is_local) {
         tracing::warn!(
             "this broker listens for clients only on loopback, so clients on other machines \
@@ -121,7 +121,7 @@ pub(super) fn endpoints(peers: &Peers, listeners: &Listeners, http: SocketAddr) 
 fn kafka_host(peers: &Peers, advertise: Option<&HostPort>, bound: SocketAddr) -> Option<String> {
     match advertise {
         Some(address) => Some(address.host().to_owned()),
-        None if peers.roster().members.len() == 1 => None,
+        None if peers.membership().members.len() == 1 => None,
         None if bound.ip().is_unspecified() => Some(peers.address().host().to_owned()),
         None => Some(bound.ip().to_canonical().to_string()),
     }

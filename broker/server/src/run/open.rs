@@ -119,7 +119,7 @@ pub(super) fn open_metadata(
 ) -> Result<OpenedMetadata, ServeError> {
     let fail = |reason| ServeError::MetadataLog { path: config.data_dir.clone(), reason };
     let journaled = storage.recovered.get(&METADATA_KEY).copied().unwrap_or_default();
-    let is_alone = peers.roster().voters == [peers.id()];
+    let is_alone = peers.membership().voters == [peers.id()];
     let copies = if is_alone { Copies::One } else { Copies::Several };
     let past = Past { journaled, corrupt: Vec::new(), copies };
     let mut journal = |record| storage.journal.submit_and_wait(vec![record]);

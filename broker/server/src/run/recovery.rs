@@ -10,7 +10,7 @@ use synod_log::{DataDir, Log, LogConfig, OsStorage};
 use synod_node::config::{Config, HostPort};
 use synod_node::controller::losses;
 use synod_node::metadata::record::Listener;
-use synod_node::metadata::{BrokerId, GROWTH_LEVEL, MetadataImage, Roster};
+use synod_node::metadata::{BrokerId, GROWTH_LEVEL, Membership, MetadataImage};
 use synod_node::metadata_quorum::{METADATA_KEY, fold_all};
 use synod_node::partition::{Copies, Past, recover};
 use synod_wire::messages::operate_cluster::Remains;
@@ -18,10 +18,10 @@ use synod_wire::messages::operate_cluster::Remains;
 use super::open::open_storage;
 use super::storage::Storage;
 use crate::metrics::Metrics;
-use crate::node_identity::{id_of, roster_of};
+use crate::node_identity::{id_of, membership_of};
 use crate::random::random_id;
 
-/// More rosters than the lost brokers can have decided without this one.
+/// More membership changes than the lost brokers can have decided without this one.
 const SKIPPED_VERSIONS: u64 = 1 << 20;
 
 type Result<T> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
@@ -30,7 +30,7 @@ type Result<T> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
 #[derive(Debug)]
 pub struct Recovery {
     storage: Storage,
-    roster: Roster,
+    membership: Membership,
 }
 
 impl Recovery {
@@ -49,7 +49,7 @@ impl Recovery {
             DirectoryId(random_id()?),
         )?;
         let (me, kept, founders) =
-            (id_of(&claimed), roster_of(&claimed)?, claimed.initial_membership().cloned());
+            (id_of(&claimed), membership_of(&claimed)?, claimed.initial_membership().cloned());
         let config = Config { data_dir: path.to_owned(), ..Config::default() };
         let storage = open_storage(&config, claimed, &Arc::new(Metrics::new()))?;
         let (log, round) = open_log(&storage, METADATA_KEY)?;
@@ -58,12 +58,13 @@ impl Recovery {
             return Err("the cluster version is too old for this recovery".into());
         }
         let founders = founders.into_iter().flat_map(|it| it.members);
-        let founders = Roster::of(
+        let founders = Membership::of(
             founders.map(|it| (it.node_id, it.directory.to_string(), address(&image, it.node_id))),
         );
-        let rosters = kept.iter().chain(image.roster().map(|it| &**it));
-        let roster = without(rosters.max_by_key(|it| it.version).unwrap_or(&founders), me, lost)?;
-        image.apply(image.end(), &roster.clone().into())?;
+        let memberships = kept.iter().chain(image.membership().map(|it| &**it));
+        let membership =
+            without(memberships.max_by_key(|it| it.version).unwrap_or(&founders), me, lost)?;
+        image.apply(image.end(), &membership.clone().into())?;
         let mut remains = Remains { metadata: Some((round, log.end())), partitions: Vec::new() };
         for (key, loss) in losses(&image) {
             let is_here = loss.survivors.contains(&me.as_wire());
@@ -71,7 +72,7 @@ impl Recovery {
                 is_here.then(|| open_log(&storage, key)).transpose()?.map(|(log, _)| log.end());
             remains.partitions.push((loss, end));
         }
-        Ok((Recovery { storage, roster }, remains))
+        Ok((Recovery { storage, membership }, remains))
     }
 
     /// Writes the lost brokers off. All else follows when the survivors start.
@@ -79,7 +80,7 @@ impl Recovery {
     /// # Errors
     /// The device failed.
     pub fn carry_out(self) -> Result<()> {
-        Ok(self.storage.data_dir.keep_roster(&self.roster.encode())?)
+        Ok(self.storage.data_dir.keep_membership(&self.membership.encode())?)
     }
 }
 
@@ -104,8 +105,8 @@ fn address(image: &MetadataImage, node: u32) -> String {
         .to_string()
 }
 
-fn without(before: &Roster, me: BrokerId, lost: &[i32]) -> Result<Roster> {
-    let mut roster = Roster {
+fn without(before: &Membership, me: BrokerId, lost: &[i32]) -> Result<Membership> {
+    let mut membership = Membership {
         version: before.version + SKIPPED_VERSIONS,
         voters: vec![me],
         old_voters: Vec::new(),
@@ -120,13 +121,13 @@ fn without(before: &Roster, me: BrokerId, lost: &[i32]) -> Result<Roster> {
                 )
                 .into());
             }
-            Some(_) => roster.write_off(*number),
+            Some(_) => membership.write_off(*number),
         }
     }
-    if before.replica_set().is_quorum(|node| roster.member(BrokerId(node.0)).is_some()) {
+    if before.replica_set().is_quorum(|node| membership.member(BrokerId(node.0)).is_some()) {
         return Err("a majority of the voters remains: start them, and run the command without \
              --data-dir"
             .into());
     }
-    Ok(roster)
+    Ok(membership)
 }

@@ -21,7 +21,7 @@ use synod_node::state_log::{Proposal, StateMachine, batches};
 use super::open::open_storage;
 use super::storage::Storage;
 use crate::metrics::Metrics;
-use crate::node_identity::{id_of, roster_of};
+use crate::node_identity::{id_of, membership_of};
 use crate::random::random_id;
 
 /// Records in each batch of a rebuilt metadata log.
@@ -71,7 +71,7 @@ impl Repair {
         let directory = DirectoryId(random_id()?);
         let claimed = DataDir::claim(Arc::new(OsStorage), path, DataDir::UNNUMBERED, directory)?;
         let me = id_of(&claimed);
-        let is_single = roster_of(&claimed)?.map_or(claimed.is_alone(), |it| it.ids().eq([me]));
+        let is_single = membership_of(&claimed)?.map_or(claimed.is_alone(), |it| it.ids().eq([me]));
         let config = Config { data_dir: path.to_owned(), ..Config::default() };
         let storage = open_storage(&config, claimed, &Arc::new(Metrics::new()))?;
         let mut repair = Repair { storage, corrupt: Vec::new(), metadata: None };

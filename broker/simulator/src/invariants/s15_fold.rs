@@ -59,7 +59,7 @@ impl Fold {
                 self.check_version(
                     matches!(
                         record,
-                        MetadataRecord::RosterChanged { .. }
+                        MetadataRecord::MembershipChanged { .. }
                             | MetadataRecord::ReplicasChanged { absent: Some(_), .. }
                     ),
                     &record,

@@ -115,11 +115,11 @@ impl<'a> Layout<'a> {
 
     /// Gives away all replicas of these brokers: to their next directories, if they get any.
     pub(super) fn evacuate(&mut self, leavers: &BTreeSet<BrokerId>) {
-        let (mean, roster) = (self.mean(), self.image.roster());
+        let (mean, membership) = (self.mean(), self.image.membership());
         for index in 0..self.slots.len() {
             for from in self.slots[index].known.target().iter().filter(|it| leavers.contains(it)) {
                 let slot = &self.slots[index];
-                let heir = roster.and_then(|it| it.numbered(from.as_wire())).map(|it| it.id);
+                let heir = membership.and_then(|it| it.numbered(from.as_wire())).map(|it| it.id);
                 let heir = heir.filter(|it| !leavers.contains(it) && !slot.replicas.contains(it));
                 match heir.or_else(|| self.substitute(slot, Some(*from), mean)) {
                     Some(to) => self.shift(index, *from, to),

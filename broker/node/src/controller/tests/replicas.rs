@@ -11,7 +11,7 @@ use crate::controller::{
     request::{Admit, AdvanceReplicas, ChangeReplicas, LedPartition, NewReplicas, Operate},
     unblock,
 };
-use crate::metadata::{AdminErrorKind as Kind, PartitionImage, ReplicaChange, Roster};
+use crate::metadata::{AdminErrorKind as Kind, Membership, PartitionImage, ReplicaChange};
 
 fn ids(brokers: &[u32]) -> Vec<BrokerId> {
     brokers.iter().copied().map(BrokerId).collect()
@@ -91,8 +91,8 @@ fn ask(net: &mut Net, operation: Operation) -> Result<Outlook, Kind> {
 /// Founders whose version is raised.
 fn founders(count: u32) -> Net {
     let mut net = Net::of(count);
-    net.cluster.context.roster =
-        Roster::of((1..=count).map(|id| (id, format!("d{id}"), format!("a:{id}")))).into();
+    net.cluster.context.membership =
+        Membership::of((1..=count).map(|id| (id, format!("d{id}"), format!("a:{id}")))).into();
     assert_eq!(ask(&mut net, Operation::Rebalance), Err(Kind::InvalidRequest));
     assert_eq!(ask(&mut net, Operation::Upgrade(Some(LEVEL + 1))), Err(Kind::InvalidVersion));
     assert_eq!(ask(&mut net, Operation::Upgrade(None)).unwrap().version, LEVEL);
@@ -166,7 +166,7 @@ fn a_dry_run_of_a_removal_tells_of_the_drain_and_of_a_vote_that_nobody_can_take(
 fn an_observer_can_be_kept_from_ever_voting() {
     let mut net = founders(8);
     assert_eq!(ask(&mut net, Operation::Vote(8, false)).unwrap().voters, [1, 2, 3, 4, 5]);
-    assert_eq!(net.cluster.image.roster().unwrap().numbered(8).unwrap().votes, Some(false));
+    assert_eq!(net.cluster.image.membership().unwrap().numbered(8).unwrap().votes, Some(false));
 }
 
 #[test]
@@ -233,24 +233,24 @@ fn no_directory_gets_an_id_that_another_has_had() {
 
 #[test]
 fn broker_awaits_its_vote_until_the_new_voters_decide_alone() {
-    let awaiting = |count, roster: &Roster| {
+    let awaiting = |count, membership: &Membership| {
         let image = Cluster::of(count).image;
-        let ids = roster.ids().filter(|id| awaits_vote(&image, roster, *id));
+        let ids = membership.ids().filter(|id| awaits_vote(&image, membership, *id));
         ids.map(BrokerId::number).collect::<Vec<_>>()
     };
-    let members = |count| Roster::of((1..=count).map(|id| (id, String::new(), String::new())));
-    let with_voters = |count, voters: &[u32]| Roster { voters: ids(voters), ..members(count) };
+    let members = |count| Membership::of((1..=count).map(|id| (id, String::new(), String::new())));
+    let with_voters = |count, voters: &[u32]| Membership { voters: ids(voters), ..members(count) };
     assert_eq!(awaiting(2, &with_voters(2, &[1])), [0; 0], "two brokers keep one voter");
     assert_eq!(awaiting(3, &with_voters(3, &[1])), [2, 3]);
     assert_eq!(awaiting(4, &with_voters(4, &[1, 2, 3])), [0; 0]);
     assert_eq!(awaiting(5, &with_voters(5, &[1, 2, 3])), [4, 5]);
 
-    let mut roster = members(3);
-    roster.replace(&roster.members[1].clone());
-    assert_eq!(awaiting(3, &roster), [2], "the lost disk still has the vote");
-    roster.old_voters = std::mem::replace(&mut roster.voters, ids(&[1, 3]));
-    roster.voters.extend(BrokerId(2).successor());
-    assert_eq!(awaiting(3, &roster), [2], "the old voters are still needed");
-    roster.old_voters.clear();
-    assert_eq!(awaiting(3, &roster), [0; 0]);
+    let mut membership = members(3);
+    membership.replace(&membership.members[1].clone());
+    assert_eq!(awaiting(3, &membership), [2], "the lost disk still has the vote");
+    membership.old_voters = std::mem::replace(&mut membership.voters, ids(&[1, 3]));
+    membership.voters.extend(BrokerId(2).successor());
+    assert_eq!(awaiting(3, &membership), [2], "the old voters are still needed");
+    membership.old_voters.clear();
+    assert_eq!(awaiting(3, &membership), [0; 0]);
 }

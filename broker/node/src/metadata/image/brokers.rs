@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::{Applied, BrokerImage, MetadataImage, ensure};
 use crate::metadata::record::SECURITY_LEVEL;
-use crate::metadata::{BrokerId, IncarnationId, Roster};
+use crate::metadata::{BrokerId, IncarnationId, Membership};
 use crate::planted::{PlantedBug, is_planted};
 
 impl MetadataImage {
@@ -34,8 +34,8 @@ impl MetadataImage {
 
     /// The cluster's brokers; `None` for a small one that has its founders, all of which vote.
     #[must_use]
-    pub fn roster(&self) -> Option<&Arc<Roster>> {
-        self.roster.as_ref()
+    pub fn membership(&self) -> Option<&Arc<Membership>> {
+        self.membership.as_ref()
     }
 
     /// Whether most of these brokers are registered and not lost.
@@ -47,13 +47,14 @@ impl MetadataImage {
     /// The brokers that vote on the metadata.
     #[must_use]
     pub fn voters(&self) -> Vec<BrokerId> {
-        self.roster().map_or_else(|| self.brokers.keys().copied().collect(), |it| it.voters.clone())
+        self.membership()
+            .map_or_else(|| self.brokers.keys().copied().collect(), |it| it.voters.clone())
     }
 
     /// Whether a directory that the metadata names is of the cluster no more.
     #[must_use]
     pub fn is_released(&self, id: BrokerId) -> bool {
-        self.roster().is_some_and(|roster| roster.member(id).is_none())
+        self.membership().is_some_and(|membership| membership.member(id).is_none())
     }
 
     /// The [level](crate::metadata::LEVEL) in force: `synod.version`.
@@ -88,19 +89,18 @@ impl MetadataImage {
     }
 
     /// Forgets released directories. Their settings go to their successors.
-    pub(super) fn set_roster(&mut self, roster: &Arc<Roster>) -> Applied {
-        let is_newer = self.roster().is_none_or(|known| known.version < roster.version);
+    pub(super) fn set_membership(&mut self, membership: &Arc<Membership>) -> Applied {
+        let is_newer = self.membership().is_none_or(|known| known.version < membership.version);
         ensure(
-            is_newer && roster.is_sound(),
+            is_newer && membership.is_sound(),
             "the membership must be valid and newer than the previous one",
         )?;
-        Arc::make_mut(&mut self.brokers).retain(|id, _| roster.member(*id).is_some());
-        let configs = self
-            .broker_configs
-            .iter()
-            .filter_map(|(id, configs)| Some((roster.numbered(id.as_wire())?.id, configs.clone())));
+        Arc::make_mut(&mut self.brokers).retain(|id, _| membership.member(*id).is_some());
+        let configs = self.broker_configs.iter().filter_map(|(id, configs)| {
+            Some((membership.numbered(id.as_wire())?.id, configs.clone()))
+        });
         self.broker_configs = Arc::new(configs.collect());
-        self.roster = Some(roster.clone());
+        self.membership = Some(membership.clone());
         Ok(())
     }
 

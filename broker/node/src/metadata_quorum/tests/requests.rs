@@ -352,14 +352,14 @@ fn a_large_request_is_passed_on_and_one_beyond_the_limit_is_refused_for_good() {
 }
 
 #[test]
-fn a_candidate_with_another_roster_gets_no_promise() {
+fn a_candidate_with_another_membership_gets_no_promise() {
     use synod_paxos::{Ballot, NodeId, Prepare};
     let mut world = World::running(3);
     let ballot = Ballot::new(50, NodeId(2));
-    for (roster, is_promised) in [(1, false), (0, true)] {
+    for (membership, is_promised) in [(1, false), (0, true)] {
         let accepted_ballot = Ballot::new(0, NodeId(0));
         let prepare = Prepare { ballot, accepted_ballot, accepted_end: 0, decided_end: 0 };
-        let candidacy = crate::messages::ControlMessage::Candidacy { roster, prepare };
+        let candidacy = crate::messages::ControlMessage::Candidacy { membership, prepare };
         world.in_flight.push_back((2, 1, candidacy));
         world.quiesce();
         assert_eq!(world.nodes[&1].group.replica().replica().promised() >= ballot, is_promised);

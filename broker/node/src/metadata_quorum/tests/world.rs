@@ -22,7 +22,7 @@ use crate::kafka_config::{ConfigView, StaticConfigs, TopicConfig};
 use crate::limits::{HEARTBEAT_TICKS, METADATA_CHECK_QUORUM_TICKS, REPLICA_TICK};
 use crate::messages::ControlMessage;
 use crate::metadata::{
-    BrokerId, IncarnationId, LEVEL, MetadataImage, PartitionImage, Roster, TopicId, TopicImage,
+    BrokerId, IncarnationId, LEVEL, Membership, MetadataImage, PartitionImage, TopicId, TopicImage,
     record::{Endpoint, Listener},
 };
 use crate::partition::{Effects, EndReason, PartitionView};
@@ -30,7 +30,7 @@ use crate::state_log::NotDone;
 
 /// What a broker's disk holds.
 struct Disk {
-    roster: Arc<Mutex<Option<Arc<Roster>>>>,
+    membership: Arc<Mutex<Option<Arc<Membership>>>>,
     storage: Arc<MemoryStorage>,
     journal: Vec<JournalRecord>,
     starts: u64,
@@ -78,7 +78,7 @@ impl Disk {
         let storage = Arc::new(MemoryStorage::new(node.into()));
         storage.create_dir(Path::new("/metadata")).unwrap();
         storage.sync_dir(Path::new("/")).unwrap();
-        Disk { storage, journal: Vec::new(), starts: 0, roster: Arc::default() }
+        Disk { storage, journal: Vec::new(), starts: 0, membership: Arc::default() }
     }
 
     /// Opens the log, of which these offsets were found unreadable before.
@@ -174,22 +174,23 @@ impl World {
             upgrade_delay: REPLICA_TICK * self.upgrade_ticks,
             ..Config::default()
         };
-        let founders =
-            || Arc::new(Roster::of((1..=self.size).map(|id| (id, String::new(), String::new()))));
-        let kept = self.disks[&node].roster.clone();
-        let roster = kept.lock().unwrap().clone().unwrap_or_else(founders);
+        let founders = || {
+            Arc::new(Membership::of((1..=self.size).map(|id| (id, String::new(), String::new()))))
+        };
+        let kept = self.disks[&node].membership.clone();
+        let membership = kept.lock().unwrap().clone().unwrap_or_else(founders);
         let mut incarnation = [0; 16];
         incarnation[..2].copy_from_slice(&[node as u8, start as u8]);
         let group = Group::new(GroupParts {
             opened,
             replica,
-            keep_roster: crate::metadata_quorum::KeepRoster(Box::new(move |roster| {
-                *kept.lock().unwrap() = Some(roster.clone());
+            keep_membership: crate::metadata_quorum::KeepMembership(Box::new(move |membership| {
+                *kept.lock().unwrap() = Some(membership.clone());
                 Ok(())
             })),
             publish: Publish(Box::new(move |image| *published.lock().unwrap() = image)),
             context: Arc::new(ControllerContext {
-                roster,
+                membership,
                 level: self.level,
                 ..ControllerContext::new(&config).unwrap()
             }),

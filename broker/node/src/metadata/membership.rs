@@ -14,7 +14,7 @@ pub const MOST_VOTERS: usize = 5;
 /// The cluster's brokers. Each change is a decided record with the whole of it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Roster {
+pub struct Membership {
     /// Rises with each change; 0 for the founders.
     pub version: u64,
     /// In the order of their ids.
@@ -41,20 +41,22 @@ pub struct Member {
     pub votes: Option<bool>,
 }
 
-impl Roster {
+impl Membership {
     /// The founders: number, directory and address of each, in the order of their numbers.
-    pub fn of(founders: impl IntoIterator<Item = (u32, String, String)>) -> Roster {
+    pub fn of(founders: impl IntoIterator<Item = (u32, String, String)>) -> Membership {
         let member = |(id, directory, address)| Member {
             id: BrokerId(id),
             directory: Some(directory),
             address,
             votes: None,
         };
-        let mut roster =
-            Roster { members: founders.into_iter().map(member).collect(), ..Roster::default() };
-        let count = if roster.is_small() { SMALL_CLUSTER } else { MOST_VOTERS };
-        roster.voters = roster.ids().take(count).collect();
-        roster
+        let mut membership = Membership {
+            members: founders.into_iter().map(member).collect(),
+            ..Membership::default()
+        };
+        let count = if membership.is_small() { SMALL_CLUSTER } else { MOST_VOTERS };
+        membership.voters = membership.ids().take(count).collect();
+        membership
     }
 
     /// One line of JSON.
@@ -63,9 +65,9 @@ impl Roster {
         serde_json::to_string(self).unwrap_or_default()
     }
 
-    /// The inverse; `None` for anything but a roster.
-    pub fn decode(text: &[u8]) -> Option<Roster> {
-        serde_json::from_slice(text).ok().filter(Roster::is_sound)
+    /// The inverse; `None` for anything but a membership.
+    pub fn decode(text: &[u8]) -> Option<Membership> {
+        serde_json::from_slice(text).ok().filter(Membership::is_sound)
     }
 
     pub(super) fn is_sound(&self) -> bool {
@@ -111,8 +113,8 @@ impl Roster {
 
     /// A copy that is to become the next version.
     #[must_use]
-    pub fn next(&self) -> Roster {
-        Roster { version: self.version + 1, ..self.clone() }
+    pub fn next(&self) -> Membership {
+        Membership { version: self.version + 1, ..self.clone() }
     }
 
     /// Adds a member, or changes it.
