@@ -18,8 +18,8 @@
 //! there, everything else must be there too: a missing journal is lost promises, never "none made".
 
 mod claim;
-mod enrolment;
 mod meta;
+mod node_identity;
 mod sheet;
 mod starts;
 #[cfg(test)]
@@ -43,7 +43,7 @@ use crate::storage::{Access, EntryKind, Lock, Storage, read_file, remove_tree, r
 pub const NEW_USERS: &str = "new-users";
 const LOCK: &str = "lock";
 const META: &str = "meta";
-const ENROLMENT: &str = "enrolment";
+const NODE_IDENTITY: &str = "enrolment";
 const STARTS: &str = "starts";
 const JOURNAL: &str = "journal";
 const WAL_DIRECTORY: &str = "carrier";
@@ -523,7 +523,7 @@ fn check_unformatted(storage: &dyn Storage, path: &Path) -> Result<(), DataDirEr
     let lost_meta = || DataDirError::Incomplete { path: path.to_owned(), missing: META };
     for entry in storage.list(path).map_err(fail)? {
         match entry.name.as_str() {
-            LOCK | PARTITIONS | JOURNAL | ENROLMENT | STARTS | NEW_USERS => {}
+            LOCK | PARTITIONS | JOURNAL | NODE_IDENTITY | STARTS | NEW_USERS => {}
             "journal.tmp" | "meta.tmp" | "enrolment.tmp" | "starts.tmp" | "lost+found" => {}
             WAL_DIRECTORY => return Err(lost_meta()),
             _ => {

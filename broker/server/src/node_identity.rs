@@ -21,7 +21,7 @@ pub fn membership_of(claimed: &ClaimedDir) -> Result<Option<Membership>, DataDir
 }
 
 /// Makes an admission durable.
-pub fn enrol(
+pub fn record_admission(
     claimed: &mut ClaimedDir,
     cluster_id: ClusterId,
     membership: &Membership,

@@ -1,6 +1,6 @@
 //! The first part of a start: a disk is taken, and either belongs to a cluster or has to form one.
 //!
-//! The decisions are the product's: the data directory's enrolment, what introductions fit
+//! The decisions are the product's: the data directory's node identity, what introductions fit
 //! together, when voters agree on who they are. Only the dials are simulated.
 
 use std::path::Path;
@@ -20,7 +20,7 @@ use super::process::node;
 use super::violation::Checked;
 use super::world::{Event, World};
 use synod_node::planted::{PlantedBug, is_planted};
-use synod_server::simulation::{Introduction, Round, enrol};
+use synod_server::simulation::{Introduction, Round, record_admission};
 
 /// Pause between two rounds of dials.
 const ROUND: Micros = 100 * MS;
@@ -136,13 +136,13 @@ impl World {
         match entry.admission.as_ref().map(Receiver::try_recv) {
             Some(Err(TryRecvError::Empty)) => Ok(()),
             Some(Ok(Ok(Answer::Admitted(Ok(membership))))) => {
-                let enrolled = enrol(&mut entry.claimed, cluster, &membership);
+                let recorded = record_admission(&mut entry.claimed, cluster, &membership);
                 self.trace
                     .say(self.now, format_args!("{} is admitted: {membership:?}", node(broker)));
                 if self.machines[broker].put_aside.is_some() {
                     self.forget_disk(broker);
                 }
-                match enrolled {
+                match recorded {
                     Ok(()) => return self.enter(broker, pid),
                     Err(error) => self.not_started(broker, &error),
                 }

@@ -52,8 +52,8 @@ async fn the_first_releases_cluster_starts_and_grows_once_its_version_is_raised(
     let node = cluster.add().expect("free ports");
     cluster.start(node).expect("it starts");
     cluster.until("it is told why not", |it| it.log_tail(node).contains("synod cluster upgrade"));
-    let enrolment = cluster.data_dir(1).join("enrolment");
-    let has_format = |format| fs::read_to_string(&enrolment).expect("text").contains(format);
+    let node_identity = cluster.data_dir(1).join("enrolment");
+    let has_format = |format| fs::read_to_string(&node_identity).expect("text").contains(format);
     assert!(has_format("format 1"));
     cluster.run("cluster upgrade");
     cluster.wait_ready(node, PATIENCE).expect("it joins");

@@ -187,10 +187,11 @@ async fn kafkas_tools_see_and_change_the_cluster() {
     let mut cluster = TestCluster::start_with(3, &["--set=auto_rebalance=false"]).await;
     cluster.create(&[("paged", 5)], 3).await;
     cluster.join();
-    let (bootstrap, enrolment) =
+    let (bootstrap, node_identity) =
         (cluster.kafka(1).to_string(), cluster.data_dir(3).join("enrolment"));
-    let enrolment = std::fs::read_to_string(enrolment).expect("text");
-    let directory = enrolment.lines().find_map(|it| it.strip_prefix("directory ")).expect("an id");
+    let node_identity = std::fs::read_to_string(node_identity).expect("text");
+    let directory =
+        node_identity.lines().find_map(|it| it.strip_prefix("directory ")).expect("an id");
     let remove =
         format!("remove-controller --controller-id 3 --controller-directory-id={directory}");
     let unregister = |id| step(CLUSTER, &format!("--id {id}")).under("unregister");

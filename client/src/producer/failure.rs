@@ -33,7 +33,7 @@ pub(super) fn handle_failed(
             Failure::NotWritten
         }
         Some(ErrorCode::UNKNOWN_PRODUCER_ID | ErrorCode::INVALID_PRODUCER_EPOCH)
-            if idempotent && shared.enrolment.is_none() =>
+            if idempotent && shared.transaction_context.is_none() =>
         {
             Failure::SequenceLost
         }

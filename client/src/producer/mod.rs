@@ -48,7 +48,7 @@ use batch::SealedBatch;
 use completion::Written;
 use partitioner::Sticky;
 use sender::Sender;
-use transactions::Enrolment;
+use transactions::TransactionContext;
 
 pub use completion::{Delivery, Receipt};
 pub use config::{Acks, ProducerConfig};
@@ -158,7 +158,7 @@ pub(crate) struct Shared {
     /// Rouses the sender.
     wake: Notify,
     /// Makes the records part of transactions.
-    enrolment: Option<Enrolment>,
+    transaction_context: Option<TransactionContext>,
 }
 
 impl Shared {
@@ -185,7 +185,7 @@ impl Shared {
         batch: &SealedBatch,
         outcome: Result<Written, Error>,
     ) {
-        if let (Some(_), Err(error)) = (&self.enrolment, &outcome) {
+        if let (Some(_), Err(error)) = (&self.transaction_context, &outcome) {
             accumulator.fail(error);
         }
         if batch.resolve(outcome) {
@@ -207,19 +207,19 @@ impl Producer {
     fn start(
         cluster: Cluster,
         config: ProducerConfig,
-        enrolment: Option<Enrolment>,
+        transaction_context: Option<TransactionContext>,
     ) -> Result<Self, Error> {
         config.validate()?;
         let shared = Arc::new(Shared {
             accumulator: Mutex::new(Accumulator::new(
                 config.batch_size,
-                enrolment.is_some(),
+                transaction_context.is_some(),
                 cluster.backoff(),
             )),
             buffer: Semaphore::new(config.buffer_size),
             waiting: AtomicUsize::new(0),
             wake: Notify::new(),
-            enrolment,
+            transaction_context,
             cluster,
             config,
         });
@@ -263,8 +263,8 @@ impl Producer {
             Some(partition) => self.check_partition(known, partition).await?,
             None => self.choose_partition(&known, key.as_deref(), size)?,
         };
-        if let Some(enrolment) = &self.handle.shared.enrolment {
-            enrolment.add(&topic, partition).await?;
+        if let Some(transaction_context) = &self.handle.shared.transaction_context {
+            transaction_context.add(&topic, partition).await?;
         }
         self.reserve(size, &topic, partition).await?;
         let mut accumulator = self.handle.shared.accumulator();

@@ -96,7 +96,10 @@ pub(super) async fn start(
     let within = shared.cluster.config().request_timeout;
     // The broker gives up a little before us, so that its answer says why.
     let timeout_ms = i32::try_from((within - within / 10).as_millis()).unwrap_or(i32::MAX);
-    let id = shared.enrolment.as_ref().map(|enrolment| enrolment.id.clone());
+    let id = shared
+        .transaction_context
+        .as_ref()
+        .map(|transaction_context| transaction_context.id.clone());
     let request = flight.request(shared.config.acks, timeout_ms, id);
     if shared.config.acks == Acks::None {
         // Records that counted as sent any sooner would be lost when the program ends.

@@ -71,8 +71,10 @@ impl Sender {
             channel: shared.cluster.channel(),
             links: BTreeMap::new(),
             events: FuturesUnordered::new(),
-            producer: match &shared.enrolment {
-                Some(enrolment) => Producer::Known(enrolment.producer_id, enrolment.epoch),
+            producer: match &shared.transaction_context {
+                Some(transaction_context) => {
+                    Producer::Known(transaction_context.producer_id, transaction_context.epoch)
+                }
                 None if idempotent => Producer::Unknown,
                 None => Producer::Anonymous,
             },

@@ -99,7 +99,7 @@ pub struct Transaction<'a>(&'a mut TransactionalProducer);
 
 /// What makes a producer's records part of a transaction.
 #[derive(Debug)]
-pub(super) struct Enrolment {
+pub(super) struct TransactionContext {
     coordinator: Coordinator,
     pub(super) id: Str,
     pub(super) producer_id: i64,
@@ -108,7 +108,7 @@ pub(super) struct Enrolment {
     partitions: Mutex<BTreeSet<TopicPartition>>,
 }
 
-impl Enrolment {
+impl TransactionContext {
     /// Tells the coordinator of a partition before anything is written to it.
     pub(super) async fn add(&self, topic: &str, partition: i32) -> Result<(), Error> {
         let added = TopicPartition::new(topic, partition);
@@ -174,9 +174,10 @@ impl TransactionalProducer {
         Ok(Transaction(self))
     }
 
-    fn enrolment(&self) -> &Enrolment {
-        let enrolment = self.producer.handle.shared.enrolment.as_ref();
-        enrolment.unwrap_or_else(|| unreachable!("a transactional producer is enrolled"))
+    fn transaction_context(&self) -> &TransactionContext {
+        let transaction_context = self.producer.handle.shared.transaction_context.as_ref();
+        transaction_context
+            .unwrap_or_else(|| unreachable!("a transactional producer has a transaction context"))
     }
 
     /// Ends the open transaction. One in which a record was lost can only be aborted, and then its
@@ -187,7 +188,7 @@ impl TransactionalProducer {
         let ended = self.send_end(commit && failure.is_none()).await;
         self.is_open = false;
         if failure.is_some() || ended.is_err() {
-            let was = (self.enrolment().producer_id, self.enrolment().epoch);
+            let was = (self.transaction_context().producer_id, self.transaction_context().epoch);
             let producer = start(&self.coordinator, &self.config, Some(was)).await;
             self.producer = producer.map_err(TransactionError::Fatal)?;
         }
@@ -203,19 +204,19 @@ impl TransactionalProducer {
     }
 
     async fn send_end(&self, committed: bool) -> Result<(), TransactionError> {
-        let enrolment = self.enrolment();
+        let transaction_context = self.transaction_context();
         // Of one that wrote nothing the coordinator has not heard.
-        if std::mem::take(&mut *enrolment.partitions.lock().await).is_empty() {
+        if std::mem::take(&mut *transaction_context.partitions.lock().await).is_empty() {
             return Ok(());
         }
         let request = EndTxnRequest {
-            transactional_id: enrolment.id.clone(),
-            producer_id: enrolment.producer_id,
-            producer_epoch: enrolment.epoch,
+            transactional_id: transaction_context.id.clone(),
+            producer_id: transaction_context.producer_id,
+            producer_epoch: transaction_context.epoch,
             committed,
             ..EndTxnRequest::default()
         };
-        let context = || format!("transaction {}", enrolment.id);
+        let context = || format!("transaction {}", transaction_context.id);
         let asked = self
             .coordinator
             .ask(&request, |response| Error::check(response.error_code, context, None));
@@ -291,12 +292,12 @@ impl Transaction<'_> {
         if offsets.is_empty() {
             return Ok(());
         }
-        let enrolment = self.0.enrolment();
+        let transaction_context = self.0.transaction_context();
         let group = consumer.coordinator()?;
         let request = AddOffsetsToTxnRequest {
-            transactional_id: enrolment.id.clone(),
-            producer_id: enrolment.producer_id,
-            producer_epoch: enrolment.epoch,
+            transactional_id: transaction_context.id.clone(),
+            producer_id: transaction_context.producer_id,
+            producer_epoch: transaction_context.epoch,
             group_id: Str::from(&**group.group()),
             ..AddOffsetsToTxnRequest::default()
         };
@@ -306,13 +307,13 @@ impl Transaction<'_> {
         asked.await?;
         // From now on there is something to end.
         let log = TopicPartition::new("__consumer_offsets", -1);
-        enrolment.partitions.lock().await.insert(log);
+        transaction_context.partitions.lock().await.insert(log);
         let (identity, instance_id) = consumer.member();
         let request = TxnOffsetCommitRequest {
-            transactional_id: enrolment.id.clone(),
+            transactional_id: transaction_context.id.clone(),
             group_id: Str::from(&**group.group()),
-            producer_id: enrolment.producer_id,
-            producer_epoch: enrolment.epoch,
+            producer_id: transaction_context.producer_id,
+            producer_epoch: transaction_context.epoch,
             generation_id: identity.generation,
             member_id: identity.member_id,
             group_instance_id: instance_id.as_deref().map(Str::from),
@@ -390,12 +391,12 @@ async fn start(
     let asked =
         coordinator.ask(&request, |response| Error::check(response.error_code, context, None));
     let begun = asked.await?;
-    let enrolment = Enrolment {
+    let transaction_context = TransactionContext {
         coordinator: coordinator.clone(),
         id: id.clone(),
         producer_id: begun.producer_id,
         epoch: begun.producer_epoch,
         partitions: Mutex::default(),
     };
-    Producer::start(coordinator.cluster().clone(), config.clone(), Some(enrolment))
+    Producer::start(coordinator.cluster().clone(), config.clone(), Some(transaction_context))
 }

@@ -8,12 +8,13 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::enrolment::Enrolment;
 use super::meta::{Meta, MetaError};
+use super::node_identity::NodeIdentity;
 use super::starts::Starts;
 use super::{
-    ClusterClaim, DataDir, DataDirError, ENROLMENT, JOURNAL, META, PARTITIONS, STARTS, check_owner,
-    check_unformatted, create_dirs, format, io_error, read_meta, sync_parents, take_lock,
+    ClusterClaim, DataDir, DataDirError, JOURNAL, META, NODE_IDENTITY, PARTITIONS, STARTS,
+    check_owner, check_unformatted, create_dirs, format, io_error, read_meta, sync_parents,
+    take_lock,
 };
 use crate::identity::{ClusterId, DirectoryId, Identity, InitialMembership};
 use crate::storage::{Lock, Storage, read_file, replace_file};
@@ -25,7 +26,7 @@ pub struct ClaimedDir {
     storage: Arc<dyn Storage>,
     path: std::path::PathBuf,
     lock: Box<dyn Lock>,
-    enrolment: Enrolment,
+    node_identity: NodeIdentity,
     starts: Arc<Starts>,
     meta: Option<Meta>,
 }
@@ -39,13 +40,14 @@ impl DataDir {
     /// # Errors
     /// Whatever the storage reports.
     pub fn keep_membership(&self, current_membership: &str) -> io::Result<()> {
-        let path = self.path.join(ENROLMENT);
-        let found = Enrolment::decode(&read_file(&*self.storage, &path, Enrolment::MAX_SIZE)?);
+        let path = self.path.join(NODE_IDENTITY);
+        let found =
+            NodeIdentity::decode(&read_file(&*self.storage, &path, NodeIdentity::MAX_SIZE)?);
         let found =
             found.map_err(|_| io::Error::other(format!("{} is corrupt", path.display())))?;
-        let enrolment =
-            Enrolment { current_membership: Some(current_membership.to_owned()), ..found };
-        replace_file(&*self.storage, &path, enrolment.encode().as_bytes())
+        let node_identity =
+            NodeIdentity { current_membership: Some(current_membership.to_owned()), ..found };
+        replace_file(&*self.storage, &path, node_identity.encode().as_bytes())
     }
 
     /// Checks from outside that a directory has all of its own files, and tells whose it is. Takes
@@ -61,8 +63,8 @@ impl DataDir {
             }
         }
         let meta = read_meta(storage, path)?;
-        match read_enrolment(storage, path)? {
-            None if meta.has_enrolment() => Err(incomplete(ENROLMENT)),
+        match read_node_identity(storage, path)? {
+            None if meta.has_node_identity() => Err(incomplete(NODE_IDENTITY)),
             _ => Ok(meta.identity),
         }
     }
@@ -83,19 +85,23 @@ impl DataDir {
         let lock = take_lock(&*storage, path)?;
         let is_formatted = storage.exists(&path.join(META)).map_err(fail)?;
         let meta = if is_formatted { Some(read_meta(&*storage, path)?) } else { None };
-        let found = read_enrolment(&*storage, path)?;
+        let found = read_node_identity(&*storage, path)?;
         let known = found.as_ref().filter(|_| node_id == Self::UNNUMBERED);
         let node_id = known.map_or(node_id, |known| known.node_id);
         let incomplete = |missing| DataDirError::Incomplete { path: path.to_owned(), missing };
         match (&meta, &found) {
-            (None, Some(enrolment)) if enrolment.is_formatted => return Err(incomplete(META)),
+            (None, Some(node_identity)) if node_identity.is_formatted => {
+                return Err(incomplete(META));
+            }
             (None, _) => check_unformatted(&*storage, path)?,
             // Directories made before there were clusters have no id; newer ones do.
-            (Some(meta), None) if meta.has_enrolment() => return Err(incomplete(ENROLMENT)),
+            (Some(meta), None) if meta.has_node_identity() => {
+                return Err(incomplete(NODE_IDENTITY));
+            }
             (Some(meta), _) => check_node(path, meta.identity.node_id, node_id)?,
         }
         let is_new = found.is_none();
-        let mut enrolment = found.unwrap_or(Enrolment {
+        let mut node_identity = found.unwrap_or(NodeIdentity {
             directory: new_directory,
             node_id,
             starts: 0,
@@ -103,21 +109,22 @@ impl DataDir {
             initial_membership: None,
             current_membership: None,
         });
-        if enrolment.node_id == Self::UNNUMBERED {
-            enrolment.node_id = node_id;
+        if node_identity.node_id == Self::UNNUMBERED {
+            node_identity.node_id = node_id;
         }
-        check_node(path, enrolment.node_id, node_id)?;
-        let starts = Starts::next(storage.clone(), path.join(STARTS), enrolment.starts);
+        check_node(path, node_identity.node_id, node_id)?;
+        let starts = Starts::next(storage.clone(), path.join(STARTS), node_identity.starts);
         let starts = Arc::new(starts.map_err(fail)?);
         if let Some(known) = starts.refused_for() {
             return Err(DataDirError::OlderCopy { path: path.to_owned(), known });
         }
-        enrolment.starts = starts.number();
-        enrolment.is_formatted = is_formatted;
+        node_identity.starts = starts.number();
+        node_identity.is_formatted = is_formatted;
         if is_new {
             sync_parents(&*storage, path).map_err(fail)?;
         }
-        let claimed = ClaimedDir { storage, path: path.to_owned(), lock, enrolment, starts, meta };
+        let claimed =
+            ClaimedDir { storage, path: path.to_owned(), lock, node_identity, starts, meta };
         claimed.count(is_new).map_err(fail)?;
         Ok(claimed)
     }
@@ -127,13 +134,13 @@ impl ClaimedDir {
     /// The directory's id.
     #[must_use]
     pub fn directory(&self) -> DirectoryId {
-        self.enrolment.directory
+        self.node_identity.directory
     }
 
     /// How often the directory has been started, this time included.
     #[must_use]
     pub fn start(&self) -> u64 {
-        self.enrolment.starts
+        self.node_identity.starts
     }
 
     /// By which of its starts others may know the directory.
@@ -145,19 +152,19 @@ impl ClaimedDir {
     /// The cluster of several brokers that the directory is part of, if there is one.
     #[must_use]
     pub fn initial_membership(&self) -> Option<&InitialMembership> {
-        self.enrolment.initial_membership.as_ref()
+        self.node_identity.initial_membership.as_ref()
     }
 
     /// The node that the directory is of.
     #[must_use]
     pub fn node_id(&self) -> u32 {
-        self.enrolment.node_id
+        self.node_identity.node_id
     }
 
     /// What was [kept](DataDir::keep_membership) last.
     #[must_use]
     pub fn current_membership(&self) -> Option<&str> {
-        self.enrolment.current_membership.as_deref()
+        self.node_identity.current_membership.as_deref()
     }
 
     /// Makes the directory, durably, a part of a running cluster that has admitted it.
@@ -171,16 +178,19 @@ impl ClaimedDir {
         current_membership: String,
     ) -> Result<(), DataDirError> {
         assert!(self.meta.is_none(), "what holds data is of its cluster already");
-        let enrolment = &mut self.enrolment;
-        (enrolment.node_id, enrolment.initial_membership, enrolment.current_membership) =
-            (node_id, Some(initial_membership), Some(current_membership));
+        let node_identity = &mut self.node_identity;
+        (
+            node_identity.node_id,
+            node_identity.initial_membership,
+            node_identity.current_membership,
+        ) = (node_id, Some(initial_membership), Some(current_membership));
         self.write().map_err(|source| io_error(&self.path, source))
     }
 
     /// Whether it holds the data of a broker that is its own cluster.
     #[must_use]
     pub fn is_alone(&self) -> bool {
-        self.meta.is_some() && self.enrolment.initial_membership.is_none()
+        self.meta.is_some() && self.node_identity.initial_membership.is_none()
     }
 
     /// The directory itself.
@@ -196,9 +206,9 @@ impl ClaimedDir {
     /// Whatever the storage reports.
     pub fn join(&mut self, initial_membership: InitialMembership) -> Result<(), DataDirError> {
         assert!(self.meta.is_none(), "what holds data is of its cluster already");
-        let own = initial_membership.directory(self.enrolment.node_id);
-        assert_eq!(own, Some(self.enrolment.directory), "a member of the cluster");
-        self.enrolment.initial_membership = Some(initial_membership);
+        let own = initial_membership.directory(self.node_identity.node_id);
+        assert_eq!(own, Some(self.node_identity.directory), "a member of the cluster");
+        self.node_identity.initial_membership = Some(initial_membership);
         self.write().map_err(|source| io_error(&self.path, source))
     }
 
@@ -208,7 +218,7 @@ impl ClaimedDir {
     /// # Errors
     /// See [`DataDirError`].
     pub fn open(mut self, cluster: ClusterClaim) -> Result<DataDir, DataDirError> {
-        let cluster = match &self.enrolment.initial_membership {
+        let cluster = match &self.node_identity.initial_membership {
             Some(initial_membership) => ClusterClaim::Expect(initial_membership.cluster_id),
             None => cluster,
         };
@@ -219,21 +229,21 @@ impl ClaimedDir {
                 let cluster_id = match cluster {
                     ClusterClaim::Expect(id) | ClusterClaim::AnyOrNew(id) => id,
                 };
-                let identity = Identity { cluster_id, node_id: self.enrolment.node_id };
+                let identity = Identity { cluster_id, node_id: self.node_identity.node_id };
                 format(&*self.storage, &self.path, identity)?;
-                self.enrolment.is_formatted = true;
+                self.node_identity.is_formatted = true;
                 self.write().map_err(|source| io_error(&self.path, source))?;
                 identity
             }
         };
-        assert!(self.enrolment.is_formatted, "nothing is opened before all of it is made");
-        check_owner(&self.path, identity, cluster, self.enrolment.node_id)?;
+        assert!(self.node_identity.is_formatted, "nothing is opened before all of it is made");
+        check_owner(&self.path, identity, cluster, self.node_identity.node_id)?;
         DataDir::complete(self.storage, self.path, identity, is_new, self.starts, self.lock)
     }
 
     /// Notes the number of this start. A full disk must not keep a broker from serving what it has.
     fn count(&self, is_new: bool) -> io::Result<()> {
-        // In this order: a build that knows no lineages writes the enrolment alone.
+        // In this order: a build that knows no lineages writes the node identity file alone.
         self.starts.write().and_then(|()| self.write()).or_else(|error| {
             let is_full = error.kind() == io::ErrorKind::StorageFull;
             if is_full && !is_new { Ok(()) } else { Err(error) }
@@ -241,8 +251,8 @@ impl ClaimedDir {
     }
 
     fn write(&self) -> io::Result<()> {
-        let text = self.enrolment.encode();
-        replace_file(&*self.storage, &self.path.join(ENROLMENT), text.as_bytes())
+        let text = self.node_identity.encode();
+        replace_file(&*self.storage, &self.path.join(NODE_IDENTITY), text.as_bytes())
     }
 }
 
@@ -258,16 +268,22 @@ fn check_node(path: &Path, found: u32, expected: u32) -> Result<(), DataDirError
     Err(DataDirError::WrongNode { path: path.to_owned(), found, expected })
 }
 
-fn read_enrolment(storage: &dyn Storage, path: &Path) -> Result<Option<Enrolment>, DataDirError> {
-    let file = path.join(ENROLMENT);
+fn read_node_identity(
+    storage: &dyn Storage,
+    path: &Path,
+) -> Result<Option<NodeIdentity>, DataDirError> {
+    let file = path.join(NODE_IDENTITY);
     if !storage.exists(&file).map_err(|error| io_error(path, error))? {
         return Ok(None);
     }
-    let content = read_file(storage, &file, Enrolment::MAX_SIZE).map_err(|e| io_error(path, e))?;
-    Enrolment::decode(&content).map(Some).map_err(|error| match error {
-        MetaError::Newer(found) => {
-            DataDirError::NewerFormat { path: path.to_owned(), found, supported: Enrolment::FORMAT }
-        }
+    let content =
+        read_file(storage, &file, NodeIdentity::MAX_SIZE).map_err(|e| io_error(path, e))?;
+    NodeIdentity::decode(&content).map(Some).map_err(|error| match error {
+        MetaError::Newer(found) => DataDirError::NewerFormat {
+            path: path.to_owned(),
+            found,
+            supported: NodeIdentity::FORMAT,
+        },
         MetaError::Damaged(reason) => DataDirError::DamagedMeta { path: file, reason },
     })
 }

@@ -8,9 +8,9 @@
 //! crc32 1c291ca3
 //! ```
 //!
-//! The checksum covers everything before its line. Format 1 had no enrolment beside it. Format 3 is
-//! format 2 while WALs may hold appends that the partitions' own files lack: a build that does not
-//! know them would miss acknowledged records.
+//! The checksum covers everything before its line. Format 1 had no node identity file beside it.
+//! Format 3 is format 2 while WALs may hold appends that the partitions' own files lack: a build
+//! that does not know them would miss acknowledged records.
 
 use super::sheet::{self, field};
 use crate::identity::{ClusterId, Identity};
@@ -54,8 +54,8 @@ impl Meta {
         Self { format: if uses_wal { Self::FORMAT } else { Self::PLAIN }, ..self }
     }
 
-    /// Whether an enrolment stood beside it from the beginning.
-    pub(super) fn has_enrolment(&self) -> bool {
+    /// Whether a node identity file stood beside it from the beginning.
+    pub(super) fn has_node_identity(&self) -> bool {
         self.format >= 2
     }
 
@@ -87,7 +87,7 @@ mod tests {
         let identity = Identity { cluster_id: ClusterId(*b"0123456789abcdef"), node_id: 17 };
         let old = Meta { identity, format: 1 };
         assert_eq!(Meta::decode(old.encode().as_bytes()), Ok(old));
-        assert!(!old.has_enrolment() && Meta::new(identity).has_enrolment());
+        assert!(!old.has_node_identity() && Meta::new(identity).has_node_identity());
     }
 
     #[test]

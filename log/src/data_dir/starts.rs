@@ -21,7 +21,7 @@
 //! ```
 //!
 //! Builds before lineages know the left side only. Where one of them was at work since, the two
-//! numbers differ, or the enrolment has counted on; then the lineage begins anew.
+//! numbers differ, or the node identity file has counted on; then the lineage begins anew.
 
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
@@ -63,24 +63,24 @@ struct Notes {
 }
 
 impl Starts {
-    /// Reads the file and counts another start; the enrolment has counted `enrolled`. Nothing is
-    /// durable before [`Starts::write`].
+    /// Reads the file and counts another start; the node identity file has counted
+    /// `identity_count`. Nothing is durable before [`Starts::write`].
     ///
     /// # Errors
     /// Whatever the storage reports.
     pub(super) fn next(
         storage: Arc<dyn Storage>,
         path: PathBuf,
-        enrolled: u64,
+        identity_count: u64,
     ) -> io::Result<Self> {
         let mut found = [0; SIZE];
         if let Some(file) = open(&*storage, &path, Access::ReadOnly)? {
             file.read_at(&mut found, 0)?;
         }
         let counted = counted(&found);
-        let number = counted.max(enrolled) + 1;
+        let number = counted.max(identity_count) + 1;
         let notes = match Notes::decode(&found) {
-            Some(notes) if notes.number == counted && enrolled <= counted => {
+            Some(notes) if notes.number == counted && identity_count <= counted => {
                 Notes { number, ..notes }
             }
             _ => {

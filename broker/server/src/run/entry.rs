@@ -14,7 +14,7 @@ use super::addresses::{PeerAddresses, local_address, retry};
 use super::listeners::Listeners;
 use crate::http::{Health, HttpServer, Readiness};
 use crate::metrics::Metrics;
-use crate::node_identity::{enrol, id_of, membership_of};
+use crate::node_identity::{id_of, membership_of, record_admission};
 use crate::peers::{FormationError, Own, Peers};
 use crate::random::random_id;
 use crate::random::random_topic_id;
@@ -157,7 +157,7 @@ impl Entry {
             Err(format!("waiting to join {}", reasons.join("; ")))
         })
         .await;
-        enrol(&mut self.claimed, cluster_id, &membership)?;
+        record_admission(&mut self.claimed, cluster_id, &membership)?;
         tracing::info!("admitted to cluster {cluster_id} as broker {}", self.claimed.node_id());
         self.peers.stop();
         self.peers = meet_peers(self.own.clone(), &self.claimed, &self.listeners, &self.metrics)?;

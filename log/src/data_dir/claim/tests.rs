@@ -120,7 +120,7 @@ fn a_directory_from_before_there_were_ids_gets_one() {
     let meta = String::from_utf8(disk.content(&root().join(META)).expect("there")).expect("text");
     let old = old_meta(&meta);
     disk.install(&root().join(META), old.as_bytes()).expect("healthy");
-    for newer in [ENROLMENT, STARTS] {
+    for newer in [NODE_IDENTITY, STARTS] {
         disk.remove_file(&root().join(newer)).expect("healthy");
     }
     let claimed = claim(&disk).expect("old but sound");
@@ -216,8 +216,8 @@ fn a_directory_from_before_lineages_gets_one_and_keeps_it() {
     create_dirs(&disk, root()).expect("healthy");
     disk.install(&root().join(META), include_bytes!("../../../tests/fixtures/data-dir/meta"))
         .expect("healthy");
-    let enrolment = include_bytes!("../../../tests/fixtures/data-dir/enrolment");
-    disk.install(&root().join(ENROLMENT), enrolment).expect("healthy");
+    let node_identity = include_bytes!("../../../tests/fixtures/data-dir/enrolment");
+    disk.install(&root().join(NODE_IDENTITY), node_identity).expect("healthy");
     let starts = include_bytes!("../../../tests/fixtures/data-dir/starts");
     disk.install(&root().join(STARTS), starts).expect("healthy");
     let claim = || DataDir::claim(Arc::new(disk.clone()), root(), 1, NEW).expect("sound");
@@ -227,8 +227,9 @@ fn a_directory_from_before_lineages_gets_one_and_keeps_it() {
         // Whatever is known of the time before may be its own, and nothing later.
         assert_eq!(claimed.starts().lineage(), Lineage { since: 3, starts: Vec::new() });
     }
-    // That build again, which counts in its own way: in the enrolment, or on a full disk here.
-    disk.install(&root().join(ENROLMENT), enrolment).expect("healthy");
+    // That build again, which counts in its own way: in the node identity file, or on a full disk
+    // here.
+    disk.install(&root().join(NODE_IDENTITY), node_identity).expect("healthy");
     let mut counted = 9_u64.to_le_bytes().to_vec();
     counted.extend(crc32fast::hash(&counted).to_le_bytes());
     disk.overwrite(&root().join(STARTS), 0, &counted).expect("healthy");
@@ -236,20 +237,20 @@ fn a_directory_from_before_lineages_gets_one_and_keeps_it() {
 }
 
 #[test]
-fn lost_and_damaged_enrolments_are_refused() {
+fn lost_and_damaged_node_identities_are_refused() {
     let broken = |break_it: &dyn Fn(&MemoryStorage)| {
         let disk = MemoryStorage::new(0);
         drop(start(&disk).expect("healthy"));
         break_it(&disk);
         claim(&disk).expect_err("refused").to_string()
     };
-    let lost = broken(&|disk| disk.remove_file(&root().join(ENROLMENT)).expect("healthy"));
+    let lost = broken(&|disk| disk.remove_file(&root().join(NODE_IDENTITY)).expect("healthy"));
     assert!(lost.starts_with("/var/data has lost its enrolment; restore it"), "{lost}");
-    // An enrolment alone is no empty directory: what it swore is gone.
+    // A node identity file alone is no empty directory: what it promised is gone.
     let lost = broken(&|disk| disk.remove_file(&root().join(META)).expect("healthy"));
     assert!(lost.starts_with("/var/data has lost its meta; restore it"), "{lost}");
     let damaged = broken(&|disk| {
-        let path = root().join(ENROLMENT);
+        let path = root().join(NODE_IDENTITY);
         let mut content = disk.content(&path).expect("there");
         content[60] ^= 1;
         disk.install(&path, &content).expect("healthy");

@@ -26,7 +26,7 @@ use crate::identity::{DirectoryId, InitialMembership, Member};
 const TITLE: &str = "# Synod data directory: its id and its cluster";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Enrolment {
+pub(super) struct NodeIdentity {
     pub(super) directory: DirectoryId,
     pub(super) node_id: u32,
     /// How often the directory has been started.
@@ -37,7 +37,7 @@ pub(super) struct Enrolment {
     pub(super) current_membership: Option<String>,
 }
 
-impl Enrolment {
+impl NodeIdentity {
     pub(super) const FORMAT: u32 = 4;
 
     /// No such file is longer, in bytes.
@@ -92,7 +92,7 @@ impl Enrolment {
             None => None,
         };
         let current_membership = field(lines.next(), "roster");
-        let enrolment = Self {
+        let node_identity = Self {
             directory,
             node_id,
             starts,
@@ -101,8 +101,8 @@ impl Enrolment {
             current_membership,
         };
         // There is one way to write it, so this compares the checksum and all else.
-        if enrolment.encode() == text {
-            Ok(enrolment)
+        if node_identity.encode() == text {
+            Ok(node_identity)
         } else {
             Err(damaged("the checksum does not match"))
         }
@@ -122,7 +122,7 @@ mod tests {
     #[test]
     fn any_damage_is_noticed() {
         let member = |node_id| Member { node_id, directory: DirectoryId([node_id as u8; 16]) };
-        let alone = Enrolment {
+        let alone = NodeIdentity {
             current_membership: None,
             directory: DirectoryId(*b"0123456789abcdef"),
             node_id: 17,
@@ -130,7 +130,7 @@ mod tests {
             is_formatted: false,
             initial_membership: None,
         };
-        let formed = Enrolment {
+        let formed = NodeIdentity {
             is_formatted: true,
             initial_membership: Some(InitialMembership {
                 cluster_id: ClusterId([9; 16]),
@@ -138,16 +138,16 @@ mod tests {
             }),
             ..alone.clone()
         };
-        for enrolment in [alone, formed] {
-            let text = enrolment.encode();
-            assert_eq!(Enrolment::decode(text.as_bytes()), Ok(enrolment));
+        for node_identity in [alone, formed] {
+            let text = node_identity.encode();
+            assert_eq!(NodeIdentity::decode(text.as_bytes()), Ok(node_identity));
             for position in 0..text.len() {
                 let cut = &text.as_bytes()[..position];
-                assert!(Enrolment::decode(cut).is_err(), "cut at {position}");
+                assert!(NodeIdentity::decode(cut).is_err(), "cut at {position}");
                 for bit in 0..8 {
                     let mut bytes = text.clone().into_bytes();
                     bytes[position] ^= 1 << bit;
-                    let found = Enrolment::decode(&bytes);
+                    let found = NodeIdentity::decode(&bytes);
                     assert!(found.is_err(), "bit {bit} of byte {position}");
                 }
             }
