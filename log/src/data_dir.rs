@@ -3,7 +3,7 @@
 //! ```text
 //! lock                 locked while a broker runs; holds its process id
 //! enrolment            the directory's id, its starts, its cluster's members; written first
-//! starts               the same count, where a full disk cannot deny it, and the lineage
+//! starts               the same count, safe from a full disk, and the incarnation history
 //! meta                 format, cluster id, node id, checksum; written last on a first start
 //! journal              persisted promises and durability marks
 //! carrier/             the shared WAL: small appends that are not yet synced in their segments

@@ -158,6 +158,10 @@ pub(crate) mod in_identity {
     /// Former name of [`InitialMembership`](crate::identity::InitialMembership).
     #[deprecated(since = "0.2.0", note = "renamed to `InitialMembership`")]
     pub type Membership = crate::identity::InitialMembership;
+
+    /// Former name of [`IncarnationHistory`](crate::identity::IncarnationHistory).
+    #[deprecated(since = "0.2.0", note = "renamed to `IncarnationHistory`")]
+    pub type Lineage = crate::identity::IncarnationHistory;
 }
 
 impl crate::ClaimedDir {
@@ -184,5 +188,13 @@ impl crate::ClaimedDir {
     #[deprecated(since = "0.2.0", note = "renamed to `current_membership`")]
     pub fn roster(&self) -> Option<&str> {
         self.current_membership()
+    }
+}
+
+impl crate::data_dir::Starts {
+    /// Former name of [`Self::incarnation_history`].
+    #[deprecated(since = "0.2.0", note = "renamed to `incarnation_history`")]
+    pub fn lineage(&self) -> crate::identity::IncarnationHistory {
+        self.incarnation_history()
     }
 }

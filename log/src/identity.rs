@@ -142,16 +142,17 @@ pub struct Start {
 
 /// By which of its starts others may know a data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Lineage {
-    /// Earlier starts are known to nobody as the last one, or are of the time before lineages.
+pub struct IncarnationHistory {
+    /// Earlier starts are known to nobody as the last one, or are of the time before incarnation
+    /// histories.
     pub since: u64,
     /// The starts since then that others may know, in order.
     pub starts: Vec<Start>,
 }
 
-impl Lineage {
+impl IncarnationHistory {
     /// Of a directory that is new.
-    pub const NEW: Lineage = Lineage { since: 1, starts: Vec::new() };
+    pub const NEW: IncarnationHistory = IncarnationHistory { since: 1, starts: Vec::new() };
 
     /// Whether a directory that was last known by this start may be this one. If not, that start
     /// was made from a newer copy.

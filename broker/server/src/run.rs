@@ -461,7 +461,7 @@ fn group_parts(
             endpoints,
             rack: config.rack.clone(),
             start: start.start,
-            lineage: starts.lineage(),
+            incarnation_history: starts.incarnation_history(),
             level: LEVEL,
             address: Some(peers.address().to_string()),
         },

@@ -220,9 +220,16 @@ impl Machine {
         let claimed = DataDir::claim(device, Path::new(DATA), id, DirectoryId(fresh[0]))?;
         let incarnation = Incarnation { start: claimed.start(), random: fresh[1] };
         let (directory, initial_membership) = (claimed.directory(), claimed.initial_membership());
-        let (lineage, list) = (claimed.starts().lineage(), "all brokers of the run".to_owned());
-        let introduction =
-            Introduction::new(id, directory, incarnation, lineage, list, initial_membership);
+        let (incarnation_history, list) =
+            (claimed.starts().incarnation_history(), "all brokers of the run".to_owned());
+        let introduction = Introduction::new(
+            id,
+            directory,
+            incarnation,
+            incarnation_history,
+            list,
+            initial_membership,
+        );
         self.entry = Some(Entry { pid, claimed, introduction, admission: None });
         Ok(())
     }
@@ -284,7 +291,7 @@ impl Machine {
                 }],
                 rack: None,
                 start: introduction.incarnation.start,
-                lineage: introduction.lineage.clone(),
+                incarnation_history: introduction.incarnation_history.clone(),
                 level: self.level,
                 address: None,
             },

@@ -243,7 +243,8 @@ impl ClaimedDir {
 
     /// Notes the number of this start. A full disk must not keep a broker from serving what it has.
     fn count(&self, is_new: bool) -> io::Result<()> {
-        // In this order: a build that knows no lineages writes the node identity file alone.
+        // In this order: a build that knows no incarnation histories writes the node identity file
+        // alone.
         self.starts.write().and_then(|()| self.write()).or_else(|error| {
             let is_full = error.kind() == io::ErrorKind::StorageFull;
             if is_full && !is_new { Ok(()) } else { Err(error) }

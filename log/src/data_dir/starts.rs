@@ -12,7 +12,7 @@
 //!
 //! ```text
 //!   0  8  number of the last start       12  8  the same number
-//!   8  4  crc32 of it                    20  8  `since` of the lineage
+//!   8  4  crc32 of it                    20  8  `since` of the history
 //!                                        28  1  number of its starts
 //!                                        29  1  1: refused
 //!                                        30  8  for this start of a newer copy
@@ -20,21 +20,22 @@
 //!                                       508  4  crc32 from 12 on
 //! ```
 //!
-//! Builds before lineages know the left side only. Where one of them was at work since, the two
-//! numbers differ, or the node identity file has counted on; then the lineage begins anew.
+//! Builds before incarnation histories know the left side only. Where one of them was at work
+//! since, the two numbers differ, or the node identity file has counted on; then the incarnation
+//! history begins anew.
 
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use crate::identity::{Lineage, Start};
+use crate::identity::{IncarnationHistory, Start};
 use crate::storage::{Access, File, Storage, replace_file};
 
 /// Size of the file in bytes.
 const SIZE: usize = 512;
 
-/// Where the lineage begins, and its checksum.
-const LINEAGE_AT: usize = 12;
+/// Where the incarnation history begins, and its checksum.
+const HISTORY_AT: usize = 12;
 const CHECKSUM_AT: usize = SIZE - 4;
 
 /// Bytes of one start.
@@ -44,7 +45,7 @@ const START_SIZE: usize = 24;
 /// of that adds one; the next answer cuts them back to one.
 const MOST_STARTS: usize = 16;
 
-const _: () = assert!(LINEAGE_AT + 26 + MOST_STARTS * START_SIZE <= CHECKSUM_AT);
+const _: () = assert!(HISTORY_AT + 26 + MOST_STARTS * START_SIZE <= CHECKSUM_AT);
 
 /// The file, as one start of the directory keeps it.
 #[derive(Debug)]
@@ -58,7 +59,7 @@ pub struct Starts {
 struct Notes {
     /// The last start.
     number: u64,
-    lineage: Lineage,
+    incarnation_history: IncarnationHistory,
     refused_for: Option<u64>,
 }
 
@@ -84,8 +85,8 @@ impl Starts {
                 Notes { number, ..notes }
             }
             _ => {
-                let lineage = Lineage { since: number, starts: Vec::new() };
-                Notes { number, lineage, refused_for: None }
+                let incarnation_history = IncarnationHistory { since: number, starts: Vec::new() };
+                Notes { number, incarnation_history, refused_for: None }
             }
         };
         Ok(Self { storage, path, notes: Mutex::new(notes) })
@@ -99,8 +100,8 @@ impl Starts {
 
     /// By which starts others may know the directory.
     #[must_use]
-    pub fn lineage(&self) -> Lineage {
-        self.notes().lineage.clone()
+    pub fn incarnation_history(&self) -> IncarnationHistory {
+        self.notes().incarnation_history.clone()
     }
 
     /// The start of a newer copy that the directory was refused for.
@@ -115,16 +116,16 @@ impl Starts {
     /// # Errors
     /// Whatever the storage reports; with `StorageFull` all is as before.
     pub fn add(&self, start: Start) -> io::Result<()> {
-        self.change(|Notes { lineage, .. }| {
-            if lineage.starts.contains(&start) {
+        self.change(|Notes { incarnation_history, .. }| {
+            if incarnation_history.starts.contains(&start) {
                 return;
             }
-            if lineage.starts.len() >= MOST_STARTS {
+            if incarnation_history.starts.len() >= MOST_STARTS {
                 // The first is the one that others do know. Of the rest the oldest is the least
                 // likely to become known after all.
-                lineage.starts.remove(1);
+                incarnation_history.starts.remove(1);
             }
-            lineage.starts.push(start);
+            incarnation_history.starts.push(start);
         })
     }
 
@@ -134,10 +135,10 @@ impl Starts {
     /// # Errors
     /// As [`Starts::add`].
     pub fn confirm(&self, known: Start) -> io::Result<()> {
-        self.change(|Notes { lineage, .. }| {
-            if lineage.starts.contains(&known) {
-                lineage.since = known.number;
-                lineage.starts.retain(|start| start.number >= known.number);
+        self.change(|Notes { incarnation_history, .. }| {
+            if incarnation_history.starts.contains(&known) {
+                incarnation_history.since = known.number;
+                incarnation_history.starts.retain(|start| start.number >= known.number);
             }
         })
     }
@@ -188,22 +189,22 @@ impl Starts {
 
 impl Notes {
     fn encode(&self) -> [u8; SIZE] {
-        let Self { number, lineage, refused_for } = self;
+        let Self { number, incarnation_history, refused_for } = self;
         let mut content = Vec::with_capacity(SIZE);
         content.extend(number.to_le_bytes());
         content.extend(crc32fast::hash(&content).to_le_bytes());
         content.extend(number.to_le_bytes());
-        content.extend(lineage.since.to_le_bytes());
-        content.push(lineage.starts.len() as u8);
+        content.extend(incarnation_history.since.to_le_bytes());
+        content.push(incarnation_history.starts.len() as u8);
         content.push(refused_for.is_some().into());
         content.extend(refused_for.unwrap_or(0).to_le_bytes());
-        for start in &lineage.starts {
+        for start in &incarnation_history.starts {
             content.extend(start.number.to_le_bytes());
             content.extend(start.random);
         }
         assert!(content.len() <= CHECKSUM_AT, "all starts fit the sector");
         content.resize(CHECKSUM_AT, 0);
-        content.extend(crc32fast::hash(&content[LINEAGE_AT..]).to_le_bytes());
+        content.extend(crc32fast::hash(&content[HISTORY_AT..]).to_le_bytes());
         let content = content.try_into().expect("as long as the file");
         debug_assert_eq!(
             Notes::decode(&content).as_ref(),
@@ -213,9 +214,10 @@ impl Notes {
         content
     }
 
-    /// What a build wrote that knows lineages; `None` if there is no such thing, or only damage.
+    /// What a build wrote that knows incarnation histories; `None` if there is no such thing, or
+    /// only damage.
     fn decode(content: &[u8; SIZE]) -> Option<Self> {
-        let (checked, checksum) = content[LINEAGE_AT..].split_last_chunk::<4>()?;
+        let (checked, checksum) = content[HISTORY_AT..].split_last_chunk::<4>()?;
         if crc32fast::hash(checked) != u32::from_le_bytes(*checksum) {
             return None;
         }
@@ -227,7 +229,10 @@ impl Notes {
         });
         Some(Self {
             number: u64_at(0)?,
-            lineage: Lineage { since: u64_at(8)?, starts: starts.collect::<Option<_>>()? },
+            incarnation_history: IncarnationHistory {
+                since: u64_at(8)?,
+                starts: starts.collect::<Option<_>>()?,
+            },
             refused_for: if refused { Some(u64_at(18)?) } else { None },
         })
     }

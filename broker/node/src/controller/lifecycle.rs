@@ -74,7 +74,7 @@ pub fn register_broker(image: &MetadataImage, request: &RegisterBroker) -> Answe
         let counted = is_planted(PlantedBug::StartsCounted) && known.start < request.start;
         known.incarnation != request.incarnation
             && !counted
-            && !request.lineage.has(known.registered())
+            && !request.incarnation_history.has(known.registered())
     };
     if let Some(known) = image.broker(broker).filter(|known| is_of_copy(known)) {
         let message = format!(

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use synod_log::identity::Lineage;
+use synod_log::identity::IncarnationHistory;
 use synod_wire::messages::operate_cluster::ClusterOperation;
 
 use super::plan::Survey;
@@ -159,8 +159,8 @@ pub struct RegisterBroker {
     /// How many times its data directory has been started; 0: not known.
     pub start: u64,
     /// By which earlier starts the cluster may know its data directory.
-    #[serde(with = "crate::metadata::lineage_serde")]
-    pub lineage: Lineage,
+    #[serde(rename = "lineage", with = "crate::metadata::incarnation_history_serde")]
+    pub incarnation_history: IncarnationHistory,
     /// Which records it understands: see [`LEVEL`](crate::metadata::record::LEVEL).
     #[serde(default)]
     pub level: u16,

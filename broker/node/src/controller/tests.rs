@@ -10,7 +10,7 @@ mod topics;
 
 use std::collections::BTreeMap;
 
-use synod_log::identity::Lineage;
+use synod_log::identity::IncarnationHistory;
 
 use super::*;
 use crate::controller::request::{CreateTopics, CreatedTopic, NewTopic, Outcomes, RegisterBroker};
@@ -87,7 +87,7 @@ pub(super) fn registration(broker: u32, incarnation: u8) -> RegisterBroker {
         endpoints: vec![Endpoint { listener: Listener::Kafka, name: None, host: None, port: 9092 }],
         rack: None,
         start: 0,
-        lineage: Lineage::NEW,
+        incarnation_history: IncarnationHistory::NEW,
         level: LEVEL,
         address: None,
     }

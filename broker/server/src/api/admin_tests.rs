@@ -10,7 +10,7 @@ mod topics;
 use std::future::Future;
 use std::sync::Arc;
 
-use synod_log::identity::Lineage;
+use synod_log::identity::IncarnationHistory;
 use synod_wire::{Frame, Message, Reader, Request, RequestHeader, Str, Uuid};
 use tokio::sync::{mpsc, watch};
 
@@ -96,7 +96,7 @@ async fn register(
     let host = host.map(Into::into);
     let endpoints = vec![Endpoint { listener: Listener::Kafka, name: None, host, port: 9092 }];
     let rack = (broker != 1).then(|| format!("rack{broker}"));
-    let (broker, lineage) = (BrokerId(broker), Lineage::NEW);
+    let (broker, incarnation_history) = (BrokerId(broker), IncarnationHistory::NEW);
     let request = RegisterBroker {
         address: None,
         broker,
@@ -104,7 +104,7 @@ async fn register(
         endpoints,
         rack,
         start: 0,
-        lineage,
+        incarnation_history,
         level: LEVEL,
     };
     controller.register_broker(request).await.unwrap();

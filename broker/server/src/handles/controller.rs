@@ -224,7 +224,7 @@ fn not_done(reason: NotDone) -> AdminError {
 mod tests {
     use std::sync::Arc;
 
-    use synod_log::identity::Lineage;
+    use synod_log::identity::IncarnationHistory;
 
     use super::*;
     use crate::random::random_topic_id;
@@ -312,7 +312,7 @@ mod tests {
                 endpoints: Vec::new(),
                 rack: None,
                 start: 0,
-                lineage: Lineage::NEW,
+                incarnation_history: IncarnationHistory::NEW,
                 level: LEVEL,
             };
             handle.register_broker(registration).await.unwrap();

@@ -36,7 +36,7 @@ pub fn dialer_of(first: &[u8]) -> Dialer {
 
 #[cfg(test)]
 mod tests {
-    use synod_log::identity::Lineage;
+    use synod_log::identity::IncarnationHistory;
 
     use super::*;
     use crate::peers::Channel;
@@ -49,7 +49,7 @@ mod tests {
             node: 300,
             directory: [1; 16],
             incarnation: Incarnation { start: 1, random: [2; 16] },
-            lineage: Lineage::NEW,
+            incarnation_history: IncarnationHistory::NEW,
             known: Vec::new(),
             progress: None,
             heard: Vec::new(),

@@ -6,14 +6,14 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use synod_log::identity::{ClusterId, DirectoryId, InitialMembership, Lineage, Member};
+use synod_log::identity::{ClusterId, DirectoryId, IncarnationHistory, InitialMembership, Member};
 use synod_node::config::HostPort;
 use synod_node::metadata::{AdminError, BrokerId};
 
 use super::channel::Channel;
 use super::frame::{EncodeError, Frame, FrameError, Kind, encode_head};
 use synod_node::messages::Incarnation;
-use synod_node::metadata::lineage_serde;
+use synod_node::metadata::incarnation_history_serde;
 use synod_node::planted::{PlantedBug, is_planted};
 
 /// Most other brokers whose starts an introduction passes on.
@@ -27,8 +27,8 @@ pub struct Introduction {
     pub directory: [u8; 16],
     pub incarnation: Incarnation,
     /// By which earlier starts others may know its data directory.
-    #[serde(with = "lineage_serde")]
-    pub lineage: Lineage,
+    #[serde(with = "incarnation_history_serde")]
+    pub incarnation_history: IncarnationHistory,
     /// The last start of each other voter that asked to be registered, as far as this broker knows.
     pub(crate) known: Vec<(u32, Incarnation)>,
     /// How far its journal has come, once that is open.
@@ -211,7 +211,7 @@ impl Introduction {
         node: u32,
         directory: DirectoryId,
         incarnation: Incarnation,
-        lineage: Lineage,
+        incarnation_history: IncarnationHistory,
         voters: String,
         initial_membership: Option<&InitialMembership>,
     ) -> Introduction {
@@ -219,7 +219,7 @@ impl Introduction {
             node,
             directory: directory.0,
             incarnation,
-            lineage,
+            incarnation_history,
             known: Vec::new(),
             progress: None,
             heard: Vec::new(),
@@ -284,9 +284,9 @@ impl Introduction {
             return None;
         }
         let known = self.known.iter().find(|(node, _)| *node == other.node);
-        let known = known
-            .map(|(_, start)| *start)
-            .filter(|start| *start != other.incarnation && !other.lineage.has((*start).into()));
+        let known = known.map(|(_, start)| *start).filter(|start| {
+            *start != other.incarnation && !other.incarnation_history.has((*start).into())
+        });
         let heard = self.heard.iter().find(|(node, ..)| *node == other.node);
         let heard = heard.filter(|(_, start, heard)| {
             let found = other.progress.map_or(u64::MAX, |progress| progress.found);
@@ -422,7 +422,7 @@ mod tests {
             node,
             directory: [node as u8; 16],
             incarnation: Incarnation { start: 1, random: [node as u8; 16] },
-            lineage: Lineage::NEW,
+            incarnation_history: IncarnationHistory::NEW,
             known: Vec::new(),
             progress: None,
             heard: Vec::new(),
@@ -476,7 +476,11 @@ mod tests {
         let start = |number, random| Incarnation { start: number, random: [random; 16] };
         let of = |incarnation, since, starts: &[Incarnation]| {
             let starts = starts.iter().map(|start| (*start).into()).collect();
-            Introduction { incarnation, lineage: Lineage { since, starts }, ..formed(1) }
+            Introduction {
+                incarnation,
+                incarnation_history: IncarnationHistory { since, starts },
+                ..formed(1)
+            }
         };
         let mut peer = formed(2);
         peer.learn(1, start(4, 4));
@@ -530,7 +534,7 @@ mod tests {
             known: vec![(u32::MAX, Incarnation { start: u64::MAX, random: [255; 16] }); 7],
             heard: vec![(u32::MAX, Incarnation::default(), u64::MAX); 7],
             progress: Some(Progress { found: u64::MAX, now: u64::MAX }),
-            lineage: Lineage {
+            incarnation_history: IncarnationHistory {
                 since: u64::MAX,
                 starts: vec![Start { number: u64::MAX, random: [255; 16] }; 16],
             },

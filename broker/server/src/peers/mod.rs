@@ -59,7 +59,7 @@ pub use tunnel::Tunnel;
 
 use std::sync::Arc;
 
-use synod_log::identity::{ClusterId, DirectoryId, InitialMembership, Lineage};
+use synod_log::identity::{ClusterId, DirectoryId, IncarnationHistory, InitialMembership};
 use synod_log::journal::Journal;
 use synod_node::messages::Incarnation;
 use synod_node::metadata::{BrokerId, Membership};
@@ -90,7 +90,7 @@ pub(crate) struct Own {
     pub(crate) node: u32,
     pub(crate) directory: DirectoryId,
     pub(crate) incarnation: Incarnation,
-    pub(crate) lineage: Lineage,
+    pub(crate) incarnation_history: IncarnationHistory,
     /// The founders, if there were several and this broker is given their list.
     pub(crate) cluster: Option<Cluster>,
     /// The cluster that it belongs to, if that has formed.
@@ -104,12 +104,12 @@ impl Peers {
     pub(crate) fn new(own: Own, metrics: Arc<Metrics>) -> Peers {
         let voters = own.cluster.as_ref().map_or(&[][..], Cluster::voters);
         let list = own.cluster.as_ref().map_or_else(String::new, Cluster::to_string);
-        let Own { node, directory, incarnation, lineage, initial_membership, .. } = own;
+        let Own { node, directory, incarnation, incarnation_history, initial_membership, .. } = own;
         let introduction = Introduction::new(
             node,
             directory,
             incarnation,
-            lineage,
+            incarnation_history,
             list,
             initial_membership.as_ref(),
         );

@@ -48,7 +48,7 @@ fn own(node: u32, start: u64, addresses: &[SocketAddr]) -> Own {
         node,
         directory: directory(node),
         incarnation: Incarnation { start, random: [start as u8; 16] },
-        lineage: Lineage::NEW,
+        incarnation_history: IncarnationHistory::NEW,
         cluster: Some(list.join(",").parse().expect("a cluster list")),
         initial_membership: Some(InitialMembership { cluster_id, members: members.collect() }),
     }

@@ -90,7 +90,7 @@ impl Entry {
             node: claimed.node_id(),
             directory: claimed.directory(),
             incarnation,
-            lineage: claimed.starts().lineage(),
+            incarnation_history: claimed.starts().incarnation_history(),
             cluster: founders(&config).cloned(),
             initial_membership: None,
             security: security.peers,

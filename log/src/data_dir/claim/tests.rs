@@ -1,7 +1,7 @@
 //! Ids, starts and memberships over crashes, and directories from before there were any.
 
 use super::*;
-use crate::identity::{Lineage, Member, Start};
+use crate::identity::{IncarnationHistory, Member, Start};
 use crate::memory::{Fault, MemoryStorage};
 
 const NEW: DirectoryId = DirectoryId([7; 16]);
@@ -146,16 +146,17 @@ fn drawn(claimed: &ClaimedDir, random: u8) -> Start {
 }
 
 /// A start that asks to be registered under a random number; `hears` of its registration or not.
-fn ask(disk: &MemoryStorage, random: u8, hears: bool) -> (Start, Lineage) {
+fn ask(disk: &MemoryStorage, random: u8, hears: bool) -> (Start, IncarnationHistory) {
     let claimed = claim(disk).expect("healthy");
-    let (start, lineage) = (drawn(&claimed, random), claimed.starts().lineage());
+    let (start, incarnation_history) =
+        (drawn(&claimed, random), claimed.starts().incarnation_history());
     claimed.starts().add(start).expect("healthy");
     if hears {
         claimed.starts().confirm(start).expect("healthy");
     }
     drop(claimed);
     disk.crash();
-    (start, lineage)
+    (start, incarnation_history)
 }
 
 #[test]
@@ -163,19 +164,27 @@ fn a_directory_goes_back_to_every_start_that_others_may_know_and_a_copy_does_not
     let disk = MemoryStorage::new(0);
     let (first, _) = ask(&disk, 1, true);
     let copy = disk.fork(1);
-    let (second, lineage) = ask(&disk, 2, false);
-    assert_eq!(lineage, Lineage { since: 1, starts: vec![first] });
+    let (second, incarnation_history) = ask(&disk, 2, false);
+    assert_eq!(incarnation_history, IncarnationHistory { since: 1, starts: vec![first] });
     // One that asks nobody leaves no trace.
     drop(claim(&disk).expect("healthy"));
     disk.set_capacity(Some(0));
-    let (fourth, lineage) = ask(&disk, 4, true);
-    assert_eq!(lineage, Lineage { since: 1, starts: vec![first, second] });
-    let lineage = claim(&disk).expect("healthy").starts().lineage();
-    assert_eq!(lineage, Lineage { since: 4, starts: vec![fourth] });
-    assert!(lineage.has(first) && lineage.has(second) && lineage.has(fourth));
+    let (fourth, incarnation_history) = ask(&disk, 4, true);
+    assert_eq!(incarnation_history, IncarnationHistory { since: 1, starts: vec![first, second] });
+    let incarnation_history = claim(&disk).expect("healthy").starts().incarnation_history();
+    assert_eq!(incarnation_history, IncarnationHistory { since: 4, starts: vec![fourth] });
+    assert!(
+        incarnation_history.has(first)
+            && incarnation_history.has(second)
+            && incarnation_history.has(fourth)
+    );
     for random in 10..20 {
-        let (_, lineage) = ask(&copy, random, false);
-        assert!(lineage.has(first) && !lineage.has(second) && !lineage.has(fourth));
+        let (_, incarnation_history) = ask(&copy, random, false);
+        assert!(
+            incarnation_history.has(first)
+                && !incarnation_history.has(second)
+                && !incarnation_history.has(fourth)
+        );
     }
 }
 
@@ -185,15 +194,18 @@ fn few_starts_are_remembered() {
     let disk = MemoryStorage::new(0);
     let (known, _) = ask(&disk, 1, true);
     let last = (2..100).map(|random| ask(&disk, random, false)).reduce(|_, latest| latest);
-    let (last, lineage) = last.expect("some");
-    assert!(lineage.has(known) && lineage.starts.len() < 20, "{lineage:?}");
+    let (last, incarnation_history) = last.expect("some");
+    assert!(
+        incarnation_history.has(known) && incarnation_history.starts.len() < 20,
+        "{incarnation_history:?}"
+    );
     let claimed = claim(&disk).expect("healthy");
-    assert!(claimed.starts().lineage().has(last));
+    assert!(claimed.starts().incarnation_history().has(last));
     // A start of somebody else settles nothing.
     claimed.starts().confirm(Start { random: [0; 16], ..last }).expect("healthy");
-    assert!(claimed.starts().lineage().has(known));
+    assert!(claimed.starts().incarnation_history().has(known));
     claimed.starts().confirm(last).expect("healthy");
-    assert_eq!(claimed.starts().lineage().starts, [last]);
+    assert_eq!(claimed.starts().incarnation_history().starts, [last]);
 }
 
 #[test]
@@ -209,9 +221,9 @@ fn a_refused_copy_stays_refused() {
     }
 }
 
-/// The files are as builds without lineages wrote them, at two starts of node 1.
+/// The files are as builds without incarnation histories wrote them, at two starts of node 1.
 #[test]
-fn a_directory_from_before_lineages_gets_one_and_keeps_it() {
+fn a_directory_from_before_incarnation_histories_gets_one_and_keeps_it() {
     let disk = MemoryStorage::new(0);
     create_dirs(&disk, root()).expect("healthy");
     disk.install(&root().join(META), include_bytes!("../../../tests/fixtures/data-dir/meta"))
@@ -225,7 +237,10 @@ fn a_directory_from_before_lineages_gets_one_and_keeps_it() {
         let claimed = claim();
         assert_eq!(claimed.start(), number);
         // Whatever is known of the time before may be its own, and nothing later.
-        assert_eq!(claimed.starts().lineage(), Lineage { since: 3, starts: Vec::new() });
+        assert_eq!(
+            claimed.starts().incarnation_history(),
+            IncarnationHistory { since: 3, starts: Vec::new() }
+        );
     }
     // That build again, which counts in its own way: in the node identity file, or on a full disk
     // here.
@@ -233,7 +248,10 @@ fn a_directory_from_before_lineages_gets_one_and_keeps_it() {
     let mut counted = 9_u64.to_le_bytes().to_vec();
     counted.extend(crc32fast::hash(&counted).to_le_bytes());
     disk.overwrite(&root().join(STARTS), 0, &counted).expect("healthy");
-    assert_eq!(claim().starts().lineage(), Lineage { since: 10, starts: Vec::new() });
+    assert_eq!(
+        claim().starts().incarnation_history(),
+        IncarnationHistory { since: 10, starts: Vec::new() }
+    );
 }
 
 #[test]

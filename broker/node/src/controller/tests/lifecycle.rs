@@ -1,6 +1,6 @@
 //! Beginnings: the cluster, controllers, brokers, producer ids.
 
-use synod_log::identity::{Lineage, Start};
+use synod_log::identity::{IncarnationHistory, Start};
 
 use super::*;
 use crate::controller::request::{BeginControl, ProducerIdBlock};
@@ -68,8 +68,8 @@ fn a_new_incarnation_leads_in_new_rounds() {
 fn an_older_copy_is_refused_at_every_start() {
     let mut cluster = Cluster::of(1);
     let drawn = |number, random| Start { number, random: [random; 16] };
-    // A directory from before lineages, started for the fifth time; then its next start; its third
-    // one, after a start that asked and was not answered.
+    // A directory from before incarnation histories, started for the fifth time; then its next
+    // start; its third one, after a start that asked and was not answered.
     let (fifth, sixth, lost) = (drawn(5, 1), drawn(6, 2), drawn(7, 3));
     // (start, since, earlier starts that asked, whether it is taken); the cluster's broker told no
     // start.
@@ -90,7 +90,7 @@ fn an_older_copy_is_refused_at_every_start() {
         let request = RegisterBroker {
             incarnation: IncarnationId(start.random),
             start: start.number,
-            lineage: Lineage { since, starts },
+            incarnation_history: IncarnationHistory { since, starts },
             ..registration(1, 0)
         };
         let (records, outcome) = register_broker(&cluster.image, &request);

@@ -1,6 +1,6 @@
 //! Requests to the controller, asked of any broker.
 
-use synod_log::identity::Lineage;
+use synod_log::identity::IncarnationHistory;
 
 use super::world::{Answered, World};
 use crate::controller::{
@@ -291,7 +291,10 @@ fn a_broker_tells_anew_what_it_understands() {
         endpoints: known.endpoints.to_vec(),
         rack: None,
         start: known.start,
-        lineage: Lineage { since: known.start, starts: vec![known.registered()] },
+        incarnation_history: IncarnationHistory {
+            since: known.start,
+            starts: vec![known.registered()],
+        },
         level: 0,
     };
     let mut answer = world.ask(node, Ask::RegisterBroker(older));
@@ -315,7 +318,10 @@ fn a_copy_of_an_older_start_is_refused_for_good() {
         endpoints: Vec::new(),
         rack: None,
         start: known.start + 1,
-        lineage: Lineage { since: known.start, starts: vec![known.registered()] },
+        incarnation_history: IncarnationHistory {
+            since: known.start,
+            starts: vec![known.registered()],
+        },
         level: crate::metadata::LEVEL,
     };
     let mut answer = world.ask(victim, Ask::RegisterBroker(newer));

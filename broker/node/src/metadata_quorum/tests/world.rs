@@ -205,7 +205,7 @@ impl World {
                 }],
                 rack: None,
                 start,
-                lineage: starts.lineage(),
+                incarnation_history: starts.incarnation_history(),
                 level: LEVEL,
                 address: None,
             },

@@ -302,7 +302,7 @@ async fn newer_transactions_stay_hidden_while_a_broker_is_older() {
                 endpoints: Vec::new(),
                 rack: None,
                 start: 0,
-                lineage: Lineage::NEW,
+                incarnation_history: IncarnationHistory::NEW,
                 level,
             };
             context.controller().register_broker(start).await.unwrap();

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use synod_log::identity::Lineage;
+use synod_log::identity::IncarnationHistory;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -47,7 +47,7 @@ fn own(node: u32, disk: u8, list: &str) -> Own {
         node,
         directory: DirectoryId([disk; 16]),
         incarnation: Incarnation { start: 1, random: [disk; 16] },
-        lineage: Lineage::NEW,
+        incarnation_history: IncarnationHistory::NEW,
         cluster: Some(list.parse().expect("a list")),
         initial_membership: None,
     }
