@@ -11,13 +11,13 @@ mod known;
 mod memberships;
 mod open;
 mod publish;
+mod rebalancer;
 mod registering;
 mod released;
 mod reopening;
 mod requests;
 mod served;
 mod service;
-mod steward;
 mod supervisor;
 #[cfg(test)]
 mod tests;

@@ -8,10 +8,10 @@ use synod_paxos::NodeId;
 
 use super::codec::{self, AnswerBody, RequestBody};
 use super::publish::Publish;
+use super::rebalancer::Rebalancer;
 use super::released::{Origin, Released};
 use super::requests::{Controller, Out, Requests};
 use super::served::{Known, Served};
-use super::steward::Steward;
 use super::supervisor::Supervisor;
 use crate::controller::{
     Answer, Ask, BeginControl, ControllerContext, ControllerRequest, RegisterBroker,
@@ -72,7 +72,7 @@ impl MetadataService {
         self.supervisor.handle_tick();
         // A controller that merely stands again, with another membership, goes on where it was.
         if matches!(controller, Controller::There(_)) {
-            self.supervisor.steward = Steward::default();
+            self.supervisor.rebalancer = Rebalancer::default();
         }
         self.served.handle_tick();
         self.requests.handle_tick(controller, &mut self.out);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-use super::steward::Steward;
+use super::rebalancer::Rebalancer;
 use crate::controller::pacing::Pacing;
 use crate::controller::request::{Resign, ResignReason, Resigned};
 use crate::controller::{Ask, ControllerContext};
@@ -23,7 +23,7 @@ pub(super) struct Supervisor {
     resignations: Resignations,
     /// Something may have changed since the last look.
     due: bool,
-    pub(super) steward: Steward,
+    pub(super) rebalancer: Rebalancer,
     /// Records of a failover are on their way.
     under_way: Arc<AtomicBool>,
     /// Another broker would be the better controller.
@@ -39,7 +39,7 @@ impl Supervisor {
 
     /// A record was decided while this broker leads.
     pub(super) fn handle_decided(&mut self, record: &MetadataRecord) {
-        self.steward.handle_decided(record);
+        self.rebalancer.handle_decided(record);
         match record {
             MetadataRecord::Appointed { topic, partition, .. } => {
                 self.pacing.note_appointed(topic.partition(*partition));
@@ -76,8 +76,8 @@ impl Supervisor {
             Ask::ReturnLeadership(nominated) => nominated
                 .partitions
                 .retain(|it| self.pacing.is_quiet(it.topic.partition(it.partition))),
-            Ask::NoteSizes(sizes) => self.steward.handle_sizes(sizes),
-            Ask::Operate(it) => it.survey = self.steward.survey(),
+            Ask::NoteSizes(sizes) => self.rebalancer.handle_sizes(sizes),
+            Ask::Operate(it) => it.survey = self.rebalancer.survey(),
             Ask::ShutDown(it) => self.pacing.note_leaving(it.broker, it.incarnation),
             _ => {}
         }
@@ -125,7 +125,7 @@ impl Supervisor {
         });
         let mut records = failover(image, connectivity, &self.pacing, &self.resignations);
         if records.is_empty() {
-            records = self.steward.look(tick, image, connectivity, context);
+            records = self.rebalancer.look(tick, image, connectivity, context);
         }
         if records.is_empty() {
             return;

@@ -2,7 +2,7 @@
 
 mod elections;
 mod large;
+mod rebalancer;
 mod reopening;
 mod requests;
-mod steward;
 mod world;

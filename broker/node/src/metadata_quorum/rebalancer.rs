@@ -27,7 +27,7 @@ const SURVEY_TICKS: u64 = 30;
 const SKEW_TICKS: u64 = 12_000;
 
 #[derive(Debug, Default)]
-pub(super) struct Steward {
+pub(super) struct Rebalancer {
     /// The round of the metadata group in which it has acted last.
     round: Option<u32>,
     look_tick: u64,
@@ -45,7 +45,7 @@ pub(super) struct Steward {
     planned_end: u64,
 }
 
-impl Steward {
+impl Rebalancer {
     pub(super) fn survey(&self) -> Arc<Survey> {
         self.survey.clone()
     }
