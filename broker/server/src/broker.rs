@@ -19,7 +19,7 @@ use crate::handles::producer_ids::ProducerIds;
 use crate::handles::response::answer;
 use crate::handles::shard::ShardHandle;
 use crate::health::faults::Condition;
-use crate::health::isr::Standings;
+use crate::health::isr::IsrReports;
 use crate::health::lost_brokers::Absences;
 use crate::health::under_replicated::Behind;
 use crate::memory::request_budget::Budget;
@@ -55,7 +55,7 @@ pub(crate) struct Broker {
     producer_ids: ProducerIds,
     group_counters: Arc<GroupCounters>,
     group_overviews: Arc<Overviews>,
-    standings: Standings,
+    isr_reports: IsrReports,
     absences: Absences,
     /// Held while an internal topic is being created.
     internal_topics: tokio::sync::Mutex<()>,
@@ -108,7 +108,7 @@ impl Broker {
             producer_ids: ProducerIds::default(),
             group_counters: Arc::default(),
             group_overviews: Arc::default(),
-            standings: Standings::default(),
+            isr_reports: IsrReports::default(),
             absences: Absences::default(),
             internal_topics: tokio::sync::Mutex::default(),
             connections: AtomicU64::new(0),
@@ -174,8 +174,8 @@ impl Broker {
     }
 
     /// Which replicas are in sync.
-    pub(crate) fn standings(&self) -> &Standings {
-        &self.standings
+    pub(crate) fn isr_reports(&self) -> &IsrReports {
+        &self.isr_reports
     }
 
     /// Which lost brokers clients are still told of.
@@ -290,7 +290,7 @@ impl Broker {
     }
 
     /// Where all replicas of this broker stand, the metadata group's included.
-    pub(crate) async fn standing(&self) -> HashMap<PartitionKey, ReplicaStatus> {
+    pub(crate) async fn replica_statuses(&self) -> HashMap<PartitionKey, ReplicaStatus> {
         let mut answers = Vec::new();
         for shard in self.shards() {
             let (reply, answer) = answer();
@@ -298,12 +298,12 @@ impl Broker {
                 answers.push(answer);
             }
         }
-        let mut standing = HashMap::new();
+        let mut statuses = HashMap::new();
         for answer in answers {
             // A shard that stops answers no more.
-            standing.extend(answer.await.unwrap_or_default());
+            statuses.extend(answer.await.unwrap_or_default());
         }
-        standing
+        statuses
     }
 
     /// A shard tells what is wrong with its replicas now.
@@ -347,7 +347,7 @@ impl Broker {
         let is_silent = |controller| self.parts.contacts.is_silent(controller);
         // A broker that has missed an election may still hear the former controller.
         let is_stale = image.controller_id().is_some_and(is_silent)
-            || self.standings.lags_metadata(self.id(), &image);
+            || self.isr_reports.lags_metadata(self.id(), &image);
         let fault = match is_stale {
             true => MetadataFault::Stale,
             false if awaits_vote(&image, &self.membership(), self.id()) => MetadataFault::NotVoting,
@@ -367,7 +367,7 @@ impl Broker {
                 && it.leader != self.id()
                 && image.is_live(it.leader)
         });
-        let is_behind = |key, it| !self.standings.in_sync(image, key, it).contains(&self.id());
+        let is_behind = |key, it| !self.isr_reports.in_sync(image, key, it).contains(&self.id());
         followed.filter(move |(key, it)| is_behind(*key, it)).map(|(key, _)| key)
     }
 

@@ -205,18 +205,18 @@ const _: () = assert!(LAG_PLACES * 64 < PEER_HEADER_SIZE);
 
 /// Time between two times that a broker tells the others which replicas lag, and how long it
 /// counts.
-pub(crate) const STANDING_INTERVAL: Duration = Duration::from_millis(500);
-pub(crate) const STANDING_MAX_AGE: Duration = Duration::from_secs(3);
+pub(crate) const ISR_REPORT_INTERVAL: Duration = Duration::from_millis(500);
+pub(crate) const ISR_REPORT_MAX_AGE: Duration = Duration::from_secs(3);
 
 /// Both are so many times as long in a cluster of that size: all tell all.
-pub(crate) fn standing_factor(brokers: usize) -> u32 {
+pub(crate) fn isr_report_factor(brokers: usize) -> u32 {
     1 + (brokers / 50) as u32
 }
 
 /// For how long a replica may be out of sync before its broker says that it is not well.
 pub(crate) const LAG_PATIENCE: Duration = Duration::from_secs(5);
 
-const _: () = assert!(LAG_PATIENCE.as_millis() > STANDING_MAX_AGE.as_millis());
+const _: () = assert!(LAG_PATIENCE.as_millis() > ISR_REPORT_MAX_AGE.as_millis());
 
 /// Replicas of one broker that are named then; of more, all of that broker's count as lagging.
 pub(crate) const LAGGING_TOLD: usize = 1000;

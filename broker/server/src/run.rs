@@ -5,6 +5,7 @@ mod calls;
 mod entry;
 mod error;
 mod hand_over;
+mod isr_report;
 mod kv_port;
 mod lags;
 mod limits;
@@ -19,7 +20,6 @@ mod repair;
 mod report;
 mod runtime;
 mod shard;
-mod standing;
 mod storage;
 
 use std::net::SocketAddr;

@@ -29,7 +29,7 @@ pub struct ReplicaCompaction {
 }
 
 #[derive(Deserialize)]
-struct Standing {
+struct Reported {
     #[serde(default)]
     compaction: Option<ReplicaCompaction>,
 }
@@ -51,11 +51,11 @@ impl Admin {
         &self,
         broker: i32,
     ) -> Result<Vec<(TopicPartition, ReplicaCompaction)>, Error> {
-        let told = self.standings(broker).await?;
+        let told = self.replica_reports(broker).await?;
         let mut found = Vec::new();
         for (partition, text) in told {
-            let standing: Standing = read(&text)?;
-            found.extend(standing.compaction.map(|compaction| (partition, compaction)));
+            let reported: Reported = read(&text)?;
+            found.extend(reported.compaction.map(|compaction| (partition, compaction)));
         }
         Ok(found)
     }

@@ -44,7 +44,9 @@ pub use groups::{GroupDescription, GroupMember, ListedGroup, ReachableGroups};
 pub use hanging::HangingTransaction;
 #[cfg(feature = "cli")]
 pub(crate) use quorum::BrokerStatus;
-pub use quorum::{Ballot, RegisteredBroker, ReplicaRole, ReplicaStanding, ReplicaTrouble};
+/// The former name of [`ReplicaStatus`].
+pub use quorum::ReplicaStatus as ReplicaStanding;
+pub use quorum::{Ballot, RegisteredBroker, ReplicaRole, ReplicaStatus, ReplicaTrouble};
 pub use quotas::QuotaEntity;
 pub use reassignments::Reassignment;
 pub use synod_wire::health::{MajorityLost, MetadataFault};

@@ -155,7 +155,7 @@ pub enum ReplicaTrouble {
 /// # }
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ReplicaStanding {
+pub struct ReplicaStatus {
     /// What it does.
     pub role: ReplicaRole,
     /// The ballot that it has promised.
@@ -253,7 +253,7 @@ impl Admin {
     pub async fn replicas(
         &self,
         broker: i32,
-    ) -> Result<Vec<(TopicPartition, ReplicaStanding)>, Error> {
+    ) -> Result<Vec<(TopicPartition, ReplicaStatus)>, Error> {
         Ok(self.replicas_and_fault(broker).await?.0)
     }
 
@@ -261,24 +261,27 @@ impl Admin {
     pub(crate) async fn replicas_and_fault(
         &self,
         broker: i32,
-    ) -> Result<(Vec<(TopicPartition, ReplicaStanding)>, Option<MetadataFault>), Error> {
+    ) -> Result<(Vec<(TopicPartition, ReplicaStatus)>, Option<MetadataFault>), Error> {
         #[derive(Deserialize)]
         struct Reported {
             #[serde(flatten)]
-            standing: ReplicaStanding,
+            status: ReplicaStatus,
             metadata_fault: Option<MetadataFault>,
         }
         let (mut replicas, mut fault) = (Vec::new(), None);
-        for (partition, text) in self.standings(broker).await? {
-            let Reported { standing, metadata_fault } = read(&text)?;
-            replicas.push((partition, standing));
+        for (partition, text) in self.replica_reports(broker).await? {
+            let Reported { status, metadata_fault } = read(&text)?;
+            replicas.push((partition, status));
             fault = fault.or(metadata_fault);
         }
         Ok((replicas, fault))
     }
 
     /// What a broker says of its replicas, each in one text.
-    pub(super) async fn standings(&self, broker: i32) -> Result<Vec<(TopicPartition, Str)>, Error> {
+    pub(super) async fn replica_reports(
+        &self,
+        broker: i32,
+    ) -> Result<Vec<(TopicPartition, Str)>, Error> {
         let request = DescribeLogDirsRequest { topics: None, synod: true };
         let response = self.cluster.broker(broker).await?.send(&request).await?;
         Error::check(response.error_code, || format!("broker {broker}"), None)?;
@@ -307,10 +310,10 @@ mod tests {
         let text = r#"{"role":"dancer","promised":{"round":7,"node":2},"new":[1],
             "accepted":{"round":6,"node":1},"log_start":1,"decided_end":2,"durable_end":3,
             "log_end":4}"#;
-        let standing: ReplicaStanding = read(text).expect("read");
-        assert_eq!(standing.role, ReplicaRole::Other);
-        assert_eq!(standing.promised.to_string(), "7@2");
-        assert_eq!(standing.faulty_end, None);
-        assert!(read::<ReplicaStanding>("").is_err());
+        let status: ReplicaStatus = read(text).expect("read");
+        assert_eq!(status.role, ReplicaRole::Other);
+        assert_eq!(status.promised.to_string(), "7@2");
+        assert_eq!(status.faulty_end, None);
+        assert!(read::<ReplicaStatus>("").is_err());
     }
 }

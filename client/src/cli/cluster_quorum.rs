@@ -7,15 +7,15 @@ use serde::Serialize;
 use super::cluster::{BrokersArgs, PaxosArgs};
 use super::output::{Failure, complain, print_json, print_table, shown};
 use super::survey::METADATA_TOPIC;
-use crate::admin::{Admin, BrokerStatus, ReplicaRole, ReplicaStanding};
+use crate::admin::{Admin, BrokerStatus, ReplicaRole, ReplicaStatus};
 use crate::cluster::TopicPartition;
 
-type Standings = BTreeMap<TopicPartition, ReplicaStanding>;
+type Statuses = BTreeMap<TopicPartition, ReplicaStatus>;
 
 /// A registered broker, and what it answers.
 struct Asked {
     status: BrokerStatus,
-    answer: Result<Standings, String>,
+    answer: Result<Statuses, String>,
 }
 
 /// Asks every registered broker where its replicas stand. One that is down is part of the picture.
@@ -58,7 +58,7 @@ pub(super) async fn brokers(args: BrokersArgs) -> Result<(), Failure> {
     let admin = args.admin.admin().await?;
     let asked = ask(&admin).await?;
     let metadata = TopicPartition::new(METADATA_TOPIC, 0);
-    let leads = |it: &&ReplicaStanding| it.role == ReplicaRole::Leader;
+    let leads = |it: &&ReplicaStatus| it.role == ReplicaRole::Leader;
     let lines = asked.iter().map(|Asked { status, answer }| {
         let data = || answer.iter().flatten().filter(|(at, _)| **at != metadata);
         let own = answer.as_ref().ok().and_then(|held| held.get(&metadata));
@@ -114,7 +114,7 @@ struct PaxosLine<'a> {
     /// Offsets that it lacks of what some replica holds.
     lag: Option<u64>,
     #[serde(flatten)]
-    standing: Option<&'a ReplicaStanding>,
+    replica_status: Option<&'a ReplicaStatus>,
     error: Option<&'a str>,
 }
 
@@ -167,17 +167,17 @@ fn partition_lines<'a>(
     asked: &'a [Asked],
 ) -> Vec<PaxosLine<'a>> {
     let of = |broker: i32| asked.iter().find(|it| it.status.broker.id == broker);
-    let standing = |broker| of(broker)?.answer.as_ref().ok()?.get(at);
-    let end = set.iter().filter_map(|broker| Some(standing(*broker)?.log_end)).max();
+    let replica_status = |broker| of(broker)?.answer.as_ref().ok()?.get(at);
+    let end = set.iter().filter_map(|broker| Some(replica_status(*broker)?.log_end)).max();
     let line = |broker: &i32| {
-        let standing = standing(*broker);
+        let replica_status = replica_status(*broker);
         PaxosLine {
             topic: &at.topic,
             partition: at.partition,
             replicas: set,
             broker: *broker,
-            lag: end.zip(standing).map(|(end, it)| end.saturating_sub(it.durable_end)),
-            standing,
+            lag: end.zip(replica_status).map(|(end, it)| end.saturating_sub(it.durable_end)),
+            replica_status,
             error: of(*broker).and_then(|it| it.answer.as_ref().err()).map(String::as_str),
         }
     };
@@ -186,8 +186,8 @@ fn partition_lines<'a>(
 
 fn row(line: &PaxosLine<'_>) -> [String; 11] {
     let show =
-        |of: fn(&ReplicaStanding) -> String| line.standing.map_or_else(|| "-".to_owned(), of);
-    let role = match line.standing {
+        |of: fn(&ReplicaStatus) -> String| line.replica_status.map_or_else(|| "-".to_owned(), of);
+    let role = match line.replica_status {
         Some(it) if it.faulty_end.is_some() => format!("{}, faulty", it.role),
         Some(it) => it.role.to_string(),
         None if line.error.is_some() => "silent".into(),

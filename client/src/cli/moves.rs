@@ -232,8 +232,8 @@ async fn tell_what_is_left(admin: &Admin, moves: &mut [Move]) {
     let brokers: BTreeSet<i32> = moves.iter().flat_map(|it| &it.replicas).copied().collect();
     let mut ends = BTreeMap::new();
     for broker in brokers {
-        for (at, standing) in admin.replicas(broker).await.unwrap_or_default() {
-            ends.insert((at.topic.to_string(), at.partition, broker), standing.log_end);
+        for (at, status) in admin.replicas(broker).await.unwrap_or_default() {
+            ends.insert((at.topic.to_string(), at.partition, broker), status.log_end);
         }
     }
     for it in moves {

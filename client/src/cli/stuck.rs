@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::time::timeout;
 
-use crate::admin::{Admin, Outlook, PlannedMove, ReplicaStanding, ReplicaTrouble};
+use crate::admin::{Admin, Outlook, PlannedMove, ReplicaStatus, ReplicaTrouble};
 use crate::cluster::TopicPartition;
 
 /// A broker that takes longer to respond counts as healthy.
@@ -19,7 +19,7 @@ const LEAST_FREE_SIZE: u64 = 4 << 20;
 #[derive(Debug, Default)]
 struct Report {
     is_full: bool,
-    replicas: BTreeMap<TopicPartition, ReplicaStanding>,
+    replicas: BTreeMap<TopicPartition, ReplicaStatus>,
 }
 
 /// Adds the brokers' reasons to those that the controller knows.

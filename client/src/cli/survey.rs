@@ -12,7 +12,7 @@ use super::patience::Patience;
 use crate::Error;
 use crate::admin::{
     Admin, BrokerStatus, ClusterDescription, ClusterOperation, MajorityLost, MetadataFault,
-    RegisteredBroker, ReplicaRole, ReplicaStanding, ReplicaTrouble,
+    RegisteredBroker, ReplicaRole, ReplicaStatus, ReplicaTrouble,
 };
 use crate::cluster::{Topic, TopicPartition};
 
@@ -55,10 +55,10 @@ struct Surveyed {
     older_copy: bool,
     metadata_fault: Option<MetadataFault>,
     /// Where its replicas stand, if it is one of Synod's; or why it does not answer.
-    answer: Result<Option<Standings>, String>,
+    answer: Result<Option<Statuses>, String>,
 }
 
-type Standings = BTreeMap<TopicPartition, ReplicaStanding>;
+type Statuses = BTreeMap<TopicPartition, ReplicaStatus>;
 
 /// Something that is wrong, with all that follows from it.
 #[derive(Debug, PartialEq, Eq)]
@@ -268,19 +268,19 @@ impl Survey {
         for (at, partition) in self.partitions() {
             for id in &partition.replicas {
                 let broker = self.brokers.get(id).filter(|broker| !broker.lost);
-                let Some(Ok(standings)) = broker.map(|broker| &broker.answer) else { continue };
+                let Some(Ok(statuses)) = broker.map(|broker| &broker.answer) else { continue };
                 let in_sync =
                     !has_majority || partition.leader.is_none() || partition.in_sync.contains(id);
-                let standing = standings.as_ref().map(|standings| standings.get(&at));
-                if let Some((check, what)) = trouble(standing, in_sync) {
+                let status = statuses.as_ref().map(|statuses| statuses.get(&at));
+                if let Some((check, what)) = trouble(status, in_sync) {
                     found.entry((check, what, *id)).or_default().insert(at.clone());
                 }
             }
         }
         let metadata = TopicPartition::new(METADATA_TOPIC, 0);
         for (id, broker) in &self.brokers {
-            let own = broker.answer.as_ref().ok().and_then(|standings| standings.as_ref());
-            let own = own.and_then(|standings| standings.get(&metadata));
+            let own = broker.answer.as_ref().ok().and_then(|statuses| statuses.as_ref());
+            let own = own.and_then(|statuses| statuses.get(&metadata));
             if let Some((check, what)) = own.and_then(|own| trouble(Some(Some(own)), true)) {
                 found.entry((check, what, *id)).or_default().insert(metadata.clone());
             }
@@ -337,12 +337,12 @@ async fn growing(
 
 /// What is wrong with a replica, if anything: the kind of problem, and the words for it.
 fn trouble(
-    standing: Option<Option<&ReplicaStanding>>,
+    status: Option<Option<&ReplicaStatus>>,
     in_sync: bool,
 ) -> Option<(&'static str, &'static str)> {
-    let known = match standing {
+    let known = match status {
         Some(None) => return Some(("replicas", "not open")),
-        Some(Some(standing)) => standing,
+        Some(Some(status)) => status,
         None => return (!in_sync).then_some(("replicas", "out of sync")),
     };
     match known.trouble {

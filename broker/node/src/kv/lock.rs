@@ -15,7 +15,7 @@ use crate::planted::{PlantedBug, is_planted};
 
 /// Where a contender stands.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Standing {
+pub enum LockStatus {
     Holds,
     /// Behind the one with this key.
     Waits(Bytes),
@@ -64,11 +64,11 @@ pub fn look(contender: &LeaderKey) -> TxnRequest {
 }
 
 /// What [`look`] has seen.
-pub fn standing(seen: &TxnResponse) -> Standing {
+pub fn status(seen: &TxnResponse) -> LockStatus {
     match found(seen) {
-        _ if !seen.succeeded => Standing::Lost,
-        Some(before) => Standing::Waits(before.key.clone()),
-        None => Standing::Holds,
+        _ if !seen.succeeded => LockStatus::Lost,
+        Some(before) => LockStatus::Waits(before.key.clone()),
+        None => LockStatus::Holds,
     }
 }
 

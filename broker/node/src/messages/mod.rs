@@ -63,7 +63,7 @@ pub enum ControlMessage {
     /// The answer; what the sender does not lead is left out.
     LagAnswer(Vec<LagTold>),
     /// Which replicas lag, as far as the sender knows.
-    Standing(Standing),
+    IsrReport(IsrReport),
     /// The metadata group's `Prepare`, of a ballot with the voters of this membership. Under the
     /// first membership it travels as any other message.
     Candidacy { membership: u64, prepare: Prepare },
@@ -74,7 +74,7 @@ pub enum ControlMessage {
 /// Which replicas are not in sync: of the sender's own those that are out of service, and the
 /// followers that lag behind partitions that it leads.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Standing {
+pub struct IsrReport {
     /// How far the sender had folded the metadata log when it looked.
     pub end: u64,
     pub lagging: Vec<LaggingReplica>,
@@ -134,8 +134,8 @@ impl ControlMessage {
 
     /// Whether it is about lag, of groups or replicas, which only what is shown depends on.
     pub fn is_about_lag(&self) -> bool {
-        use ControlMessage::{LagAnswer, LagQuestion, Standing};
-        matches!(self, LagQuestion(_) | LagAnswer(_) | Standing(_))
+        use ControlMessage::{IsrReport, LagAnswer, LagQuestion};
+        matches!(self, LagQuestion(_) | LagAnswer(_) | IsrReport(_))
     }
 
     /// About what the message takes in memory and on the way.
@@ -151,7 +151,7 @@ impl ControlMessage {
             | ControlMessage::Answer { body, .. } => MESSAGE_FORM_SIZE + body.len(),
             ControlMessage::LagQuestion(asked) => MESSAGE_FORM_SIZE + size_of_val(&asked[..]),
             ControlMessage::LagAnswer(told) => MESSAGE_FORM_SIZE + size_of_val(&told[..]),
-            ControlMessage::Standing(Standing { lagging, crowded, .. }) => {
+            ControlMessage::IsrReport(IsrReport { lagging, crowded, .. }) => {
                 MESSAGE_FORM_SIZE + 32 * lagging.len() + 8 * crowded.len()
             }
         }

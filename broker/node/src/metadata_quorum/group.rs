@@ -190,7 +190,7 @@ impl Group {
             }
             ControlMessage::LagQuestion(_)
             | ControlMessage::LagAnswer(_)
-            | ControlMessage::Standing(_) => {
+            | ControlMessage::IsrReport(_) => {
                 tracing::debug!(
                     from = %BrokerId(from.0),
                     "dropped a lag message sent to the metadata group"

@@ -30,7 +30,7 @@ pub(crate) struct Progress {
     pub(crate) reading: Option<ReadId>,
     /// The greatest decided end it has been told under this ballot.
     pub(crate) told_decided_end: u64,
-    /// The latest question after the leader's standing that it confirmed.
+    /// The latest leadership check that it confirmed.
     pub(crate) confirmed: u64,
     /// First offset that it does not durably know to be deleted, as it said.
     pub(crate) deleted_end: u64,

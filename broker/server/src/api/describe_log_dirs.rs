@@ -31,9 +31,10 @@ pub(crate) async fn handle(
         return DescribeLogDirsResponse { error_code, ..Default::default() };
     }
     let wanted = Wanted::of(request.topics);
-    let standing = if request.synod { context.broker().standing().await } else { HashMap::new() };
+    let statuses =
+        if request.synod { context.broker().replica_statuses().await } else { HashMap::new() };
     let told = |key: &PartitionKey| {
-        let status = standing.get(key)?;
+        let status = statuses.get(key)?;
         let is_metadata = *key == METADATA_KEY && status.trouble().is_none();
         let metadata_fault = is_metadata.then(|| context.broker().metadata_fault()).flatten();
         serde_json::to_string(&Reported { status, metadata_fault }).ok().map(Str::from)

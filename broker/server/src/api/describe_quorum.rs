@@ -35,7 +35,7 @@ pub(super) async fn handle(
         is_led: context.broker().majority_lost().is_none(),
         members: membership
             .ids()
-            .map(|id| (id, context.broker().standings().followed(id)))
+            .map(|id| (id, context.broker().isr_reports().followed(id)))
             .collect(),
         membership: &membership,
         now_ms: unix_time_ms(),

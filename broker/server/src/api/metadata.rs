@@ -324,7 +324,7 @@ impl Seen<'_> {
             leader_epoch: i32::try_from(partition.round).unwrap_or(i32::MAX),
             replica_nodes: wire_ids(&replicas),
             isr_nodes: wire_ids(
-                &self.context.broker().standings().in_sync(self.image, key, partition),
+                &self.context.broker().isr_reports().in_sync(self.image, key, partition),
             ),
             offline_replicas: wire_ids(&offline),
         }

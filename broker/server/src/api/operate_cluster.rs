@@ -20,7 +20,7 @@ use super::api_versions::finalized;
 use super::error_codes::of_admin_error;
 use super::rights;
 use crate::context::Context;
-use crate::limits::{CARRY_OUT_TIMEOUT, STANDING_INTERVAL, STANDING_MAX_AGE};
+use crate::limits::{CARRY_OUT_TIMEOUT, ISR_REPORT_INTERVAL, ISR_REPORT_MAX_AGE};
 use crate::security::audit::{AUDIT, field};
 
 pub(super) async fn handle(
@@ -63,17 +63,17 @@ async fn operate(
 /// The replicas that cannot stand in for those of a lost broker. Brokers that have just started or
 /// opened a replica get a moment to report it.
 async fn unverified_beside(context: &Context, number: i32) -> Vec<(TopicId, u32, BrokerId)> {
-    let deadline = Instant::now() + STANDING_MAX_AGE;
+    let deadline = Instant::now() + ISR_REPORT_MAX_AGE;
     loop {
         let image = context.image();
         let Some(member) = context.broker().membership().numbered(number).cloned() else {
             return Vec::new();
         };
-        let unverified = context.broker().standings().unverified_beside(&image, member.id);
+        let unverified = context.broker().isr_reports().unverified_beside(&image, member.id);
         if unverified.is_empty() || Instant::now() >= deadline {
             return unverified;
         }
-        sleep(STANDING_INTERVAL).await;
+        sleep(ISR_REPORT_INTERVAL).await;
     }
 }
 

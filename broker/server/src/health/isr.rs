@@ -12,14 +12,14 @@ use std::time::{Duration, Instant};
 use arc_swap::ArcSwap;
 use synod_log::key::PartitionKey;
 
-use crate::limits::{LAGGING_TOLD, STANDING_MAX_AGE, standing_factor};
+use crate::limits::{ISR_REPORT_MAX_AGE, LAGGING_TOLD, isr_report_factor};
 use synod_node::controller::FIRST_ROUND;
-use synod_node::messages::{LaggingReplica, Standing};
+use synod_node::messages::{IsrReport, LaggingReplica};
 use synod_node::metadata::{BrokerId, MetadataImage, PartitionImage, TopicId};
 
 /// What the brokers told last. Read without a lock.
 #[derive(Debug, Default)]
-pub(crate) struct Standings(ArcSwap<BTreeMap<BrokerId, Arc<Told>>>);
+pub(crate) struct IsrReports(ArcSwap<BTreeMap<BrokerId, Arc<Told>>>);
 
 #[derive(Debug)]
 struct Told {
@@ -57,12 +57,12 @@ impl Told {
     }
 }
 
-impl Standings {
+impl IsrReports {
     /// Takes what a broker tells.
-    pub(crate) fn note(&self, from: BrokerId, standing: Standing) {
-        let (at, end) = (Instant::now(), standing.end);
-        let lagging: BTreeSet<_> = standing.lagging.into_iter().collect();
-        let crowded: BTreeSet<_> = standing.crowded.into_iter().map(BrokerId).collect();
+    pub(crate) fn note(&self, from: BrokerId, report: IsrReport) {
+        let (at, end) = (Instant::now(), report.end);
+        let lagging: BTreeSet<_> = report.lagging.into_iter().collect();
+        let crowded: BTreeSet<_> = report.crowded.into_iter().map(BrokerId).collect();
         self.0.rcu(|all| {
             let newest = all.values().map(|told| told.newest).fold(end, u64::max);
             let caught_up = match all.get(&from) {
@@ -89,7 +89,7 @@ impl Standings {
     /// Whether this broker's own `image` lacks records that other brokers have reported, and has
     /// not caught up lately.
     pub(crate) fn lags_metadata(&self, me: BrokerId, image: &MetadataImage) -> bool {
-        let max_age = STANDING_MAX_AGE * standing_factor(image.brokers().len());
+        let max_age = ISR_REPORT_MAX_AGE * isr_report_factor(image.brokers().len());
         self.0.load().get(&me).is_some_and(|own| {
             image.end() < own.newest && own.caught_up.is_none_or(|at| at.elapsed() >= max_age)
         })
@@ -128,7 +128,7 @@ impl Standings {
             return Vec::new();
         }
         let told = self.0.load();
-        let max_age = STANDING_MAX_AGE * standing_factor(image.brokers().len());
+        let max_age = ISR_REPORT_MAX_AGE * isr_report_factor(image.brokers().len());
         let vouches = |broker: BrokerId, offset: u64, replica: BrokerId| {
             told.get(&broker).is_some_and(|told| {
                 told.at.elapsed() < max_age && told.vouches(offset, replica, key)
@@ -168,13 +168,13 @@ mod tests {
     /// Brokers 1 to 3 and a partition on all of them, led by the first.
     struct World {
         image: MetadataImage,
-        standings: Standings,
+        isr_reports: IsrReports,
     }
 
     impl World {
         fn new() -> World {
             let mut world =
-                World { image: MetadataImage::default(), standings: Standings::default() };
+                World { image: MetadataImage::default(), isr_reports: IsrReports::default() };
             world.decide(Record::ClusterFormed { cluster_id: "c".into(), version: 0 });
             (1..=3).for_each(|broker| world.register(broker, 1));
             world.decide(Record::TopicCreated { topic: TOPIC, name: "t".into() });
@@ -204,19 +204,19 @@ mod tests {
             let lagging =
                 lagging.iter().map(|node| LaggingReplica { node: *node, topic, partition });
             let (end, lagging) = (self.image.end(), lagging.collect());
-            self.standings.note(BrokerId(from), Standing { end, lagging, crowded: Vec::new() });
+            self.isr_reports.note(BrokerId(from), IsrReport { end, lagging, crowded: Vec::new() });
         }
 
         /// What is known of how a broker follows the metadata log: how far, and whether it has ever
         /// caught up.
         fn followed(&self, broker: u32) -> Option<(u64, bool)> {
-            let followed = self.standings.followed(BrokerId(broker))?;
+            let followed = self.isr_reports.followed(BrokerId(broker))?;
             Some((followed.end, followed.caught_up.is_some()))
         }
 
         fn in_sync(&self) -> Vec<u32> {
             let partition = self.image.partition(TOPIC, 0).expect("it is there");
-            let in_sync = self.standings.in_sync(&self.image, KEY, partition);
+            let in_sync = self.isr_reports.in_sync(&self.image, KEY, partition);
             in_sync.into_iter().map(|broker| broker.0).collect()
         }
     }
@@ -240,8 +240,8 @@ mod tests {
             "what a follower says of another counts for nothing"
         );
         let crowded = vec![2];
-        let standing = Standing { end: world.image.end(), lagging: Vec::new(), crowded };
-        world.standings.note(BrokerId(1), standing);
+        let report = IsrReport { end: world.image.end(), lagging: Vec::new(), crowded };
+        world.isr_reports.note(BrokerId(1), report);
         assert_eq!(world.in_sync(), [1, 3], "too many of its replicas lag to name this one");
     }
 
@@ -269,11 +269,11 @@ mod tests {
     #[test]
     fn broker_that_lacks_reported_metadata_lags_until_it_has_it() {
         let mut world = World::new();
-        let lags = |world: &World| world.standings.lags_metadata(BrokerId(3), &world.image);
+        let lags = |world: &World| world.isr_reports.lags_metadata(BrokerId(3), &world.image);
         let ahead = |world: &World| {
             let end = world.image.end() + 1;
-            let standing = Standing { end, lagging: Vec::new(), crowded: Vec::new() };
-            world.standings.note(BrokerId(1), standing);
+            let report = IsrReport { end, lagging: Vec::new(), crowded: Vec::new() };
+            world.isr_reports.note(BrokerId(1), report);
             world.tell(3, &[]);
         };
         ahead(&world);
@@ -290,8 +290,8 @@ mod tests {
         let world = World::new();
         let end = world.image.end();
         let tell = |from, end| {
-            let standing = Standing { end, lagging: Vec::new(), crowded: Vec::new() };
-            world.standings.note(BrokerId(from), standing);
+            let report = IsrReport { end, lagging: Vec::new(), crowded: Vec::new() };
+            world.isr_reports.note(BrokerId(from), report);
         };
         assert_eq!(world.followed(1), None);
         tell(1, end);

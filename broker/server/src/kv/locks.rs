@@ -9,7 +9,7 @@ use synod_etcd::messages::{
     TxnResponse, UnlockRequest, WatchCreateRequest,
 };
 use synod_etcd::{Code, Error, KeyRange};
-use synod_node::kv::lock::{self, Standing};
+use synod_node::kv::lock::{self, LockStatus};
 use tokio_util::sync::CancellationToken;
 
 use super::Port;
@@ -117,10 +117,10 @@ async fn contend(
 async fn turn(port: &Port, contender: &LeaderKey) -> Result<Header, Error> {
     loop {
         let seen: TxnResponse = port.read_patiently(lock::look(contender)).await?;
-        let before = match lock::standing(&seen) {
-            Standing::Holds => return Ok(seen.header),
-            Standing::Lost => return Err(Error::SESSION_EXPIRED),
-            Standing::Waits(before) => before,
+        let before = match lock::status(&seen) {
+            LockStatus::Holds => return Ok(seen.header),
+            LockStatus::Lost => return Err(Error::SESSION_EXPIRED),
+            LockStatus::Waits(before) => before,
         };
         let deletions = Subscription::open(port);
         for key in [before, contender.key.clone()] {

@@ -8,7 +8,7 @@ use synod_paxos::Message;
 use super::frame::{EncodeError, Frame, FrameError, Kind, encode_head};
 use synod_node::messages::serde_forms::{MessageForm, PrepareForm};
 use synod_node::messages::{
-    BrokerHeartbeat, ControlMessage, LagAsked, LagTold, PartitionMessage, Standing,
+    BrokerHeartbeat, ControlMessage, IsrReport, LagAsked, LagTold, PartitionMessage,
 };
 
 /// Tells a connection's frames from those of all others, and from each other: drawn by the side
@@ -55,7 +55,7 @@ enum Envelope {
     },
     LagQuestion(Vec<LagAsked>),
     LagAnswer(Vec<LagTold>),
-    Standing(Standing),
+    IsrReport(IsrReport),
     Candidacy {
         membership: u64,
         #[serde(with = "PrepareForm")]
@@ -181,7 +181,7 @@ impl Envelope {
             ControlMessage::Answer { id, body } => Envelope::Answer { id, body },
             ControlMessage::LagQuestion(asked) => Envelope::LagQuestion(asked),
             ControlMessage::LagAnswer(told) => Envelope::LagAnswer(told),
-            ControlMessage::Standing(standing) => Envelope::Standing(standing),
+            ControlMessage::IsrReport(report) => Envelope::IsrReport(report),
             ControlMessage::Candidacy { membership, prepare } => {
                 Envelope::Candidacy { membership, prepare }
             }
@@ -241,7 +241,7 @@ impl Envelope {
             Envelope::Answer { id, body } => ControlMessage::Answer { id, body },
             Envelope::LagQuestion(asked) => ControlMessage::LagQuestion(asked),
             Envelope::LagAnswer(told) => ControlMessage::LagAnswer(told),
-            Envelope::Standing(standing) => ControlMessage::Standing(standing),
+            Envelope::IsrReport(report) => ControlMessage::IsrReport(report),
             Envelope::Candidacy { membership, prepare } => {
                 ControlMessage::Candidacy { membership, prepare }
             }

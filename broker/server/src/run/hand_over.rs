@@ -61,8 +61,8 @@ fn led_with_others(broker: &Broker) -> Vec<PartitionKey> {
 /// latest records, as a rule.
 async fn wait_for_successors(broker: &Broker, led: &[PartitionKey]) {
     loop {
-        let standing = broker.standing().await;
-        if led.iter().all(|key| standing.get(key).is_none_or(|status| status.is_superseded())) {
+        let statuses = broker.replica_statuses().await;
+        if led.iter().all(|key| statuses.get(key).is_none_or(|status| status.is_superseded())) {
             return;
         }
         sleep(LOOK_INTERVAL).await;

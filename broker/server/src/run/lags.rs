@@ -12,8 +12,8 @@ use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 use tokio::time::{MissedTickBehavior, interval};
 
+use super::isr_report;
 use super::observe_groups::first_time_ms;
-use super::standing;
 use crate::broker::Broker;
 use crate::limits::{LAG_INTERVAL, LAG_MAX_AGE, LAG_PLACES};
 use crate::peers::{ControlLinks, Received};
@@ -111,7 +111,7 @@ impl LagMonitor {
         links: ControlLinks,
         incoming: mpsc::Receiver<Received>,
     ) -> Arc<Lags> {
-        tokio::spawn(standing::tell(broker.clone(), links.clone()));
+        tokio::spawn(isr_report::tell(broker.clone(), links.clone()));
         let lags = Arc::new(Lags::default());
         let monitor = LagMonitor { broker, lags: lags.clone(), links, incoming };
         tokio::spawn(monitor.run());
@@ -157,8 +157,8 @@ impl LagMonitor {
                 }
             }
             ControlMessage::LagAnswer(told) => self.lags.note(from, told),
-            ControlMessage::Standing(standing) => {
-                self.broker.standings().note(BrokerId(from.0), standing);
+            ControlMessage::IsrReport(report) => {
+                self.broker.isr_reports().note(BrokerId(from.0), report);
             }
             _ => tracing::debug!(
                 from = %BrokerId(from.0),

@@ -13,7 +13,7 @@ use crate::agenda::{MS, Micros, SECOND};
 use crate::invariants::s24_keys::{Fact, LEASES};
 use crate::violation::{Checked, Violation, demand};
 use synod_node::kv::limits::MIN_TTL;
-use synod_node::kv::lock::{self, Standing};
+use synod_node::kv::lock::{self, LockStatus};
 use synod_node::partition::AppendItem;
 use synod_node::partition::fence::{Claim, Fence};
 use synod_node::state_log::batches::encode;
@@ -61,10 +61,10 @@ async fn acquire(lease: &mut Lease<'_>) -> Result<Option<LeaderKey>, Violation> 
         lease.mishap(3).await;
         let floor = client.stage().told.revision();
         let Ok(seen) = client.ask::<TxnResponse>(lock::look(&own)).await else { continue };
-        match lock::standing(&seen) {
-            Standing::Waits(_) => {}
-            Standing::Lost => return lease.check_ended().map(|()| None),
-            Standing::Holds => {
+        match lock::status(&seen) {
+            LockStatus::Waits(_) => {}
+            LockStatus::Lost => return lease.check_ended().map(|()| None),
+            LockStatus::Holds => {
                 client.stage().told.note(floor, seen.header.revision, Fact::Locked(own.clone()));
                 return Ok(Some(own));
             }

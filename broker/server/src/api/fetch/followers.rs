@@ -29,7 +29,7 @@ pub(super) async fn preferred(
         return None;
     }
     let partition = image.partition(TopicId::of(key), key.partition)?;
-    let mut in_sync = broker.standings().in_sync(&image, key, partition);
+    let mut in_sync = broker.isr_reports().in_sync(&image, key, partition);
     in_sync.retain(|id| is_there(*id));
     if in_sync.is_empty() {
         return None;

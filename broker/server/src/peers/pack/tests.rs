@@ -183,7 +183,7 @@ fn control_message() -> impl Strategy<Value = ControlMessage> {
                     partition,
                 });
                 let lagging = lagging.collect();
-                ControlMessage::Standing(Standing { end, lagging, crowded })
+                ControlMessage::IsrReport(IsrReport { end, lagging, crowded })
             }),
     ]
 }

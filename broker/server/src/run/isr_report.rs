@@ -9,9 +9,9 @@ use tokio::task::spawn_blocking;
 use tokio::time::{MissedTickBehavior, interval};
 
 use crate::broker::Broker;
-use crate::limits::{LAGGING_TOLD, STANDING_INTERVAL, standing_factor};
+use crate::limits::{ISR_REPORT_INTERVAL, LAGGING_TOLD, isr_report_factor};
 use crate::peers::ControlLinks;
-use synod_node::messages::{ControlMessage, LaggingReplica, Standing};
+use synod_node::messages::{ControlMessage, IsrReport, LaggingReplica};
 use synod_node::metadata::BrokerId;
 
 /// Tells it until the broker stops. Notes who is lost on the way.
@@ -20,7 +20,7 @@ pub(super) async fn tell(broker: Arc<Broker>, links: ControlLinks) {
     let mut stopped = pin!(async move {
         let _ = stopping.wait_for(|stopping| *stopping).await;
     });
-    let mut timer = interval(STANDING_INTERVAL);
+    let mut timer = interval(ISR_REPORT_INTERVAL);
     timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tokio::select! {
@@ -28,17 +28,17 @@ pub(super) async fn tell(broker: Arc<Broker>, links: ControlLinks) {
             () = &mut stopped => return,
         }
         broker.absences().look(&broker.image(), Instant::now());
-        timer.reset_after(STANDING_INTERVAL * standing_factor(broker.image().brokers().len()));
+        timer.reset_after(ISR_REPORT_INTERVAL * isr_report_factor(broker.image().brokers().len()));
         let looking = broker.clone();
         // It fails only if it panics, which then has been told.
-        let Ok(standing) = spawn_blocking(move || look(&looking)).await else { return };
-        links.send_all(&ControlMessage::Standing(standing.clone()));
-        broker.standings().note(broker.id(), standing);
+        let Ok(report) = spawn_blocking(move || look(&looking)).await else { return };
+        links.send_all(&ControlMessage::IsrReport(report.clone()));
+        broker.isr_reports().note(broker.id(), report);
     }
 }
 
 /// The replicas here that are out of service, and the followers here that lag.
-fn look(broker: &Broker) -> Standing {
+fn look(broker: &Broker) -> IsrReport {
     let (image, me) = (broker.image(), broker.id());
     let mut lagging = BTreeMap::<u32, Vec<LaggingReplica>>::new();
     for topic in image.topics() {
@@ -65,7 +65,7 @@ fn look(broker: &Broker) -> Standing {
     }
     let (few, many): (Vec<_>, Vec<_>) =
         lagging.into_iter().partition(|(_, replicas)| replicas.len() <= LAGGING_TOLD);
-    Standing {
+    IsrReport {
         end: image.end(),
         lagging: few.into_iter().flat_map(|(_, replicas)| replicas).collect(),
         crowded: many.into_iter().map(|(node, _)| node).collect(),
