@@ -11,7 +11,7 @@ use synod_client::{ClientConfig, Cluster};
 use crate::error::BenchError;
 use crate::payload::{Content, Payload};
 use crate::progress::Progress;
-use crate::reading::{PATIENCE, read_to};
+use crate::reading::{TIMEOUT, read_to};
 use crate::tally::{Comparison, Findings, Tally};
 
 /// What reading back showed, and how fast it went.
@@ -117,7 +117,7 @@ pub(crate) async fn last_before(
         consumer.assign(open.clone()).await?;
     }
     while !open.is_empty() {
-        let records = consumer.poll(PATIENCE).await?;
+        let records = consumer.poll(TIMEOUT).await?;
         if records.is_empty() {
             let reason = format!("cannot read the last records of {} partitions", open.len());
             return Err(BenchError::Process(reason));

@@ -10,7 +10,7 @@ use crate::check::Offsets;
 use crate::error::BenchError;
 
 /// Nothing may stay silent for longer while there is something to read.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// After so long without a record it is looked whether there can be more.
 const QUIET: Duration = Duration::from_secs(1);
@@ -50,7 +50,7 @@ pub(crate) async fn read_to(
                 open.remove(&partition.partition);
             }
         }
-        if !open.is_empty() && heard_at.elapsed() >= PATIENCE {
+        if !open.is_empty() && heard_at.elapsed() >= TIMEOUT {
             let reason = format!("cannot read {} partitions to their end", open.len());
             return Err(BenchError::Process(reason));
         }

@@ -122,14 +122,14 @@ impl Coordinator {
         let deadline = Instant::now() + config.operation_timeout;
         let mut backoff = self.cluster.backoff();
         let mut markers = Backoff::new(MARKERS_PAUSES.0, MARKERS_PAUSES.1);
-        let mut patience = config.suspect_after.saturating_mul(4);
+        let mut time_limit = config.suspect_after.saturating_mul(4);
         loop {
-            patience = patience.min(config.request_timeout);
-            let error = match self.attempt(request, &check, patience).await {
+            time_limit = time_limit.min(config.request_timeout);
+            let error = match self.attempt(request, &check, time_limit).await {
                 Ok(response) => return Ok(response),
                 Err(error) => error,
             };
-            patience = patience.saturating_mul(2);
+            time_limit = time_limit.saturating_mul(2);
             self.learn(&error);
             let pause = match error.code() {
                 Some(ErrorCode::CONCURRENT_TRANSACTIONS) => markers.next(),
@@ -148,10 +148,10 @@ impl Coordinator {
         &self,
         request: &R,
         check: impl Fn(&R::Response) -> Result<(), Error>,
-        patience: Duration,
+        time_limit: Duration,
     ) -> Result<R::Response, Error> {
         let (id, connection) = self.connect().await?;
-        match timeout(patience + connection.throttle(), connection.send(request)).await {
+        match timeout(time_limit + connection.throttle(), connection.send(request)).await {
             Ok(answer) => {
                 let response = answer?;
                 check(&response)?;
@@ -159,7 +159,7 @@ impl Coordinator {
             }
             Err(_) => {
                 self.discard(id, &connection);
-                Err(Error::Timeout { address: connection.address().into(), after: patience })
+                Err(Error::Timeout { address: connection.address().into(), after: time_limit })
             }
         }
     }

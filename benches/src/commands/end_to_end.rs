@@ -21,7 +21,7 @@ use crate::ticker::Ticker;
 use crate::topic::{BenchTopic, led_partitions, run_number};
 
 /// How long the consumer waits for a record that was acknowledged.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Arguments of `bench end-to-end`.
 #[derive(Debug, Args)]
@@ -185,7 +185,7 @@ async fn read(
     let mut latencies = Latencies::new();
     let mut next = 0;
     while next < schedule.count {
-        let records = consumer.poll(PATIENCE).await?;
+        let records = consumer.poll(TIMEOUT).await?;
         let now = Instant::now();
         if records.is_empty() {
             return Err(BenchError::Process(format!("record {next} did not arrive")));

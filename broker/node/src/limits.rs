@@ -128,7 +128,7 @@ pub const LAGGING_TICKS: u32 = 5;
 const _: () = assert!(LAGGING_TICKS < IN_SYNC_LAG_TICKS);
 
 /// Ticks of a replica for which a consumer may stay with the follower that its leader sent it to:
-/// half an hour. The most patient clients ask the leader again by then.
+/// half an hour. Even the clients with the longest timeouts ask the leader again by then.
 pub const READERS_TICKS: u64 = 18_000;
 
 /// Largest request frame that can be configured. A batch is never larger than the request that

@@ -193,7 +193,7 @@ impl Election {
         let due = match self.campaign_tick {
             Some(due) => due,
             None => {
-                let due = self.tick + self.patience();
+                let due = self.tick + self.election_timeout();
                 self.campaign_tick = Some(due);
                 due
             }
@@ -270,7 +270,7 @@ impl Election {
 
     /// How long to wait before a campaign: short if nobody stands, a whole time-out more if
     /// somebody has just begun to (perhaps this member itself).
-    fn patience(&mut self) -> u64 {
+    fn election_timeout(&mut self) -> u64 {
         if self.departed == Some(self.ballot.node) {
             // All know at the same moment, and the same: they take turns.
             let voters = self.config.set.voters().iter();

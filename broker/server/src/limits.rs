@@ -214,9 +214,9 @@ pub(crate) fn isr_report_factor(brokers: usize) -> u32 {
 }
 
 /// For how long a replica may be out of sync before its broker says that it is not well.
-pub(crate) const LAG_PATIENCE: Duration = Duration::from_secs(5);
+pub(crate) const LAG_TIMEOUT: Duration = Duration::from_secs(5);
 
-const _: () = assert!(LAG_PATIENCE.as_millis() > ISR_REPORT_MAX_AGE.as_millis());
+const _: () = assert!(LAG_TIMEOUT.as_millis() > ISR_REPORT_MAX_AGE.as_millis());
 
 /// Replicas of one broker that are named then; of more, all of that broker's count as lagging.
 pub(crate) const LAGGING_TOLD: usize = 1000;
@@ -232,9 +232,9 @@ pub(crate) const FORMATION_REPORT: Duration = Duration::from_secs(5);
 
 /// How long another broker may be found at this one's address before that is an error. By then
 /// everybody has dialed anew.
-pub(crate) const FORMATION_PATIENCE: Duration = Duration::from_secs(10);
+pub(crate) const FORMATION_TIMEOUT: Duration = Duration::from_secs(10);
 
-const _: () = assert!(FORMATION_PATIENCE.as_millis() > 2 * HELLO_TIMEOUT.as_millis());
+const _: () = assert!(FORMATION_TIMEOUT.as_millis() > 2 * HELLO_TIMEOUT.as_millis());
 
 /// How often a broker that waits for others says so.
 pub(crate) const WAITING_WARNING: Duration = Duration::from_secs(10);

@@ -26,7 +26,7 @@ const REQUEST_TIMEOUT: Micros = 2 * SECOND;
 
 /// Where brokers forget producers soon, a producer gives up after this long and takes another id: a
 /// retry must not come after it was forgotten. Less than that by more than a time-out.
-const PATIENCE: Micros = 1_500 * MS;
+const TIMEOUT: Micros = 1_500 * MS;
 
 /// For how long a producer repeats what is out of order.
 const DELIVERY_TIMEOUT: Micros = 20 * SECOND;
@@ -350,12 +350,12 @@ impl World {
         open.waits = false;
         // What was deleted is not remembered by every replica: then a repeat is out of order for
         // ever, and a client gives up at its delivery time-out.
-        let patience = match outcome {
-            _ if self.options.forgets_producers => PATIENCE,
+        let time_limit = match outcome {
+            _ if self.options.forgets_producers => TIMEOUT,
             Some(Err(AppendError::OutOfOrderSequence)) => DELIVERY_TIMEOUT,
             _ => Micros::MAX,
         };
-        let is_late = self.now - open.since > patience && !matches!(outcome, Some(Ok(_)));
+        let is_late = self.now - open.since > time_limit && !matches!(outcome, Some(Ok(_)));
         if is_late && producer.manner == Manner::Idempotent {
             producer.open.clear();
             producer.is_known = false;

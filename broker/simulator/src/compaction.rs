@@ -32,7 +32,7 @@ const READERS: usize = 2;
 const KEYS: u64 = 6;
 
 /// After this time without an answer a writer repeats its batch.
-const PATIENCE: Micros = 300 * MS;
+const TIMEOUT: Micros = 300 * MS;
 
 /// Whether a partition is compacted: this one, and those that hold the brokers' own state.
 pub(crate) fn is_compacted(key: PartitionKey) -> bool {
@@ -157,7 +157,7 @@ impl World {
                     let pause = self.compaction.random.range(MS, 20 * MS);
                     return self.agenda.add(now + pause, Event::SetKeys(index));
                 }
-                Err(TryRecvError::Empty) if now < since + PATIENCE => {
+                Err(TryRecvError::Empty) if now < since + TIMEOUT => {
                     self.compaction.writers[index].open = Some((batch, since, answer));
                     return self.agenda.add(now + MS, Event::SetKeys(index));
                 }

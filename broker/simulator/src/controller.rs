@@ -19,7 +19,7 @@ use synod_node::metadata::membership::MOST_VOTERS;
 use synod_node::metadata::{BrokerId, LEVEL, MetadataImage, MetadataRecord, TopicId};
 
 /// A leader that cannot lead for this long is replaced.
-const PATIENCE: Micros = 500 * MS;
+const TIMEOUT: Micros = 500 * MS;
 
 /// A new appointment is left alone for this long.
 const GRACE: Micros = 300 * MS;
@@ -244,7 +244,7 @@ impl Controller {
                 .copied()
                 .filter(|node| can_lead(assignment, *node))
                 .collect();
-            if now < since + PATIENCE || now < assignment.appointed_at + GRACE {
+            if now < since + TIMEOUT || now < assignment.appointed_at + GRACE {
                 continue;
             }
             if !able.is_empty() {

@@ -13,7 +13,7 @@ use synod_wire::ErrorCode;
 use super::agenda::{MS, Micros};
 use super::invariants::s11_transactions;
 use super::process::Input;
-use super::transactions::{PATIENCE, data_key, state_key};
+use super::transactions::{TIMEOUT, data_key, state_key};
 use super::violation::Checked;
 use super::world::{Event, World};
 
@@ -55,7 +55,7 @@ impl World {
                 answers.insert(partition.clone(), code_of(all[0]));
                 false
             }
-            Err(error) => error == TryRecvError::Empty && self.now < *at + PATIENCE,
+            Err(error) => error == TryRecvError::Empty && self.now < *at + TIMEOUT,
         });
         if let Some(request) = marking.handle_answers(&process.image(), &answers) {
             let input = Input::Serve(key, Box::new(request));

@@ -1,5 +1,5 @@
-//! Transactions: producers that begin, write to several partitions, commit or abort, lose patience
-//! and ask again, or are replaced by another of the same transactional id.
+//! Transactions: producers that begin, write to several partitions, commit or abort, time out and
+//! retry, or are replaced by another of the same transactional id.
 //!
 //! Requests may take long: then they come in the middle of a later transaction.
 
@@ -39,7 +39,7 @@ pub(crate) const PARTITIONS: u32 = 2;
 const IDS: usize = 2;
 
 /// After this time without an answer a client connects anew and repeats its request.
-pub(super) const PATIENCE: Micros = 300 * MS;
+pub(super) const TIMEOUT: Micros = 300 * MS;
 
 /// Whether a partition is a log of coordinators of transactions.
 pub(crate) fn is_of_transactions(key: PartitionKey) -> bool {
@@ -205,7 +205,7 @@ impl World {
             self.transactions.writers[index].who = None;
             return self.begin_producer(index);
         }
-        let is_late = self.now > self.transactions.writers[index].asked_at + PATIENCE;
+        let is_late = self.now > self.transactions.writers[index].asked_at + TIMEOUT;
         match doing {
             Doing::Out => self.begin_producer(index),
             Doing::Beginning(answer) => match answer.try_recv() {
@@ -273,7 +273,7 @@ impl World {
     }
 
     fn hear_verified(&mut self, index: usize, answer: Answer<u64>, verified: Verified) -> Doing {
-        let is_late = self.now > self.transactions.writers[index].asked_at + PATIENCE;
+        let is_late = self.now > self.transactions.writers[index].asked_at + TIMEOUT;
         match answer.try_recv() {
             Err(TryRecvError::Empty) if !is_late => Doing::Verifying(answer, verified),
             Ok(Ok(_)) => self.send_batch(index, Some(verified)),

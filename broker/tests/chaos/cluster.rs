@@ -22,7 +22,7 @@ use tokio::time::{Instant, sleep};
 
 /// How long a cluster may take to start, heal or be read before the test fails. It catches one that
 /// never does; how long it took is printed.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The pause between two looks at a cluster.
 pub(crate) const LOOK_PAUSE: Duration = Duration::from_millis(10);
@@ -79,7 +79,7 @@ impl TestCluster {
     async fn launch(directory: &Path, broker_count: u32, args: &[&str]) -> TestCluster {
         let mut cluster = TestCluster::prepare(directory, broker_count, args).await;
         let started = Instant::now();
-        cluster.start_all(PATIENCE).unwrap_or_else(|error| panic!("{error}"));
+        cluster.start_all(WAIT_TIMEOUT).unwrap_or_else(|error| panic!("{error}"));
         println!("{broker_count} brokers are ready after {:?}", started.elapsed());
         if broker_count == 4 {
             // One founder gives up its vote, and requests in flight then have an unknown outcome.
@@ -146,7 +146,7 @@ impl TestCluster {
             assignments: vec![assignment],
             ..Default::default()
         };
-        let timeout_ms = PATIENCE.as_millis() as i32;
+        let timeout_ms = WAIT_TIMEOUT.as_millis() as i32;
         let request = CreateTopicsRequest { topics: vec![topic], timeout_ms, ..Default::default() };
         let broker = admin.cluster().any_broker().await.expect("a broker");
         let response = broker.send(&request).await.expect("an answer");
@@ -174,7 +174,7 @@ impl TestCluster {
             {
                 return controller as u32;
             }
-            assert!(started.elapsed() < PATIENCE, "not all brokers are there: {known:?}");
+            assert!(started.elapsed() < WAIT_TIMEOUT, "not all brokers are there: {known:?}");
             sleep(LOOK_PAUSE).await;
         }
     }
@@ -194,7 +194,7 @@ impl TestCluster {
     ) -> Duration {
         let started = Instant::now();
         let mut last = String::new();
-        while started.elapsed() < PATIENCE {
+        while started.elapsed() < WAIT_TIMEOUT {
             match client.refresh_topic(topic).await {
                 Ok(topic) if is_so(&topic) => return started.elapsed(),
                 Ok(topic) => last = format!("{:?}", topic.partitions.first()),
@@ -202,7 +202,7 @@ impl TestCluster {
             }
             sleep(LOOK_PAUSE).await;
         }
-        panic!("{topic}: {what} did not come within {PATIENCE:?}; last: {last}");
+        panic!("{topic}: {what} did not come within {WAIT_TIMEOUT:?}; last: {last}");
     }
 
     /// Waits until every partition of a topic has a leader.
@@ -223,12 +223,12 @@ impl TestCluster {
     /// Starts a broker again and waits until it is ready.
     pub(crate) fn restart(&mut self, node: u32) {
         self.start(node).unwrap_or_else(|error| panic!("{error}"));
-        self.wait_ready(node, PATIENCE).unwrap_or_else(|error| panic!("{error}"));
+        self.wait_ready(node, WAIT_TIMEOUT).unwrap_or_else(|error| panic!("{error}"));
     }
 
     /// Ends a workload and fails the test if the cluster broke a promise.
     pub(crate) async fn judge(&self, workload: Workload) -> Judgement {
-        let judged = workload.judge(PATIENCE).await;
+        let judged = workload.judge(WAIT_TIMEOUT).await;
         let judgement = judged.unwrap_or_else(|error| panic!("no judgement: {error}"));
         println!("{}", judgement.report);
         assert!(judgement.report.is_clean(), "{}", judgement.report);

@@ -10,7 +10,7 @@ use synod_client::cluster::Topic;
 use synod_client::history::Guarantee;
 use synod_client::producer::ProducerConfig;
 
-use crate::chaos::cluster::{PATIENCE, TestCluster};
+use crate::chaos::cluster::{TestCluster, WAIT_TIMEOUT};
 use crate::chaos::scrape::{says, until};
 
 /// Records of a thousand bytes: several segments.
@@ -70,7 +70,7 @@ async fn damage_of_the_leader_heals(stopped: bool) {
     let node = leader as u32;
     let dir = partition_dir(&cluster.data_dir(node));
     let sound = if stopped {
-        cluster.stop(node, PATIENCE).expect("it stops by itself");
+        cluster.stop(node, WAIT_TIMEOUT).expect("it stops by itself");
         let sound = damage(&dir);
         cluster.restart(node);
         cluster.wait_for(admin.cluster(), "damaged", "its return", leads).await;

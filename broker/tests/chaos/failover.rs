@@ -10,7 +10,7 @@ use synod_wire::ErrorCode;
 use synod_wire::messages::elect_leaders::ElectLeadersRequest;
 use tokio::time::{Instant, sleep};
 
-use crate::chaos::cluster::{PATIENCE, TestCluster};
+use crate::chaos::cluster::{TestCluster, WAIT_TIMEOUT};
 use crate::chaos::figures::Figures;
 use crate::chaos::probe::{PROBE_PACE, Probes};
 use crate::chaos::window::{OpenWindow, Window};
@@ -145,7 +145,7 @@ async fn planned_moves_are_hardly_noticed() {
         let victim = trial.leader().await;
         let stop = async |cluster: &mut TestCluster, _: &Admin| {
             let asked = Instant::now();
-            let status = cluster.stop(victim, PATIENCE).expect("it stops by itself");
+            let status = cluster.stop(victim, WAIT_TIMEOUT).expect("it stops by itself");
             assert!(status.success(), "{status}");
             println!("broker {victim} stopped after {:?}", asked.elapsed());
         };
@@ -176,7 +176,7 @@ async fn elect_preferred(admin: &Admin) {
     let request = ElectLeadersRequest {
         election_type: 0,
         topic_partitions: None,
-        timeout_ms: PATIENCE.as_millis() as i32,
+        timeout_ms: WAIT_TIMEOUT.as_millis() as i32,
     };
     let broker = admin.cluster().any_broker().await.expect("a broker");
     let response = broker.send(&request).await.expect("an answer");

@@ -8,7 +8,7 @@ use std::process::Command;
 
 use serde_json::json;
 
-use super::cluster::{PATIENCE, TestCluster};
+use super::cluster::{TestCluster, WAIT_TIMEOUT};
 
 /// The fixtures are older than the default retention times, which apply at startup.
 const KEEP_OLD_DATA: [&str; 2] =
@@ -20,7 +20,7 @@ async fn start_on_fixture(directory: &Path, name: &str, args: &[&str]) -> TestCl
     let tar =
         Command::new("tar").args(["xzf", &fixture]).current_dir(directory.join("brokers")).status();
     assert!(tar.expect("tar runs").success());
-    cluster.start_all(PATIENCE).expect("they start");
+    cluster.start_all(WAIT_TIMEOUT).expect("they start");
     cluster
 }
 
@@ -56,7 +56,7 @@ async fn the_first_releases_cluster_starts_and_grows_once_its_version_is_raised(
     let has_format = |format| fs::read_to_string(&node_identity).expect("text").contains(format);
     assert!(has_format("format 1"));
     cluster.run("cluster upgrade");
-    cluster.wait_ready(node, PATIENCE).expect("it joins");
+    cluster.wait_ready(node, WAIT_TIMEOUT).expect("it joins");
     cluster.run("cluster drain 1 --wait=60");
     assert!(has_format("format 4"));
     assert_eq!(cluster.attempt("consume numbers -g readers -c 700").1, numbers(300));

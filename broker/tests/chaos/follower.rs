@@ -9,7 +9,7 @@ use synod_broker::demo::proxy::Link;
 use synod_wire::messages::metadata::MetadataResponsePartition;
 use tokio::time::{Instant, sleep};
 
-use crate::chaos::cluster::{LOOK_PAUSE, PATIENCE, TestCluster};
+use crate::chaos::cluster::{LOOK_PAUSE, TestCluster, WAIT_TIMEOUT};
 use crate::chaos::look::Watcher;
 use crate::chaos::probe::{Probes, latencies};
 use crate::chaos::window::OpenWindow;
@@ -125,7 +125,7 @@ async fn a_follower_that_lags_is_not_in_sync_whoever_is_asked() {
     let mut watcher = Watcher::new(&cluster, "probed");
     for link in [Link::Open, Link::Silent, Link::Open] {
         cluster.links().set_both(leader, follower, link);
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         loop {
             let answers = watcher.answers().await;
             let is_so = |answer: &MetadataResponsePartition| match link {

@@ -22,7 +22,7 @@ use synod_wire::{ErrorCode, Str};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use crate::chaos::cluster::{PATIENCE, TestCluster};
+use crate::chaos::cluster::{TestCluster, WAIT_TIMEOUT};
 use crate::chaos::scrape::{has_said, readiness, says, until};
 use crate::support::broker::Broker;
 use crate::support::cli::{command, printed};
@@ -95,9 +95,9 @@ async fn create_on(admin: &Admin, name: &str, replicas: [u32; 2]) {
         assignments: assignments.collect(),
         ..Default::default()
     };
-    let timeout_ms = PATIENCE.as_millis() as i32;
+    let timeout_ms = WAIT_TIMEOUT.as_millis() as i32;
     let request = CreateTopicsRequest { topics: vec![topic], timeout_ms, ..Default::default() };
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         let broker = admin.cluster().any_broker().await.expect("a broker");
         let answer = broker.send(&request).await;
@@ -152,7 +152,7 @@ async fn endure(controls: bool) {
     assert!(!knows(&cluster, full, "last").await, "it cannot have heard of it");
     disk.empty();
     says(&cluster, full, &["reopened the metadata log"]).await;
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     while !knows(&cluster, full, "last").await {
         assert!(Instant::now() < deadline, "broker {full} does not follow");
         sleep(PAUSE).await;
@@ -192,7 +192,7 @@ fn a_topic_for_which_there_is_no_space_is_refused_as_a_storage_error() {
     // The first ones fit into what is prepared of the metadata log.
     let mut codes = (0..TOPIC_LIMIT).map(|count| create(&format!("topic-{count}"), PARTITIONS));
     assert_eq!(codes.find(|code| *code != 0), Some(ErrorCode::KAFKA_STORAGE_ERROR.code()));
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     let wait_for = |words: &str| {
         while !readiness(broker.http()).contains(words) {
             assert!(Instant::now() < deadline, "{}", readiness(broker.http()));
@@ -225,7 +225,7 @@ fn keys_for_which_there_is_no_space_are_refused_in_etcds_words_until_there_is() 
     let (count, refusal) = (1..1000).find_map(|key| Some((key, put(key)?))).expect("a refusal");
     assert_eq!(String::from_utf8_lossy(&refusal), "synod: database space exceeded\n");
     disk.empty();
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     while put(count).is_some() {
         assert!(Instant::now() < deadline, "{}", broker.stderr());
     }
@@ -274,7 +274,7 @@ async fn transactions_wait_for_space_and_are_whole() {
     let partition = TopicPartition::new("t", 0);
     reader.assign([(partition, Start::Beginning)]).await.expect("assigned");
     for value in committed {
-        let record = tokio::time::timeout(PATIENCE, reader.next()).await.expect("in time");
+        let record = tokio::time::timeout(WAIT_TIMEOUT, reader.next()).await.expect("in time");
         assert_eq!(record.expect("a record").value.as_deref(), Some(value.as_bytes()));
     }
     drop(broker);

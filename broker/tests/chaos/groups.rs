@@ -10,7 +10,7 @@ use synod_client::{ClientConfig, Cluster};
 use tokio::runtime;
 use tokio::sync::watch;
 
-use crate::chaos::cluster::{PATIENCE, TestCluster};
+use crate::chaos::cluster::{TestCluster, WAIT_TIMEOUT};
 use crate::chaos::variable;
 use crate::support::random::Random;
 
@@ -143,7 +143,7 @@ async fn a_large_group_whose_members_come_go_and_die() {
     let mut ended = Vec::new();
     let started = Instant::now();
     while !owned.all_were_owned() {
-        assert!(started.elapsed() < PATIENCE, "the group does not form");
+        assert!(started.elapsed() < WAIT_TIMEOUT, "the group does not form");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     println!("{MEMBERS} members have a generation after {:?}", started.elapsed());

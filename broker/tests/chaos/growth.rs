@@ -12,7 +12,7 @@ use synod_client::admin::{ClusterOperation, ConfigChange, ConfigResource, Replic
 use synod_client::history::Guarantee;
 use synod_client::producer::ProducerConfig;
 
-use super::cluster::{PATIENCE, TestCluster};
+use super::cluster::{TestCluster, WAIT_TIMEOUT};
 use super::scrape::metric;
 use crate::support::broker::Broker;
 use crate::support::cli;
@@ -24,7 +24,7 @@ impl TestCluster {
         let (targets, pace) =
             ((0..partitions.names().count() as _).collect(), Some(Duration::from_millis(2)));
         let load = Load { targets, value_size: 1000, in_flight: 100, pace };
-        let config = ProducerConfig::default().delivery_timeout(PATIENCE);
+        let config = ProducerConfig::default().delivery_timeout(WAIT_TIMEOUT);
         workload.add_sender(Guarantee::Exact, config, load).await.expect("a sender");
         workload.add_reader().await.expect("a reader");
         workload
@@ -128,7 +128,7 @@ async fn a_lost_majority_is_written_off_only_when_the_operator_agrees() {
     cluster.refused(&recover("3"), "which is listed as lost");
     cluster.refused(&recover("1,2"), "from offset 2 on");
     cluster.run(&recover("1,2 --yes"));
-    cluster.start_all(PATIENCE).expect("they start");
+    cluster.start_all(WAIT_TIMEOUT).expect("they start");
     cluster.run("cluster moves --wait=60");
     cluster.until("all vote", |it| it.voters() == [1, 2, 3]);
     cluster.run("cluster health --wait=60");
@@ -148,7 +148,7 @@ async fn a_broker_is_not_replaced_while_the_other_copies_are_damaged() {
     }
     // The leader goes last: nobody could tell what these two had accepted from a later one.
     for node in [1, 2] {
-        assert!(cluster.stop(node, PATIENCE).is_some_and(|status| status.success()));
+        assert!(cluster.stop(node, WAIT_TIMEOUT).is_some_and(|status| status.success()));
         let all = cluster.ask(&format!("log list {}", cluster.data_dir(node).display()));
         let kept = all.as_array().into_iter().flatten().find(|it| it["partition"] == "kept-0");
         let directory = kept.and_then(|it| it["directory"].as_str()).expect("a directory");
@@ -163,7 +163,7 @@ async fn a_broker_is_not_replaced_while_the_other_copies_are_damaged() {
         replicas.iter().any(|(_, it)| it.trouble == Some(ReplicaTrouble::Damaged))
     };
     let noticed = async { while !(is_damaged(1).await && is_damaged(2).await) {} };
-    tokio::time::timeout(PATIENCE, noticed).await.expect("both know of their damage");
+    tokio::time::timeout(WAIT_TIMEOUT, noticed).await.expect("both know of their damage");
     for line in ["cluster replace 3 --dry-run", "cluster replace 3"] {
         cluster.refused(line, "so broker 3 may have its last intact copy");
     }
@@ -255,7 +255,7 @@ async fn a_metadata_log_that_is_missing_or_damaged_comes_back_from_the_others() 
         file.and_then(|it| it.write_all_at(b"damage", 100)).expect("written");
     };
     for harm in [damage, |log: &Path| fs::remove_dir_all(log).expect("removed")] {
-        assert!(cluster.stop(3, PATIENCE).is_some_and(|status| status.success()));
+        assert!(cluster.stop(3, WAIT_TIMEOUT).is_some_and(|status| status.success()));
         harm(&log);
         cluster.restart(3);
         cluster.run("cluster health --wait=60");

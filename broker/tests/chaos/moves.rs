@@ -9,7 +9,7 @@ use synod_client::cluster::{Topic, TopicPartition};
 use synod_client::history::Guarantee;
 use synod_client::producer::ProducerConfig;
 
-use crate::chaos::cluster::{PATIENCE, TestCluster};
+use crate::chaos::cluster::{TestCluster, WAIT_TIMEOUT};
 use crate::chaos::scrape::until;
 
 /// Records of 1,000 bytes before the first move: there is something to copy.
@@ -24,7 +24,7 @@ async fn replicas_move_while_sources_and_newcomers_die() {
     let mut workload = cluster.workload(&partitions);
     let pace = Some(Duration::from_micros(300));
     let load = Load { targets: vec![0], value_size: 1000, in_flight: 100, pace };
-    let config = ProducerConfig::default().delivery_timeout(PATIENCE);
+    let config = ProducerConfig::default().delivery_timeout(WAIT_TIMEOUT);
     workload.add_sender(Guarantee::Exact, config, load).await.expect("a sender");
     workload.add_reader().await.expect("a reader");
     let counters = workload.counters();

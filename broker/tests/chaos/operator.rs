@@ -5,7 +5,7 @@ use std::process::Stdio;
 
 use serde_json::Value;
 
-use super::cluster::{PATIENCE, TestCluster};
+use super::cluster::{TestCluster, WAIT_TIMEOUT};
 use crate::support::cli::{command_at, json};
 
 impl TestCluster {
@@ -44,7 +44,7 @@ impl TestCluster {
     pub(crate) fn until(&mut self, what: &str, mut is_so: impl FnMut(&mut TestCluster) -> bool) {
         let started = std::time::Instant::now();
         while !is_so(self) {
-            assert!(started.elapsed() < PATIENCE, "never: {what}");
+            assert!(started.elapsed() < WAIT_TIMEOUT, "never: {what}");
             std::thread::sleep(5 * super::cluster::LOOK_PAUSE);
         }
     }
@@ -79,7 +79,7 @@ impl TestCluster {
     /// Stops and starts one broker after the other, as the manual says.
     pub(crate) fn roll(&mut self) {
         for node in self.nodes() {
-            assert!(self.stop(node, PATIENCE).is_some_and(|status| status.success()));
+            assert!(self.stop(node, WAIT_TIMEOUT).is_some_and(|status| status.success()));
             self.restart(node);
             let (is_well, out, err) = self.attempt("cluster health --wait=60");
             assert!(is_well, "{out}{err}");

@@ -12,7 +12,7 @@ use synod_client::{ClientConfig, Cluster, Error};
 use synod_wire::ErrorCode;
 use tokio::time::{Instant, sleep};
 
-use crate::chaos::cluster::{PATIENCE, TestCluster};
+use crate::chaos::cluster::{TestCluster, WAIT_TIMEOUT};
 use crate::chaos::figures::Figures;
 use crate::chaos::{promised, variable};
 use crate::support::batch::Batch;
@@ -48,7 +48,7 @@ async fn all_brokers_killed_at_once_come_back_by_themselves() {
         sleep(Duration::from_secs(2)).await;
         cluster.kill_all();
         let started = Instant::now();
-        cluster.start_all(PATIENCE).unwrap_or_else(|error| panic!("{error}"));
+        cluster.start_all(WAIT_TIMEOUT).unwrap_or_else(|error| panic!("{error}"));
         let ready = started.elapsed();
         for topic in ["probed", "many"] {
             cluster.wait_led(admin.cluster(), topic).await;
@@ -56,7 +56,7 @@ async fn all_brokers_killed_at_once_come_back_by_themselves() {
         let led = started.elapsed();
         let written = counters.written();
         while counters.written() == written {
-            assert!(started.elapsed() < PATIENCE, "nothing is acknowledged any more");
+            assert!(started.elapsed() < WAIT_TIMEOUT, "nothing is acknowledged any more");
             sleep(Duration::from_millis(5)).await;
         }
         println!("ready {ready:?}, led {led:?}, acknowledged {:?}", started.elapsed());
@@ -110,7 +110,9 @@ async fn without_a_majority_decided_records_are_read_and_produce_is_refused_for_
         // Nobody asks for a producer id, so the first survivor has none to give.
         let plain = |within| ProducerConfig::default().idempotent(false).delivery_timeout(within);
         for number in 0..RECORDS {
-            produce_as(admin.cluster(), &topic, number, plain(PATIENCE)).await.expect("a majority");
+            produce_as(admin.cluster(), &topic, number, plain(WAIT_TIMEOUT))
+                .await
+                .expect("a majority");
         }
         loss.strike(&mut cluster, &lost);
         let config = ClientConfig::new([cluster.kafka(survivor).to_string()])
@@ -133,7 +135,7 @@ async fn without_a_majority_decided_records_are_read_and_produce_is_refused_for_
         let returned = Instant::now();
         loss.heal(&mut cluster, lost[0]);
         let there = Instant::now();
-        produce(&client, &topic, RECORDS + 1, PATIENCE).await.expect("a majority again");
+        produce(&client, &topic, RECORDS + 1, WAIT_TIMEOUT).await.expect("a majority again");
         let healed = there.elapsed();
         let took = there - returned;
         println!(
@@ -152,7 +154,7 @@ async fn too_few_replicas_in_sync_are_refused_before_the_append_and_told_after_i
     let admin = cluster.admin().await;
     cluster.create_with(&[("strict", 1)], 3, &[("min.insync.replicas", "3")]).await;
     cluster.wait_whole(admin.cluster(), "strict").await;
-    produce(admin.cluster(), "strict", 0, PATIENCE).await.expect("all are there");
+    produce(admin.cluster(), "strict", 0, WAIT_TIMEOUT).await.expect("all are there");
     let topic = admin.cluster().refresh_topic("strict").await.expect("the topic");
     let partition = &topic.partitions[0];
     let leader = partition.leader.expect("a leader");
@@ -168,7 +170,7 @@ async fn too_few_replicas_in_sync_are_refused_before_the_append_and_told_after_i
     }
     cluster.restart(lost);
     cluster.wait_whole(admin.cluster(), "strict").await;
-    produce(admin.cluster(), "strict", 9, PATIENCE).await.expect("all are there again");
+    produce(admin.cluster(), "strict", 9, WAIT_TIMEOUT).await.expect("all are there again");
     let numbers = read_some(admin.cluster(), "strict", 3).await;
     assert_eq!(numbers, [0, 1, 9], "what was refused before the append is not there");
 }
@@ -177,7 +179,7 @@ async fn too_few_replicas_in_sync_are_refused_before_the_append_and_told_after_i
 fn produce_once(leader: &mut Connection, number: usize) -> ErrorCode {
     let records = Batch::of(&[number.to_string()]).encode();
     let request = produce_request("strict", 0, -1, records);
-    let response = leader.call(9, &request.with_timeout_ms(PATIENCE.as_millis() as i32));
+    let response = leader.call(9, &request.with_timeout_ms(WAIT_TIMEOUT.as_millis() as i32));
     ErrorCode::from_code(response.responses[0].partition_responses[0].error_code)
 }
 
@@ -210,7 +212,7 @@ async fn read(client: &Cluster, topic: &str) -> Vec<usize> {
 async fn read_some(client: &Cluster, topic: &str, count: usize) -> Vec<usize> {
     let mut consumer = Consumer::new(client.clone(), ConsumerConfig::default()).expect("settings");
     let partition = TopicPartition::new(topic, 0);
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     while let Err(error) = consumer.assign([(partition.clone(), Start::Offset(0))]).await {
         assert!(error.is_retriable() && Instant::now() < deadline, "{error}");
     }

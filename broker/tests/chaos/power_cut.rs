@@ -9,7 +9,7 @@ use synod_client::history::Guarantee;
 use synod_client::producer::ProducerConfig;
 use tokio::time::{Instant, sleep};
 
-use crate::chaos::cluster::{PATIENCE, TestCluster};
+use crate::chaos::cluster::{TestCluster, WAIT_TIMEOUT};
 use crate::chaos::disk::Disk;
 use crate::chaos::figures::Figures;
 use crate::chaos::variable;
@@ -26,7 +26,7 @@ async fn run(broker_count: u32) {
     for target in 0..5 {
         let guarantee = if target < 4 { Guarantee::Exact } else { Guarantee::AtLeastOnce };
         let load = Load { targets: vec![target], value_size: 300, in_flight: 50, pace: None };
-        let config = ProducerConfig::default().delivery_timeout(PATIENCE);
+        let config = ProducerConfig::default().delivery_timeout(WAIT_TIMEOUT);
         workload.add_sender(guarantee, config, load).await.expect("a sender");
     }
     workload.add_reader().await.expect("a reader");
@@ -40,7 +40,7 @@ async fn run(broker_count: u32) {
         cluster.kill_all();
         disk.restore();
         let started = Instant::now();
-        cluster.start_all(PATIENCE).unwrap_or_else(|error| panic!("{error}"));
+        cluster.start_all(WAIT_TIMEOUT).unwrap_or_else(|error| panic!("{error}"));
         for topic in ["exact", "plain"] {
             cluster.wait_led(admin.cluster(), topic).await;
         }

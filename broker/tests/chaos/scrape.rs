@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::chaos::cluster::{PATIENCE, TestCluster};
+use crate::chaos::cluster::{TestCluster, WAIT_TIMEOUT};
 
 /// The pause between two looks.
 const LOOK_PAUSE: Duration = Duration::from_millis(10);
@@ -15,7 +15,7 @@ const LOOK_PAUSE: Duration = Duration::from_millis(10);
 /// The whole HTTP response, with its status line.
 fn get(address: &str, path: &str) -> String {
     let mut socket = TcpStream::connect(address).expect("a connection");
-    socket.set_read_timeout(Some(PATIENCE)).expect("set");
+    socket.set_read_timeout(Some(WAIT_TIMEOUT)).expect("set");
     let request = format!("GET {path} HTTP/1.1\r\nHost: synod\r\nConnection: close\r\n\r\n");
     socket.write_all(request.as_bytes()).expect("sent");
     let mut text = String::new();
@@ -42,7 +42,7 @@ pub(crate) fn metric(cluster: &TestCluster, node: u32, family: &str, label: &str
 pub(crate) async fn until(what: &str, mut is_so: impl FnMut() -> bool) {
     let started = Instant::now();
     while !is_so() {
-        assert!(started.elapsed() < PATIENCE, "never: {what}");
+        assert!(started.elapsed() < WAIT_TIMEOUT, "never: {what}");
         sleep(LOOK_PAUSE).await;
     }
 }

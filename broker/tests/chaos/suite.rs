@@ -156,7 +156,9 @@ async fn heal(cluster: &mut TestCluster) {
     for node in cluster.nodes() {
         cluster.resume(node);
     }
-    cluster.start_all(crate::chaos::cluster::PATIENCE).unwrap_or_else(|error| panic!("{error}"));
+    cluster
+        .start_all(crate::chaos::cluster::WAIT_TIMEOUT)
+        .unwrap_or_else(|error| panic!("{error}"));
     let started = Instant::now();
     let client = cluster.admin().await;
     for topic in ["exact", "plain"] {

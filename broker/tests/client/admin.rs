@@ -16,7 +16,7 @@ use crate::support::cli::{command, feed, json, printed, refused, run, topic, uni
 use crate::support::cluster::start_three;
 
 /// How long a cluster may take to become what a test waits for.
-const PATIENCE: Duration = Duration::from_secs(90);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// A file with this text.
 fn file(text: &str) -> tempfile::NamedTempFile {
@@ -349,7 +349,7 @@ fn the_doctor_and_health_find_the_one_broker_of_a_cluster_that_is_not_well() {
     assert!(!shown.is_empty());
     std::fs::write(&file, shown).expect("written");
     let config = ["--config", file.path().to_str().expect("text")];
-    let (mut brokers, _directory) = start_three(&config, PATIENCE);
+    let (mut brokers, _directory) = start_three(&config, WAIT_TIMEOUT);
     let bootstrap = brokers.bootstrap().join(",");
     let look = |command: &[&str]| {
         let mut process = Command::new(env!("CARGO_BIN_EXE_synod"));
@@ -357,7 +357,7 @@ fn the_doctor_and_health_find_the_one_broker_of_a_cluster_that_is_not_well() {
         let output = process.args(command).args(more).output().expect("it runs");
         (output.status.code(), json(&String::from_utf8_lossy(&output.stdout)))
     };
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     let until = |command: &[&str], is_so: &dyn Fn(Option<i32>, &Value) -> bool| loop {
         let (code, seen) = look(command);
         if is_so(code, &seen) {
@@ -514,7 +514,7 @@ fn damage_that_a_reader_or_a_start_finds_is_told_everywhere() {
         let mut reader = command(&broker, &["consume", "orders", "-o", "beginning"]);
         let reader = reader.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         let _reader = Stray(reader.spawn().expect("it starts"));
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         let told = loop {
             let output = run(&broker, &["cluster", "health"]);
             if output.status.code() == Some(1) {

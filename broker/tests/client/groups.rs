@@ -19,7 +19,7 @@ use synod_client::{ClientConfig, Cluster};
 use crate::support::broker::Broker;
 
 /// How long anything may take before the test fails.
-const PATIENCE: Duration = Duration::from_secs(120);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A name that no other test uses, also not in an earlier run against the same broker.
 fn unique(name: &str) -> String {
@@ -92,7 +92,7 @@ async fn until_shares(members: &mut [&mut Consumer], expected: &[usize]) -> Vec<
             }
         }
     };
-    tokio::time::timeout(PATIENCE, all).await.expect("the group settles");
+    tokio::time::timeout(WAIT_TIMEOUT, all).await.expect("the group settles");
     read
 }
 
@@ -119,7 +119,7 @@ async fn members_share_take_over_and_go_on_where_the_group_left_off() {
                 read.extend(records.into_iter().map(|record| number(record.value)));
             }
         };
-        tokio::time::timeout(PATIENCE, rest).await.expect("every record is read");
+        tokio::time::timeout(WAIT_TIMEOUT, rest).await.expect("every record is read");
         assert_eq!(read.len(), 400, "{assignor:?}: in good order, nothing is read twice");
         second.close().await;
 
@@ -142,7 +142,7 @@ async fn a_member_commits_by_hand_while_it_is_told_to_let_go() {
     let mut first = member(&broker, settings.clone(), &topic).await;
     let mut seen = 0;
     while seen < 20 {
-        let event = tokio::time::timeout(PATIENCE, first.next_event()).await.expect("in time");
+        let event = tokio::time::timeout(WAIT_TIMEOUT, first.next_event()).await.expect("in time");
         match event.expect("an event") {
             ConsumerEvent::Assigned(partitions) => assert_eq!(partitions.len(), 2),
             ConsumerEvent::Records(records) => seen += records.len(),
@@ -157,7 +157,7 @@ async fn a_member_commits_by_hand_while_it_is_told_to_let_go() {
         until_shares(&mut [&mut second], &[1]).await
     });
     let revoked = loop {
-        let event = tokio::time::timeout(PATIENCE, first.next_event()).await.expect("in time");
+        let event = tokio::time::timeout(WAIT_TIMEOUT, first.next_event()).await.expect("in time");
         if let ConsumerEvent::Revoking(partitions) = event.expect("an event") {
             break partitions;
         }
@@ -304,7 +304,7 @@ async fn a_pattern_takes_in_topics_that_come_and_lets_go_of_those_that_go() {
                 }
             }
         };
-        tokio::time::timeout(PATIENCE, settled).await.expect("the topics that match are read");
+        tokio::time::timeout(WAIT_TIMEOUT, settled).await.expect("the topics that match are read");
     };
     expect(&mut consumer, names(&["a", "b"])).await;
     let new = NewTopic::new(format!("{prefix}-c")).partitions(1);

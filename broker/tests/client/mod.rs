@@ -25,7 +25,7 @@ use crate::support::broker::Broker;
 use crate::support::cli::{command, feed, json, printed, refused, run, topic, unique};
 
 /// How long a command may take before the test fails.
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]
 fn topics_live_and_die_by_command() {
@@ -233,7 +233,7 @@ fn mistakes_say_what_to_do() {
 
 /// Waits for the end of a process that must come by itself.
 fn wait(child: &mut Child) -> Option<i32> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     while Instant::now() < deadline {
         if let Some(status) = child.try_wait().expect("it can be waited for") {
             return status.code();
@@ -397,7 +397,7 @@ fn administration_through_the_library() {
         admin.alter_config(&resource, &change, false).await.expect("changed");
         let expected = (ConfigSource::Topic, Some("1234567".into()));
         // Brokers may hear of a change a moment after it was made.
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         while source(configs().await).as_ref() != Some(&expected) {
             assert!(Instant::now() < deadline, "the setting is not changed");
         }

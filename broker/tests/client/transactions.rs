@@ -7,7 +7,7 @@ use synod_client::producer::{
     ProducerConfig, ProducerRecord, TransactionError, TransactionalProducer,
 };
 
-use super::{PATIENCE, block_on, cluster};
+use super::{WAIT_TIMEOUT, block_on, cluster};
 use crate::support::broker::Broker;
 use crate::support::cli::{json, printed, refused, topic, unique};
 
@@ -33,7 +33,7 @@ pub(super) async fn committed(
     consumer.assign([(partition, Start::Beginning)]).await.expect("assigned");
     let mut values = Vec::new();
     while values.last().is_none_or(|value| value != last) {
-        let record = tokio::time::timeout(PATIENCE, consumer.next()).await;
+        let record = tokio::time::timeout(WAIT_TIMEOUT, consumer.next()).await;
         let record = record.expect("in time").expect("a record");
         values.push(String::from_utf8(record.value.expect("there").to_vec()).expect("text"));
     }

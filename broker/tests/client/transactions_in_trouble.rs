@@ -14,7 +14,7 @@ use synod_client::wire::{ErrorCode, Str};
 use synod_client::{ClientConfig, Connection};
 
 use super::transactions::{committed, producer, record};
-use super::{PATIENCE, block_on, cluster};
+use super::{WAIT_TIMEOUT, block_on, cluster};
 use crate::operations::http::scrape;
 use crate::support::broker::Broker;
 use crate::support::cli::{feed, json, printed, refused, topic, unique};
@@ -212,7 +212,7 @@ fn a_transaction_spans_a_thousand_partitions() {
         consumer.assign(all).await.expect("assigned");
         let mut seen = vec![false; PARTITIONS as usize];
         while !seen.iter().all(|seen| *seen) {
-            let record = tokio::time::timeout(PATIENCE, consumer.next()).await;
+            let record = tokio::time::timeout(WAIT_TIMEOUT, consumer.next()).await;
             let partition = record.expect("in time").expect("a record").partition as usize;
             assert!(!std::mem::replace(&mut seen[partition], true), "partition {partition} twice");
         }
@@ -240,7 +240,7 @@ fn ten_thousand_ids_are_remembered() {
                 producer_epoch: -1,
                 ..InitProducerIdRequest::default()
             };
-            asked.push_back(coordinator.start(&request, PATIENCE).await.expect("sent"));
+            asked.push_back(coordinator.start(&request, WAIT_TIMEOUT).await.expect("sent"));
             while asked.len() == TOGETHER || number == COUNT - 1 && !asked.is_empty() {
                 let answer = asked.pop_front().expect("a request").await.expect("an answer");
                 assert_eq!(answer.error_code, ErrorCode::NONE);

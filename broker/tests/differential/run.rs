@@ -114,7 +114,7 @@ impl Run {
         let begun = Instant::now();
         let answer = connection.try_call(version, request);
         // Timers may be early by the length of their tick.
-        if patience(request).is_some_and(|patience| begun.elapsed() >= patience * 4 / 5) {
+        if max_wait(request).is_some_and(|max_wait| begun.elapsed() >= max_wait * 4 / 5) {
             self.waited.set(true);
         }
         answer.map_err(Silence::from)
@@ -159,7 +159,7 @@ impl Run {
 }
 
 /// How long a request lets the broker wait for something, where it does.
-fn patience(request: &dyn Any) -> Option<Duration> {
+fn max_wait(request: &dyn Any) -> Option<Duration> {
     let fetch = request.downcast_ref().map(|request: &FetchRequest| request.max_wait_ms);
     let produce = request.downcast_ref().map(|request: &ProduceRequest| request.timeout_ms);
     let ms = u64::try_from(fetch.or(produce)?).ok().filter(|ms| *ms > 0)?;

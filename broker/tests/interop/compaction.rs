@@ -10,7 +10,7 @@ use synod_client::producer::{Producer, ProducerConfig, ProducerRecord};
 
 use crate::interop::client::Client;
 use crate::interop::corpus::base64;
-use crate::interop::world::{PATIENCE, World};
+use crate::interop::world::{WAIT_TIMEOUT, World};
 use crate::support::cli::command_at;
 
 const TOPIC: &str = "settings";
@@ -94,7 +94,7 @@ fn read_until_compacted(world: &World, end: i64, expected: &Values) {
             println!("compacted up to {end} after {:?}", begun.elapsed());
             return;
         }
-        assert!(begun.elapsed() < PATIENCE, "not compacted up to {end}: {told:?}");
+        assert!(begun.elapsed() < WAIT_TIMEOUT, "not compacted up to {end}: {told:?}");
         read(world, &[Client::Confluent], expected);
     }
 }

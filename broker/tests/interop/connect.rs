@@ -13,7 +13,7 @@ use synod_client::consumer::{Consumer, ConsumerConfig, Start};
 use tokio::time::timeout;
 
 use crate::interop::program::Program;
-use crate::interop::world::{PATIENCE, World};
+use crate::interop::world::{WAIT_TIMEOUT, World};
 
 /// What a worker logs once it takes requests.
 const STARTED: &str = "Kafka Connect started";
@@ -121,7 +121,7 @@ impl Pipeline {
                 self.read += 1;
             }
         };
-        let read = self.world.runtime.block_on(async { timeout(PATIENCE, reading).await });
+        let read = self.world.runtime.block_on(async { timeout(WAIT_TIMEOUT, reading).await });
         assert!(read.is_ok(), "line {} of {} does not come", self.read, self.written);
     }
 
@@ -157,7 +157,7 @@ impl Pipeline {
 fn put(address: SocketAddr, path: &str, body: &Value) -> String {
     let body = body.to_string();
     let mut stream = TcpStream::connect(address).expect("the worker listens");
-    stream.set_read_timeout(Some(PATIENCE)).expect("a time-out");
+    stream.set_read_timeout(Some(WAIT_TIMEOUT)).expect("a time-out");
     let head = format!(
         "PUT {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\
         Content-Type: application/json\r\nContent-Length: {}\r\n\r\n",

@@ -18,7 +18,7 @@ use tokio::task::JoinHandle;
 use crate::interop::client::Client;
 use crate::interop::members::{Job, Library, Member};
 use crate::interop::offsets_log::OffsetsLog;
-use crate::interop::world::{PATIENCE, World, id};
+use crate::interop::world::{WAIT_TIMEOUT, World, id};
 use crate::support::wire::{Connection, text};
 
 const PARTITIONS: i32 = 6;
@@ -151,7 +151,7 @@ impl Scene {
     ) -> Duration {
         let started = Instant::now();
         while !is_so(self) {
-            assert!(started.elapsed() < PATIENCE, "{what}: not within {PATIENCE:?}");
+            assert!(started.elapsed() < WAIT_TIMEOUT, "{what}: not within {WAIT_TIMEOUT:?}");
             let ended = self.members.iter().find(|member| member.has_ended());
             assert!(ended.is_none(), "{what}: {ended:?} ended");
             thread::sleep(LOOK_PAUSE);

@@ -11,7 +11,7 @@ use synod_client::{ClientConfig, Cluster};
 use crate::interop::client::Client;
 use crate::interop::corpus::base64;
 use crate::interop::kcat;
-use crate::interop::world::PATIENCE;
+use crate::interop::world::WAIT_TIMEOUT;
 use crate::support::batch::{HEADER_SIZE, timestamp};
 use crate::support::broker::Broker;
 use crate::support::wire::{self, Connection};
@@ -80,7 +80,7 @@ async fn wait_compacted(cluster: &Cluster, end: u64) {
         if all.iter().any(|(place, it)| &*place.topic == COMPACTED && it.end >= end) {
             return;
         }
-        assert!(started.elapsed() < PATIENCE, "not compacted up to {end}: {all:?}");
+        assert!(started.elapsed() < WAIT_TIMEOUT, "not compacted up to {end}: {all:?}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }

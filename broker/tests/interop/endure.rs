@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::interop::client::Client;
 use crate::interop::kcat;
-use crate::interop::world::{PATIENCE, World};
+use crate::interop::world::{WAIT_TIMEOUT, World};
 
 /// Numbers that each client writes and reads.
 const COUNT: usize = 400;
@@ -25,7 +25,7 @@ const BEFORE: i64 = 100;
 fn kill_leader(world: &mut World, topic: &str) {
     let started = Instant::now();
     while world.end(topic, 0) < BEFORE {
-        assert!(started.elapsed() < PATIENCE, "{topic}: the client does not write");
+        assert!(started.elapsed() < WAIT_TIMEOUT, "{topic}: the client does not write");
         thread::sleep(PACE);
     }
     let known = world.runtime.block_on(world.admin.cluster().refresh_topic(topic));
@@ -33,7 +33,7 @@ fn kill_leader(world: &mut World, topic: &str) {
     println!("{topic}: broker {leader} is killed");
     world.kill(leader);
     while world.end(topic, 0) < BEFORE + 1 {
-        assert!(started.elapsed() < PATIENCE, "{topic}: no leader");
+        assert!(started.elapsed() < WAIT_TIMEOUT, "{topic}: no leader");
         thread::sleep(PACE);
     }
     world.restart(leader);

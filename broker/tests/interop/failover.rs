@@ -11,7 +11,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use serde_json::{Value, json};
 
 use crate::interop::client::Client;
-use crate::interop::world::{PATIENCE, World, id};
+use crate::interop::world::{WAIT_TIMEOUT, World, id};
 use crate::support::figures::Figures;
 
 const CLIENTS: [Client; 4] = [Client::Confluent, Client::Java, Client::FranzGo, Client::Kafkajs];
@@ -85,7 +85,7 @@ fn watch(client: Client, world: &World, round: usize) -> JoinHandle<Value> {
 fn wait_until(what: &str, mut is_so: impl FnMut() -> bool) {
     let started = Instant::now();
     while !is_so() {
-        assert!(started.elapsed() < PATIENCE, "never: {what}");
+        assert!(started.elapsed() < WAIT_TIMEOUT, "never: {what}");
         thread::sleep(PACE);
     }
 }
@@ -122,7 +122,7 @@ fn incident(world: &mut World, end: End, round: usize) -> (Incident, [Value; 4])
     match end {
         End::Killed | End::Replaced => world.kill(leader),
         End::Stopped => {
-            let status = world.brokers.stop(id(leader), PATIENCE);
+            let status = world.brokers.stop(id(leader), WAIT_TIMEOUT);
             assert!(status.is_some_and(|status| status.success()), "{status:?}");
         }
     }

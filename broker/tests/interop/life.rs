@@ -13,7 +13,7 @@ use synod_wire::messages::add_raft_voter::AddRaftVoterRequest;
 
 use super::client::Client;
 use super::tools::{run_on, step};
-use crate::chaos::cluster::{PATIENCE, TestCluster};
+use crate::chaos::cluster::{TestCluster, WAIT_TIMEOUT};
 
 /// The last commit of the version before this one.
 const PREVIOUS: &str = "244b34a";
@@ -52,7 +52,7 @@ async fn live(previous: Option<PathBuf>) {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let mut cluster = TestCluster::prepare(directory.path(), 3, &[]).await;
     previous.iter().for_each(|binary| cluster.set_binary(binary));
-    cluster.start_all(PATIENCE).expect("they start");
+    cluster.start_all(WAIT_TIMEOUT).expect("they start");
     cluster.create(&[("java", 1), ("rdkafka", 1)], 3).await;
     let running = tempfile::NamedTempFile::new().expect("a file");
     let others = [(Client::Java, "java"), (Client::Confluent, "rdkafka")].map(|(client, topic)| {
@@ -123,7 +123,7 @@ fn upgrade(cluster: &mut TestCluster, previous: &Path) {
     cluster.kill(3);
     cluster.set_binary(previous);
     cluster.start(3).expect("it starts");
-    cluster.wait_ready(3, PATIENCE).expect_err("there is no way back now");
+    cluster.wait_ready(3, WAIT_TIMEOUT).expect_err("there is no way back now");
     cluster.set_binary(newer);
     cluster.restart(3);
 }
@@ -154,7 +154,7 @@ async fn grow_and_heal(cluster: &mut TestCluster, workload: &Workload) {
     cluster.until("it is told what to do", |it| it.log_tail(2).contains("synod cluster replace 2"));
     cluster.wait_lost("2");
     cluster.run("cluster replace 2");
-    cluster.wait_ready(2, PATIENCE).expect("it is admitted");
+    cluster.wait_ready(2, WAIT_TIMEOUT).expect("it is admitted");
     let copied = async || {
         let replicas = admin.log_dirs(2).await.into_iter().flatten().flat_map(|it| it.replicas);
         replicas.filter(|it| &*it.partition.topic == "orders").map(|it| it.size).sum::<u64>()
@@ -162,7 +162,7 @@ async fn grow_and_heal(cluster: &mut TestCluster, workload: &Workload) {
     for (node, part) in [(4, "a source"), (2, "the target")] {
         let before = copied().await;
         let grows = async { while copied().await <= before {} };
-        tokio::time::timeout(PATIENCE, grows).await.expect("it copies");
+        tokio::time::timeout(WAIT_TIMEOUT, grows).await.expect("it copies");
         cluster.kill(node);
         cluster.restart(node);
         println!("# broker {node}, {part}, was killed and started");

@@ -13,7 +13,7 @@ use synod_client::wire::consumer_protocol::Subscription;
 
 use crate::interop::coordinator::Scene;
 use crate::interop::members::{Job, Library, Member};
-use crate::interop::world::{PATIENCE, World, id};
+use crate::interop::world::{WAIT_TIMEOUT, World, id};
 use crate::support::wire::{Connection, text};
 
 /// A member without a library, which goes no further than it is told to.
@@ -50,7 +50,7 @@ impl Slow {
         let metadata = subscription.encode().expect("a subscription");
         let started = Instant::now();
         loop {
-            assert!(started.elapsed() < PATIENCE, "not joined within {PATIENCE:?}");
+            assert!(started.elapsed() < WAIT_TIMEOUT, "not joined within {WAIT_TIMEOUT:?}");
             let protocol = JoinGroupRequestProtocol::default()
                 .with_name(text("range"))
                 .with_metadata(Bytes::from(metadata.to_vec()));

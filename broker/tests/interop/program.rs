@@ -9,7 +9,7 @@ use std::thread;
 
 use crate::interop::client::java;
 use crate::interop::install;
-use crate::interop::world::PATIENCE;
+use crate::interop::world::WAIT_TIMEOUT;
 
 /// A program at work. Whatever becomes of the test, it does not outlive it.
 #[derive(Debug)]
@@ -44,7 +44,7 @@ impl Program {
 
     /// The next line that it prints.
     pub(crate) fn line(&self) -> String {
-        self.lines.recv_timeout(PATIENCE).expect("it prints another line")
+        self.lines.recv_timeout(WAIT_TIMEOUT).expect("it prints another line")
     }
 
     /// Ends it as `kill -9` does; it must not have ended before. Returns the lines that it had

@@ -17,7 +17,7 @@ use synod_server::metrics::DiskSpace;
 use tokio::time::timeout;
 
 use crate::interop::install;
-use crate::interop::world::{PATIENCE, World};
+use crate::interop::world::{WAIT_TIMEOUT, World};
 
 /// Time over which rates are taken; what the dashboard leaves to Grafana.
 const RATE_INTERVAL: &str = "4s";
@@ -60,7 +60,7 @@ impl Prometheus {
     /// What it answers on a path of its API; nothing until it serves.
     fn ask(&self, path: &str) -> Option<Value> {
         let mut stream = TcpStream::connect(self.address).ok()?;
-        stream.set_read_timeout(Some(PATIENCE)).expect("a time-out");
+        stream.set_read_timeout(Some(WAIT_TIMEOUT)).expect("a time-out");
         let request = format!("GET /api/v1/{path} HTTP/1.0\r\nHost: localhost\r\n\r\n");
         stream.write_all(request.as_bytes()).ok()?;
         let mut answer = String::new();
@@ -173,7 +173,7 @@ fn dashboard_and_alerts_tell_of_a_cluster_what_is_so() {
     let mut traffic = Traffic::start(&world);
     let prometheus = Prometheus::start(&world, &world.directory.path().join("prometheus"));
     let mut until = |what: &str, world: &World, is_so: &dyn Fn() -> Result<(), String>| {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         while let Err(seen) = is_so() {
             assert!(Instant::now() < deadline, "{what}: {seen}");
             traffic.go_on(world);
@@ -240,7 +240,7 @@ fn dashboard_and_alerts_tell_of_a_cluster_what_is_so() {
     expected.insert(alert("SynodDown", gone.expect("it was ready").to_owned()));
     expected.insert(alert("SynodMajorityLost", left.expect("it is ready").to_owned()));
     world.kill(2);
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     let told = |seen: &BTreeSet<_>| expected.is_subset(seen);
     while !prometheus.alerts().is_some_and(|seen| told(&seen)) {
         assert!(Instant::now() < deadline, "{:?}", prometheus.alerts());

@@ -19,7 +19,7 @@ use tokio::time::timeout;
 
 use crate::interop::client::{Client, RUN_TIMEOUT, run};
 use crate::interop::kcat;
-use crate::interop::world::{PATIENCE, World};
+use crate::interop::world::{WAIT_TIMEOUT, World};
 use crate::operations::http::scrape;
 use crate::support::batch::Batch;
 use crate::support::wire::{
@@ -84,7 +84,7 @@ fn shown(response: &FetchResponse) -> (i16, i32, bool) {
 /// Asks the leader until it sends a consumer in this rack to the follower there, which it does once
 /// that is known to be in sync.
 fn await_preferred(world: &World, rack: &str, replica: i32) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     let leader = &mut connect(world, 1);
     loop {
         let response = leader.call(WITH_RACK, &request(rack, 0, 0));
@@ -214,7 +214,7 @@ fn a_follower_tells_which_transactions_were_aborted() {
     });
     await_preferred(&world, "r2", 2);
     // Two records and their markers.
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     let follower = &mut connect(&world, 2);
     loop {
         let request = request("r2", 0, SHORT_WAIT).with_isolation_level(1);
@@ -241,7 +241,7 @@ fn our_own_client_reads_from_its_rack_and_goes_on_without_it() {
     let place = [(TopicPartition::new(TOPIC, 0), Start::Beginning)];
     world.runtime.block_on(consumer.assign(place)).expect("assigned");
     let next = |world: &World, consumer: &mut Consumer| {
-        let next = async { timeout(PATIENCE, consumer.next()).await };
+        let next = async { timeout(WAIT_TIMEOUT, consumer.next()).await };
         world.runtime.block_on(next).expect("in time").expect("a record").offset
     };
     assert_eq!(next(&world, &mut consumer), 0);

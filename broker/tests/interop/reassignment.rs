@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use synod_client::cluster::TopicPartition;
 
 use crate::interop::client::Client;
-use crate::interop::world::{PATIENCE, World};
+use crate::interop::world::{WAIT_TIMEOUT, World};
 
 const TOOL: &str = "org.apache.kafka.tools.reassign.ReassignPartitionsCommand";
 
@@ -41,7 +41,7 @@ fn wait(world: &World, expected: [&[i32]; 2]) {
         if moving.is_empty() && expected.into_iter().enumerate().all(is_there) {
             return;
         }
-        assert!(started.elapsed() < PATIENCE, "{topic:?} {moving:?}");
+        assert!(started.elapsed() < WAIT_TIMEOUT, "{topic:?} {moving:?}");
     }
 }
 

@@ -27,7 +27,7 @@ const COMMITS: i64 = 90;
 /// Length of the remark beside each offset, the largest that is taken.
 const REMARK: usize = 4096;
 
-const PATIENCE: Duration = Duration::from_secs(120);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 
 type Committed = BTreeMap<TopicPartition, CommittedOffset>;
 
@@ -107,7 +107,7 @@ fn the_offsets_topic_is_compacted() {
         }
         let (written, started) = (COMMITS * i64::from(PARTITIONS), Instant::now());
         while compacted_end(&admin).await < written.unsigned_abs() / 2 {
-            assert!(started.elapsed() < PATIENCE, "the log is not compacted");
+            assert!(started.elapsed() < WAIT_TIMEOUT, "the log is not compacted");
         }
     });
     // Whoever reads what is left knows as much.

@@ -16,7 +16,7 @@ use crate::interop::client::Client;
 use crate::interop::corpus::base64;
 use crate::interop::install;
 use crate::interop::program::Program;
-use crate::interop::world::{PATIENCE, World};
+use crate::interop::world::{WAIT_TIMEOUT, World};
 
 const PARTITIONS: i32 = 2;
 
@@ -101,7 +101,7 @@ impl Answers {
                 *next += KEYS;
             }
         };
-        let read = world.runtime.block_on(async { timeout(PATIENCE, reading).await });
+        let read = world.runtime.block_on(async { timeout(WAIT_TIMEOUT, reading).await });
         assert!(read.is_ok(), "{count} numbers are to be answered; the next are {:?}", self.next);
     }
 }

@@ -17,7 +17,7 @@ use tokio::time::timeout;
 
 use crate::interop::client::Client;
 use crate::interop::corpus::base64;
-use crate::interop::world::{PATIENCE, World};
+use crate::interop::world::{WAIT_TIMEOUT, World};
 use crate::support::broker::Broker;
 use crate::support::cli::printed;
 
@@ -78,7 +78,7 @@ fn read_beyond(runtime: &Runtime, reader: &mut Consumer, offsets: [i64; 3]) {
             }
         }
     };
-    let read = runtime.block_on(async { timeout(PATIENCE, reading).await });
+    let read = runtime.block_on(async { timeout(WAIT_TIMEOUT, reading).await });
     assert!(read.is_ok(), "these write no more: {waiting:?}");
 }
 
@@ -121,7 +121,8 @@ fn transactions_are_whole_whoever_dies() {
     let running = CLIENTS.map(|client| {
         let running = transact(client, &bootstrap);
         if client == CLIENTS[0] {
-            let first = world.runtime.block_on(async { timeout(PATIENCE, reader.next()).await });
+            let first =
+                world.runtime.block_on(async { timeout(WAIT_TIMEOUT, reader.next()).await });
             first.expect("in time").expect("a record");
         }
         running

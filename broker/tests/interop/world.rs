@@ -12,7 +12,7 @@ use tokio::runtime::Runtime;
 use crate::support::cluster::start_three;
 
 /// How long anything may take before the test fails.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A cluster and a client that changes it.
 pub(crate) struct World {
@@ -29,7 +29,7 @@ impl World {
 
     /// As [`World::start`], with more arguments for every broker.
     pub(crate) fn start_with(args: &[&str]) -> World {
-        let (brokers, directory) = start_three(args, PATIENCE);
+        let (brokers, directory) = start_three(args, WAIT_TIMEOUT);
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()
@@ -50,7 +50,7 @@ impl World {
         self.runtime.block_on(self.admin.create_topic(topic)).expect("a topic");
         let started = Instant::now();
         while let Err(error) = self.runtime.block_on(self.admin.cluster().refresh_topic(name)) {
-            assert!(started.elapsed() < PATIENCE, "{name}: {error}");
+            assert!(started.elapsed() < WAIT_TIMEOUT, "{name}: {error}");
         }
     }
 
@@ -75,7 +75,7 @@ impl World {
 
     pub(crate) fn restart(&mut self, node: i32) {
         self.brokers.start(id(node)).expect("a broker starts");
-        self.brokers.wait_ready(id(node), PATIENCE).unwrap_or_else(|error| panic!("{error}"));
+        self.brokers.wait_ready(id(node), WAIT_TIMEOUT).unwrap_or_else(|error| panic!("{error}"));
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::mpsc;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::{PATIENCE, start, transcript, until};
+use super::{WAIT_TIMEOUT, start, transcript, until};
 use crate::security::site::Site;
 use crate::support::broker::Broker;
 use crate::support::cli::{command, json, printed, refused};
@@ -30,7 +30,7 @@ impl Running {
     }
 
     pub(super) fn line(&self) -> String {
-        self.lines.recv_timeout(PATIENCE).expect("another line")
+        self.lines.recv_timeout(WAIT_TIMEOUT).expect("another line")
     }
 
     pub(super) fn signal(&self, signal: Signal) {
@@ -100,7 +100,7 @@ fn a_command_ends_with_its_lock_and_a_lock_with_its_command() {
     let mut second = holder();
     printed(&broker, &["lease", "revoke", lease.as_str().expect("an id")]);
     assert_eq!(first.exit_code(), Some(1));
-    assert_eq!(first.lines.recv_timeout(PATIENCE), Err(mpsc::RecvTimeoutError::Disconnected));
+    assert_eq!(first.lines.recv_timeout(WAIT_TIMEOUT), Err(mpsc::RecvTimeoutError::Disconnected));
     second.line();
     second.signal(Signal::TERM);
     assert_eq!(second.exit_code(), Some(128 + 15));
@@ -123,5 +123,5 @@ fn what_a_command_has_started_ends_when_the_key_of_its_lock_is_deleted() {
     assert_eq!(holder.line(), "working");
     printed(&broker, &["kv", "delete", "--prefix", "l/"]);
     assert_eq!(holder.exit_code(), Some(1));
-    assert_eq!(holder.lines.recv_timeout(PATIENCE), Err(mpsc::RecvTimeoutError::Disconnected));
+    assert_eq!(holder.lines.recv_timeout(WAIT_TIMEOUT), Err(mpsc::RecvTimeoutError::Disconnected));
 }

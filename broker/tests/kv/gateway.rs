@@ -9,7 +9,7 @@ use std::net::TcpStream;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::Value;
 
-use super::{PATIENCE, until};
+use super::{WAIT_TIMEOUT, until};
 
 #[derive(Clone, Debug)]
 pub(super) struct Gateway {
@@ -33,7 +33,7 @@ impl Gateway {
 
     pub(super) fn request(&self, line: &str, body: &str) -> Pending {
         let mut stream = TcpStream::connect(&self.address).expect("a connection");
-        stream.set_read_timeout(Some(PATIENCE)).expect("a time-out");
+        stream.set_read_timeout(Some(WAIT_TIMEOUT)).expect("a time-out");
         let (headers, size) = (&self.headers, body.len());
         let request = format!("{line} HTTP/1.0\r\n{headers}Content-Length: {size}\r\n\r\n{body}");
         stream.write_all(request.as_bytes()).expect("the request is taken");

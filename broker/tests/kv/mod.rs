@@ -24,7 +24,7 @@ use crate::security::site::Site;
 use crate::support::broker::Broker;
 use crate::support::cluster::start_three;
 
-const PATIENCE: Duration = Duration::from_secs(90);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
 
 const LISTEN: &str = "--kv-listen=127.0.0.1:0";
 
@@ -43,7 +43,7 @@ struct Three {
 
 impl Three {
     fn start() -> Three {
-        let (brokers, _data) = start_three(&[LISTEN], PATIENCE);
+        let (brokers, _data) = start_three(&[LISTEN], WAIT_TIMEOUT);
         Three { brokers, _data }
     }
 
@@ -93,7 +93,7 @@ fn transcript(site: &Site, broker: &Broker, script: &str) {
 }
 
 fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         if let Some(found) = look() {
             return found;

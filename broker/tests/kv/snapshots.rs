@@ -111,7 +111,7 @@ fn save_and_restore_continue_through_a_failover() {
         });
         three.brokers.kill(leader);
         assert!(child.wait().expect("a child").success());
-        three.brokers.start_all(super::PATIENCE).expect("it starts again");
+        three.brokers.start_all(super::WAIT_TIMEOUT).expect("it starts again");
     };
     let files = || std::fs::read_dir(&directory).expect("a directory").flatten();
     let is_written = || files().any(|it| it.metadata().is_ok_and(|it| it.len() > 1000));

@@ -7,7 +7,7 @@ use std::thread;
 
 use super::commands::Running;
 use super::gateway::{Gateway, number};
-use super::{PATIENCE, Three, until};
+use super::{Three, WAIT_TIMEOUT, until};
 
 const ALL: &str = "key:'n/',range_end:'n0'";
 
@@ -40,7 +40,7 @@ fn writes_watches_leases_and_locks_outlast_the_leader() {
         move || (0..).map(|it| format!("n/{it}")).filter(put).try_for_each(|key| acks.send(key))
     });
     let more =
-        || (0..20).map(|_| acked.recv_timeout(PATIENCE).expect("an ack")).collect::<Vec<_>>();
+        || (0..20).map(|_| acked.recv_timeout(WAIT_TIMEOUT).expect("an ack")).collect::<Vec<_>>();
     let (mut keys, mut printed) = (more(), vec![command.line()]);
     three.brokers.kill(leader);
     keys.extend(acked.try_iter());
@@ -87,7 +87,7 @@ fn a_minority_says_so_and_all_is_there_after_all_were_killed() {
     assert_eq!(demanding.request("GET /health", "").status(), 503);
 
     three.brokers.kill_all();
-    three.brokers.start_all(PATIENCE).expect("they start again");
+    three.brokers.start_all(WAIT_TIMEOUT).expect("they start again");
     let gateway = three.gateway(three.roles().1);
     let read = gateway.insist("kv/range", &format!("{{{ALL}}}"));
     assert!((0..2).all(|key| read["kvs"][key]["value"] == value));

@@ -16,7 +16,7 @@ use tempfile::TempDir;
 use crate::support::broker::{Broker, Refusal};
 
 /// Longer than anything here takes, unless it hangs.
-const PATIENCE: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The addresses and directories of a cluster of three.
 struct Place {
@@ -104,7 +104,7 @@ fn refused(started: Result<Broker, Refusal>, words: &[&str]) {
 
 /// Waits until the broker's log has these words in one line.
 fn says(broker: &Broker, words: &[&str]) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     let said = |text: &str| text.lines().any(|line| words.iter().all(|word| line.contains(word)));
     while !said(&broker.stderr()) {
         assert!(Instant::now() < deadline, "no {words:?} in\n{}", broker.stderr());
@@ -153,7 +153,7 @@ fn synod(broker: &Broker, args: &[&str], input: &str) -> String {
 
 /// Waits until `cluster health` says this.
 fn unhealthy(broker: &Broker, words: &str) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         let mut command = Command::new(env!("CARGO_BIN_EXE_synod"));
         let output = command.args(["cluster", "health", "-b", broker.kafka()]).output();
@@ -300,7 +300,7 @@ fn frame_of_version(version: u8) -> Vec<u8> {
 
 /// Answers everybody at an address in another version, until the test ends.
 fn answer_in_version(address: &str, version: u8) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     let listener = loop {
         match TcpListener::bind(address) {
             Ok(listener) => break listener,
@@ -323,7 +323,7 @@ fn brokers_of_another_protocol_version() {
     let mut records = Kept::write(&brokers[0]);
     // One that dials …
     let mut socket = TcpStream::connect(&place.addresses[0]).expect("a connection");
-    socket.set_read_timeout(Some(PATIENCE)).expect("set");
+    socket.set_read_timeout(Some(WAIT_TIMEOUT)).expect("set");
     socket.write_all(&frame_of_version(9)).expect("sent");
     let mut answer = Vec::new();
     socket.read_to_end(&mut answer).expect("answered and closed");
@@ -398,7 +398,7 @@ fn senseless_bytes_end_their_connection_and_nothing_else() {
 /// Sends bytes, and nothing more, and waits for the end of the connection.
 fn ends(address: &str, bytes: &[u8]) {
     let mut socket = TcpStream::connect(address).expect("a connection");
-    socket.set_read_timeout(Some(PATIENCE)).expect("set");
+    socket.set_read_timeout(Some(WAIT_TIMEOUT)).expect("set");
     // The other side may close before everything is sent.
     let _ = socket.write_all(bytes);
     let _ = socket.shutdown(std::net::Shutdown::Write);

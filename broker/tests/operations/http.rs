@@ -144,7 +144,7 @@ fn bytes_that_are_no_request_are_counted() {
 }
 
 /// How long a cluster may take to become what a test waits for.
-const PATIENCE: Duration = Duration::from_secs(90);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Partitions of the topic that is spread over the cluster, one replica each.
 const SPREAD: i32 = 6;
@@ -160,7 +160,7 @@ struct Spread {
 
 impl Spread {
     fn start() -> Spread {
-        let (brokers, directory) = start_three(&[], PATIENCE);
+        let (brokers, directory) = start_three(&[], WAIT_TIMEOUT);
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()
@@ -213,7 +213,7 @@ impl Spread {
 
     /// Waits until the lag in each partition is told, once, and this.
     fn until_lag_is(&self, lag: f64) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         loop {
             let told = self.told("kafka_consumergroup_lag");
             if told == [lag; SPREAD as usize] {
@@ -266,7 +266,7 @@ impl Dying {
     /// Waits until the living tell of so many brokers, and of each partition once: that it is led,
     /// and whether it lacks a replica.
     fn until_told(&self, living: f64, lacks: f64) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         loop {
             let told = self.told();
             let each = |family: &str, is_so: &dyn Fn(&[f64]) -> bool| {
@@ -299,7 +299,7 @@ impl Dying {
 /// first, and once.
 #[test]
 fn a_cluster_is_told_once_and_so_is_what_ails_it() {
-    let (brokers, _directory) = start_three(&[], PATIENCE);
+    let (brokers, _directory) = start_three(&[], WAIT_TIMEOUT);
     let mut dying = Dying { brokers, _directory };
     assert_eq!(dying.run(&["topic", "create", "orders", "-p", "6"]).0, Some(0));
     assert_eq!(dying.run(&["cluster", "health", "--wait=60"]).0, Some(0));
@@ -316,7 +316,7 @@ fn a_cluster_is_told_once_and_so_is_what_ails_it() {
     dying.brokers.kill(2);
     let cause = "2 of 3 brokers are gone (1, 2): nothing can be written until one is back";
     let left = dying.brokers.http(3).expect("it is ready").to_owned();
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     let log = dying.brokers.log(3).to_owned();
     let log = || std::fs::read_to_string(&log).expect("a log");
     while get(&left, "/readyz") != (503, format!("impaired: {cause}\n")) || !log().contains(cause) {
@@ -340,7 +340,7 @@ fn a_cluster_is_told_once_and_so_is_what_ails_it() {
 
 /// Waits until the broker says this of its readiness.
 fn until_ready(address: &str, is_so: &dyn Fn(u16, &str) -> bool) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     loop {
         let (status, said) = get(address, "/readyz");
         if is_so(status, &said) {
@@ -354,7 +354,7 @@ fn until_ready(address: &str, is_so: &dyn Fn(u16, &str) -> bool) {
 /// are dead must not.
 #[test]
 fn a_broker_whose_replicas_are_behind_is_alive_and_not_ready() {
-    let (brokers, _directory) = start_three(&[], PATIENCE);
+    let (brokers, _directory) = start_three(&[], WAIT_TIMEOUT);
     let cluster = Dying { brokers, _directory };
     assert_eq!(cluster.run(&["topic", "create", "orders", "-p", "6"]).0, Some(0));
     // Until then the first may not lead its share, or the third not know of it.

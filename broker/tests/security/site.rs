@@ -17,7 +17,7 @@ use crate::support::broker::{Broker, Refusal};
 
 pub(crate) const PASSWORD: &str = "a-word-for-no-log";
 
-pub(super) const PATIENCE: Duration = Duration::from_secs(60);
+pub(super) const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) struct Site(TempDir);
 
@@ -137,9 +137,9 @@ pub(super) fn metric(broker: &Broker, name: &str) -> u64 {
 
 /// Looks until it is so.
 pub(super) async fn until(what: &str, mut is_so: impl AsyncFnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + WAIT_TIMEOUT;
     while !is_so().await {
-        assert!(Instant::now() < deadline, "{what}: not within {PATIENCE:?}");
+        assert!(Instant::now() < deadline, "{what}: not within {WAIT_TIMEOUT:?}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }

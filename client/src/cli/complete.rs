@@ -12,7 +12,7 @@ use crate::Error;
 use crate::admin::Admin;
 
 /// How long the person at the keyboard waits for a cluster that does not answer.
-const PATIENCE: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) fn topics() -> ArgValueCompleter {
     ArgValueCompleter::new(|current: &OsStr| {
@@ -41,7 +41,7 @@ fn offer(
     let asked = async { list(connection(&typed)?.admin().await.ok()?).await.ok() };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let names = runtime.ok().and_then(|runtime| {
-        runtime.block_on(async { tokio::time::timeout(PATIENCE, asked).await.ok()? })
+        runtime.block_on(async { tokio::time::timeout(TIMEOUT, asked).await.ok()? })
     });
     let names = names.unwrap_or_default().into_iter();
     let names = names.filter(|name| !name.contains(Escaped::is_needed)).map(OsString::from);

@@ -7,8 +7,8 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, timeout};
 
 use super::cluster::bytes;
+use super::deadline::Deadline;
 use super::output::{Failure, complain};
-use super::patience::Patience;
 use super::progress::Progress;
 use super::stuck::explain;
 use crate::admin::{Admin, ClusterOperation, Outlook, PlannedMove};
@@ -50,7 +50,7 @@ pub(super) async fn follow(
     is_shown: bool,
     is_done: impl Fn(&Outlook) -> bool,
 ) -> Result<Outlook, Failure> {
-    let (patience, mut progress) = (Patience::new(limit), Progress::new_if(is_shown, "", None));
+    let (deadline, mut progress) = (Deadline::new(limit), Progress::new_if(is_shown, "", None));
     let (mut looks, mut all, mut reasons) = (VecDeque::new(), 0, BTreeSet::new());
     while !is_done(&outlook) {
         let copied = Copied::ask(admin, &outlook).await;
@@ -63,7 +63,7 @@ pub(super) async fn follow(
             .map_or(0.0, |(at, then)| then.saturating_sub(left) as f64 / at.elapsed().as_secs_f64())
             as u64;
         let text = summary(&outlook, left, rate);
-        if patience.is_over() {
+        if deadline.is_over() {
             return Err(Failure::failed(format!(
                 "not finished yet: {text}; see synod cluster reassignments"
             )));
@@ -79,7 +79,7 @@ pub(super) async fn follow(
         let work = left + outlook.move_count as u64;
         all = work.max(all);
         progress.show_part(all - work, all, &text);
-        patience.pause().await;
+        deadline.pause().await;
         outlook = admin.operate(&ClusterOperation::Look, true).await?;
     }
     Ok(outlook)

@@ -12,7 +12,7 @@ use crate::cluster::{Isolation, OffsetSpec, TopicPartition};
 use crate::consumer::{CommittedOffset, Consumer, ConsumerConfig, OffsetReset, Start};
 
 /// How long is waited for the records whose times tell the lag.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How far behind the end a group is in one partition.
 #[derive(Debug, Default)]
@@ -78,7 +78,7 @@ async fn first_times(
         .max_partition_fetch_size(1);
     let mut consumer = Consumer::new(cluster.clone(), config)?;
     consumer.assign(places).await?;
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while times.len() < wanted && Instant::now() < deadline {
         let left = deadline.saturating_duration_since(Instant::now());
         for record in consumer.poll(left).await? {

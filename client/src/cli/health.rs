@@ -5,8 +5,8 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::cluster::HealthArgs;
+use super::deadline::Deadline;
 use super::output::{Failure, complain, print};
-use super::patience::Patience;
 use super::survey::{Problem, Survey};
 
 /// What is wrong, if anything.
@@ -26,7 +26,7 @@ struct Health {
 pub(super) async fn run(args: HealthArgs) -> Result<(), Failure> {
     let health = match args.wait {
         None => judge(&Survey::take_settled(&args.admin.admin().await?).await?),
-        Some(patience) => wait(&args, patience).await?,
+        Some(limit) => wait(&args, limit).await?,
     };
     args.admin.show(&health, print_health)?;
     match health.problems.len() {
@@ -60,8 +60,8 @@ fn judge(survey: &Survey) -> Health {
 }
 
 /// Looks again until all is well or time is up, and says on standard error what it waits for.
-async fn wait(args: &HealthArgs, patience: Duration) -> Result<Health, Failure> {
-    let patience = Patience::new(patience);
+async fn wait(args: &HealthArgs, limit: Duration) -> Result<Health, Failure> {
+    let deadline = Deadline::new(limit);
     let mut told = String::new();
     loop {
         // All brokers that were named may be down for a moment.
@@ -75,13 +75,13 @@ async fn wait(args: &HealthArgs, patience: Duration) -> Result<Health, Failure> 
             Err(Failure::Failed(reason)) => reason.clone(),
             Err(_) => return seen,
         };
-        if patience.is_over() {
+        if deadline.is_over() {
             return seen;
         }
         if missing != told {
             complain(&format!("waiting: {missing}"));
             told = missing;
         }
-        patience.pause().await;
+        deadline.pause().await;
     }
 }

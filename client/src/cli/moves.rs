@@ -10,8 +10,8 @@ use super::cluster::bytes;
 use super::complete;
 use super::connect::{AdminArgs, parse_timeout};
 use super::copying::{Copied, follow, ids};
+use super::deadline::Deadline;
 use super::output::{Failure, complain, print, print_table};
-use super::patience::Patience;
 use super::stuck::explain;
 use crate::admin::{Admin, ClusterOperation, Outlook, PlannedMove, Reassignment};
 use crate::cluster::TopicPartition;
@@ -88,19 +88,19 @@ pub(super) async fn change(args: MoveArgs) -> Result<(), Failure> {
         result?;
     }
     if let Some(limit) = args.wait {
-        let (patience, mut reasons) = (Patience::new(limit), BTreeSet::new());
+        let (deadline, mut reasons) = (Deadline::new(limit), BTreeSet::new());
         while admin.reassignments().await?.iter().any(|it| named.contains(&it.partition)) {
             for reason in why_stuck(&admin, &named).await {
                 if reasons.insert(reason.clone()) {
                     complain(&reason);
                 }
             }
-            if patience.is_over() {
+            if deadline.is_over() {
                 let message =
                     "the reassignment is still in progress: see synod cluster reassignments";
                 return Err(Failure::failed(message));
             }
-            patience.pause().await;
+            deadline.pause().await;
         }
     }
     let moved = Moved { topic: args.topic, partitions, replicas };

@@ -11,8 +11,8 @@ use serde::Serialize;
 use super::cluster::bytes;
 use super::connect::{AdminArgs, parse_timeout};
 use super::copying::{self, ids};
+use super::deadline::Deadline;
 use super::output::{Failure, print, print_table, shown};
-use super::patience::Patience;
 use crate::admin::{Admin, ClusterOperation as Operation, Outlook, ReplicaTrouble};
 
 /// How long `remove` waits unless it is told.
@@ -182,13 +182,13 @@ async fn drain(
 /// Removes a drained broker once another has its vote. The inner error is the controller's reason
 /// for rejecting that; after the outer one the outcome is unknown.
 async fn remove(admin: &Admin, id: i32) -> Result<Result<Outlook, String>, crate::Error> {
-    let patience = Patience::new(HAND_OVER);
+    let deadline = Deadline::new(HAND_OVER);
     loop {
         match admin.operate(&Operation::Remove(id), false).await {
-            Err(error) if is_refusal(&error) && patience.is_over() => {
+            Err(error) if is_refusal(&error) && deadline.is_over() => {
                 return Ok(Err(error.to_string()));
             }
-            Err(error) if is_refusal(&error) => patience.pause().await,
+            Err(error) if is_refusal(&error) => deadline.pause().await,
             removed => return removed.map(Ok),
         }
     }

@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use synod_wire::messages::api_versions::ApiVersionsRequest;
 use synod_wire::messages::operate_cluster::OperateClusterRequest;
 
-use super::patience::Patience;
+use super::deadline::Deadline;
 use crate::Error;
 use crate::admin::{
     Admin, BrokerStatus, ClusterDescription, ClusterOperation, MajorityLost, MetadataFault,
@@ -156,15 +156,15 @@ impl Survey {
     /// # Errors
     /// What kept the cluster as a whole from answering.
     pub(super) async fn take_settled(admin: &Admin) -> Result<Self, Error> {
-        let patience = Patience::new(SETTLE_TIMEOUT);
+        let deadline = Deadline::new(SETTLE_TIMEOUT);
         loop {
             let survey = Self::take(admin).await?;
             let problems = survey.problems();
             let may_pass = |it: &Problem| matches!(it.check, "replicas" | "partitions");
-            if problems.is_empty() || !problems.iter().all(may_pass) || patience.is_over() {
+            if problems.is_empty() || !problems.iter().all(may_pass) || deadline.is_over() {
                 return Ok(survey);
             }
-            patience.pause().await;
+            deadline.pause().await;
         }
     }
 

@@ -49,7 +49,7 @@ impl Cluster {
         let mut open: Vec<TopicPartition> = partitions.into_iter().collect();
         let mut results = PerPartition::new();
         let mut hopeless = BTreeSet::new();
-        let mut patience = self.config().suspect_after.saturating_mul(4);
+        let mut time_limit = self.config().suspect_after.saturating_mul(4);
         loop {
             let by_leader = self.by_leader(std::mem::take(&mut open), &mut results).await;
             hopeless.extend(results.iter().filter_map(|(partition, result)| {
@@ -59,10 +59,10 @@ impl Cluster {
                     && !by_leader.values().flatten().any(|asked| asked == partition);
                 unknown.then(|| partition.clone())
             }));
-            patience = patience.min(self.config().request_timeout);
-            self.ask_once(by_leader, &ask, patience, &mut results).await;
+            time_limit = time_limit.min(self.config().request_timeout);
+            self.ask_once(by_leader, &ask, time_limit, &mut results).await;
             // A broker that is slow and not dead gets more time in the next round.
-            patience = patience.saturating_mul(2);
+            time_limit = time_limit.saturating_mul(2);
             open.extend(results.iter().filter_map(|(partition, result)| {
                 let error = result.as_ref().err()?;
                 let unknown = hopeless.contains(partition);
@@ -100,7 +100,7 @@ impl Cluster {
         &self,
         by_leader: BTreeMap<i32, Vec<TopicPartition>>,
         ask: &F,
-        patience: Duration,
+        time_limit: Duration,
         results: &mut PerPartition<T>,
     ) where
         F: Fn(Connection, Vec<TopicPartition>) -> Answer,
@@ -108,8 +108,8 @@ impl Cluster {
     {
         let asked = by_leader.into_iter().map(|(leader, partitions)| async move {
             let answer = async { ask(self.broker(leader).await?, partitions.clone()).await };
-            let answer = timeout(patience + self.throttle(SHARED, leader), answer).await;
-            (partitions, answer.unwrap_or_else(|_| Err(self.silent(leader, patience))))
+            let answer = timeout(time_limit + self.throttle(SHARED, leader), answer).await;
+            (partitions, answer.unwrap_or_else(|_| Err(self.silent(leader, time_limit))))
         });
         for (partitions, answer) in join_all(asked).await {
             let mut answer = answer.map_err(Arc::new);

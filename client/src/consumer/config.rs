@@ -41,7 +41,7 @@ pub struct ConsumerConfig {
     pub(super) max_buffered_size: usize,
     pub(super) max_batch_size: usize,
     pub(super) max_poll_records: usize,
-    pub(super) patience: Option<Duration>,
+    pub(super) retry_timeout: Option<Duration>,
     pub(super) group: Option<GroupConfig>,
     pub(super) rack: String,
 }
@@ -58,7 +58,7 @@ impl Default for ConsumerConfig {
             max_buffered_size: 64 << 20,
             max_batch_size: 256 << 20,
             max_poll_records: 1000,
-            patience: None,
+            retry_timeout: None,
             group: None,
             rack: String::new(),
         }
@@ -131,7 +131,7 @@ impl ConsumerConfig {
     /// let config = ConsumerConfig::default().retry_timeout(Some(Duration::from_secs(10)));
     /// ```
     pub fn retry_timeout(mut self, timeout: Option<Duration>) -> Self {
-        self.patience = timeout;
+        self.retry_timeout = timeout;
         self
     }
 

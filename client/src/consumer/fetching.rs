@@ -67,13 +67,13 @@ impl Consumer {
             if !records.is_empty() {
                 return Ok(records);
             }
-            self.check_patience(now)?;
+            self.check_retry_timeout(now)?;
             // There may be room now that something was read.
             let wake_at = self.start_fetches(now);
             if deadline.is_some_and(|deadline| deadline <= now) {
                 return Ok(records);
             }
-            let worry_at = self.config.patience.map(|patience| now + patience);
+            let worry_at = self.config.retry_timeout.map(|retry_timeout| now + retry_timeout);
             let all = [wake_at, look_at, commit_at, worry_at, deadline];
             let until = all.into_iter().flatten().min();
             let timer = async {
@@ -488,13 +488,13 @@ impl Consumer {
         }
     }
 
-    /// Tells of what should have passed and has outlived the caller's patience.
-    fn check_patience(&mut self, now: Instant) -> Result<(), Error> {
-        let Some(patience) = self.config.patience else { return Ok(()) };
+    /// Tells of what should have passed and has lasted longer than the retry timeout.
+    fn check_retry_timeout(&mut self, now: Instant) -> Result<(), Error> {
+        let Some(retry_timeout) = self.config.retry_timeout else { return Ok(()) };
         let group = self.membership.as_ref();
-        let of_group = group.and_then(|membership| membership.shared.outlived(patience, now));
+        let of_group = group.and_then(|membership| membership.shared.outlived(retry_timeout, now));
         let mut read = self.partitions.values_mut().filter(|position| !position.is_held());
-        let error = of_group.or_else(|| read.find_map(|p| p.trouble.outlived(patience, now)));
+        let error = of_group.or_else(|| read.find_map(|p| p.trouble.outlived(retry_timeout, now)));
         error.map_or(Ok(()), Err)
     }
 

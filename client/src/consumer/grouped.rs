@@ -204,9 +204,9 @@ impl Consumer {
         self.clear_assignment();
         let (done, left) = oneshot::channel();
         if membership.commands.send(Command::Leave(done)).await.is_ok() {
-            let patience = self.cluster.config().request_timeout;
+            let time_limit = self.cluster.config().request_timeout;
             // Without an answer the group finds out by the session time-out.
-            let _ = timeout(patience, left).await;
+            let _ = timeout(time_limit, left).await;
         }
     }
 

@@ -410,8 +410,8 @@ impl Consumer {
     /// # Errors
     /// [`Error::Corrupt`] for damaged records, [`Error::Broker`] for an offset that no longer
     /// exists (if no reset is configured), a topic that is gone, or a denied access; what has not
-    /// passed within the configured [patience](ConsumerConfig::patience). The next call tries
-    /// again.
+    /// passed within the configured [retry timeout](ConsumerConfig::retry_timeout). The next call
+    /// tries again.
     pub async fn poll(&mut self, max_wait: Duration) -> Result<Vec<ConsumerRecord>, Error> {
         if !self.pending.is_empty() {
             return Ok(std::mem::take(&mut self.pending).into());

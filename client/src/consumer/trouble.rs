@@ -30,11 +30,11 @@ impl Trouble {
         self.open = Some((since, error.clone()));
     }
 
-    /// The last error, once every attempt has failed for as long as `patience`; then again after as
-    /// long.
-    pub(super) fn outlived(&mut self, patience: Duration, now: Instant) -> Option<Error> {
+    /// The last error, once every attempt has failed for as long as `retry_timeout`; then again
+    /// after as long.
+    pub(super) fn outlived(&mut self, retry_timeout: Duration, now: Instant) -> Option<Error> {
         let (since, error) = self.open.as_mut()?;
-        if now.duration_since(*since) < patience {
+        if now.duration_since(*since) < retry_timeout {
             return None;
         }
         *since = now;

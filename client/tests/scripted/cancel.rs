@@ -16,12 +16,12 @@ use crate::consumer::{BATCH, batch};
 use crate::world::World;
 
 /// Polls a future when it is woken, and gives it up when it still waits after `polls` times.
-struct Impatient<F> {
+struct PollLimit<F> {
     future: F,
     polls: usize,
 }
 
-impl<F: Future + Unpin> Future for Impatient<F> {
+impl<F: Future + Unpin> Future for PollLimit<F> {
     type Output = Option<F::Output>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
@@ -37,19 +37,19 @@ impl<F: Future + Unpin> Future for Impatient<F> {
     }
 }
 
-async fn impatient<F: Future>(polls: usize, future: F) -> Option<F::Output> {
-    let dropped = Impatient { future: pin!(future), polls }.await;
+async fn poll_at_most<F: Future>(polls: usize, future: F) -> Option<F::Output> {
+    let dropped = PollLimit { future: pin!(future), polls }.await;
     // What runs beside it gets its turn before the next attempt.
     tokio::task::yield_now().await;
     dropped
 }
 
-/// Tries with ever more patience until it is done. Returns at how many places it was dropped.
-async fn with_growing_patience<T, F: Future<Output = T>>(
+/// Tries with ever more polls until it is done. Returns at how many places it was dropped.
+async fn with_growing_poll_limit<T, F: Future<Output = T>>(
     mut attempt: impl FnMut() -> F,
 ) -> (T, usize) {
     for polls in 1.. {
-        if let Some(output) = impatient(polls, attempt()).await {
+        if let Some(output) = poll_at_most(polls, attempt()).await {
             return (output, polls - 1);
         }
     }
@@ -78,7 +78,7 @@ async fn records_survive_readers_that_give_up() {
     let mut polls = 0;
     loop {
         polls += 1;
-        match impatient(polls, consumer.assign(all())).await {
+        match poll_at_most(polls, consumer.assign(all())).await {
             Some(assigned) => break assigned.unwrap(),
             None => dropped += 1,
         }
@@ -91,10 +91,10 @@ async fn records_survive_readers_that_give_up() {
         }
         let polls = 1 + turn % 4;
         let records = match turn % 2 {
-            0 => impatient(polls, consumer.next()).await.map(|record| vec![record.unwrap()]),
+            0 => poll_at_most(polls, consumer.next()).await.map(|record| vec![record.unwrap()]),
             _ => {
-                let patience = Duration::from_secs(20);
-                impatient(polls, consumer.poll(patience)).await.map(Result::unwrap)
+                let time_limit = Duration::from_secs(20);
+                poll_at_most(polls, consumer.poll(time_limit)).await.map(Result::unwrap)
             }
         };
         for record in records.unwrap_or_default() {
@@ -106,7 +106,7 @@ async fn records_survive_readers_that_give_up() {
             // A seek that is given up leaves the place as it was.
             let partition = TopicPartition::new("t", 0);
             let place = consumer.position(&partition).unwrap();
-            if impatient(1, consumer.seek(&partition, Start::Beginning)).await.is_none() {
+            if poll_at_most(1, consumer.seek(&partition, Start::Beginning)).await.is_none() {
                 assert_eq!(consumer.position(&partition).unwrap(), place);
             }
         }
@@ -124,13 +124,13 @@ async fn a_send_that_is_given_up_has_sent_nothing_and_its_delivery_may_be_droppe
     let mut dropped = 0;
     for number in 0..RECORDS {
         let record = ProducerRecord::new("t").partition(0).value(value(number));
-        let (sent, times) = with_growing_patience(|| producer.send(record.clone())).await;
+        let (sent, times) = with_growing_poll_limit(|| producer.send(record.clone())).await;
         dropped += times;
         let delivery = sent.unwrap();
         if number % 2 == 0 {
-            let _ = impatient(1 + number % 3, delivery).await;
+            let _ = poll_at_most(1 + number % 3, delivery).await;
         }
-        let _ = impatient(number % 3, producer.flush()).await;
+        let _ = poll_at_most(number % 3, producer.flush()).await;
     }
     assert!(dropped > RECORDS / 4, "only {dropped} were given up");
     producer.close().await;
@@ -147,7 +147,7 @@ async fn a_producer_that_is_given_up_while_it_closes_still_delivers() {
         let producer = Producer::new(world.cluster().await, settings).unwrap();
         let record = ProducerRecord::new("t").partition(0).value(format!("{polls}"));
         let delivery = producer.send(record).await.unwrap();
-        let _ = impatient(polls, producer.close()).await;
+        let _ = poll_at_most(polls, producer.close()).await;
         delivery.await.unwrap();
     }
     assert_eq!(world.state().partitions[0].log.values.len(), 5);
@@ -156,21 +156,21 @@ async fn a_producer_that_is_given_up_while_it_closes_still_delivers() {
 #[tokio::test]
 async fn questions_that_are_given_up_leave_the_connection_in_step() {
     let world = world(3, 50).await;
-    let (cluster, dropped) = with_growing_patience(|| Cluster::connect(world.config())).await;
+    let (cluster, dropped) = with_growing_poll_limit(|| Cluster::connect(world.config())).await;
     assert!(dropped > 0);
     let cluster = cluster.unwrap();
     let admin = Admin::new(cluster.clone());
     for _ in 0..3 {
-        let (topics, _) = with_growing_patience(|| admin.topics()).await;
+        let (topics, _) = with_growing_poll_limit(|| admin.topics()).await;
         assert_eq!(topics.unwrap().len(), 1);
-        let (topic, _) = with_growing_patience(|| admin.topic("t")).await;
+        let (topic, _) = with_growing_poll_limit(|| admin.topic("t")).await;
         assert_eq!(topic.unwrap().partitions.len(), 3);
-        let (known, _) = with_growing_patience(|| cluster.refresh_metadata()).await;
+        let (known, _) = with_growing_poll_limit(|| cluster.refresh_metadata()).await;
         assert!(known.unwrap().topic("t").is_some());
         let all = || (0..3).map(|partition| TopicPartition::new("t", partition));
         let isolation = Isolation::ReadUncommitted;
         let ask = || cluster.list_offsets(all(), OffsetSpec::End, isolation);
-        let (ends, dropped) = with_growing_patience(ask).await;
+        let (ends, dropped) = with_growing_poll_limit(ask).await;
         assert!(dropped > 0);
         let ends: BTreeSet<_> =
             ends.into_values().map(|end| end.unwrap().unwrap().offset).collect();

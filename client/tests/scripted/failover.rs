@@ -16,14 +16,14 @@ use crate::world::World;
 
 /// Longer than anything here takes, far shorter than the time-outs of [`World::config`]: what
 /// waits for one of those fails.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 fn value(number: usize) -> Bytes {
     Bytes::from(format!("value {number:06}"))
 }
 
 async fn in_time<T>(what: impl Future<Output = T>) -> T {
-    tokio::time::timeout(PATIENCE, what).await.expect("no time-out of the client is needed")
+    tokio::time::timeout(TIMEOUT, what).await.expect("no time-out of the client is needed")
 }
 
 async fn produce(producer: &Producer, numbers: std::ops::Range<usize>) -> Vec<Delivery> {

@@ -33,7 +33,7 @@ use crate::consumer::{BATCH, batch, fetch, list_offsets};
 use crate::fake::{Call, Fake, Reply, basics, config};
 
 /// Catches what never happens. Far shorter than the time-outs of [`config`] together.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// What the coordinator was asked: by which id, in which generation.
 type Asked = (ApiKey, Str, i32);
@@ -295,7 +295,7 @@ impl Stage {
     }
 
     async fn event(&mut self) -> Result<ConsumerEvent, Error> {
-        tokio::time::timeout(PATIENCE, self.consumer.next_event()).await.expect("an event")
+        tokio::time::timeout(TIMEOUT, self.consumer.next_event()).await.expect("an event")
     }
 
     /// The next event is that the partition is assigned.
@@ -319,7 +319,7 @@ impl Stage {
                 self.consumer.poll(Duration::from_millis(5)).await.unwrap();
             }
         };
-        tokio::time::timeout(PATIENCE, beating).await.expect("heartbeats");
+        tokio::time::timeout(TIMEOUT, beating).await.expect("heartbeats");
     }
 
     fn heartbeats(&self) -> usize {
@@ -479,7 +479,7 @@ async fn one_that_leaves_says_so_under_its_id() {
     stage.assigned().await;
     stage.group().asked.clear();
     let Stage { group, consumer, _brokers } = stage;
-    tokio::time::timeout(PATIENCE, consumer.close()).await.expect("it leaves");
+    tokio::time::timeout(TIMEOUT, consumer.close()).await.expect("it leaves");
     let asked = group.lock().unwrap().asked.clone();
     assert!(asked.contains(&(ApiKey::LEAVE_GROUP, "m1".into(), -1)), "{asked:?}");
 }

@@ -20,7 +20,7 @@ pub const APPOINTMENTS_PER_BATCH: usize = 4096;
 
 /// Where nobody's links are steadier, a leader gets this long to find its majority again, in ticks
 /// of 50 ms: 1 s. What is lost for half a second, over and over, is there again before.
-const PATIENCE_TICKS: u64 = 20;
+const TIMEOUT_TICKS: u64 = 20;
 
 /// Resignations that still ask for another leader, by partition.
 pub type Resignations = BTreeMap<PartitionKey, Resigned>;
@@ -51,7 +51,7 @@ pub fn failover(
     }
     let mut suspects = suspects(&ahead, connectivity);
     // The released stay so for ever, and lead nothing as a rule.
-    let looks_at_all = connectivity.tick().is_multiple_of(PATIENCE_TICKS);
+    let looks_at_all = connectivity.tick().is_multiple_of(TIMEOUT_TICKS);
     suspects.retain(|broker, _| looks_at_all || !ahead.is_released(*broker));
     if suspects.is_empty() && resignations.is_empty() {
         return records;
@@ -137,7 +137,7 @@ impl Suspect {
         match connectivity.alone_ticks(*leader, replicas) {
             // In this very tick, when the successors' word of their own links is older.
             0 => self != Self::Lost && !connectivity.reaches_majority(*leader, replicas),
-            ticks => ticks < PATIENCE_TICKS,
+            ticks => ticks < TIMEOUT_TICKS,
         }
     }
 }

@@ -22,7 +22,7 @@ use crate::state_log::NotDone;
 pub(super) const PENDING_REQUESTS: usize = 1024;
 
 /// How long a request waits for a controller that takes it.
-const PATIENCE_TICKS: u64 = 100;
+const TIMEOUT_TICKS: u64 = 100;
 
 /// How long a request waits for its outcome once a controller may have taken it.
 const OUTCOME_TICKS: u64 = 400;
@@ -90,7 +90,7 @@ impl Requests {
         if !self.has_room() {
             return reply.send(Err(NotDone::Busy));
         }
-        let deadline_tick = self.tick + PATIENCE_TICKS;
+        let deadline_tick = self.tick + TIMEOUT_TICKS;
         let state = State::Waiting { from_tick: self.tick };
         self.pending
             .insert(self.next_id, Pending { ask, reply, deadline_tick, sent: false, state });
@@ -224,11 +224,11 @@ impl Requests {
         ids.into_iter().filter_map(|id| self.pending.remove(&id)).collect()
     }
 
-    /// Tries again with the next tick, within the request's first patience.
+    /// Tries again with the next tick, within the request's first timeout.
     fn wait_again(&mut self, id: u64) {
         if let Some(pending) = self.pending.get_mut(&id) {
             pending.state = State::Waiting { from_tick: self.tick + 1 };
-            pending.deadline_tick = pending.deadline_tick.min(self.tick + PATIENCE_TICKS);
+            pending.deadline_tick = pending.deadline_tick.min(self.tick + TIMEOUT_TICKS);
         }
     }
 

@@ -24,7 +24,7 @@ const PART_SIZE: u64 = 2 << 20;
 const PART_US: u64 = 2_500;
 
 /// Least and most time after which another replica is asked.
-const PATIENCE_MS: (u64, u64) = (200, 6_400);
+const TIMEOUT_MS: (u64, u64) = (200, 6_400);
 
 /// For so long after a client's batch, clients count as writing.
 const BUSY_MS: u64 = 200;
@@ -104,7 +104,7 @@ struct Transfer {
     asked_ms: Option<u64>,
     /// Bytes that have come and are not paid for.
     answer: Option<usize>,
-    patience_ms: u64,
+    timeout_ms: u64,
     /// Questions in a row that had no answer, and in all.
     unanswered: u32,
     turn: usize,
@@ -158,9 +158,9 @@ impl Transfer {
             pace.charge(size, now);
         }
         if self.asked_ms.is_some() && (end != self.end || self.is_near && !self.was_near) {
-            (self.asked_ms, self.unanswered, self.patience_ms) = (None, 0, 3 * waited_ms);
-        } else if waited_ms >= self.patience_ms.clamp(PATIENCE_MS.0, PATIENCE_MS.1) {
-            (self.asked_ms, self.is_near, self.patience_ms) = (None, false, 2 * waited_ms);
+            (self.asked_ms, self.unanswered, self.timeout_ms) = (None, 0, 3 * waited_ms);
+        } else if waited_ms >= self.timeout_ms.clamp(TIMEOUT_MS.0, TIMEOUT_MS.1) {
+            (self.asked_ms, self.is_near, self.timeout_ms) = (None, false, 2 * waited_ms);
             (self.unanswered, self.turn) = (self.unanswered + 1, self.turn + 1);
         }
     }

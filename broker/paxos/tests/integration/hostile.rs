@@ -123,7 +123,7 @@ fn run(seed: u64) {
     let me = NodeId(1);
     let set = ReplicaSet::new(&[me, NodeId(2), NodeId(3)]);
     let mut node = Node::new(tight_config(me));
-    node.patient = true;
+    node.tolerates_errors = true;
     for _ in 0..400 {
         let replica = node.replica.as_ref().expect("it is up");
         let before = (replica.promised(), replica.accepted_ballot(), replica.decided_end());

@@ -152,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_controller_without_space_does_not_ask_for_patience() {
+    fn a_controller_without_space_returns_no_retriable_error() {
         let error = AdminError::new(AdminErrorKind::DiskFull, "no space");
         assert_eq!(of_admin_error(&error), ErrorCode::KAFKA_STORAGE_ERROR);
     }

@@ -10,7 +10,7 @@ use std::time::Instant;
 
 use synod_log::key::PartitionKey;
 
-use crate::limits::LAG_PATIENCE;
+use crate::limits::LAG_TIMEOUT;
 
 /// Since when replicas are behind, as far as somebody looked; nothing before the first look.
 #[derive(Debug, Default)]
@@ -38,7 +38,7 @@ impl Behind {
         let behind: BTreeMap<PartitionKey, Since> = behind.map(|key| (key, since(&key))).collect();
         let is_told = |since: &Since| match since {
             Since::Start => true,
-            Since::Moment(since) => now.duration_since(*since) >= LAG_PATIENCE,
+            Since::Moment(since) => now.duration_since(*since) >= LAG_TIMEOUT,
         };
         let told = behind.iter().filter(|(_, since)| is_told(since)).map(|(key, _)| *key).collect();
         *known = Some(behind);
@@ -58,10 +58,10 @@ mod tests {
         assert_eq!(look(start, &[0, 1]), [key(0), key(1)], "they have yet to catch up");
         assert_eq!(look(start, &[1]), [key(1)]);
         assert_eq!(look(start, &[0, 1]), [key(1)], "the first one was there");
-        let later = start + LAG_PATIENCE;
+        let later = start + LAG_TIMEOUT;
         assert_eq!(look(later, &[0, 2]), [key(0)]);
         assert_eq!(look(later, &[]), []);
         assert_eq!(look(later, &[0, 1, 2]), []);
-        assert_eq!(look(later + LAG_PATIENCE, &[1]), [key(1)]);
+        assert_eq!(look(later + LAG_TIMEOUT, &[1]), [key(1)]);
     }
 }

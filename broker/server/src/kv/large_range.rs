@@ -69,7 +69,7 @@ async fn send(
     let mut left = key_count as usize;
     while left > 0 {
         let Page { mut kvs, next_key } =
-            port.read_patiently(PageRequest { range: range.clone() }).await?;
+            port.read_with_retries(PageRequest { range: range.clone() }).await?;
         kvs.truncate(left);
         left -= kvs.len();
         responses.send_piece(encode(encoding, &kvs, left == 0)).await?;

@@ -75,7 +75,7 @@ pub(super) async fn observe(mut requests: Requests, responses: Responses) -> Res
     // Revision 0 is the present one.
     let (mut revision, mut told) = (0, None);
     loop {
-        let read = port.read_patiently(RangeRequest { revision, ..lock::holder(&name) }).await;
+        let read = port.read_with_retries(RangeRequest { revision, ..lock::holder(&name) }).await;
         if read == Err(Error::COMPACTED) {
             revision = 0;
             continue;
@@ -116,7 +116,7 @@ async fn contend(
 /// Waits until a contender holds the lock.
 async fn turn(port: &Port, contender: &LeaderKey) -> Result<Header, Error> {
     loop {
-        let seen: TxnResponse = port.read_patiently(lock::look(contender)).await?;
+        let seen: TxnResponse = port.read_with_retries(lock::look(contender)).await?;
         let before = match lock::status(&seen) {
             LockStatus::Holds => return Ok(seen.header),
             LockStatus::Lost => return Err(Error::SESSION_EXPIRED),

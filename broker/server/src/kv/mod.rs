@@ -77,7 +77,7 @@ impl Port {
     }
 
     /// Reads, however long the store is without a leader.
-    async fn read_patiently<R>(&self, ask: impl Into<Ask> + Clone) -> Result<R, Error>
+    async fn read_with_retries<R>(&self, ask: impl Into<Ask> + Clone) -> Result<R, Error>
     where
         Option<R>: From<Answer>,
     {

@@ -107,7 +107,7 @@ impl<'a> Subscription<'a> {
             let due = match step {
                 Some(Step::Send(due)) => due,
                 Some(Step::Read(watch, request)) => {
-                    let page = self.port.read_patiently(request).await?;
+                    let page = self.port.read_with_retries(request).await?;
                     self.watches().handle_read(self.id, watch, page)
                 }
                 None => {
@@ -122,7 +122,7 @@ impl<'a> Subscription<'a> {
     }
 
     async fn handle(&self, request: WatchRequest) -> Result<Vec<WatchResponse>, Error> {
-        let store = self.port.read_patiently::<Changes>(ChangesRequest::default());
+        let store = self.port.read_with_retries::<Changes>(ChangesRequest::default());
         Ok(match request {
             WatchRequest::Create(request) => self.create(&request, &store.await?),
             WatchRequest::Cancel(it) => Vec::from_iter(self.watches().cancel(self.id, it.watch_id)),

@@ -86,8 +86,8 @@ impl Arrival {
     /// full. If no more than these comes then, the client had stopped long ago. So of many that
     /// stopped together none has its full time after all others.
     fn stalls_at(&self) -> Instant {
-        let patience = STALL_TIMEOUT.saturating_sub(self.waited).max(self.heard - self.began);
-        self.heard + patience.clamp(STALL_GRACE, STALL_TIMEOUT)
+        let time_limit = STALL_TIMEOUT.saturating_sub(self.waited).max(self.heard - self.began);
+        self.heard + time_limit.clamp(STALL_GRACE, STALL_TIMEOUT)
     }
 }
 

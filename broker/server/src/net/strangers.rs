@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 #[derive(Debug)]
 pub(crate) struct Strangers {
     limit: usize,
-    patience: Duration,
+    timeout: Duration,
     waiting: Mutex<Waiting>,
 }
 
@@ -34,8 +34,8 @@ pub(crate) enum Dismissed {
 }
 
 impl Strangers {
-    pub(crate) fn new(limit: usize, patience: Duration) -> Strangers {
-        Strangers { limit, patience, waiting: Mutex::default() }
+    pub(crate) fn new(limit: usize, timeout: Duration) -> Strangers {
+        Strangers { limit, timeout, waiting: Mutex::default() }
     }
 
     /// Runs the handshakes of a connection from `address`.
@@ -48,7 +48,7 @@ impl Strangers {
         let number = self.waiting().enter(address, stay, self.limit);
         let _place = Place(self, address, number);
         tokio::select! {
-            met = tokio::time::timeout(self.patience, handshakes) => met.or(Err(Dismissed::Late)),
+            met = tokio::time::timeout(self.timeout, handshakes) => met.or(Err(Dismissed::Late)),
             _ = dismissed => Err(Dismissed::Crowded),
         }
     }

@@ -65,7 +65,7 @@ impl Calls {
         &self,
         to: NodeId,
         body: Bytes,
-        patience: Duration,
+        time_limit: Duration,
     ) -> Option<Bytes> {
         let (links, presences) = self.peers.as_ref()?;
         let (sender, answer) = oneshot::channel();
@@ -77,7 +77,7 @@ impl Calls {
             let _ = presences.wait_for(|peers| peers.get(&to).is_some_and(is_broken)).await;
         };
         tokio::select! {
-            answer = timeout(patience, answer) => answer.ok()?.ok(),
+            answer = timeout(time_limit, answer) => answer.ok()?.ok(),
             () = broke => None,
         }
     }

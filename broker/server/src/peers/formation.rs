@@ -20,7 +20,7 @@ use super::dial::{DialError, probe};
 use super::frame::FrameError;
 use super::hello::{HelloReply, Introduction, Mismatch, Refusal};
 use super::registry::PeerRegistry;
-use crate::limits::{FORMATION_PATIENCE, FORMATION_REPORT, FORMATION_ROUND};
+use crate::limits::{FORMATION_REPORT, FORMATION_ROUND, FORMATION_TIMEOUT};
 use synod_node::config::Voter;
 
 /// Why this broker can be part of no cluster as it was started.
@@ -149,7 +149,7 @@ impl Formation {
             return Ok(());
         };
         let since = *self.disputed.get_or_insert_with(Instant::now);
-        if since.elapsed() < FORMATION_PATIENCE {
+        if since.elapsed() < FORMATION_TIMEOUT {
             return Ok(());
         }
         Err(FormationError::Misfit(dispute.clone()))

@@ -17,7 +17,7 @@ use synod_node::messages::{BrokerHeartbeat, ControlMessage};
 use synod_node::metadata_quorum::METADATA_KEY;
 
 /// Longer than anything here takes, unless it hangs.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A broker's part in the protocol, with what arrives at its metadata group.
 struct Side {
@@ -103,7 +103,7 @@ async fn until(what: &str, mut condition: impl FnMut() -> bool) {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
     };
-    timeout(PATIENCE, wait).await.unwrap_or_else(|_| panic!("never: {what}"));
+    timeout(TIMEOUT, wait).await.unwrap_or_else(|_| panic!("never: {what}"));
 }
 
 async fn connected(side: &Side, peer: u32) {
@@ -113,7 +113,7 @@ async fn connected(side: &Side, peer: u32) {
 
 async fn receive(side: &mut Side) -> (NodeId, ControlMessage) {
     let (from, message, _share) =
-        timeout(PATIENCE, side.control.recv()).await.expect("in time").expect("open");
+        timeout(TIMEOUT, side.control.recv()).await.expect("in time").expect("open");
     (from, message)
 }
 
@@ -192,7 +192,7 @@ async fn two_processes_of_one_node_are_told_apart_by_its_address() {
     let second = second_of_1(&addresses);
     let _links = second.control_links();
     let mut trouble = second.trouble();
-    let text = timeout(PATIENCE, trouble.wait_for(Option::is_some)).await.expect("in time");
+    let text = timeout(TIMEOUT, trouble.wait_for(Option::is_some)).await.expect("in time");
     let text = text.expect("open").clone().unwrap_or_default();
     assert!(text.contains("another process responds at this broker's address"), "{text}");
 }
@@ -220,7 +220,7 @@ async fn a_broker_whose_journal_went_back_hears_that_it_is_an_older_copy() {
     let copy = second_of_1(&addresses);
     copy.keep(open(&snapshot));
     let _links = copy.control_links();
-    timeout(PATIENCE, copy.outdated()).await.expect("in time");
+    timeout(TIMEOUT, copy.outdated()).await.expect("in time");
     assert!(copy.newer_copy().is_some() && a.peers.newer_copy().is_none());
 }
 

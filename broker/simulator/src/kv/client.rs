@@ -16,7 +16,7 @@ use synod_node::partition::{AppendItem, AppendOutcome, PartitionView};
 use synod_node::reply::Reply;
 
 /// How long a client waits for an answer.
-const PATIENCE: Micros = 1_500 * MS;
+const TIMEOUT: Micros = 1_500 * MS;
 
 /// What all clients share with the world.
 pub(super) struct Stage {
@@ -114,7 +114,7 @@ impl Client {
         broker: usize,
         request: impl FnOnce(Reply<T>) -> Sent,
     ) -> Option<T> {
-        let ((reply, answer), deadline) = (Reply::channel(), self.now() + self.below(PATIENCE));
+        let ((reply, answer), deadline) = (Reply::channel(), self.now() + self.below(TIMEOUT));
         self.stage().sent.push((broker, request(reply)));
         poll_fn(|_| match answer.try_recv() {
             Err(mpsc::TryRecvError::Empty) if self.now() <= deadline => Poll::Pending,

@@ -27,7 +27,7 @@ pub(crate) fn run(run: &mut Run) {
 }
 
 fn coordinators(run: &mut Run) {
-    // A broker that has to make its offsets topic first may ask for a little patience.
+    // A broker that has to make its offsets topic first may return a retriable error at first.
     let ready = FindCoordinatorRequest::default().with_key(text("g"));
     for _ in 0..300 {
         if run.call(2, &ready).expect("an answer").error_code == 0 {

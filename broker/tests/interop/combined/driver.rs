@@ -14,7 +14,7 @@ use synod_client::cluster::TopicPartition;
 use tempfile::TempDir;
 
 use super::{PARTITIONS, pace_ms};
-use crate::chaos::cluster::{LOOK_PAUSE, PATIENCE};
+use crate::chaos::cluster::{LOOK_PAUSE, WAIT_TIMEOUT};
 use crate::interop::client::Client;
 
 /// A record as it was read: topic, partition, offset and value.
@@ -70,7 +70,7 @@ impl Driver {
                 return;
             }
             assert!(self.is_running(), "{name} has ended");
-            assert!(started.elapsed() < PATIENCE, "{name} stays at {offsets:?} of {ends:?}");
+            assert!(started.elapsed() < WAIT_TIMEOUT, "{name} stays at {offsets:?} of {ends:?}");
             tokio::time::sleep(10 * LOOK_PAUSE).await;
         }
     }
@@ -82,7 +82,7 @@ impl Driver {
     pub(super) fn finish(mut self) -> Observed {
         let started = Instant::now();
         while self.is_running() {
-            assert!(started.elapsed() < PATIENCE, "{} does not end", self.name());
+            assert!(started.elapsed() < WAIT_TIMEOUT, "{} does not end", self.name());
             thread::sleep(LOOK_PAUSE);
         }
         let status = self.child.wait().expect("a child process");

@@ -4,7 +4,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use super::register::Register;
-use crate::chaos::cluster::{PATIENCE, TestCluster};
+use crate::chaos::cluster::{TestCluster, WAIT_TIMEOUT};
 use crate::support::random::Random;
 
 /// Brokers up to this id are started with `--cluster`, so they keep their id on an empty disk.
@@ -112,7 +112,7 @@ impl Injector<'_> {
         let started = Instant::now();
         while let (false, out, err) = self.cluster.attempt(line) {
             self.log(&format!("`{line}` failed: {out}{err}"));
-            assert!(started.elapsed() < PATIENCE, "`{line}` never succeeded");
+            assert!(started.elapsed() < WAIT_TIMEOUT, "`{line}` never succeeded");
             sleep(Duration::from_millis(200));
         }
     }

@@ -10,7 +10,7 @@ use synod_client::history::{AnomalyKind, Guarantee, History, Outcome, Report};
 
 use super::driver::{Observed, Row};
 use super::{CLIENTS, COMPACTED, INPUT, OUTPUT, PARTITIONS, ends};
-use crate::chaos::cluster::PATIENCE;
+use crate::chaos::cluster::WAIT_TIMEOUT;
 
 /// The records of one producer in the order sent: partition, value and outcome.
 type Sends = Vec<(i32, String, Outcome)>;
@@ -36,7 +36,7 @@ async fn read(cluster: &Cluster, topic: &str) -> Vec<Row> {
     consumer.assign_topic(topic, Start::Beginning).await.expect("the topic");
     let (ends, started, mut rows) = (ends(cluster, topic).await, Instant::now(), Vec::new());
     while ends.iter().any(|(at, end)| consumer.position(at).expect("a position") < *end) {
-        assert!(started.elapsed() < PATIENCE, "{topic} cannot be read up to {ends:?}");
+        assert!(started.elapsed() < WAIT_TIMEOUT, "{topic} cannot be read up to {ends:?}");
         for record in consumer.poll(Duration::from_millis(50)).await.expect("records") {
             let value = String::from_utf8_lossy(&record.value.unwrap_or_default()).into_owned();
             rows.push((topic.to_owned(), record.partition, record.offset, value));

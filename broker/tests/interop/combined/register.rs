@@ -16,7 +16,7 @@ use serde_json::{Value as Json, json};
 use synod_client::history::{Guarantee, History, Outcome, Reader, Sender, Value};
 
 use super::pace_ms;
-use crate::chaos::cluster::{PATIENCE, TestCluster};
+use crate::chaos::cluster::{TestCluster, WAIT_TIMEOUT};
 use crate::interop::corpus::base64;
 use crate::support::random::Random;
 
@@ -89,7 +89,7 @@ impl Register {
         });
         let (started, mut random) = (Instant::now(), Random::from_seed(0));
         let log = loop {
-            assert!(started.elapsed() < PATIENCE, "the KV store cannot be read");
+            assert!(started.elapsed() < WAIT_TIMEOUT, "the KV store cannot be read");
             if let Some(log) = self.shared.call("range", &all, &mut random) {
                 break log;
             }

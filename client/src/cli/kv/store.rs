@@ -123,11 +123,11 @@ impl Store {
         request: &impl Message,
         may_repeat: fn(&Error) -> bool,
     ) -> Result<R, Error> {
-        let patience = self.config.request_timeout;
-        let deadline = Instant::now() + patience;
+        let time_limit = self.config.request_timeout;
+        let deadline = Instant::now() + time_limit;
         loop {
             let response =
-                timeout(patience, async { self.call(method, request).await?.next().await });
+                timeout(time_limit, async { self.call(method, request).await?.next().await });
             match response.await.unwrap_or(Err(Error::TIMED_OUT)) {
                 Err(error) if may_repeat(&error) && Instant::now() < deadline => {
                     self.fail_over(error).await?

@@ -99,7 +99,7 @@ impl Joining<'_> {
             assignments,
             ..SyncGroupRequest::default()
         };
-        let synced = self.patiently(&request).await?;
+        let synced = self.send_with_long_timeout(&request).await?;
         Error::check(synced.error_code, context, None)?;
         let mut partitions = BTreeSet::new();
         // Some leaders have nothing to say to a member that gets nothing.
@@ -137,7 +137,7 @@ impl Joining<'_> {
             protocols,
             ..JoinGroupRequest::default()
         };
-        let joined = self.patiently(&request).await?;
+        let joined = self.send_with_long_timeout(&request).await?;
         if !joined.member_id.is_empty() {
             let generation = match joined.error_code {
                 ErrorCode::NONE => joined.generation_id,
@@ -151,7 +151,7 @@ impl Joining<'_> {
 
     /// Sends a request that the coordinator may keep until the other members have come. While it
     /// waits, looks now and then whether that broker still is the coordinator and answers.
-    async fn patiently<R: Request>(&self, request: &R) -> Result<R::Response, Error> {
+    async fn send_with_long_timeout<R: Request>(&self, request: &R) -> Result<R::Response, Error> {
         let (id, connection) = self.coordinator.connect().await?;
         let client = self.coordinator.cluster().config();
         let within = self.config.max_poll_interval.max(client.request_timeout) + GRACE;

@@ -111,10 +111,10 @@ impl Shared {
         }
     }
 
-    /// Why the coordinator has not answered for as long as `patience`.
-    pub(crate) fn outlived(&self, patience: Duration, now: Instant) -> Option<Error> {
+    /// Why the coordinator has not answered for as long as `retry_timeout`.
+    pub(crate) fn outlived(&self, retry_timeout: Duration, now: Instant) -> Option<Error> {
         let mut trouble = self.trouble.lock().unwrap_or_else(PoisonError::into_inner);
-        trouble.outlived(patience, now)
+        trouble.outlived(retry_timeout, now)
     }
 }
 
@@ -252,12 +252,12 @@ impl MemberTask {
             ..HeartbeatRequest::default()
         };
         let context = || format!("group {}", self.config.id);
-        let patience = self.patience();
+        let time_limit = self.response_timeout();
         let began = Instant::now();
         let beat = self.coordinator.attempt(
             &request,
             |response| Error::check(response.error_code, context, None),
-            patience,
+            time_limit,
         );
         let result = beat.await.map(drop);
         self.shared.heard(began, result.as_ref().copied());
@@ -267,7 +267,7 @@ impl MemberTask {
         result
     }
 
-    fn patience(&self) -> Duration {
+    fn response_timeout(&self) -> Duration {
         let suspect_after = self.coordinator.cluster().config().suspect_after;
         suspect_after.saturating_mul(4).min(self.config.session_timeout / 3)
     }
@@ -284,7 +284,7 @@ impl MemberTask {
             let request = leave_request(&self.config, &identity, &connection, reason)?;
             connection.send(&request).await
         };
-        if tokio::time::timeout(self.patience(), leave).await.is_err() {
+        if tokio::time::timeout(self.response_timeout(), leave).await.is_err() {
             tracing::debug!(
                 group = %self.config.id,
                 "the LeaveGroup request timed out; the member's session will expire"

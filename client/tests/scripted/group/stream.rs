@@ -13,7 +13,7 @@ use synod_client::{Compression, Error};
 use tokio::sync::Barrier;
 use tokio::time::timeout;
 
-use super::{Fault, Group, PATIENCE, Stage};
+use super::{Fault, Group, Stage, TIMEOUT};
 use crate::consumer::{BATCH, batch};
 use crate::fake::Fake;
 use crate::world::World;
@@ -39,7 +39,7 @@ impl Read {
     }
 
     async fn next(&mut self) -> ConsumerRecord {
-        let next = timeout(PATIENCE, self.stream.try_next()).await;
+        let next = timeout(TIMEOUT, self.stream.try_next()).await;
         next.expect("a record in time").unwrap().expect("the stream goes on")
     }
 
@@ -52,7 +52,7 @@ impl Read {
     }
 
     async fn commit(&self, record: &ConsumerRecord) -> Result<(), Error> {
-        timeout(PATIENCE, self.committer.commit(record)).await.expect("an answer in time")
+        timeout(TIMEOUT, self.committer.commit(record)).await.expect("an answer in time")
     }
 
     fn committed(&self) -> Vec<i64> {
@@ -69,7 +69,7 @@ async fn until_committed(group: &Mutex<Group>, stream: &mut RecordStream, offset
     };
     tokio::select! {
         record = stream.next() => panic!("nothing more to read: {record:?}"),
-        done = timeout(PATIENCE, committed) => done.expect("committed in time"),
+        done = timeout(TIMEOUT, committed) => done.expect("committed in time"),
     }
 }
 
@@ -105,7 +105,7 @@ async fn records_that_are_processed_at_once_may_end_in_any_order() {
             Ok(())
         }
     });
-    timeout(PATIENCE, done).await.expect("in time").unwrap();
+    timeout(TIMEOUT, done).await.expect("in time").unwrap();
     assert_eq!(read.committed().last(), Some(&BATCH));
 }
 
@@ -117,7 +117,7 @@ async fn a_commit_waits_neither_for_the_next_record_nor_for_a_forgotten_commit()
     assert!((&mut next).now_or_never().is_none(), "there is no further record");
     let mut forgotten = Box::pin(read.committer.commit(&records[0]));
     assert!((&mut forgotten).now_or_never().is_none(), "it is under way");
-    let second = timeout(PATIENCE, read.committer.commit(&records[1])).await;
+    let second = timeout(TIMEOUT, read.committer.commit(&records[1])).await;
     second.expect("an answer in time").unwrap();
     assert_eq!(read.group.lock().unwrap().committed.last(), Some(&2));
     forgotten.await.unwrap();
@@ -134,7 +134,7 @@ async fn without_its_stream_a_committer_says_so() {
         let Read { group, stream, committer, _brokers } = read;
         drop(stream);
         committer.mark_processed(&records[1]);
-        let refused = timeout(PATIENCE, committer.commit(&records[1])).await.expect("in time");
+        let refused = timeout(TIMEOUT, committer.commit(&records[1])).await.expect("in time");
         assert!(matches!(refused, Err(Error::Closed)), "{refused:?}");
         assert_eq!(group.lock().unwrap().committed, [1][..usize::from(has_committed)]);
     }
@@ -195,7 +195,7 @@ async fn a_stream_without_committer_commits_what_it_handed_out() {
     group.lock().unwrap().records = BATCH;
     let mut stream = consumer.into_stream();
     for offset in 0..BATCH {
-        let next = timeout(PATIENCE, stream.try_next()).await.expect("in time");
+        let next = timeout(TIMEOUT, stream.try_next()).await.expect("in time");
         assert_eq!(next.unwrap().map(|record| record.offset), Some(offset));
     }
     until_committed(&group, &mut stream, BATCH).await;
@@ -216,7 +216,7 @@ async fn other_tasks_may_read_and_commit() {
         }
         read.committed()
     });
-    let committed = timeout(PATIENCE, reader).await.expect("in time").unwrap();
+    let committed = timeout(TIMEOUT, reader).await.expect("in time").unwrap();
     assert_eq!(committed.last(), Some(&BATCH));
 }
 

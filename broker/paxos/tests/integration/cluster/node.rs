@@ -26,14 +26,14 @@ pub(crate) struct Node {
     pub(crate) disk: Disk,
     waiting: Vec<(WriteId, NodeId, Message)>,
     /// Liars are about: reads may be answered with what the replica finds malformed.
-    pub(crate) patient: bool,
+    pub(crate) tolerates_errors: bool,
 }
 
 impl Node {
     pub(crate) fn new(config: ReplicaConfig) -> Node {
         let disk = Disk::default();
         let replica = Some(Replica::new(config.clone(), disk.recover()));
-        Node { config, replica, disk, waiting: Vec::new(), patient: false }
+        Node { config, replica, disk, waiting: Vec::new(), tolerates_errors: false }
     }
 
     pub(crate) fn id(&self) -> NodeId {
@@ -158,7 +158,7 @@ impl Node {
                 Output::Read { read, from, end, max_size } => {
                     let batches = self.disk.visible.read(*from, *end, *max_size);
                     let taken = replica.handle_read(*read, batches);
-                    assert!(taken.is_ok() || self.patient, "{taken:?}");
+                    assert!(taken.is_ok() || self.tolerates_errors, "{taken:?}");
                 }
                 _ => {}
             }

@@ -12,7 +12,7 @@ use super::super::{Incarnation, Own, Peers};
 use super::*;
 use crate::metrics::Metrics;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 type Formed = Result<InitialMembership, FormationError>;
 
@@ -68,7 +68,7 @@ fn start(listener: TcpListener, own: Own) -> Voter {
 }
 
 async fn result(voter: &mut Voter) -> Formed {
-    tokio::time::timeout(PATIENCE, &mut voter.formed).await.expect("in time").expect("no panic")
+    tokio::time::timeout(TIMEOUT, &mut voter.formed).await.expect("in time").expect("no panic")
 }
 
 async fn refusal(voter: &mut Voter, words: &[&str]) {
@@ -91,7 +91,7 @@ async fn voters_form_one_cluster_once_all_are_there() {
         .collect();
     for voter in &mut voters {
         let three = voter.rounds.wait_for(|count| *count >= 3);
-        let three = tokio::time::timeout(PATIENCE, three).await.expect("in time");
+        let three = tokio::time::timeout(TIMEOUT, three).await.expect("in time");
         three.expect("not formed: one is missing");
     }
     voters.push(start(late, own(3, 30, &list)));
@@ -124,7 +124,7 @@ async fn rebind(address: SocketAddr) -> TcpListener {
             }
         }
     };
-    tokio::time::timeout(PATIENCE, bound).await.expect("the port is free again")
+    tokio::time::timeout(TIMEOUT, bound).await.expect("the port is free again")
 }
 
 #[tokio::test]
@@ -159,7 +159,7 @@ async fn a_dns_name_that_leads_to_the_wrong_broker_is_waited_for() {
     let list = list(&[bound[0].1, bound[1].1]).replace("127.0.0.1", "localhost");
     let (second, _) = bound.pop().expect("two");
     let mut misled = start(second, own(1, 10, &list));
-    let rounds = tokio::time::timeout(PATIENCE, misled.rounds.wait_for(|count| *count >= 3));
+    let rounds = tokio::time::timeout(TIMEOUT, misled.rounds.wait_for(|count| *count >= 3));
     rounds.await.expect("in time").expect("it goes on dialing");
 }
 

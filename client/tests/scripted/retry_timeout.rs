@@ -16,7 +16,7 @@ use crate::consumer::{fetch, list_offsets};
 use crate::fake::{Call, Fake, Reply, basics, cluster, config};
 
 /// What a caller waits for something that may pass.
-const PATIENCE: Duration = Duration::from_millis(200);
+const RETRY_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// Catches what never ends; far shorter than the time-outs of [`config`].
 const LIMIT: Duration = Duration::from_secs(15);
@@ -30,7 +30,7 @@ async fn first_error(answer: impl Fn(&Call) -> Reply + Send + 'static) -> Error 
             _ => answer(call),
         })
     });
-    let config = ConsumerConfig::default().patience(Some(PATIENCE));
+    let config = ConsumerConfig::default().retry_timeout(Some(RETRY_TIMEOUT));
     let mut consumer = Consumer::new(cluster(fake.address).await, config).unwrap();
     consumer.assign([(TopicPartition::new("t", 0), Start::Offset(17))]).await.unwrap();
     consumer.poll(LIMIT).await.expect_err("not waited for")
@@ -73,7 +73,7 @@ async fn group_error(code: ErrorCode) -> Error {
         })
     });
     let group = GroupConfig::new("g");
-    let config = ConsumerConfig::default().patience(Some(PATIENCE)).group(group);
+    let config = ConsumerConfig::default().retry_timeout(Some(RETRY_TIMEOUT)).group(group);
     let mut consumer = Consumer::new(cluster(fake.address).await, config).unwrap();
     consumer.subscribe(["t"]).unwrap();
     let error = consumer.poll(LIMIT).await.expect_err("not waited for");
@@ -106,7 +106,7 @@ async fn what_passes_in_time_is_not_told() {
             }),
         })
     });
-    let config = ConsumerConfig::default().patience(Some(LIMIT));
+    let config = ConsumerConfig::default().retry_timeout(Some(LIMIT));
     let mut consumer = Consumer::new(cluster(fake.address).await, config).unwrap();
     consumer.assign_topic("t", Start::Beginning).await.unwrap();
     for expected in 0..20 {
@@ -125,7 +125,7 @@ async fn groups_of_a_coordinator_that_is_gone_are_known_to_be_missing() {
             call.answer(&ListGroupsResponse { groups: vec![group], ..Default::default() })
         })
     });
-    let config = config(fake.address).operation_timeout(PATIENCE);
+    let config = config(fake.address).operation_timeout(RETRY_TIMEOUT);
     let admin = Admin::new(synod_client::Cluster::connect(config).await.unwrap());
     let found = admin.reachable_groups().await;
     assert_eq!((found.groups.len(), found.groups[0].coordinator), (1, 1));

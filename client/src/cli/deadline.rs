@@ -9,11 +9,11 @@ const PAUSE: Duration = Duration::from_millis(500);
 
 /// How long a command goes on looking.
 #[derive(Debug)]
-pub(super) struct Patience {
+pub(super) struct Deadline {
     deadline: Instant,
 }
 
-impl Patience {
+impl Deadline {
     pub(super) fn new(limit: Duration) -> Self {
         Self { deadline: Instant::now() + limit }
     }
