@@ -8,7 +8,7 @@
 //! compaction  sealed segments written anew, without what is outdated
 //! view        what readers of a log share, without its owner
 //! jobs, sync  what may block, and the threads that do it
-//! storage     the seam to the device: os is the real one, memory its fault-injecting twin
+//! storage     the seam to the device: os is the real one, memory a simulated disk with faults
 //! ```
 //!
 //! Nothing here knows of Paxos, of requests or of an async runtime. The caller brings those

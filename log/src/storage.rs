@@ -1,7 +1,7 @@
 //! The seam between everything durable and the device below it.
 //!
 //! [`Storage`] names files and directories, [`File`] is one open file. Two implementations exist:
-//! [`OsStorage`](crate::os::OsStorage) on a real file system, and its twin
+//! [`OsStorage`](crate::os::OsStorage) on a real file system, and the simulated disk
 //! [`MemoryStorage`](crate::memory::MemoryStorage), which loses, tears and damages what a real disk
 //! may lose, tear and damage, from a seed.
 //!

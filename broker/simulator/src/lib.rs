@@ -2,8 +2,8 @@
 //!
 //! What is real: the consensus core, the partitions that join it to the durable log, the log, its
 //! recovery, the journal's store, the data directory. What is simulated: the devices below them
-//! (the storage twin), the network, the time, the machines, the clients. A seed draws how large the
-//! cluster is, how bad the network, and what goes wrong when; the same seed is the same run.
+//! (the simulated disk), the network, the time, the machines, the clients. A seed draws how large
+//! the cluster is, how bad the network, and what goes wrong when; the same seed is the same run.
 //!
 //! A run has two phases. While faults strike, every turn of every broker is held against the
 //! [`invariants`]. Then everything heals, and the cluster has to come back to life in time.

@@ -1,4 +1,4 @@
-//! One broker's process: the real shard over the storage twin, driven by simulated events.
+//! One broker's process: the real shard over the simulated disk, driven by simulated events.
 //!
 //! It does what a shard's event loop does, in simulated time. Whatever it holds is gone when the
 //! process ends.

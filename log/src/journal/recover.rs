@@ -37,7 +37,7 @@ pub(super) struct Recovered {
     pub(super) torn: Option<Range<u64>>,
 }
 
-/// A damaged copy and where its intact twin lies.
+/// A damaged copy and where the intact one lies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Mend {
     pub(super) from: Range<usize>,

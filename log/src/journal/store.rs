@@ -50,7 +50,7 @@ pub struct JournalReport {
     pub clean: bool,
     /// Bytes of a torn write that were wiped. No one was told of them.
     pub torn_size: u64,
-    /// Damaged copies that were mended from their intact twins.
+    /// Damaged copies that were mended from the intact ones.
     pub mended_count: u64,
     /// How far the journal had come before.
     pub progress: JournalProgress,

@@ -1,4 +1,4 @@
-//! What the twin's device and page cache hold, and what a power loss leaves of it.
+//! What the simulated device and page cache hold, and what a power loss leaves of it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash, Hasher};

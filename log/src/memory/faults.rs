@@ -1,4 +1,4 @@
-//! What can go wrong with the twin, and when.
+//! What can go wrong with the simulated disk, and when.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! An open file of the twin.
+//! An open file of the simulated disk.
 
 use std::io::{self, IoSlice};
 use std::ops::Range;

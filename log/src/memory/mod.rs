@@ -1,4 +1,4 @@
-//! The twin of the real storage: in memory, deterministic, and as bad as a disk may be.
+//! A simulated disk: in memory, deterministic, and as bad as a disk may be.
 //!
 //! [`MemoryStorage`] distinguishes what reads see (the page cache) from what the device holds.
 //! [`MemoryStorage::crash`] is a power loss: each write that no sync covered is kept, lost or torn
@@ -36,7 +36,7 @@ const WRITE_NS: u64 = 10_000;
 const SYNC_NS: u64 = 80_000;
 const NAMES_NS: u64 = 20_000;
 
-/// The twin. Clones share one disk; [`MemoryStorage::fork`] makes another.
+/// The simulated disk. Clones share one disk; [`MemoryStorage::fork`] makes another.
 #[derive(Clone, Debug)]
 pub struct MemoryStorage(Arc<Mutex<World>>);
 

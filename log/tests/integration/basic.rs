@@ -495,11 +495,11 @@ fn sealing_reads_what_was_found_on_the_disk() {
 #[test]
 fn a_roll_that_found_no_space_leaves_nothing_behind() {
     for seed in 0..40 {
-        let twin = Arc::new(MemoryStorage::new(seed));
+        let simulated = Arc::new(MemoryStorage::new(seed));
         let path = std::path::Path::new("/p");
-        twin.create_dir(path).expect("twin");
-        twin.sync_dir(std::path::Path::new("/")).expect("twin");
-        let mut log = Log::create(twin.clone(), path, small_config()).expect("created");
+        simulated.create_dir(path).expect("a healthy disk");
+        simulated.sync_dir(std::path::Path::new("/")).expect("a healthy disk");
+        let mut log = Log::create(simulated.clone(), path, small_config()).expect("created");
         let append = |size: usize, log: &mut Log| {
             let batch = BatchSpec::new(log.end(), 1).body(vec![1; size]).batch();
             log.append(&[batch])
@@ -510,14 +510,14 @@ fn a_roll_that_found_no_space_leaves_nothing_behind() {
         }
         sync(&mut log);
         run_background(&mut log);
-        twin.set_capacity(Some(0));
+        simulated.set_capacity(Some(0));
         assert!(matches!(append(4_000, &mut log), Err(LogError::Shortage { .. })), "a roll");
         append(100, &mut log).expect("there is space in the old segment");
         let mark = sync(&mut log);
         drop(log);
-        twin.set_capacity(None);
-        twin.crash();
-        let (log, report) = open(&(twin as Arc<dyn Storage>), path, &small_config(), mark);
+        simulated.set_capacity(None);
+        simulated.crash();
+        let (log, report) = open(&(simulated as Arc<dyn Storage>), path, &small_config(), mark);
         assert_eq!((log.end(), &report.faulty), (mark, &vec![]), "seed {seed}: {report:?}");
     }
 }
@@ -526,21 +526,21 @@ fn a_roll_that_found_no_space_leaves_nothing_behind() {
 /// appended twice.
 #[test]
 fn a_truncation_that_cannot_fold_the_producers_fails() {
-    let twin = Arc::new(MemoryStorage::new(7));
+    let simulated = Arc::new(MemoryStorage::new(7));
     let path = std::path::Path::new("/p");
-    twin.create_dir(path).expect("twin");
-    let mut log = Log::create(twin.clone(), path, small_config()).expect("created");
+    simulated.create_dir(path).expect("a healthy disk");
+    let mut log = Log::create(simulated.clone(), path, small_config()).expect("created");
     for i in 0..4 {
         log.append(&[BatchSpec::new(i, 1).producer(9, 0, i as i32).batch()]).expect("appended");
     }
     sync(&mut log);
-    twin.schedule(twin.operation_count(), Fault::ReadError);
+    simulated.schedule(simulated.operation_count(), Fault::ReadError);
     log.truncate(3).expect("a read that fails once is repeated");
     assert_eq!(log.producers().state(9).and_then(|s| s.last_sequence()), Some(2));
 
-    twin.set_unreadable(&path.join("00000000000000000000.log"), 0..10).expect("unreadable");
+    simulated.set_unreadable(&path.join("00000000000000000000.log"), 0..10).expect("unreadable");
     assert!(matches!(log.truncate(2), Err(LogError::Corrupt { .. })));
     drop(log);
-    let (log, report) = open(&(twin as Arc<dyn Storage>), path, &small_config(), 2);
+    let (log, report) = open(&(simulated as Arc<dyn Storage>), path, &small_config(), 2);
     assert!(!report.faulty.is_empty() && !log.corrupt().is_empty(), "{report:?}");
 }

@@ -1,4 +1,4 @@
-//! The twin is a test of everything else; this is the test of the twin.
+//! Other tests rely on the simulated disk; these test the simulated disk itself.
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
 use std::collections::BTreeSet;

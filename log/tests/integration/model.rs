@@ -1,5 +1,5 @@
 //! The log against a naive model in memory: random steps, restarts, kills and power cuts over the
-//! storage twin. `SYNOD_LOG_SEED` runs one seed, which a failure prints.
+//! simulated disk. `SYNOD_LOG_SEED` runs one seed, which a failure prints.
 
 mod transactions;
 

@@ -11,9 +11,9 @@ use crate::support::{BatchSpec, run_background, small_config, sync};
 
 /// A log of several sealed segments, all synced and sealed.
 fn filled() -> (Arc<MemoryStorage>, Log) {
-    let twin = Arc::new(MemoryStorage::new(7));
-    twin.create_dir(Path::new("/p")).expect("twin");
-    let storage: Arc<dyn Storage> = twin.clone();
+    let simulated = Arc::new(MemoryStorage::new(7));
+    simulated.create_dir(Path::new("/p")).expect("a healthy disk");
+    let storage: Arc<dyn Storage> = simulated.clone();
     let mut log = Log::create(storage, Path::new("/p"), small_config()).expect("created");
     for _ in 0..60 {
         let batch = BatchSpec::new(log.end(), 10).body(vec![3; 1000]).batch();
@@ -21,12 +21,12 @@ fn filled() -> (Arc<MemoryStorage>, Log) {
         sync(&mut log);
         run_background(&mut log);
     }
-    (twin, log)
+    (simulated, log)
 }
 
 #[test]
 fn damage_in_a_sealed_segment_is_found_by_one_round() {
-    let (twin, mut log) = filled();
+    let (simulated, mut log) = filled();
     let segment_count = log.view().segment_count();
     assert!(segment_count > 3, "{segment_count}");
     for _ in 0..2 * segment_count {
@@ -35,10 +35,10 @@ fn damage_in_a_sealed_segment_is_found_by_one_round() {
     }
     assert!(log.corrupt().is_empty(), "nothing is damaged");
 
-    let names = twin.list(Path::new("/p")).expect("listed");
+    let names = simulated.list(Path::new("/p")).expect("listed");
     let second = names.iter().filter(|e| e.name.ends_with(".log")).nth(1).expect("a second");
     let base: u64 = second.name.trim_end_matches(".log").parse().expect("a base offset");
-    twin.flip_bit(&Path::new("/p").join(&second.name), 5000, 3).expect("flipped");
+    simulated.flip_bit(&Path::new("/p").join(&second.name), 5000, 3).expect("flipped");
     for _ in 0..segment_count {
         log.scrub_next();
         run_background(&mut log);
@@ -57,10 +57,10 @@ fn found_range(log: &Log) -> &std::ops::Range<u64> {
 
 #[test]
 fn what_could_not_be_read_for_a_moment_may_be_intact() {
-    let (twin, mut log) = filled();
+    let (simulated, mut log) = filled();
     // A read that fails is repeated once, with less.
     for failing in 0..2 {
-        twin.schedule(twin.operation_count() + failing, Fault::ReadError);
+        simulated.schedule(simulated.operation_count() + failing, Fault::ReadError);
     }
     for _ in 0..2 * log.view().segment_count() {
         log.scrub_next();
@@ -68,15 +68,15 @@ fn what_could_not_be_read_for_a_moment_may_be_intact() {
     }
     assert!(log.is_intact(found_range(&log)), "the device answers again");
     let first = Path::new("/p/00000000000000000000.log");
-    twin.set_unreadable(first, 100..101).expect("unreadable");
+    simulated.set_unreadable(first, 100..101).expect("unreadable");
     assert!(!log.is_intact(&(0..10)) && log.is_intact(&(20..log.end() + 5)));
 }
 
 #[test]
 fn an_empty_log_has_nothing_to_scrub() {
-    let twin: Arc<dyn Storage> = Arc::new(MemoryStorage::new(7));
-    twin.create_dir(Path::new("/p")).expect("twin");
-    let mut log = Log::create(twin, Path::new("/p"), small_config()).expect("created");
+    let simulated: Arc<dyn Storage> = Arc::new(MemoryStorage::new(7));
+    simulated.create_dir(Path::new("/p")).expect("a healthy disk");
+    let mut log = Log::create(simulated, Path::new("/p"), small_config()).expect("created");
     assert!(!log.scrub_next());
     assert!(log.poll_background().is_none());
 }
@@ -84,9 +84,9 @@ fn an_empty_log_has_nothing_to_scrub() {
 /// A partition that nobody writes to keeps its last segment for long.
 #[test]
 fn damage_in_the_active_segment_is_found() {
-    let twin = Arc::new(MemoryStorage::new(7));
-    twin.create_dir(Path::new("/p")).expect("twin");
-    let mut log = Log::create(twin.clone(), Path::new("/p"), small_config()).expect("created");
+    let simulated = Arc::new(MemoryStorage::new(7));
+    simulated.create_dir(Path::new("/p")).expect("a healthy disk");
+    let mut log = Log::create(simulated.clone(), Path::new("/p"), small_config()).expect("created");
     for _ in 0..3 {
         let batch = BatchSpec::new(log.end(), 10).body(vec![3; 1000]).batch();
         log.append(&[batch]).expect("appended");
@@ -96,7 +96,7 @@ fn damage_in_the_active_segment_is_found() {
     assert!(log.scrub_next());
     run_background(&mut log);
     assert!(log.corrupt().is_empty(), "nothing is damaged");
-    twin.flip_bit(Path::new("/p/00000000000000000000.log"), 1500, 3).expect("flipped");
+    simulated.flip_bit(Path::new("/p/00000000000000000000.log"), 1500, 3).expect("flipped");
     log.scrub_next();
     run_background(&mut log);
     assert_eq!(found_range(&log), &(10..30), "from the damaged batch on");
@@ -104,11 +104,11 @@ fn damage_in_the_active_segment_is_found() {
 
 #[test]
 fn damage_that_a_reader_finds_is_known_to_the_owner_with_the_next_tick() {
-    let (twin, mut log) = filled();
-    let names = twin.list(Path::new("/p")).expect("listed");
+    let (simulated, mut log) = filled();
+    let names = simulated.list(Path::new("/p")).expect("listed");
     let second = names.iter().filter(|e| e.name.ends_with(".log")).nth(1).expect("a second");
     let base: u64 = second.name.trim_end_matches(".log").parse().expect("a base offset");
-    twin.flip_bit(&Path::new("/p").join(&second.name), 500, 3).expect("flipped");
+    simulated.flip_bit(&Path::new("/p").join(&second.name), 500, 3).expect("flipped");
     let view = log.view();
     let read = |from| view.read(from, 100, true, view.end());
     assert!(read(0).is_ok());
@@ -135,10 +135,10 @@ fn damage_that_a_reader_finds_is_known_to_the_owner_with_the_next_tick() {
 fn what_nobody_reads_is_sealed_like_any_other() {
     // `cuts`: at these sizes all but a little is cut off, before the background has its turn.
     let index_of = |has_readers: bool, cuts: &[u64]| {
-        let twin = Arc::new(MemoryStorage::new(7));
-        twin.create_dir(Path::new("/p")).expect("twin");
+        let simulated = Arc::new(MemoryStorage::new(7));
+        simulated.create_dir(Path::new("/p")).expect("a healthy disk");
         let config = LogConfig { segment_size: (24 << 20).try_into().unwrap(), ..small_config() };
-        let mut log = Log::create(twin.clone(), Path::new("/p"), config).expect("created");
+        let mut log = Log::create(simulated.clone(), Path::new("/p"), config).expect("created");
         log.set_has_readers(has_readers);
         let mut evictions = 0;
         let mut cuts = cuts.iter().peekable();
@@ -159,7 +159,8 @@ fn what_nobody_reads_is_sealed_like_any_other() {
         assert_eq!((log.corrupt(), evictions > 0), (&[][..], !has_readers));
         let view = log.view();
         assert!(view.read(0, 1 << 20, true, view.end()).expect("readable").size() > 1 << 19);
-        read_file(&*twin, Path::new("/p/00000000000000000000.index"), 1 << 20).expect("an index")
+        read_file(&*simulated, Path::new("/p/00000000000000000000.index"), 1 << 20)
+            .expect("an index")
     };
     for cuts in [&[][..], &[16 << 20, 20 << 20]] {
         assert!(index_of(false, cuts) == index_of(true, cuts), "{cuts:?}");
@@ -168,9 +169,9 @@ fn what_nobody_reads_is_sealed_like_any_other() {
 
 #[test]
 fn damage_in_what_nobody_reads_is_found_and_keeps_nothing_busy() {
-    let twin = Arc::new(MemoryStorage::new(7));
-    twin.create_dir(Path::new("/p")).expect("twin");
-    let mut log = Log::create(twin.clone(), Path::new("/p"), small_config()).expect("created");
+    let simulated = Arc::new(MemoryStorage::new(7));
+    simulated.create_dir(Path::new("/p")).expect("a healthy disk");
+    let mut log = Log::create(simulated.clone(), Path::new("/p"), small_config()).expect("created");
     log.set_has_readers(false);
     while log.view().segment_count() < 2 {
         log.append(&[BatchSpec::new(log.end(), 10).body(vec![3; 1000]).batch()]).expect("appended");
@@ -179,7 +180,7 @@ fn damage_in_what_nobody_reads_is_found_and_keeps_nothing_busy() {
             // The second batch's magic byte, 16 bytes into it.
             let position = log.view().size() / 2 + 16;
             let file = Path::new("/p/00000000000000000000.log");
-            twin.flip_bit(file, position, 3).expect("flipped");
+            simulated.flip_bit(file, position, 3).expect("flipped");
         }
         let mut jobs = 0;
         while let Some(job) = log.poll_background() {
@@ -193,9 +194,9 @@ fn damage_in_what_nobody_reads_is_found_and_keeps_nothing_busy() {
 
 #[test]
 fn what_the_device_cannot_read_is_damage_to_readers() {
-    let (twin, mut log) = filled();
+    let (simulated, mut log) = filled();
     // The third batch: the ones before it are read without an error, and those behind it.
-    twin.set_unreadable(Path::new("/p/00000000000000000000.log"), 2700..2701).expect("set");
+    simulated.set_unreadable(Path::new("/p/00000000000000000000.log"), 2700..2701).expect("set");
     let view = log.view();
     view.load(0, 1 << 20);
     let read = |from| view.read(from, 1 << 20, true, view.end());
@@ -210,10 +211,10 @@ fn what_the_device_cannot_read_is_damage_to_readers() {
 /// The leader stamps it after the producer has computed the checksum.
 #[test]
 fn a_changed_leader_epoch_is_damage_although_no_checksum_covers_it() {
-    let (twin, mut log) = filled();
+    let (simulated, mut log) = filled();
     let first = Path::new("/p/00000000000000000000.log");
     let position = BatchSpec::new(0, 10).body(vec![3; 1000]).batch().size() as u64;
-    twin.flip_bit(first, position + 14, 1).expect("flipped");
+    simulated.flip_bit(first, position + 14, 1).expect("flipped");
     let view = log.view();
     assert_eq!(view.read(0, 1 << 20, true, view.end()).expect("sound").next_offset, 10);
     assert!(matches!(view.read(10, 100, true, view.end()), Err(LogError::Corrupt { .. })));

@@ -1,4 +1,4 @@
-//! Services over three replicas on storage twins, in any order of events.
+//! Services over three replicas on simulated disks, in any order of events.
 //!
 //! `SYNOD_SEEDS=n` runs more schedules, `SYNOD_SEED=n` one.
 

@@ -39,7 +39,7 @@ pub fn plain(records: &[&str]) -> Batch {
 
 pub const NODE: NodeId = NodeId(1);
 
-/// A replica without peers over the storage twin; its journal is a list.
+/// A replica without peers over the simulated disk; its journal is a list.
 #[derive(Debug)]
 pub struct Harness {
     pub storage: Arc<MemoryStorage>,
@@ -53,10 +53,10 @@ impl Harness {
     /// A new replica that leads round 1, its promise durable.
     pub(super) fn new() -> Harness {
         let storage = Arc::new(MemoryStorage::new(1));
-        storage.create_dir(Path::new("/p")).expect("twin");
+        storage.create_dir(Path::new("/p")).expect("a healthy disk");
         let device: Arc<dyn Storage> = storage.clone();
         let config = LogConfig { carry_max_size: 1_000, ..LogConfig::default() };
-        let log = Log::create(device, Path::new("/p"), config).expect("twin");
+        let log = Log::create(device, Path::new("/p"), config).expect("a healthy disk");
         Harness::with_log(storage, log, Durable::default(), 1)
     }
 

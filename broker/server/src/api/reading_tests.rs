@@ -1,4 +1,4 @@
-//! What consumers are answered, and when, by a partition over the storage twin.
+//! What consumers are answered, and when, by a partition over the simulated disk.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The store on its host, over replicas on storage twins, beside one that keeps all in memory.
+//! The store on its host, over replicas on simulated disks, beside one that keeps all in memory.
 
 use synod_etcd::messages::{
     Compare, CompareTarget, LeaseLeasesRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest,

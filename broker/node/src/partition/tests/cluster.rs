@@ -1,4 +1,4 @@
-//! Several replicas over storage twins and a network that does what the test says.
+//! Several replicas over simulated disks and a network that does what the test says.
 
 use std::collections::BTreeMap;
 

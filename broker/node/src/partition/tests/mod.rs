@@ -1,4 +1,4 @@
-//! Partitions over the storage twin: syncs, journal and network do what the test says.
+//! Partitions over the simulated disk: syncs, journal and network do what the test says.
 
 pub(crate) mod cluster;
 mod compaction;
