@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 /// Longest line, in characters.
 const LINE_LENGTH: usize = 100;
 
-/// Longest line that rustfmt may leave: it folds at [`LINE_LENGTH`] what can be folded, and passes
+/// Longest line that rustfmt may leave: it wraps at [`LINE_LENGTH`] what can be wrapped, and passes
 /// over long paths, strings and the inside of macros.
-const UNFOLDED_LENGTH: usize = 112;
+const UNWRAPPED_LENGTH: usize = 112;
 
 /// Most lines of one file.
 const FILE_LINES: usize = 600;
@@ -82,10 +82,10 @@ fn lines_and_files_are_of_readable_size() {
             let length = line.chars().count();
             let comment = line.trim_start().strip_prefix("//");
             let limit = match comment.map(|text| text.trim_start_matches(['/', '!'])) {
-                // A table cannot be folded.
+                // A table cannot be wrapped.
                 Some(text) if text.starts_with(" |") => usize::MAX,
                 Some(_) => LINE_LENGTH,
-                None => UNFOLDED_LENGTH,
+                None => UNWRAPPED_LENGTH,
             };
             if length > limit {
                 let at = index + 1;

@@ -6,7 +6,7 @@
 /// A bug to plant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum PlantedBug {
-    /// The producer states are not folded anew after a restart.
+    /// The producer states are not rebuilt after a restart.
     DedupForgotten,
     /// What is damaged below the mark is cut like a torn tail.
     TornTailBelowMark,

@@ -1,7 +1,8 @@
 //! Producer states: what makes a repeated batch of an idempotent producer a duplicate.
 //!
-//! A pure fold over the batches of the log, so every replica that holds the same batches holds the
-//! same states. A snapshot (see [`ProducerStates::encode`]) only shortens the fold after a restart.
+//! A pure function of the batches of the log, so every replica that holds the same batches holds
+//! the same states. A snapshot (see [`ProducerStates::encode`]) only shortens the replay after a
+//! restart.
 //!
 //! # Snapshot file `<offset>.snapshot`
 //!
@@ -39,7 +40,7 @@ const BATCH_SIZE: usize = 28;
 
 const _: () = assert!(REMEMBERED_BATCH_COUNT <= u8::MAX as usize, "one byte counts them");
 
-/// The producer fields of one batch, as the fold sees them.
+/// The producer fields of one batch, as they are applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ProducerBatch {
     /// The producer's id; negative means that the batch is not idempotent.

@@ -1,6 +1,6 @@
 //! The transactions of one log: which are open, and what was aborted.
 //!
-//! A pure fold over the log's batches, like the [states of producers](crate::producers), whose
+//! A pure function of the log's batches, like the [states of producers](crate::producers), whose
 //! snapshots carry it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -276,7 +276,7 @@ mod tests {
     }
 
     /// A log whose offsets hold what is given: who wrote, and whether that is a marker.
-    fn fold(batches: &[(i64, Option<bool>)]) -> Transactions {
+    fn replay(batches: &[(i64, Option<bool>)]) -> Transactions {
         let mut all = Transactions::default();
         for (offset, (producer_id, marker)) in (0..).zip(batches) {
             let (header, marker) = header(*producer_id, offset, *marker);
@@ -295,12 +295,12 @@ mod tests {
         let log = [(1, None), (2, None), (1, None), (2, COMMIT), (1, ABORT)];
         let ends = [(0, 0), (1, 0), (2, 0), (3, 0)];
         for (length, stable) in ends {
-            assert_eq!(fold(&log[..length]).stable_end(length as u64), stable);
+            assert_eq!(replay(&log[..length]).stable_end(length as u64), stable);
         }
-        let mut all = fold(&log);
+        let mut all = replay(&log);
         assert_eq!(all.stable_end(4), 0, "the last marker is not decided");
         assert_eq!(all.stable_end(5), 5);
-        let mut one_open = fold(&log[1..]);
+        let mut one_open = replay(&log[1..]);
         assert_eq!((one_open.stable_end(2), one_open.stable_end(4)), (0, 4));
     }
 
@@ -308,7 +308,7 @@ mod tests {
     fn readers_hear_of_every_aborted_transaction_that_they_come_to() {
         // Producer 1 spans the log, 2 aborts twice inside of it, 3 commits.
         let log = [(1, None), (2, None), (2, ABORT), (3, None), (2, None), (3, COMMIT), (2, ABORT)];
-        let all = fold(&[&log[..], &[(1, ABORT), (4, None), (4, ABORT)]].concat());
+        let all = replay(&[&log[..], &[(1, ABORT), (4, None), (4, ABORT)]].concat());
         assert_eq!(aborted(&all, 0, 10), [(2, 1), (2, 4), (1, 0), (4, 8)]);
         assert_eq!(aborted(&all, 0, 1), [(1, 0)], "others begin later");
         assert_eq!(aborted(&all, 3, 4), [(1, 0)]);
@@ -319,14 +319,14 @@ mod tests {
 
     #[test]
     fn what_was_cut_off_is_forgotten() {
-        let mut all = fold(&[(1, None), (1, ABORT), (2, None), (2, ABORT)]);
+        let mut all = replay(&[(1, None), (1, ABORT), (2, None), (2, ABORT)]);
         all.trim(2);
         assert_eq!((all.aborted_count(), aborted(&all, 2, 4)), (1, vec![(2, 2)]));
     }
 
     #[test]
     fn a_snapshot_holds_all_of_it() {
-        let all = fold(&[(1, None), (2, None), (2, ABORT), (3, None), (3, COMMIT), (4, None)]);
+        let all = replay(&[(1, None), (2, None), (2, ABORT), (3, None), (3, COMMIT), (4, None)]);
         let mut bytes = Vec::new();
         all.encode(&mut bytes);
         assert_eq!(bytes.len(), all.encoded_size());
@@ -350,10 +350,10 @@ mod tests {
             all.encode(&mut bytes);
             Transactions::decode(&mut Fields(&bytes), end)
         };
-        let all = fold(&[(1, None), (1, ABORT), (2, None), (2, ABORT), (3, None)]);
+        let all = replay(&[(1, None), (1, ABORT), (2, None), (2, ABORT), (3, None)]);
         assert_eq!(decode(&all, 5), Some(all.clone()));
         assert_eq!(decode(&all, 4), None, "a transaction begins behind the end");
-        assert_eq!(decode(&fold(&[(1, None), (1, ABORT)]), 1), None, "a marker lies there");
+        assert_eq!(decode(&replay(&[(1, None), (1, ABORT)]), 1), None, "a marker lies there");
         let (mut undecided, mut aborted) = (all.clone(), all);
         undecided.undecided.swap(0, 1);
         aborted.aborted.swap(0, 1);

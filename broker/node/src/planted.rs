@@ -26,7 +26,7 @@ pub enum PlantedBug {
     AnsweredBeforeDecided,
     /// What the log refused is answered as done.
     RefusedTakenForDone,
-    /// A service begins although not all that is decided is folded.
+    /// A service begins although not all that is decided is applied.
     BegunTooEarly,
     /// A service goes on when its replica leads no more.
     ServedTooLong,
@@ -34,8 +34,8 @@ pub enum PlantedBug {
     SnapshotPartMissing,
     /// The log is dropped up to a snapshot that is not through.
     LogDroppedEarly,
-    /// A fold that lacks records which are dropped goes on behind them.
-    GapFoldedOver,
+    /// A replay that lacks records which are dropped goes on behind them.
+    GapSkipped,
     /// Members of dead generations may commit.
     DeadGenerationCommits,
     /// A replica that had to stop is opened anew with what the journal held when the broker began.
@@ -56,7 +56,7 @@ pub enum PlantedBug {
     LivingLeaseRevoked,
     /// A checkpoint leaves out what was removed since the one before.
     RemovalsNotSaved,
-    /// A start takes a checkpoint for the fold of the whole log.
+    /// A start takes a checkpoint for the state of the whole log.
     CheckpointTakenForAll,
     /// A token that once held the lock is not compared again before the append.
     FenceLowered,
@@ -142,7 +142,7 @@ impl PlantedBug {
         PlantedBug::ServedTooLong,
         PlantedBug::SnapshotPartMissing,
         PlantedBug::LogDroppedEarly,
-        PlantedBug::GapFoldedOver,
+        PlantedBug::GapSkipped,
         PlantedBug::DeadGenerationCommits,
         PlantedBug::ReopenedWithOldJournal,
         PlantedBug::LateMarkerObeyed,

@@ -1,6 +1,6 @@
-//! One runtime for everything that is folded from a replicated log: the pure part.
+//! One runtime for every state that is built from a replicated log: the pure part.
 //!
-//! A [`StateMachine`] is a deterministic fold of records. [`StateLog`] holds its live value and
+//! A [`StateMachine`] applies records deterministically. [`StateLog`] holds its live value and
 //! turns requests into proposals. A request's handler is a pure function of the state that returns
 //! records and a response; the records go into the next proposal and the response is parked until
 //! they are decided. The live state changes only by decided records, read back from the bytes that
@@ -13,7 +13,7 @@
 //! offsets   0 ........ 700 .............. 760 ............ 900
 //!           old records | snapshot, other   | records since
 //!                       | records in between|
-//!           dropped     ^ the log begins here, and so does every fold
+//!           dropped     ^ the log begins here, and so does every replay
 //! ```
 //!
 //! Whatever keeps a replica's records whole, such as repair from peers, keeps snapshots whole too.
@@ -38,9 +38,9 @@
 //! from load. The same holds for answers that need no record: a replica that was superseded may not
 //! know it, so they are parked until a quorum has said, after they were made, that it still leads.
 
+mod applied;
 pub mod batches;
 pub mod checkpoint;
-mod fold;
 mod log;
 mod reads;
 mod service;
@@ -51,7 +51,7 @@ mod tests;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-pub use fold::Fold;
+pub use applied::AppliedState;
 pub use log::{Decided, PROPOSAL_RECORDS, PROPOSAL_SIZE, StateLog, WAITING_REQUESTS};
 pub use reads::{Reads, Responses};
 pub use service::{Now, Request, Service, TopicService, Unserved};
@@ -69,17 +69,17 @@ pub type Restate<S> = Box<dyn FnOnce(&S) -> Vec<<S as StateMachine>::Record> + S
 /// What a snapshot has to write, in that order.
 pub type Parts<S> = Box<dyn Iterator<Item = Restate<S>> + Send>;
 
-/// A deterministic fold of records.
+/// A state to which records are applied deterministically.
 ///
 /// `clone` must be cheap: each proposal is prepared on a copy of the live state.
 pub trait StateMachine: Clone + Default + Send + 'static {
     /// What the log is made of.
     type Record;
 
-    /// For a state that may be too large to fold at each start.
+    /// For a state that may be too large to rebuild at each startup.
     const CHECKPOINTING: Option<checkpoint::Checkpointing<Self>> = None;
 
-    /// Folds in the record at `offset`; only compaction leaves gaps between offsets. A refused
+    /// Applies the record at `offset`; only compaction leaves gaps between offsets. A refused
     /// record leaves the state as it was.
     ///
     /// # Errors
@@ -98,13 +98,13 @@ pub trait StateMachine: Clone + Default + Send + 'static {
     /// What a snapshot of this state has to write. `None`: there are none, since the log is
     /// compacted by key.
     ///
-    /// A fold that begins with the first record of a snapshot comes to the same state as one that
+    /// A replay that begins with the first record of a snapshot comes to the same state as one that
     /// began earlier, once it has passed the last, whatever else was decided in between.
     fn parts(&self) -> Option<Parts<Self>> {
         None
     }
 
-    /// Whether nothing is missing of the snapshot that the fold began with.
+    /// Whether nothing is missing of the snapshot that the replay began with.
     fn is_whole(&self) -> bool {
         true
     }

@@ -15,6 +15,7 @@ pub(crate) enum Bug {
 
 /// Former names of bugs, which command lines may still use, each with the name of today.
 const FORMER_NAMES: &[(&str, &str)] = &[
+    ("gap-folded-over", "gap-skipped"),
     ("void-not-written", "invalidation-not-written"),
     ("carrier-reused-early", "wal-reused-early"),
     ("vow-not-synced", "promise-not-synced"),

@@ -322,7 +322,7 @@ impl World {
     /// The round of each partition without those that a change of its replicas took.
     fn undisturbed_rounds(&self) -> impl Iterator<Item = (PartitionKey, u32)> + '_ {
         let rounds = self.controller.rounds().into_iter();
-        rounds.map(|(key, round)| (key, round - self.invariants.fold.step_count(key)))
+        rounds.map(|(key, round)| (key, round - self.invariants.state.step_count(key)))
     }
 
     /// One line for each replica, for the report of a failed run.

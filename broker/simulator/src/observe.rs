@@ -74,7 +74,7 @@ impl World {
             entry.is_some_and(|it| it.is_hosted_by(BrokerId(machine.id.0)))
         };
         let back_at = image.filter(has_it).map_or(0, |it| it.end());
-        if durable.log_end == 0 && self.invariants.fold.begins_anew((machine.id, *key), back_at) {
+        if durable.log_end == 0 && self.invariants.state.begins_anew((machine.id, *key), back_at) {
             // If the broker died before the journal forgot the replica, it takes that for damaged.
             self.invariants.persisted_promises.forget(id, *key);
             self.invariants.corruption.forget(id, *key);
@@ -99,15 +99,15 @@ impl World {
         if process.introduction().is_none() || seen_end == image.end() {
             return Ok(());
         }
-        let is_known = self.invariants.fold.end() >= image.end();
+        let is_known = self.invariants.state.end() >= image.end();
         if is_known || !self.unseen.contains(&METADATA_KEY) {
-            self.invariants.fold.check(node(broker), &image)?;
+            self.invariants.state.check(node(broker), &image)?;
         }
-        if self.invariants.fold.end() >= image.end()
+        if self.invariants.state.end() >= image.end()
             && let Ok(found) = process.data_dir.partitions()
         {
-            let Invariants { deletion, fold, .. } = &mut self.invariants;
-            let is_released = |key| fold.is_released(id, key);
+            let Invariants { deletion, state, .. } = &mut self.invariants;
+            let is_released = |key| state.is_released(id, key);
             deletion.observe_directories(broker, &found, is_released)?;
         }
         self.learn(broker);
@@ -156,7 +156,7 @@ impl World {
         }
         if key == METADATA_KEY {
             if !self.unseen.contains(&key) {
-                self.invariants.fold.check_start(node(broker), start)?;
+                self.invariants.state.check_start(node(broker), start)?;
             }
         } else if !is_of_groups(key) && !is_of_transactions(key) {
             self.invariants.deletion.check(node(broker), key, start)?;
@@ -200,7 +200,7 @@ impl World {
                 Err(LogError::Corrupt { .. } | LogError::Io { .. }) => {
                     self.unseen.insert(key);
                     if key == METADATA_KEY {
-                        self.invariants.fold.note_unseen(end);
+                        self.invariants.state.note_unseen(end);
                     }
                     return Ok(());
                 }

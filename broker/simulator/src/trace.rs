@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::agenda::Micros;
 
-/// Folds everything that happens into a hash; prints it when asked to.
+/// Hashes everything that happens; prints it when asked to.
 #[derive(Debug)]
 pub(crate) struct Trace {
     hash: u64,
@@ -16,7 +16,7 @@ impl Trace {
         Trace { hash: 0xcbf2_9ce4_8422_2325, printed }
     }
 
-    /// Folds in one number.
+    /// Adds one number to the hash.
     pub(crate) fn note(&mut self, number: u64) {
         self.hash = (self.hash ^ number).wrapping_mul(0x0000_0100_0000_01b3).rotate_left(23);
     }

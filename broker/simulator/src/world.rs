@@ -19,7 +19,7 @@ pub(crate) use super::event::Event;
 use super::fault::Planned;
 use super::groups::Groups;
 use super::history::History;
-use super::invariants::{Invariants, s15_fold};
+use super::invariants::{Invariants, s15_state};
 use super::kv::Kv;
 use super::machine::Machine;
 use super::network::Network;
@@ -337,8 +337,8 @@ impl World {
         let can_read = self.options.replica_count > 1 && machine.storage.is_powered();
         let is_broken = can_read && process.shard.has_broken_state();
         if is_broken || matches!(concluded, Err(PartitionError::State(_))) {
-            let text = format!("{}: a decided log cannot be folded: {concluded:?}", node(broker));
-            return Err(Violation::new(s15_fold::NAME, text));
+            let text = format!("{}: a decided log cannot be replayed: {concluded:?}", node(broker));
+            return Err(Violation::new(s15_state::NAME, text));
         }
         if let Err(PartitionError::Log(error @ LogError::Shortage { .. })) = &concluded {
             let text = format!("{} ends: {error}", node(broker));
@@ -412,7 +412,7 @@ impl World {
                         &Message::Prepare(prepare.clone()),
                     )?;
                 }
-                self.invariants.fold.check_version(message.is_of_growth(), message)?;
+                self.invariants.state.check_version(message.is_of_growth(), message)?;
             }
             self.post(broker, to, Packet::Control(messages));
         }
@@ -439,7 +439,7 @@ impl World {
         let is_copy = self.machines[broker].put_aside.is_some() && self.are_acquainted(broker, to);
         let Some(process) = &self.machines[broker].process else { return Ok(()) };
         let journaled = process.journal.partition(key);
-        self.invariants.fold.check_version(matches!(message, Message::Learn(_)), message)?;
+        self.invariants.state.check_version(matches!(message, Message::Learn(_)), message)?;
         let (from, to) = (broker + 1, to + 1);
         self.trace.say(self.now, format_args!("n{from}>n{to} {} {message:?}", named(key)));
         self.trace.note(u64::from(message.ballot().round) << 8 | broker as u64);

@@ -229,7 +229,7 @@ fn an_older_copy_never_votes_however_often_it_is_started() {
     let (used, copy, newest) = (place.dir("3"), place.dir("copy"), place.dir("newest"));
     copy_tree(&used, &copy);
     brokers[2] = place.start(3);
-    // What is answered here is folded here, with the new start of 3 before it.
+    // What is answered here is applied here, with the new start of 3 before it.
     synod(&brokers[1], &["topic", "create", "later"], "");
     brokers[1].terminate();
     records.add(&brokers[0]);

@@ -229,7 +229,7 @@ impl Log {
         sealed.iter().filter(|s| s.end() > self.durable_end).cloned().collect()
     }
 
-    /// Folds the producer states at the start. What is in the way of that is corrupt.
+    /// Rebuilds the producer states at startup. What is in the way of that is corrupt.
     fn begin_producers(&mut self) -> LogResult<()> {
         if is_planted(PlantedBug::DedupForgotten) {
             return Ok(());
@@ -243,7 +243,7 @@ impl Log {
         }
     }
 
-    /// Folds the producer states anew, from the newest snapshot on.
+    /// Rebuilds the producer states, from the newest snapshot on.
     ///
     /// # Errors
     /// [`LogError::Corrupt`] if some of the batches cannot be read.

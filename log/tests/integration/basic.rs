@@ -522,10 +522,10 @@ fn a_roll_that_found_no_space_leaves_nothing_behind() {
     }
 }
 
-/// Producers are folded anew after a truncation: one that is left out could have its batches
+/// Producer states are rebuilt after a truncation: one that is left out could have its batches
 /// appended twice.
 #[test]
-fn a_truncation_that_cannot_fold_the_producers_fails() {
+fn a_truncation_that_cannot_rebuild_the_producer_states_fails() {
     let simulated = Arc::new(MemoryStorage::new(7));
     let path = std::path::Path::new("/p");
     simulated.create_dir(path).expect("a healthy disk");

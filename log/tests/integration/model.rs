@@ -465,7 +465,7 @@ impl Run {
         self.check_transactions();
     }
 
-    /// Folds all batches of the model.
+    /// Replays all batches of the model.
     fn states(&self) -> ProducerStates {
         let mut states = ProducerStates::new();
         for batch in self.model.batches.values() {

@@ -239,7 +239,7 @@ impl World {
         }
         let committed = self.history.iter().filter(|(offset, _)| !self.aborted.contains(offset));
         let committed = committed.map(|(_, record)| record.clone());
-        assert_eq!(fold(seen), fold(committed), "seed {seed}");
+        assert_eq!(replay(seen), replay(committed), "seed {seed}");
         let sequences = self.sequences.clone();
         for (producer_id, next) in sequences {
             let last = self.log().producers().state(producer_id).unwrap().last_sequence();
@@ -251,7 +251,7 @@ impl World {
 }
 
 /// The last value of each key.
-fn fold(
+fn replay(
     records: impl IntoIterator<Item = (Vec<u8>, Option<Vec<u8>>)>,
 ) -> BTreeMap<Vec<u8>, Vec<u8>> {
     let last: BTreeMap<_, _> = records.into_iter().collect();

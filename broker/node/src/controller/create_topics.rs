@@ -96,8 +96,8 @@ fn check_name(image: &MetadataImage, name: &str) -> Result<(), AdminError> {
 }
 
 fn same_metric_name(a: &str, b: &str) -> bool {
-    let folded = |byte: u8| if byte == b'.' { b'_' } else { byte };
-    a.len() == b.len() && a.bytes().map(folded).eq(b.bytes().map(folded))
+    let normalized = |byte: u8| if byte == b'.' { b'_' } else { byte };
+    a.len() == b.len() && a.bytes().map(normalized).eq(b.bytes().map(normalized))
 }
 
 /// Checks the rules for topic names: 1 to 249 ASCII letters, digits, `.`, `_` and `-`, and not `.`

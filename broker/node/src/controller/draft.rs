@@ -5,7 +5,7 @@ use crate::metadata::{
     error::{AdminError, AdminErrorKind},
 };
 
-/// A copy of the image with the records made so far folded in.
+/// A copy of the image with the records made so far applied.
 #[derive(Debug)]
 pub(super) struct Draft<'a> {
     base: &'a MetadataImage,
@@ -27,12 +27,12 @@ impl<'a> Draft<'a> {
     pub(super) fn add(&mut self, records: Vec<MetadataRecord>) -> Result<(), AdminError> {
         let kept = self.records.len();
         self.records.extend(records);
-        let added = fold(&mut self.image, &self.records[kept..]);
+        let added = apply_all(&mut self.image, &self.records[kept..]);
         if added.is_err() {
-            // Rare enough to be dear: what was folded in before folds in again.
+            // Rare enough to be dear: what could be applied before can be applied again.
             self.records.truncate(kept);
             self.image = self.base.clone();
-            fold(&mut self.image, &self.records)?;
+            apply_all(&mut self.image, &self.records)?;
         }
         added
     }
@@ -43,7 +43,7 @@ impl<'a> Draft<'a> {
     }
 }
 
-fn fold(image: &mut MetadataImage, records: &[MetadataRecord]) -> Result<(), AdminError> {
+fn apply_all(image: &mut MetadataImage, records: &[MetadataRecord]) -> Result<(), AdminError> {
     for record in records {
         image
             .apply(image.end(), record)

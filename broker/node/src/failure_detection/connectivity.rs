@@ -27,7 +27,7 @@ pub struct Report {
     pub start: u64,
     /// Its present incarnation.
     pub incarnation: IncarnationId,
-    /// How far it has folded the metadata log.
+    /// How far it has applied the metadata log.
     pub metadata_end: u64,
     /// The brokers that it hears.
     pub hears: BTreeSet<BrokerId>,
@@ -40,7 +40,7 @@ pub struct Report {
 pub struct Sighting {
     /// The other one's incarnation.
     pub incarnation: IncarnationId,
-    /// How far that one has folded the metadata log.
+    /// How far that one has applied the metadata log.
     pub metadata_end: u64,
 }
 
@@ -237,14 +237,14 @@ impl Connectivity {
     }
 
     /// If this broker hears nothing of the registered incarnation of the other one, and others are
-    /// linked to it: how far that one has folded the metadata log, of which it learns no more.
+    /// linked to it: how far that one has applied the metadata log, of which it learns no more.
     #[must_use]
     pub fn detached_end(&self, broker: &BrokerImage) -> Option<u64> {
         self.sighting(broker).filter(|_| self.is_silent(broker))
     }
 
-    /// How far the registered incarnation of the broker has folded the metadata log, as others tell
-    /// that are linked to it.
+    /// How far the registered incarnation of the broker has applied the metadata log, as others
+    /// tell that are linked to it.
     fn sighting(&self, broker: &BrokerImage) -> Option<u64> {
         let tellers = self.heard.values().filter(|heard| self.is_linked_lately(heard));
         let sightings = tellers.filter_map(|heard| heard.report.linked.get(&broker.id));

@@ -25,7 +25,7 @@ use crate::state_log::{Now, Service, StateLog, TopicService, Unserved};
 /// a [`Host`](crate::host::Host).
 #[derive(Debug)]
 pub struct Coordinator {
-    /// Groups that somebody uses. Of the others the log's fold tells everything.
+    /// Groups that somebody uses. Of the others the applied state tells everything.
     pub(super) groups: BTreeMap<Str, Group>,
     pub(super) context: GroupContext,
     pub(super) retention: Retention,
@@ -75,7 +75,7 @@ impl Service for Coordinator {
     /// It is given up with its leadership, by [`TopicService::stop`].
     fn end(&mut self) {}
 
-    fn handle_folded(&mut self, _: Option<&[GroupRecord]>) {
+    fn handle_applied(&mut self, _: Option<&[GroupRecord]>) {
         self.context.memory.charge(self.state().size());
     }
 
@@ -200,7 +200,7 @@ impl Coordinator {
         self
     }
 
-    /// The fold of all that is decided.
+    /// The state after all that is decided.
     #[must_use]
     pub fn state(&self) -> &GroupsState {
         self.context.log.state()

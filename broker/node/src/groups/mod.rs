@@ -2,7 +2,7 @@
 //!
 //! That topic is a replicated log like any other, and what is decided in it is the truth about
 //! groups: committed offsets, and each group's generation with its members and their assignments.
-//! The leader of a partition coordinates the groups that hash to it. It keeps the fold of the log
+//! The leader of a partition coordinates the groups that hash to it. It keeps the state of the log
 //! ([`GroupsState`]) through the one runtime for such logs, and beside it, in memory only, who is
 //! waiting for what and who was heard when. A coordinator that takes over reads the log and begins
 //! all sessions anew, so a move of the coordinator expires nobody.

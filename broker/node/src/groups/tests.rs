@@ -23,8 +23,8 @@ use super::{
     CommittedOffset, Coordinator, GroupError, GroupRequest, GroupsState, Shown, TopicPartition,
 };
 use crate::state_log::{
-    EncodedRecord, Fold, NotDone, Now, Proposal, Service, StateLog, StateMachine, TopicService,
-    Unserved,
+    AppliedState, EncodedRecord, NotDone, Now, Proposal, Service, StateLog, StateMachine,
+    TopicService, Unserved,
 };
 
 type Outcomes = Result<Vec<Result<(), GroupError>>, GroupError>;
@@ -49,8 +49,8 @@ impl<T> Waiting<T> {
     }
 }
 
-fn coordinator(fold: Fold<GroupsState>, config: &Arc<GroupConfig>) -> Coordinator {
-    Coordinator::new(StateLog::new(fold), config.clone(), Arc::default(), Shown::default())
+fn coordinator(applied: AppliedState<GroupsState>, config: &Arc<GroupConfig>) -> Coordinator {
+    Coordinator::new(StateLog::new(applied), config.clone(), Arc::default(), Shown::default())
 }
 
 /// A log, the coordinator that leads it, and the time.
@@ -76,7 +76,7 @@ impl Lab {
     fn with(config: GroupConfig) -> Lab {
         let config = Arc::new(config);
         let now = Now { mono_ms: 1000, wall_ms: 1_700_000_000_000 };
-        let coordinator = coordinator(Fold::default(), &config);
+        let coordinator = coordinator(AppliedState::default(), &config);
         let mut lab = Lab {
             coordinator,
             log: Vec::new(),
@@ -138,7 +138,7 @@ impl Lab {
         self.log.extend(proposal.records.clone());
         self.coordinator
             .handle_decided(proposal.base_offset, &proposal.records)
-            .expect("what was proposed can be folded");
+            .expect("what was proposed can be applied");
     }
 
     fn refuse(&mut self) {
@@ -161,9 +161,9 @@ impl Lab {
 
     /// Another broker takes over: what was proposed is decided or lost, all else is forgotten.
     fn take_over(&mut self) {
-        let mut fold = Fold::default();
-        fold.apply(0, &self.log, drop).expect("it was decided");
-        let next = coordinator(fold, &self.config);
+        let mut applied = AppliedState::default();
+        applied.apply(0, &self.log, drop).expect("it was decided");
+        let next = coordinator(applied, &self.config);
         let mut last = std::mem::replace(&mut self.coordinator, next);
         last.log_mut().handle_lost_leadership();
         last.stop(Unserved::NotLeading);

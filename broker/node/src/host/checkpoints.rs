@@ -21,7 +21,7 @@ pub(super) enum Saving<S> {
 const PAUSE: u32 = 10;
 
 impl<S: StateMachine> Saving<S> {
-    /// What is to be done on another thread. Not to be called while the fold goes on elsewhere.
+    /// What is to be done on another thread. Not to be called while the log is replayed elsewhere.
     pub(super) fn poll(&mut self, log: &mut StateLog<S>, partition: &Partition) -> Option<Load> {
         let checkpointing = S::CHECKPOINTING?;
         match std::mem::replace(self, Saving::Idle) {
@@ -60,7 +60,7 @@ impl<S: StateMachine> Saving<S> {
         Some(Load::of(move || Saving::Done(save(&dir))))
     }
 
-    /// Whether a fold has to wait for the device, since memory would hold too much of it.
+    /// Whether a replay has to wait for the device, since memory would hold too much of it.
     pub(super) fn is_behind(&self, log: &StateLog<S>) -> bool {
         let status = S::CHECKPOINTING.map(|it| (it.status)(log.state()));
         !matches!(self, Saving::Idle)

@@ -13,15 +13,15 @@ use crate::partition::{Partition, PartitionView};
 use crate::planted::{PlantedBug, is_planted};
 use crate::state_log::batches::{Run, runs};
 use crate::state_log::checkpoint::CheckpointDir;
-use crate::state_log::{Fold, StateError, StateMachine, small_log_size, step_size};
+use crate::state_log::{AppliedState, StateError, StateMachine, small_log_size, step_size};
 
 /// Bytes that are read at a time on another thread.
 const LOAD_SIZE: usize = 1 << 20;
 
-/// Folding, or the writing of a checkpoint, that is to be done where it holds up nobody.
+/// A replay, or the writing of a checkpoint, that is to be done where it holds up nobody.
 pub struct Load(Box<dyn FnOnce() -> Loaded + Send>);
 
-/// What came of it, such as the [`Fold`] of some state.
+/// What came of it, such as the [`AppliedState`] of some state.
 pub struct Loaded(Box<dyn Any + Send>);
 
 impl Load {
@@ -29,20 +29,24 @@ impl Load {
         Load(Box::new(move || Loaded(Box::new(work()))))
     }
 
-    /// Goes on with a fold. One that has not begun begins with its checkpoint, if it may.
-    pub(super) fn fold<S: StateMachine>(of: &Partition, fold: Fold<S>, may_restore: bool) -> Load {
+    /// Continues a replay. One that has not begun begins with its checkpoint, if it may.
+    pub(super) fn replay<S: StateMachine>(
+        of: &Partition,
+        applied: AppliedState<S>,
+        may_restore: bool,
+    ) -> Load {
         let (view, compacted_end) = (of.view().clone(), of.compacted_end());
         let dir = CheckpointDir::of(of.log());
         Load::of(move || {
-            let Some(checkpointing) = S::CHECKPOINTING.filter(|_| fold.is_empty()) else {
-                return load(&view, fold);
+            let Some(checkpointing) = S::CHECKPOINTING.filter(|_| applied.is_empty()) else {
+                return load(&view, applied);
             };
             let restored = may_restore.then(|| (checkpointing.restore)(&dir));
             match restored {
                 Some(Ok((state, prefix))) if prefix.fits(view.log(), compacted_end) => {
                     let is_all = is_planted(PlantedBug::CheckpointTakenForAll);
                     let end = if is_all { view.log().end() } else { prefix.end };
-                    return load(&view, Fold::restored(state, fold.end(), end));
+                    return load(&view, AppliedState::restored(state, applied.end(), end));
                 }
                 Some(Err(error)) if error.kind() != ErrorKind::NotFound => {
                     tracing::warn!(
@@ -59,7 +63,7 @@ impl Load {
                 _ => {}
             }
             dir.clear();
-            load(&view, fold)
+            load(&view, applied)
         })
     }
 
@@ -76,19 +80,20 @@ impl Loaded {
     }
 }
 
-/// Folds all that is decided, as far as it can be read: whoever goes on comes to the same place and
-/// sees the error. A state with checkpoints comes back for one now and then.
-fn load<S: StateMachine>(view: &PartitionView, mut fold: Fold<S>) -> Fold<S> {
-    let unsaved =
-        |fold: &Fold<S>| S::CHECKPOINTING.map(|it| (it.status)(fold.state()).unsaved_size);
-    let enough = unsaved(&fold).map(|size| size + 4 * small_log_size());
-    while fold.end() < view.high_watermark() && unsaved(&fold) <= enough {
-        let batches = read(view, fold.end(), step_size(LOAD_SIZE)).map_err(StateError::from);
-        let folded = batches.and_then(|batches| {
+/// Applies all that is decided, as far as it can be read: whoever goes on comes to the same place
+/// and sees the error. A state with checkpoints comes back for one now and then.
+fn load<S: StateMachine>(view: &PartitionView, mut applied: AppliedState<S>) -> AppliedState<S> {
+    let unsaved = |applied: &AppliedState<S>| {
+        S::CHECKPOINTING.map(|it| (it.status)(applied.state()).unsaved_size)
+    };
+    let enough = unsaved(&applied).map(|size| size + 4 * small_log_size());
+    while applied.end() < view.high_watermark() && unsaved(&applied) <= enough {
+        let batches = read(view, applied.end(), step_size(LOAD_SIZE)).map_err(StateError::from);
+        let result = batches.and_then(|batches| {
             let mut batches = batches.into_iter();
-            batches.try_for_each(|bytes| each_run(bytes, |run| fold.apply_run(&run)))
+            batches.try_for_each(|bytes| each_run(bytes, |run| applied.apply_run(&run)))
         });
-        if let Err(error) = folded {
+        if let Err(error) = result {
             tracing::debug!(
                 partition = %named(view.key()), %error,
                 "replay of the state log stopped early"
@@ -96,8 +101,8 @@ fn load<S: StateMachine>(view: &PartitionView, mut fold: Fold<S>) -> Fold<S> {
             break;
         }
     }
-    fold.measure();
-    fold
+    applied.measure();
+    applied
 }
 
 /// Some decided batches from an offset on; at least one.

@@ -1,7 +1,7 @@
-//! One host for everything that is folded from a replicated log: it joins a [`Service`] to its
+//! One host for every state that is built from a replicated log: it joins a [`Service`] to its
 //! log's replica on this broker.
 //!
-//! The host folds what is decided, on another thread where that is much; has what cannot be read
+//! The host applies what is decided, on another thread where that is much; has what cannot be read
 //! repaired from peers; begins and ends the service with the replica's leadership; proposes what is
 //! asked, and snapshots that keep the log short; has a quorum confirm what is only read; and has a
 //! large state keep checkpoints.
@@ -25,7 +25,7 @@ use crate::metadata::named;
 use crate::partition::{AppendError, Effects, Partition, PartitionError};
 use crate::planted::{PlantedBug, is_planted};
 use crate::state_log::batches::encode;
-use crate::state_log::{Fold, NotDone, Now, Service, StateMachine, step_size};
+use crate::state_log::{AppliedState, NotDone, Now, Service, StateMachine, step_size};
 
 use checkpoints::Saving;
 use load::ReadError;
@@ -34,8 +34,8 @@ pub use load::{Load, Loaded};
 pub use topics::PartitionTable;
 pub use topics::{Hosts, Kind};
 
-/// Bytes of decided records that are folded at a time. What is more, and hurries nobody, is folded
-/// on another thread.
+/// Bytes of decided records that are applied at a time. What is more, and hurries nobody, is
+/// applied on another thread.
 const READ_SIZE: usize = 64 << 10;
 
 /// A service with what is known of its log's replica. Called at each turn of the loop that owns
@@ -53,7 +53,7 @@ pub struct Host<S: Service> {
     round: Option<u32>,
     load: LoadState,
     saving: Saving<S::State>,
-    /// Whether a fold that begins may do so with a checkpoint: not once one was found damaged.
+    /// Whether a replay may begin with a checkpoint: not once one was found damaged.
     may_restore: bool,
 }
 
@@ -84,24 +84,24 @@ impl<S: Service> Host<S> {
         self.round.is_some()
     }
 
-    /// Folds what was decided, and ends or begins the service's time as the leader. Returns whether
-    /// it began just now.
+    /// Applies what was decided, and ends or begins the service's time as the leader. Returns
+    /// whether it began just now.
     ///
     /// # Errors
-    /// The log cannot be read or folded, and nobody can repair it.
+    /// The log cannot be read or applied, and nobody can repair it.
     pub fn follow(&mut self, partition: &mut Partition, now: Now) -> Result<bool, PartitionError> {
         let leading = partition.view().leading_round();
         let is_over = self.round.is_some() && self.round != leading;
         if is_over && !is_planted(PlantedBug::ServedTooLong) {
-            // Before anything of the next leader is folded.
+            // Before anything of the next leader is applied.
             self.end_round();
         }
         self.drop_if_damaged(partition);
-        self.fold_decided(partition)?;
+        self.apply_decided(partition)?;
         // What an interrupted time of leading left in the log is decided before more is proposed.
-        let is_folded = self.service.log().end() == partition.replica().log_end()
+        let is_applied = self.service.log().end() == partition.replica().log_end()
             || is_planted(PlantedBug::BegunTooEarly);
-        let Some(round) = leading.filter(|_| self.round.is_none() && is_folded) else {
+        let Some(round) = leading.filter(|_| self.round.is_none() && is_applied) else {
             return Ok(false);
         };
         if !self.service.log().state().is_whole() {
@@ -124,7 +124,7 @@ impl<S: Service> Host<S> {
         self.service.end();
     }
 
-    /// A state whose checkpoint cannot be read is folded from the log again.
+    /// A state whose checkpoint cannot be read is rebuilt from the log.
     fn drop_if_damaged(&mut self, partition: &Partition) {
         let Some(checkpointing) = S::State::CHECKPOINTING else { return };
         let is_damaged = (checkpointing.status)(self.service.log().state()).is_damaged;
@@ -134,12 +134,12 @@ impl<S: Service> Host<S> {
                 "the checkpoint is corrupt; replaying the whole log"
             );
             self.end_round();
-            self.service.log_mut().handle_loaded(Fold::new(partition.view().log().start()));
+            self.service.log_mut().handle_loaded(AppliedState::new(partition.view().log().start()));
             (self.load, self.may_restore) = (LoadState::Wanted, false);
         }
     }
 
-    fn fold_decided(&mut self, partition: &mut Partition) -> Result<(), PartitionError> {
+    fn apply_decided(&mut self, partition: &mut Partition) -> Result<(), PartitionError> {
         while self.load == LoadState::None {
             let (end, decided_end) = (self.service.log().end(), partition.decided_end());
             let start = partition.view().log().start();
@@ -148,7 +148,8 @@ impl<S: Service> Host<S> {
             }
             let batches = match load::read(partition.view(), end.max(start), step_size(READ_SIZE)) {
                 Ok(batches) => batches,
-                // The others have it: what is folded so far holds, and goes on once it is repaired.
+                // The others have it: what is applied so far holds, and goes on once it is
+                // repaired.
                 Err(ReadError::Log(LogError::Corrupt { offsets, .. }))
                     if partition.has_peers() && !offsets.is_empty() =>
                 {
@@ -165,7 +166,7 @@ impl<S: Service> Host<S> {
                 }
             };
             if end < start {
-                // What this replica lacks is dropped: the fold begins anew with a snapshot.
+                // What this replica lacks is dropped: the replay starts over with a snapshot.
                 self.load = LoadState::Wanted;
                 break;
             }
@@ -191,28 +192,28 @@ impl<S: Service> Host<S> {
             return saving;
         }
         self.load = LoadState::UnderWay;
-        let (fold, start) = (self.service.log().fold(), partition.view().log().start());
-        let fold = match fold.end() < start {
-            true if is_planted(PlantedBug::GapFoldedOver) => fold.clone().beyond_gap(start),
-            true => Fold::new(start),
-            false => fold.clone(),
+        let (applied, start) = (self.service.log().applied(), partition.view().log().start());
+        let applied = match applied.end() < start {
+            true if is_planted(PlantedBug::GapSkipped) => applied.clone().beyond_gap(start),
+            true => AppliedState::new(start),
+            false => applied.clone(),
         };
-        Some(Load::fold(partition, fold, self.may_restore))
+        Some(Load::replay(partition, applied, self.may_restore))
     }
 
-    /// It is folded, as far as it could be read.
+    /// The log is replayed, as far as it could be read.
     pub fn handle_loaded(&mut self, loaded: Loaded) {
-        let fold = match loaded.take::<Fold<S::State>>().map_err(Loaded::take) {
-            Ok(fold) => fold,
+        let applied = match loaded.take::<AppliedState<S::State>>().map_err(Loaded::take) {
+            Ok(applied) => applied,
             Err(Ok(saving)) => return self.saving = saving,
             Err(Err(_)) => return,
         };
         self.load = LoadState::None;
         // One that was begun for an earlier leadership may come late.
-        let is_news = fold.end() > self.service.log().end() && !fold.is_empty();
+        let is_news = applied.end() > self.service.log().end() && !applied.is_empty();
         if self.round.is_none() && is_news {
-            self.service.log_mut().handle_loaded(fold);
-            self.service.handle_folded(None);
+            self.service.log_mut().handle_loaded(applied);
+            self.service.handle_applied(None);
             self.service.handle_answered();
         }
     }

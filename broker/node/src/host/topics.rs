@@ -13,7 +13,7 @@ use synod_wire::Uuid;
 use super::{Host, Load, Loaded};
 use crate::metadata::{MetadataImage, named};
 use crate::partition::{Effects, Partition, PartitionError};
-use crate::state_log::{Fold, Now, Request, StateLog, TopicService, Unserved};
+use crate::state_log::{AppliedState, Now, Request, StateLog, TopicService, Unserved};
 
 /// A kind of state, and the topic whose partitions are its logs.
 pub struct Kind {
@@ -29,13 +29,13 @@ impl Kind {
         serve: impl Fn(PartitionKey, StateLog<S::State>) -> S + Send + 'static,
     ) -> Kind {
         let host = move |key, start| {
-            let service = serve(key, StateLog::new(Fold::new(start)));
+            let service = serve(key, StateLog::new(AppliedState::new(start)));
             Box::new(Host::new(service)) as Box<dyn Hosted>
         };
         Kind { topic, has_standbys: false, host: Box::new(host) }
     }
 
-    /// Followers fold the log, too, so that a large state is served at once after a failover.
+    /// Followers apply the log, too, so that a large state is served at once after a failover.
     pub fn with_standbys(self) -> Kind {
         Kind { has_standbys: true, ..self }
     }
@@ -188,7 +188,7 @@ struct Early {
 struct Slot {
     /// The round in which the replica leads.
     round: Option<u32>,
-    /// `None`: its log cannot be folded in this round.
+    /// `None`: its log cannot be replayed in this round.
     host: Option<Box<dyn Hosted>>,
 }
 
@@ -281,8 +281,8 @@ impl Hosts {
         hosts.filter_map(|host| host.next_timer_ms()).min()
     }
 
-    /// Begins and ends services as partitions are led or not, folds what was decided, and proposes
-    /// what was asked.
+    /// Begins and ends services as partitions are led or not, applies what was decided, and
+    /// proposes what was asked.
     ///
     /// # Errors
     /// A partition's log failed for good.
@@ -375,7 +375,7 @@ impl Hosts {
         Ok(())
     }
 
-    /// Whether a log could not be folded.
+    /// Whether a log could not be replayed.
     #[cfg(any(test, feature = "simulator"))]
     pub fn has_broken(&self) -> bool {
         self.slots.values().any(|slot| slot.host.is_none())
@@ -387,12 +387,12 @@ impl Hosts {
         host.is_some_and(|host| host.is_mostly_live(partition))
     }
 
-    /// What is to be folded on other threads.
+    /// What is to be replayed on other threads.
     pub fn take_loads(&mut self) -> Vec<(PartitionKey, Load)> {
         std::mem::take(&mut self.loads)
     }
 
-    /// It is folded.
+    /// The replay is done.
     pub fn handle_loaded(&mut self, key: PartitionKey, loaded: Loaded) {
         if let Some(host) = self.slots.get_mut(&key).and_then(|slot| slot.host.as_mut()) {
             host.handle_loaded(loaded);

@@ -15,7 +15,7 @@ pub const MAX_TTL: i64 = 9_000_000_000;
 /// What a version of a key, a lease or a watch counts for beside its bytes.
 pub const ENTRY_SIZE: u64 = 256;
 
-/// What the versions of one revision may count for. They are folded in one turn of a shard.
+/// What the versions of one revision may count for. They are applied in one turn of a shard.
 pub const REVISION_SIZE: u64 = 20 << 20;
 
 /// Most bytes of an answer.

@@ -1,8 +1,8 @@
-//! Versioned keys, leases, watches and locks with etcd's semantics, folded from one log.
+//! Versioned keys, leases, watches and locks with etcd's semantics, built from one log.
 //!
 //! The log has a record for each version of a key, each lease and each quota. What is no longer
 //! needed gets a tombstone, and the log is compacted by key like those of the coordinators. Every
-//! replica folds it into a [`Store`], of which checkpoints keep all but the latest changes in
+//! replica applies it to a [`Store`], of which checkpoints keep all but the latest changes in
 //! files. The leader's [`KvService`] answers each [`Ask`].
 //!
 //! Watches and locks live on the broker that the client is connected to, and outlast a leader:

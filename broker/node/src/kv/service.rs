@@ -261,7 +261,7 @@ impl Service for KvService {
         self.shown.store(None);
     }
 
-    fn handle_folded(&mut self, records: Option<&[Record]>) {
+    fn handle_applied(&mut self, records: Option<&[Record]>) {
         let Some(records) = records.filter(|_| self.log.is_leading()) else { return };
         for record in records {
             self.added += usize::from(matches!(record, Record::Version(_, Some(_))));

@@ -1,6 +1,6 @@
-//! The fold of the store's log. A clone is a snapshot, and costs nothing.
+//! The state that results from the store's log. A clone is a snapshot, and costs nothing.
 //!
-//! A fold may meet a log that compaction has thinned out, where a version's successor or lease is
+//! A replay may meet a log that compaction has thinned out, where a version's successor or lease is
 //! gone and its own tombstone still to come. So no record relies on an earlier one.
 //!
 //! Where an iterator yields `None`, it has passed something that is gone: each step takes about as
@@ -39,7 +39,7 @@ pub struct Store {
 
 synod_etcd::messages! {
     Totals {
-        /// First offset that is not folded in.
+        /// First offset that is not applied.
         1 end: u64,
         /// The highest of any version, or `compacted` where a restore has raised that above it.
         2 last_revision: i64,
@@ -280,7 +280,7 @@ impl StateMachine for Store {
 
     fn apply(&mut self, offset: u64, record: &Record) -> Result<(), StateError> {
         match record {
-            // It only waits to be folded anew.
+            // It only waits to be rebuilt from the log.
             _ if self.tree.is_damaged() => {}
             Record::Version(place, Some(version)) => {
                 let is_late = place.revision < self.totals.last_revision && !place.is_restored();

@@ -75,7 +75,7 @@ pub enum ControlMessage {
 /// followers that lag behind partitions that it leads.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IsrReport {
-    /// How far the sender had folded the metadata log when it looked.
+    /// How far the sender had applied the metadata log when it looked.
     pub end: u64,
     pub lagging: Vec<LaggingReplica>,
     /// Brokers of whose replicas too many lag to be named: all of them count as lagging.
@@ -171,7 +171,7 @@ pub struct BrokerHeartbeat {
     pub linked: Vec<LinkedPeer>,
     /// The sender's start.
     pub incarnation: Incarnation,
-    /// How far the sender has folded the metadata log.
+    /// How far the sender has applied the metadata log.
     pub metadata_end: u64,
     /// How far the sender's journal has come. The link notes that.
     pub progress: u64,
@@ -184,7 +184,7 @@ pub struct LinkedPeer {
     pub node: u32,
     /// What tells its present start apart.
     pub random: [u8; 16],
-    /// How far it has folded the metadata log.
+    /// How far it has applied the metadata log.
     pub metadata_end: u64,
 }
 

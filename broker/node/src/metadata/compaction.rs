@@ -76,8 +76,8 @@ impl PartitionImage {
         }
     }
 
-    /// Folds in what a record says about this partition's compaction.
-    pub(super) fn fold_compaction(&mut self, record: &MetadataRecord) -> Applied {
+    /// Applies what a record says about this partition's compaction.
+    pub(super) fn apply_compaction(&mut self, record: &MetadataRecord) -> Applied {
         match record {
             MetadataRecord::CompactionDecided { end, removed_end, time_ms, .. } => {
                 let last = self.compaction.as_deref();

@@ -1,7 +1,7 @@
 //! What the cluster has decided about itself, as one immutable value.
 //!
-//! [`MetadataImage`] is folded from the metadata log and nothing else, so every broker that has
-//! read the log up to the same offset holds the same image. Cloning is cheap: parts are shared and
+//! [`MetadataImage`] is built from the metadata log and nothing else, so every broker that has read
+//! the log up to the same offset holds the same image. Cloning is cheap: parts are shared and
 //! copied only where they change. The copy of a changed map costs one pointer pair per entry and
 //! happens once per decided batch, however many records the batch has.
 
@@ -29,10 +29,10 @@ use crate::state_log::{EncodedRecord, Parts, Restate, StateError, StateMachine};
 /// Settings that were set dynamically: name to canonical value.
 pub type ConfigMap = BTreeMap<String, String>;
 
-/// What a step of the fold gives, or why its record cannot be applied.
+/// The result of applying a record, or why it cannot be applied.
 pub(super) type Applied<T = ()> = Result<T, &'static str>;
 
-/// The folded metadata log.
+/// The state that results from the metadata log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MetadataImage {
     end: u64,
@@ -49,7 +49,7 @@ pub struct MetadataImage {
     producer_id_end: u64,
     partition_count: usize,
     deleted: Arc<VecDeque<TopicId>>,
-    /// The fold began with a snapshot that is not through: topics may be missing.
+    /// The replay began with a snapshot that is not through: topics may be missing.
     is_partial: bool,
 }
 
@@ -110,7 +110,7 @@ pub struct PartitionImage {
     pub leader: BrokerId,
     /// The leader's round.
     pub round: u32,
-    /// Offset of the metadata record that made this round: whoever has folded that knows of it.
+    /// Offset of the metadata record that made this round: whoever has applied that knows of it.
     #[serde(default)]
     pub since: u64,
     /// How far its replicas are compacted; `None`: nobody has decided that yet.
@@ -241,14 +241,14 @@ impl MetadataImage {
         }
     }
 
-    /// Folds the record at `offset` into the image. A refused record leaves the image as it was.
+    /// Applies the record at `offset` to the image. A refused record leaves the image as it was.
     ///
     /// # Errors
     /// The record contradicts the image. Whoever reads the log must then stop rather than guess.
     pub fn apply(&mut self, offset: u64, record: &MetadataRecord) -> Result<(), ApplyError> {
         let begins = self.end == 0 && matches!(record, MetadataRecord::SnapshotBegun { .. });
         let result = if offset == self.end || begins {
-            self.fold(record)
+            self.apply_record(record)
         } else {
             Err("its offset does not follow the previous record's")
         };
@@ -286,7 +286,7 @@ impl MetadataImage {
             && (is_deleted || is_planted(PlantedBug::OrphanDirectoryDeleted))
     }
 
-    fn fold(&mut self, record: &MetadataRecord) -> Applied {
+    fn apply_record(&mut self, record: &MetadataRecord) -> Applied {
         use MetadataRecord::{ClusterFormed, SnapshotBegun};
         let begins = matches!(record, ClusterFormed { .. } | SnapshotBegun { .. });
         ensure(begins || self.cluster_id.is_some(), "the first record must form the cluster")?;
@@ -336,7 +336,7 @@ impl MetadataImage {
             | MetadataRecord::CompactionDecided { topic, partition, .. }
             | MetadataRecord::CompactionDone { topic, partition, .. } => {
                 let offset = self.end;
-                self.partition_mut(*topic, *partition)?.fold(record, offset)?;
+                self.partition_mut(*topic, *partition)?.apply_record(record, offset)?;
             }
             MetadataRecord::BrokerLost { broker, incarnation } => {
                 self.set_lost(*broker, *incarnation, true)?;
@@ -411,7 +411,7 @@ impl MetadataImage {
         })
     }
 
-    /// Folds in the beginning of a snapshot. One that the log does not begin with must be like it.
+    /// Applies the beginning of a snapshot. One that the log does not begin with must be like it.
     fn begin_with(&mut self, cluster: &ClusterSnapshot) -> Applied {
         if self.cluster_id.is_some() {
             return ensure(self.cluster().as_ref() == Some(cluster), UNLIKE);

@@ -140,7 +140,7 @@ pub enum MetadataRecord {
         /// Which of its incarnations.
         incarnation: IncarnationId,
     },
-    /// A snapshot begins: all that the log has said so far, but for the topics. A fold may begin
+    /// A snapshot begins: all that the log has said so far, but for the topics. A replay may begin
     /// here; whoever knows the log before learns nothing new.
     SnapshotBegun {
         /// What it said.

@@ -102,8 +102,8 @@ impl PartitionImage {
 }
 
 impl PartitionImage {
-    /// Folds in what the record at `offset` says about this partition.
-    pub(super) fn fold(&mut self, record: &MetadataRecord, offset: u64) -> Applied {
+    /// Applies what the record at `offset` says about this partition.
+    pub(super) fn apply_record(&mut self, record: &MetadataRecord, offset: u64) -> Applied {
         let (leader, round, replicas, change) = match record {
             MetadataRecord::Appointed { leader, round, replicas, .. } => {
                 (leader, round, replicas, None)
@@ -117,7 +117,7 @@ impl PartitionImage {
                 self.change = None;
                 return Ok(());
             }
-            _ => return self.fold_compaction(record),
+            _ => return self.apply_compaction(record),
         };
         let mut next = partition_image(replicas, *leader, *round, offset)?;
         let repeats = u32::from(is_planted(PlantedBug::RoundAppointedTwice));

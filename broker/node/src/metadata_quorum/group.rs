@@ -1,4 +1,4 @@
-//! The metadata group's replica on this broker, the state folded from its log, and the controller
+//! The metadata group's replica on this broker, the state replayed from its log, and the controller
 //! while this broker leads.
 //!
 //! Pure but for the partition's files and the note of its start: no clock, no runtime. Its owner
@@ -328,7 +328,7 @@ impl Group {
     }
 
     /// Goes on with a replica whose files were opened anew, after the last one had to stop. What is
-    /// folded stays so: it was decided.
+    /// applied stays applied: it was decided.
     pub fn reopen(&mut self, opened: OpenedMetadata) {
         assert!(self.partition.has_ended(), "a replica in service is not replaced");
         self.partition = begin(opened, &self.replica);
@@ -359,7 +359,7 @@ impl Group {
         std::mem::take(&mut self.host.service_mut().out)
     }
 
-    /// The fold of all that is decided, as far as this broker knows.
+    /// The state after all that is decided, as far as this broker knows.
     pub fn image(&self) -> &MetadataImage {
         self.host.service().log().state()
     }
@@ -384,11 +384,11 @@ impl Group {
 
     // ---- the turn ----------------------------------------------------------------------------
 
-    /// Ends a turn: elects, folds and publishes what was decided, answers, and proposes what was
+    /// Ends a turn: elects, applies and publishes what was decided, answers, and proposes what was
     /// asked since. `now_ms` stamps batches and decides nothing.
     ///
     /// # Errors
-    /// The log failed, or holds what cannot be folded.
+    /// The log failed, or holds what cannot be applied.
     pub fn step(&mut self, now_ms: i64, effects: &mut Effects) -> Result<(), PartitionError> {
         self.elect(effects)?;
         let now = Now { wall_ms: now_ms, ..Now::default() };
@@ -417,12 +417,12 @@ impl Group {
         Ok(())
     }
 
-    /// What is to be folded on another thread, if anything.
+    /// What is to be replayed on another thread, if anything.
     pub fn poll_load(&mut self) -> Option<Load> {
         self.host.poll_load(&self.partition)
     }
 
-    /// It is folded.
+    /// The replay is done.
     pub fn handle_loaded(&mut self, loaded: Loaded) {
         self.host.handle_loaded(loaded);
     }

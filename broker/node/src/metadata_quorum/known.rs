@@ -67,11 +67,12 @@ fn note(known: &mut BTreeMap<u32, Incarnation>, value: &[u8]) {
     }
 }
 
-/// The fold of all that a log holds, decided or not: what a cluster has that goes on with it alone.
+/// The state after all that a log holds, decided or not: what a cluster has that goes on with it
+/// alone.
 ///
 /// # Errors
-/// Some of it cannot be read or folded.
-pub fn fold_all(log: &Log) -> Result<MetadataImage, StateError> {
+/// Some of it cannot be read or applied.
+pub fn replay_all(log: &Log) -> Result<MetadataImage, StateError> {
     let (mut image, mut from) = (MetadataImage::default(), log.start());
     while from < log.end() {
         let slice = log.view().read(from, READ_SIZE, true, log.end())?;

@@ -1,7 +1,7 @@
-//! The metadata group on this broker: its replica, the state folded from its log, the controller.
+//! The metadata group on this broker: its replica, the state replayed from its log, the controller.
 //!
 //! Requests to the controller become records of the metadata log through the one runtime for
-//! replicated state ([`StateLog`](crate::state_log::StateLog)); what is decided is folded into an
+//! replicated state ([`StateLog`](crate::state_log::StateLog)); what is decided is applied to an
 //! image, published to the whole broker, and only then answered. [`Group`] is all of that;
 //! [`Control`] also opens the log anew when it had to stop.
 
@@ -35,7 +35,7 @@ use crate::state_log::Now;
 #[cfg(any(test, feature = "simulator"))]
 pub use crate::state_log::batches::decode;
 pub use group::{Group, GroupParts, METADATA_KEY};
-pub use known::{fold_all, known_starts};
+pub use known::{known_starts, replay_all};
 pub use memberships::KeepMembership;
 pub use open::{MetadataConfig, OpenedMetadata, correct_metadata, open_metadata};
 pub use publish::Publish;
@@ -120,7 +120,7 @@ impl Control {
     /// Ends the group's turn, and adds what it has to say to other brokers.
     ///
     /// # Errors
-    /// The log failed, or holds what cannot be folded.
+    /// The log failed, or holds what cannot be applied.
     pub fn step(
         &mut self,
         now: Now,
@@ -134,12 +134,12 @@ impl Control {
         Ok(())
     }
 
-    /// What is to be folded on another thread, if anything.
+    /// What is to be replayed on another thread, if anything.
     pub fn poll_load(&mut self) -> Option<Load> {
         self.group.poll_load()
     }
 
-    /// It is folded.
+    /// The replay is done.
     pub fn handle_loaded(&mut self, loaded: Loaded) {
         self.group_mut().handle_loaded(loaded);
     }

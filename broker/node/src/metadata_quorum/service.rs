@@ -21,7 +21,7 @@ use crate::limits::CONTROL_BODY_SIZE;
 use crate::messages::ControlMessage;
 use crate::metadata::{BrokerId, MetadataImage, MetadataRecord, learn_names, note_name};
 use crate::reply::Reply;
-use crate::state_log::{Fold, NotDone, Now, Service, StateLog, StateMachine};
+use crate::state_log::{AppliedState, NotDone, Now, Service, StateLog, StateMachine};
 
 /// The metadata's log with the requests to the controller.
 #[derive(Debug)]
@@ -52,7 +52,7 @@ impl MetadataService {
     ) -> MetadataService {
         MetadataService {
             me: context.broker,
-            log: StateLog::new(Fold::default()),
+            log: StateLog::new(AppliedState::default()),
             led_round: None,
             connectivity: Arc::new(connectivity),
             supervisor: Supervisor::default(),
@@ -179,7 +179,7 @@ impl Service for MetadataService {
     }
 
     /// Publishes the image.
-    fn handle_folded(&mut self, records: Option<&[MetadataRecord]>) {
+    fn handle_applied(&mut self, records: Option<&[MetadataRecord]>) {
         let supervises = self.has_begun();
         for record in records.into_iter().flatten() {
             note_name(record);

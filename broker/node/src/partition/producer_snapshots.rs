@@ -1,8 +1,8 @@
 //! What a replica that begins its log anew takes over from whoever sends it the rest: the producers
 //! that its log tells nothing of.
 //!
-//! A log may begin behind what was trimmed. Whoever gets it from there on cannot fold the batches
-//! before, and would take one of them that is sent again for news. So a replica that may have to
+//! A log may begin behind what was trimmed. Whoever gets it from there on cannot replay the earlier
+//! batches, and would take one of them that is sent again for news. So a replica that may have to
 //! begin where another one's log begins is told of them beside the message that makes it do so: the
 //! leader's `Adopt`, or a `Promise` to a candidate that knows less to be decided.
 

@@ -200,7 +200,7 @@ impl Shard {
         self.control.as_ref().map(Control::partition).into_iter().chain(self.partitions.values())
     }
 
-    /// Whether the log of some replicated state cannot be folded.
+    /// Whether the log of some replicated state cannot be replayed.
     #[cfg(any(test, feature = "simulator"))]
     pub fn has_broken_state(&self) -> bool {
         self.hosts.has_broken()

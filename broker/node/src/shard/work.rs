@@ -30,7 +30,7 @@ pub enum Work {
     Upkeep(PartitionKey, BackgroundJob),
     /// Preparing room in the WAL.
     Prepare(WalPreparation),
-    /// Folding the log of a replicated state.
+    /// Replaying the log of a replicated state.
     Load(PartitionKey, Load),
     /// Opening partitions' files, or creating them.
     Open(Vec<ToOpen>),

@@ -1,7 +1,8 @@
-//! Checkpoints: files in which a replica keeps a state that is too large to fold at each start.
+//! Checkpoints: files in which a replica keeps a state that is too large to rebuild at each
+//! startup.
 //!
 //! They are the replica's own, and only save time: no peer sees them, and whatever is wrong with
-//! them is mended by folding the log again.
+//! them is mended by replaying the log.
 
 use std::io;
 use std::path::PathBuf;
@@ -35,10 +36,10 @@ impl CheckpointDir {
     }
 }
 
-/// Which records a checkpoint is the fold of.
+/// Which records a checkpoint covers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Prefix {
-    /// First offset that is not folded in.
+    /// First offset that is not applied.
     pub end: u64,
     /// Leader epoch of the last record, which tells it from another at that offset.
     pub epoch: i32,
@@ -51,8 +52,8 @@ impl Prefix {
         Some(Prefix { end, epoch: log.epochs().epoch_at(last)? })
     }
 
-    /// Whether a fold can go on from here. Behind it the log must be as it was written: compaction
-    /// removes tombstones that the fold has yet to see.
+    /// Whether a replay can go on from here. Behind it the log must be as it was written:
+    /// compaction removes tombstones that the replay has yet to see.
     pub fn fits(self, log: &LogView, compacted_end: u64) -> bool {
         self.end >= compacted_end && Prefix::of(log, self.end) == Some(self)
     }

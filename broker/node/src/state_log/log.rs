@@ -4,7 +4,7 @@ use std::{collections::VecDeque, fmt};
 
 use super::reads::{Reads, Reply, Responses};
 use super::snapshot::Snapshot;
-use super::{EncodedRecord, Fold, NotDone, Proposal, StateError, StateMachine};
+use super::{AppliedState, EncodedRecord, NotDone, Proposal, StateError, StateMachine};
 use crate::planted::{PlantedBug, is_planted};
 
 /// Requests that may wait for their handler to run; further ones are refused as busy.
@@ -51,7 +51,7 @@ struct InFlight {
     parked: Responses,
 }
 
-/// A batch that was folded in.
+/// A batch that was applied.
 #[must_use = "responses are parked until they are sent"]
 #[derive(Debug)]
 pub struct Decided<R> {
@@ -70,7 +70,7 @@ impl<R> Decided<R> {
 
 /// The live state of one log and the requests on their way into it.
 pub struct StateLog<S: StateMachine> {
-    fold: Fold<S>,
+    applied: AppliedState<S>,
     leading: bool,
     waiting: VecDeque<Box<dyn Waiting<S>>>,
     in_flight: Option<InFlight>,
@@ -82,11 +82,11 @@ pub struct StateLog<S: StateMachine> {
 }
 
 impl<S: StateMachine> StateLog<S> {
-    /// Starts from what is folded so far.
+    /// Starts from what is applied so far.
     #[must_use]
-    pub fn new(fold: Fold<S>) -> Self {
+    pub fn new(applied: AppliedState<S>) -> Self {
         Self {
-            fold,
+            applied,
             leading: false,
             waiting: VecDeque::new(),
             in_flight: None,
@@ -97,33 +97,36 @@ impl<S: StateMachine> StateLog<S> {
         }
     }
 
-    /// The fold of all decided records seen so far.
+    /// The state after all decided records seen so far.
     #[must_use]
     pub fn state(&self) -> &S {
-        &self.fold.state
+        &self.applied.state
     }
 
     /// The same, for its checkpoints: what it says must not change.
     pub fn state_mut(&mut self) -> &mut S {
-        &mut self.fold.state
+        &mut self.applied.state
     }
 
     /// The same, to go on with elsewhere.
-    pub fn fold(&self) -> &Fold<S> {
-        &self.fold
+    pub fn applied(&self) -> &AppliedState<S> {
+        &self.applied
     }
 
-    /// More was folded elsewhere, or the fold begins anew, while this replica does not lead.
-    pub fn handle_loaded(&mut self, fold: Fold<S>) {
-        let goes_on = fold.end > self.fold.end || fold.is_empty();
-        assert!(!self.leading && goes_on, "a fold goes on, and waits for nobody");
-        self.fold = fold;
+    /// More was applied elsewhere, or the replay starts over, while this replica does not lead.
+    pub fn handle_loaded(&mut self, applied: AppliedState<S>) {
+        let goes_on = applied.end > self.applied.end || applied.is_empty();
+        assert!(
+            !self.leading && goes_on,
+            "a loaded state is newer or empty, and this replica does not lead"
+        );
+        self.applied = applied;
     }
 
     /// First offset that [`StateLog::state`] has not applied.
     #[must_use]
     pub fn end(&self) -> u64 {
-        self.fold.end
+        self.applied.end
     }
 
     /// Whether requests are taken.
@@ -206,14 +209,14 @@ impl<S: StateMachine> StateLog<S> {
     /// Begins to write a snapshot if the log is much longer than it has to be. To be called from
     /// time to time.
     pub fn keep_short(&mut self) {
-        if self.leading && self.snapshot.is_none() && Snapshot::is_due(&self.fold) {
+        if self.leading && self.snapshot.is_none() && Snapshot::is_due(&self.applied) {
             self.write_snapshot();
         }
     }
 
     /// Begins to write a snapshot, if this kind of state has any.
     pub fn write_snapshot(&mut self) {
-        self.snapshot = self.fold.state.parts().map(|_| Snapshot::new());
+        self.snapshot = self.applied.state.parts().map(|_| Snapshot::new());
     }
 
     /// The offset before which the log may be dropped: a whole snapshot begins there.
@@ -245,7 +248,7 @@ impl<S: StateMachine> StateLog<S> {
             }
             false => parked,
         };
-        let (base_offset, record_count) = (self.fold.end, records.len());
+        let (base_offset, record_count) = (self.applied.end, records.len());
         self.in_flight = Some(InFlight { base_offset, record_count, parked });
         Some(Proposal { base_offset, records })
     }
@@ -253,7 +256,7 @@ impl<S: StateMachine> StateLog<S> {
     /// The snapshot's next records, if one is being written.
     fn next_of_snapshot(&mut self) -> Option<(Vec<EncodedRecord>, Responses)> {
         let mut snapshot = self.snapshot.take()?;
-        let records = match snapshot.next_records(&mut self.fold) {
+        let records = match snapshot.next_records(&mut self.applied) {
             Ok(records) => records,
             Err(useless_before) => {
                 self.useless_before = useless_before;
@@ -261,7 +264,7 @@ impl<S: StateMachine> StateLog<S> {
             }
         };
         // All replicas stop at a record that they cannot apply, so it is tried here.
-        if let Err(error) = self.fold.clone().apply(self.fold.end, &records, drop) {
+        if let Err(error) = self.applied.clone().apply(self.applied.end, &records, drop) {
             tracing::error!(
                 %error,
                 "internal error: cannot write a snapshot of the state; keeping the whole log"
@@ -269,7 +272,7 @@ impl<S: StateMachine> StateLog<S> {
             return None;
         }
         if is_planted(PlantedBug::LogDroppedEarly) {
-            self.useless_before = self.fold.end;
+            self.useless_before = self.applied.end;
         }
         self.snapshot = Some(snapshot);
         self.snapshot_had_turn = true;
@@ -281,7 +284,7 @@ impl<S: StateMachine> StateLog<S> {
         if self.waiting.is_empty() {
             return None;
         }
-        let mut gathered = Gathered::new(&self.fold);
+        let mut gathered = Gathered::new(&self.applied);
         while gathered.has_room()
             && let Some(request) = self.waiting.pop_front()
         {
@@ -298,7 +301,7 @@ impl<S: StateMachine> StateLog<S> {
 
     /// Passes what compaction has left empty, up to the next record.
     pub fn pass_gap(&mut self, next: u64) {
-        self.fold.pass_gap(next);
+        self.applied.pass_gap(next);
     }
 
     /// Applies a decided batch, whoever proposed it.
@@ -320,10 +323,10 @@ impl<S: StateMachine> StateLog<S> {
             .into());
         }
         // While there is a copy, each change copies a path through the state's maps.
-        let before = S::CHECKPOINTING.is_none().then(|| self.fold.clone());
+        let before = S::CHECKPOINTING.is_none().then(|| self.applied.clone());
         let mut seen = Vec::with_capacity(records.len());
-        if let Err(error) = self.fold.apply(base_offset, records, |record| seen.push(record)) {
-            before.into_iter().for_each(|before| self.fold = before);
+        if let Err(error) = self.applied.apply(base_offset, records, |record| seen.push(record)) {
+            before.into_iter().for_each(|before| self.applied = before);
             return Err(error);
         }
         let responses = self.in_flight.take().map(|in_flight| in_flight.parked).unwrap_or_default();
@@ -346,11 +349,11 @@ struct Gathered<'a, S: StateMachine> {
 }
 
 impl<'a, S: StateMachine> Gathered<'a, S> {
-    fn new(fold: &'a Fold<S>) -> Self {
+    fn new(applied: &'a AppliedState<S>) -> Self {
         Self {
-            live: &fold.state,
-            live_end: fold.end,
-            ahead: fold.state.clone(),
+            live: &applied.state,
+            live_end: applied.end,
+            ahead: applied.state.clone(),
             records: Vec::new(),
             encoded: Vec::new(),
             size: 0,
@@ -399,7 +402,7 @@ impl<'a, S: StateMachine> Gathered<'a, S> {
 impl<S: StateMachine> fmt::Debug for StateLog<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("StateLog")
-            .field("end", &self.fold.end)
+            .field("end", &self.applied.end)
             .field("leading", &self.leading)
             .field("waiting", &self.waiting.len())
             .field("in_flight", &self.in_flight.as_ref().map(|it| it.record_count))

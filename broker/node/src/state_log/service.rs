@@ -1,4 +1,4 @@
-//! What a broker does with a replicated state besides folding it.
+//! What a broker does with a replicated state besides applying records to it.
 
 use std::any::Any;
 use std::collections::BTreeSet;
@@ -20,8 +20,8 @@ pub struct Now {
 
 /// Serves a replicated state: holds its log, and whoever waits for something.
 ///
-/// A [`Host`](crate::host::Host) joins it to the log's replica on this broker. The host folds what
-/// is decided, proposes what is asked, and tells when the replica leads.
+/// A [`Host`](crate::host::Host) joins it to the log's replica on this broker. The host applies
+/// what is decided, proposes what is asked, and tells when the replica leads.
 pub trait Service {
     /// The state.
     type State: StateMachine;
@@ -32,15 +32,15 @@ pub trait Service {
     /// As [`Service::log`], to ask something of it.
     fn log_mut(&mut self) -> &mut StateLog<Self::State>;
 
-    /// This replica leads from now on, with all that is decided folded in.
+    /// This replica leads from now on, with all that is decided applied.
     fn begin(&mut self, round: u32, now: Now);
 
     /// It leads no more, and the log's requests are answered.
     fn end(&mut self);
 
-    /// Records were decided and are folded in; answers go out after this. `None`: many at once, as
+    /// Records were decided and are applied; answers go out after this. `None`: many at once, as
     /// when the broker has just started.
-    fn handle_folded(&mut self, records: Option<&[<Self::State as StateMachine>::Record]>) {
+    fn handle_applied(&mut self, records: Option<&[<Self::State as StateMachine>::Record]>) {
         let _ = records;
     }
 
@@ -77,7 +77,7 @@ pub trait Service {
         self.handle_answered();
     }
 
-    /// Folds in what one run of a decided batch says, and answers who waited for it.
+    /// Applies what one run of a decided batch says, and answers who waited for it.
     ///
     /// # Errors
     /// As [`Service::handle_decided`].
@@ -89,7 +89,7 @@ pub trait Service {
         Ok(())
     }
 
-    /// Folds in decided records and answers who waited for them.
+    /// Applies decided records and answers who waited for them.
     ///
     /// # Errors
     /// As [`StateLog::handle_decided`]: the owner must give this service up.
@@ -99,7 +99,7 @@ pub trait Service {
         records: &[EncodedRecord],
     ) -> Result<(), StateError> {
         let decided = self.log_mut().handle_decided(base_offset, records)?;
-        self.handle_folded(Some(&decided.records));
+        self.handle_applied(Some(&decided.records));
         decided.send();
         self.handle_answered();
         Ok(())
@@ -149,8 +149,8 @@ pub trait Request: Any + fmt::Debug + Send {
 pub enum Unserved {
     /// Another broker leads the log.
     NotLeading,
-    /// The log is being folded.
+    /// The log is being replayed.
     Loading,
-    /// The log cannot be folded. Going on would be a guess.
+    /// The log cannot be replayed. Going on would be a guess.
     Broken,
 }

@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use super::{EncodedRecord, Fold, Parts, StateMachine};
+use super::{AppliedState, EncodedRecord, Parts, StateMachine};
 use crate::planted::{PlantedBug, is_planted};
 
 /// A log whose records are smaller than this is left alone.
@@ -74,18 +74,21 @@ impl<S: StateMachine> Snapshot<S> {
     }
 
     /// Whether it is time for one.
-    pub(super) fn is_due(fold: &Fold<S>) -> bool {
-        fold.size > small_log_size() + WASTE_FACTOR * fold.live_size
+    pub(super) fn is_due(applied: &AppliedState<S>) -> bool {
+        applied.size > small_log_size() + WASTE_FACTOR * applied.live_size
     }
 
-    /// The records that come next, to stand at the end of `fold`, behind which nothing is in
+    /// The records that come next, to stand at the end of `applied`, behind which nothing is in
     /// flight. None when all have been written and decided: then the log before the offset that
     /// comes instead is of no use any more.
-    pub(super) fn next_records(&mut self, fold: &mut Fold<S>) -> Result<Vec<EncodedRecord>, u64> {
+    pub(super) fn next_records(
+        &mut self,
+        applied: &mut AppliedState<S>,
+    ) -> Result<Vec<EncodedRecord>, u64> {
         let begun = self.begun.get_or_insert_with(|| Begun {
-            parts: fold.state.parts().unwrap_or_else(|| unreachable!("it writes snapshots")),
-            from: fold.end,
-            before_size: fold.size,
+            parts: applied.state.parts().unwrap_or_else(|| unreachable!("it writes snapshots")),
+            from: applied.end,
+            before_size: applied.size,
             size: 0,
         });
         let (mut records, mut size) = (Vec::new(), 0);
@@ -94,7 +97,7 @@ impl<S: StateMachine> Snapshot<S> {
             && size < most
             && let Some(restate) = begun.parts.next()
         {
-            let restated = restate(&fold.state);
+            let restated = restate(&applied.state);
             if is_planted(PlantedBug::SnapshotPartMissing) {
                 begun.parts.next();
             }
@@ -102,8 +105,8 @@ impl<S: StateMachine> Snapshot<S> {
         }
         begun.size += size as u64;
         if records.is_empty() {
-            fold.size -= begun.before_size;
-            fold.live_size = begun.size;
+            applied.size -= begun.before_size;
+            applied.live_size = begun.size;
             return Err(begun.from);
         }
         Ok(records)

@@ -63,7 +63,7 @@ struct Subject {
 
 impl Subject {
     fn leading() -> Self {
-        let mut log = StateLog::new(Fold::<Map>::default());
+        let mut log = StateLog::new(AppliedState::<Map>::default());
         log.handle_leading();
         Self { log, answers: Arc::default() }
     }
@@ -282,7 +282,7 @@ fn a_handler_with_a_bug_fails_alone() {
 fn decided_batches_that_cannot_be_are_errors_and_change_nothing() {
     let record = |text: &str, number: u64| Map::encode(&(text.to_owned(), number));
     let garbage = EncodedRecord { key: None, value: Some(Bytes::from_static(b"?")) };
-    let mut log = StateLog::new(Fold::<Map>::default());
+    let mut log = StateLog::new(AppliedState::<Map>::default());
     for (base, records) in [
         (1, vec![record("a", 1)]),
         (0, vec![record("a", 1), garbage]),
@@ -299,7 +299,7 @@ fn decided_batches_that_cannot_be_are_errors_and_change_nothing() {
 }
 
 #[test]
-fn a_fold_passes_what_compaction_has_dropped() {
+fn replay_skips_what_compaction_has_dropped() {
     let entries = [("a", 1), ("b", 1), ("a", 2), ("b", 2), ("c", 3), ("c", 4)];
     let records = entries.map(|(key, value)| Map::encode(&(key.to_owned(), value)));
     let proposal = Proposal { base_offset: 0, records: records.to_vec() };
@@ -308,16 +308,16 @@ fn a_fold_passes_what_compaction_has_dropped() {
     let left = batch.retain(1000, |record| (2..4).contains(&record.offset)).unwrap();
     let Retained::Some(left) = left else { unreachable!("some stay") };
     let batch = synod_wire::batch::Batches::new(left).next().unwrap().unwrap();
-    let mut fold = Fold::<Map>::new(0);
+    let mut applied = AppliedState::<Map>::new(0);
     for run in batches::runs(&batch).unwrap() {
-        fold.apply_run(&run).unwrap();
+        applied.apply_run(&run).unwrap();
     }
-    assert_eq!(fold.end(), 6);
+    assert_eq!(applied.end(), 6);
     // A gap behind it has grown over what was read before.
     let gap = batches::Run { base: 4, records: Vec::new(), next: 9 };
-    fold.apply_run(&gap).unwrap();
-    assert_eq!(fold.end(), 9);
-    assert_eq!(fold.state.values, BTreeMap::from([("a".into(), 2), ("b".into(), 2)]));
+    applied.apply_run(&gap).unwrap();
+    assert_eq!(applied.end(), 9);
+    assert_eq!(applied.state.values, BTreeMap::from([("a".into(), 2), ("b".into(), 2)]));
 }
 
 #[test]
@@ -454,12 +454,12 @@ proptest! {
                 Step::Lead => if proposed.is_none() { subject.log.handle_leading(); },
             }
             answered += subject.answers().len();
-            let mut replay = StateLog::new(Fold::<Map>::default());
+            let mut replay = StateLog::new(AppliedState::<Map>::default());
             replay.handle_decided(0, &decided).unwrap().send();
             prop_assert_eq!(replay.state(), subject.log.state());
             prop_assert_eq!(subject.log.end(), decided.len() as u64);
             let from = subject.log.useless_before();
-            let mut short = Fold::<Map>::new(from);
+            let mut short = AppliedState::<Map>::new(from);
             short.apply(from, &decided[from as usize..], drop).unwrap();
             prop_assert_eq!(&short.state.values, &subject.log.state().values);
         }

@@ -108,7 +108,7 @@ impl Service for Coordinator {
     /// It is given up with its leadership, by [`TopicService::stop`].
     fn end(&mut self) {}
 
-    fn handle_folded(&mut self, records: Option<&[TransactionRecord]>) {
+    fn handle_applied(&mut self, records: Option<&[TransactionRecord]>) {
         self.memory.charge(self.log.state());
         if !self.log.is_leading() {
             return;

@@ -1,4 +1,4 @@
-//! What is decided about transactions: the fold of the coordinator's log.
+//! What is decided about transactions: the state that results from the coordinator's log.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

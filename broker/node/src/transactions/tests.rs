@@ -21,7 +21,7 @@ use crate::groups::TopicPartition;
 use crate::partition::tests::schedules::Random;
 use crate::reply::Reply;
 use crate::state_log::{
-    EncodedRecord, Fold, Now, Service, StateLog, StateMachine, TopicService, Unserved,
+    AppliedState, EncodedRecord, Now, Service, StateLog, StateMachine, TopicService, Unserved,
 };
 
 type Answer<T> = mpsc::Receiver<Result<T, TransactionError>>;
@@ -36,17 +36,17 @@ struct Lab {
     round: u32,
 }
 
-fn coordinator(fold: Fold<TransactionsState>) -> (Coordinator, mpsc::Receiver<Ended>) {
+fn coordinator(applied: AppliedState<TransactionsState>) -> (Coordinator, mpsc::Receiver<Ended>) {
     let (sender, ended) = mpsc::channel();
     let outbox = Outbox(Box::new(move |it| drop(sender.send(it))));
     let config = Arc::new(TransactionConfig::default());
-    (Coordinator::new(StateLog::new(fold), config, outbox), ended)
+    (Coordinator::new(StateLog::new(applied), config, outbox), ended)
 }
 
 impl Lab {
     fn new() -> Lab {
         let now = Now { mono_ms: 1000, wall_ms: 1_700_000_000_000 };
-        let (coordinator, ended) = coordinator(Fold::default());
+        let (coordinator, ended) = coordinator(AppliedState::default());
         let mut lab = Lab { coordinator, log: Vec::new(), now, ended, next_id: 100, round: 0 };
         lab.begin();
         lab
@@ -65,16 +65,16 @@ impl Lab {
             assert_eq!(proposal.base_offset, self.log.len() as u64);
             self.log.extend(proposal.records.clone());
             let decided = self.coordinator.handle_decided(proposal.base_offset, &proposal.records);
-            decided.expect("what was proposed can be folded");
+            decided.expect("what was proposed can be applied");
         }
         self.coordinator.log_mut().reads_mut().confirm_now();
     }
 
     /// Another broker coordinates from now on. What was proposed last is decided or lost.
     fn take_over(&mut self) {
-        let mut fold = Fold::default();
-        fold.apply(0, &self.log, drop).expect("it was decided");
-        let (next, ended) = coordinator(fold);
+        let mut applied = AppliedState::default();
+        applied.apply(0, &self.log, drop).expect("it was decided");
+        let (next, ended) = coordinator(applied);
         let mut last = std::mem::replace(&mut self.coordinator, next);
         last.log_mut().handle_lost_leadership();
         last.stop(Unserved::NotLeading);

@@ -27,7 +27,7 @@ use synod_node::failure_detection::connectivity::Connectivity;
 use synod_node::kafka_config::StaticConfigs;
 use synod_node::metadata::record::{Endpoint, Listener};
 use synod_node::metadata::{BrokerId, IncarnationId, LEVEL, MetadataImage};
-use synod_node::state_log::{Fold, StateLog};
+use synod_node::state_log::{AppliedState, StateLog};
 
 /// Runs `test` as a client of broker 1, beside a controller that decides at once.
 pub(super) async fn with_broker<T>(config: Config, test: impl AsyncFnOnce(&Context) -> T) -> T {
@@ -116,7 +116,7 @@ async fn decide_all(
     context: Arc<ControllerContext>,
     publisher: ImagePublisher,
 ) {
-    let mut log = StateLog::new(Fold::default());
+    let mut log = StateLog::new(AppliedState::default());
     log.handle_leading();
     let connectivity = Arc::new(Connectivity::new(BrokerId(1), 10));
     while let Some(request) = inbox.recv().await {

@@ -233,7 +233,7 @@ mod tests {
     use synod_node::controller::request::{BeginControl, NewTopic, RegisterBroker};
     use synod_node::failure_detection::connectivity::Connectivity;
     use synod_node::metadata::{IncarnationId, LEVEL, MetadataImage};
-    use synod_node::state_log::{Fold, StateLog};
+    use synod_node::state_log::{AppliedState, StateLog};
 
     /// What only the broker itself asks, by way of its own metadata log; and short ways for tests.
     impl ControllerHandle {
@@ -286,7 +286,7 @@ mod tests {
 
     /// Takes every request from the inbox, decides it at once and answers.
     async fn serve(mut inbox: mpsc::Receiver<ControllerRequest>) {
-        let mut log = StateLog::new(Fold::default());
+        let mut log = StateLog::new(AppliedState::default());
         log.handle_leading();
         while let Some(request) = inbox.recv().await {
             request.submit(&mut log, &context(), &connectivity());
@@ -331,7 +331,7 @@ mod tests {
     #[tokio::test(flavor = "current_thread")]
     async fn whoever_does_not_lead_says_so() {
         let (handle, mut inbox) = ControllerHandle::new(2);
-        let mut log = StateLog::new(Fold::<MetadataImage>::default());
+        let mut log = StateLog::new(AppliedState::<MetadataImage>::default());
         let server = async {
             let request = inbox.recv().await.unwrap();
             request.submit(&mut log, &context(), &connectivity());

@@ -24,11 +24,11 @@ pub(crate) struct IsrReports(ArcSwap<BTreeMap<BrokerId, Arc<Told>>>);
 #[derive(Debug)]
 struct Told {
     at: Instant,
-    /// How far the broker had folded the metadata log.
+    /// How far the broker had applied the metadata log.
     end: u64,
     /// The greatest such end that any broker had told by then.
     newest: u64,
-    /// When the broker last had folded all that any other had told.
+    /// When the broker last had applied all that any other had told.
     caught_up: Option<Instant>,
     lagging: BTreeSet<LaggingReplica>,
     /// Brokers of whose replicas too many lag to be named.
@@ -38,11 +38,11 @@ struct Told {
 /// How well a broker follows the metadata log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Followed {
-    /// How far it has folded it.
+    /// How far it has applied it.
     pub(crate) end: u64,
     /// How long ago it said so.
     pub(crate) heard: Duration,
-    /// How long ago it had folded all there was, if it ever had.
+    /// How long ago it had applied all there was, if it ever had.
     pub(crate) caught_up: Option<Duration>,
 }
 

@@ -263,7 +263,7 @@ fn membership_of(mut members: Vec<(u32, [u8; 16])>) -> InitialMembership {
     InitialMembership { cluster_id: ClusterId(hash(&bytes)), members: members.collect() }
 }
 
-/// FNV-1a with 128 bits. The directories' ids are random already; this only folds them into one.
+/// FNV-1a with 128 bits. The directories' ids are random already; this only hashes them into one.
 fn hash(bytes: &[u8]) -> [u8; 16] {
     const BASIS: u128 = 0x6c62_272e_07bb_0142_62b8_2175_6295_c58d;
     const PRIME: u128 = 0x0000_0000_0100_0000_0000_0000_0000_013b;

@@ -11,7 +11,7 @@ use synod_node::config::{Config, HostPort};
 use synod_node::controller::losses;
 use synod_node::metadata::record::Listener;
 use synod_node::metadata::{BrokerId, GROWTH_LEVEL, Membership, MetadataImage};
-use synod_node::metadata_quorum::{METADATA_KEY, fold_all};
+use synod_node::metadata_quorum::{METADATA_KEY, replay_all};
 use synod_node::partition::{Copies, Past, recover};
 use synod_wire::messages::operate_cluster::Remains;
 
@@ -53,7 +53,7 @@ impl Recovery {
         let config = Config { data_dir: path.to_owned(), ..Config::default() };
         let storage = open_storage(&config, claimed, &Arc::new(Metrics::new()))?;
         let (log, round) = open_log(&storage, METADATA_KEY)?;
-        let mut image = fold_all(&log)?;
+        let mut image = replay_all(&log)?;
         if !image.has_level(GROWTH_LEVEL) {
             return Err("the cluster version is too old for this recovery".into());
         }

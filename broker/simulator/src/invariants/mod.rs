@@ -13,7 +13,7 @@
 //! | S9 last stable offset | after each turn of a leader |
 //! | S11 transactions are whole | for each marker, and at the end over all that was written |
 //! | S12 committed offsets | for each answer to a member of a group |
-//! | S15 state is the fold of its log | the metadata image after each turn, producers at the end |
+//! | S15 state matches its log | the metadata image after each turn, producers at the end |
 //! | S16 definite errors | at the end |
 //! | S17 faulty never denies | at each restart, and by S1 and S10 |
 //! | S18 quorums intersect | for each ballot that a replica leads or stands in |
@@ -41,8 +41,8 @@ pub(super) mod s09_stable_offset;
 pub(super) mod s10_fetched;
 pub(super) mod s11_transactions;
 pub(super) mod s12_offsets;
-pub(super) mod s15_fold;
 pub(super) mod s15_producers;
+pub(super) mod s15_state;
 pub(super) mod s16_definite;
 pub(super) mod s17_corruption;
 pub(super) mod s18_quorums;
@@ -67,8 +67,8 @@ use self::s07_order::Order;
 use self::s09_high_watermark::HighWatermark;
 use self::s09_stable_offset::StableOffset;
 use self::s12_offsets::Offsets;
-use self::s15_fold::Fold;
 use self::s15_producers::Producers;
+use self::s15_state::ExpectedState;
 use self::s17_corruption::Corruption;
 use self::s18_quorums::Quorums;
 use self::s19_deletion::Deletion;
@@ -94,7 +94,7 @@ pub(crate) struct Invariants {
     pub(crate) corruption: Corruption,
     pub(crate) deletion: Deletion,
     pub(crate) offsets: Offsets,
-    pub(crate) fold: Fold,
+    pub(crate) state: ExpectedState,
     pub(crate) producers: Producers,
     pub(crate) quorums: Quorums,
     pub(crate) strangers: Strangers,
@@ -106,10 +106,10 @@ pub(crate) struct Invariants {
 impl Invariants {
     /// Batches of the metadata log are decided.
     pub(crate) fn metadata_decided(&mut self, batches: &Bytes) -> Checked {
-        for (key, assigned) in self.fold.decided(batches)? {
+        for (key, assigned) in self.state.decided(batches)? {
             self.leaders.appointed(key, assigned)?;
         }
-        for topic in self.fold.take_deleted() {
+        for topic in self.state.take_deleted() {
             self.deletion.decided(topic);
         }
         Ok(())

@@ -1,4 +1,5 @@
-//! S15, for producers: what a replica remembers of them equals the fold of the partition's log.
+//! S15, for producers: what a replica remembers of them equals the result of replaying the
+//! partition's log.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -6,7 +7,7 @@ use synod_log::batch::BatchHeader;
 use synod_log::key::PartitionKey;
 use synod_log::producers::ProducerStates;
 
-use super::s15_fold::NAME;
+use super::s15_state::NAME;
 use crate::violation::{Checked, demand};
 
 /// Batches that are remembered of each producer.

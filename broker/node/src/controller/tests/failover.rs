@@ -23,8 +23,8 @@ pub(super) struct Net {
     /// Directed: the second hears nothing of the first.
     cut: Vec<(u32, u32)>,
     down: Vec<u32>,
-    /// How far brokers that are not linked to the controller have folded the metadata log.
-    folded: BTreeMap<u32, u64>,
+    /// How far brokers that are not linked to the controller have applied the metadata log.
+    applied_ends: BTreeMap<u32, u64>,
 }
 
 impl Net {
@@ -43,7 +43,7 @@ impl Net {
             size,
             cut: Vec::new(),
             down: Vec::new(),
-            folded: BTreeMap::new(),
+            applied_ends: BTreeMap::new(),
         };
         net.pass(120);
         net
@@ -136,12 +136,12 @@ impl Net {
         let end = self.cluster.image.end();
         for broker in 1..=self.size {
             if self.is_linked(self.controller, broker) {
-                self.folded.insert(broker, end);
+                self.applied_ends.insert(broker, end);
             }
         }
         let linked = (1..=self.size).filter(|it| self.is_linked(sender, *it));
         let sighting = |broker| {
-            let metadata_end = self.folded.get(&broker).copied().unwrap_or(end);
+            let metadata_end = self.applied_ends.get(&broker).copied().unwrap_or(end);
             (BrokerId(broker), Sighting { incarnation, metadata_end })
         };
         Report {

@@ -10,7 +10,7 @@ use crate::controller::{
 };
 use crate::failure_detection::connectivity::Connectivity;
 use crate::metadata::TopicId;
-use crate::state_log::{EncodedRecord, Fold, StateLog};
+use crate::state_log::{AppliedState, EncodedRecord, StateLog};
 use proptest::prelude::*;
 
 #[derive(Clone, Debug)]
@@ -136,7 +136,7 @@ proptest! {
     fn live_image_equals_replay(actions in actions()) {
         let context = std::sync::Arc::new(ControllerContext::new(&Config::default()).unwrap());
         let reach = std::sync::Arc::new(Connectivity::new(BrokerId(1), 10));
-        let mut log = StateLog::new(Fold::default());
+        let mut log = StateLog::new(AppliedState::default());
         log.handle_leading();
         let begin = BeginControl { broker: BrokerId(1), round: 1, new_cluster_id: "c".into() };
         ControllerRequest::new(Ask::BeginControl(begin)).0.submit(&mut log, &context, &reach);
@@ -163,7 +163,7 @@ proptest! {
                 },
             }
         }
-        let mut replay = StateLog::new(Fold::<MetadataImage>::default());
+        let mut replay = StateLog::new(AppliedState::<MetadataImage>::default());
         // However the log is cut into batches.
         for (base, record) in (0..).zip(&decided) {
             replay.handle_decided(base, std::slice::from_ref(record)).unwrap().send();
@@ -171,7 +171,7 @@ proptest! {
         prop_assert_eq!(replay.state(), log.state());
         let from = log.useless_before();
         if from > 0 {
-            let mut short = Fold::<MetadataImage>::new(from);
+            let mut short = AppliedState::<MetadataImage>::new(from);
             short.apply(from, &decided[from as usize..], drop).unwrap();
             let short = StateLog::new(short);
             prop_assert_eq!(short.state(), log.state(), "the snapshot at {} is enough", from);

@@ -12,7 +12,7 @@ fn limited() -> (Lab, Budgets) {
     let budgets =
         Budgets::new(&MemoryConfig { offsets: limit, members: limit, ..Default::default() });
     let mut lab = Lab::new();
-    lab.coordinator = coordinator(Fold::default(), &lab.config).with_budgets(&budgets);
+    lab.coordinator = coordinator(AppliedState::default(), &lab.config).with_budgets(&budgets);
     lab.coordinator.log_mut().handle_leading();
     lab.coordinator.begin(1, lab.now);
     (lab, budgets)

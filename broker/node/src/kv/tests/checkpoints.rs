@@ -25,7 +25,11 @@ struct Hosted {
 }
 
 fn host() -> Host<KvService> {
-    Host::new(KvService::new(StateLog::new(Fold::new(0)), &KvConfig::default(), Arc::default()))
+    Host::new(KvService::new(
+        StateLog::new(AppliedState::new(0)),
+        &KvConfig::default(),
+        Arc::default(),
+    ))
 }
 
 impl Hosted {
@@ -135,7 +139,7 @@ fn checkpoints_and_crashes_change_no_answer() {
 }
 
 #[test]
-fn a_start_folds_only_what_came_after_the_checkpoint() {
+fn startup_replays_only_what_came_after_the_checkpoint() {
     let mut hosted = Hosted::new();
     let all = hosted.fill();
     assert_eq!((hosted.restart(), hosted.read()), (2, all.clone()));
@@ -146,7 +150,7 @@ fn a_start_folds_only_what_came_after_the_checkpoint() {
 }
 
 #[test]
-fn a_damaged_checkpoint_answers_nothing_and_the_log_is_folded_again() {
+fn a_damaged_checkpoint_answers_nothing_and_the_log_is_replayed() {
     let mut hosted = Hosted::new();
     let all = hosted.fill();
     let (dir, storage) = (hosted.dir(), hosted.cluster.node(1).storage.clone());
@@ -175,7 +179,7 @@ fn without_room_for_a_checkpoint_all_stays_in_memory() {
 }
 
 #[test]
-fn without_room_for_a_checkpoint_a_long_fold_waits() {
+fn without_room_for_a_checkpoint_a_long_replay_waits() {
     let mut hosted = Hosted::new();
     let all = (0..5).map(|_| hosted.fill()).last().unwrap();
     let (dir, storage) = (hosted.dir(), hosted.cluster.node(1).storage.clone());

@@ -19,7 +19,7 @@ use synod_etcd::{Error, KeyRange};
 use super::{Answer, Ask, KvRequest, KvService, Outcome, Store};
 use crate::config::KvConfig;
 use crate::reply::Reply;
-use crate::state_log::{EncodedRecord, Fold, Now, Service, StateLog, TopicService};
+use crate::state_log::{AppliedState, EncodedRecord, Now, Service, StateLog, TopicService};
 
 struct Leader {
     service: KvService,
@@ -33,7 +33,7 @@ impl Leader {
     }
 
     fn with(config: &KvConfig) -> Leader {
-        let service = KvService::new(StateLog::new(Fold::new(0)), config, Arc::default());
+        let service = KvService::new(StateLog::new(AppliedState::new(0)), config, Arc::default());
         let mut leader = Leader { service, now: Now::default(), decided: Vec::new() };
         leader.next_round();
         leader

@@ -50,9 +50,9 @@ pub(super) fn content(store: &Store) -> (Vec<Entry>, &Totals, &[Quota]) {
     (entries, &store.totals, &store.quotas)
 }
 
-/// A fold that runs beside compaction may miss any record that a later one outdates.
+/// A replay that runs beside compaction may miss any record that a later one outdates.
 #[test]
-fn a_thinned_log_folds_to_the_same_store() {
+fn a_compacted_log_replays_to_the_same_store() {
     for seed in 1..200 {
         let (mut leader, mut random) = (Leader::new(), Random::new(seed));
         for _ in 0..200 {

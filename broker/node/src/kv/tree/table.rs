@@ -23,7 +23,7 @@ use super::{Entry, Key};
 use crate::state_log::checkpoint::CheckpointDir;
 use crate::state_log::step_size;
 
-/// Tables of another format are not opened, and the log is folded again.
+/// Tables of another format are not opened, and the log is replayed.
 const FORMAT: u64 = 1;
 
 pub(super) const SUFFIX: &str = ".table";

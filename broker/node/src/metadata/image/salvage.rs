@@ -66,7 +66,7 @@ impl Salvage {
             MetadataRecord::SnapshotEnded => return Ok(()),
             _ => {}
         }
-        image.fold(record)
+        image.apply_record(record)
     }
 
     /// What the records say so far.

@@ -1,4 +1,4 @@
-//! What the fold refuses, and that a refusal changes nothing.
+//! Records that the image rejects, and that a rejected record changes nothing.
 
 use super::*;
 use crate::metadata::IncarnationId;

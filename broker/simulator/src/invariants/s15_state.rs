@@ -1,4 +1,4 @@
-//! S15: what brokers serve from memory equals the fold of a log.
+//! S15: what brokers serve from memory equals the result of replaying a log.
 //!
 //! The metadata image of every broker equals the replay of the decided metadata log, up to wherever
 //! that broker is; at the end the producers that a replica knows equal the replay of its log.
@@ -15,11 +15,11 @@ use synod_node::metadata::{LEVEL, MetadataImage, MetadataRecord};
 use synod_node::metadata_quorum::decode;
 use synod_node::state_log::{StateError, StateMachine};
 
-pub(crate) const NAME: &str = "S15 state is the fold of its log";
+pub(crate) const NAME: &str = "S15 state matches its log";
 
 /// The metadata as it was after each decided batch.
 #[derive(Debug, Default)]
-pub(crate) struct Fold {
+pub(crate) struct ExpectedState {
     newest: MetadataImage,
     images: BTreeMap<u64, MetadataImage>,
     deleted: BTreeSet<[u8; 16]>,
@@ -35,13 +35,13 @@ pub(crate) struct Fold {
     unseen_end: u64,
 }
 
-impl Fold {
-    /// First offset that was not folded.
+impl ExpectedState {
+    /// First offset that was not applied.
     pub(crate) fn end(&self) -> u64 {
         self.newest.end()
     }
 
-    /// Folds batches of which some may be known. Returns whom they appoint.
+    /// Applies batches of which some may be known. Returns whom they appoint.
     pub(crate) fn decided(
         &mut self,
         batches: &Bytes,

@@ -1,36 +1,36 @@
-//! The fold of a log up to some offset.
+//! The state of a log up to some offset.
 
 use super::batches::Run;
 use super::snapshot::small_log_size;
 use super::{EncodedRecord, StateError, StateMachine};
 
-/// A state, and which records it is the fold of.
+/// A state, and which records were applied to it.
 #[derive(Clone, Debug, Default)]
-pub struct Fold<S> {
+pub struct AppliedState<S> {
     pub(super) state: S,
     /// Where it began.
     start: u64,
-    /// First offset that is not folded in.
+    /// First offset that is not applied.
     pub(super) end: u64,
-    /// Bytes of the records that a fold from the log's start would have to pass.
+    /// Bytes of the records that a replay from the log's start would have to pass.
     pub(super) size: u64,
     /// How many of them a snapshot would take.
     pub(super) live_size: u64,
 }
 
-impl<S: StateMachine> Fold<S> {
-    /// Of a log that begins at `start`, nothing is folded as yet.
+impl<S: StateMachine> AppliedState<S> {
+    /// Of a log that begins at `start`, nothing is applied as yet.
     #[must_use]
     pub fn new(start: u64) -> Self {
         Self { start, end: start, ..Self::default() }
     }
 
-    /// Of a log that begins at `start`, `state` is the fold up to `end`.
+    /// Of a log that begins at `start`, `state` is the state up to `end`.
     pub fn restored(state: S, start: u64, end: u64) -> Self {
         Self { state, start, end, size: 0, live_size: 0 }
     }
 
-    /// First offset that is not folded in.
+    /// First offset that is not applied.
     #[must_use]
     pub fn end(&self) -> u64 {
         self.end
@@ -46,12 +46,12 @@ impl<S: StateMachine> Fold<S> {
         self.end == self.start
     }
 
-    /// Folds in a decided batch and shows its records to `see`. A log may begin inside of a batch:
+    /// Applies a decided batch and shows its records to `see`. A log may begin inside of a batch:
     /// what lies before is passed over.
     ///
     /// # Errors
     /// The batch is not the next one, or holds a record that cannot be read or applied. What came
-    /// before that record is folded in.
+    /// before that record is applied.
     pub fn apply(
         &mut self,
         base_offset: u64,
@@ -84,10 +84,10 @@ impl<S: StateMachine> Fold<S> {
         self.end = self.end.max(next);
     }
 
-    /// Folds in what one run of a decided batch says.
+    /// Applies what one run of a decided batch says.
     ///
     /// # Errors
-    /// As [`Fold::apply`].
+    /// As [`AppliedState::apply`].
     pub fn apply_run(&mut self, run: &Run) -> Result<(), StateError> {
         if !run.records.is_empty() {
             self.apply(run.base, &run.records, drop)?;
