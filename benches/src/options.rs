@@ -210,7 +210,7 @@ impl LoadArgs {
     }
 }
 
-/// The pace for a wish of `rate` records in a second.
+/// The pace for a target of `rate` records in a second.
 ///
 /// # Errors
 /// [`BenchError::Usage`] for a rate that cannot be kept.

@@ -10,14 +10,14 @@ use tokio::time::{Instant, timeout};
 use super::commits::no_group;
 use super::fetching::Outcome;
 use super::group::config::GroupConfig;
-use super::group::member::{Command, Counts, MemberTask, News, Shared, Wish};
+use super::group::member::{Command, Counts, DesiredState, MemberTask, News, Shared};
 use super::group::offsets::CommittedOffset;
 use super::position::{self, Position};
 use super::{Consumer, ConsumerRecord};
 use crate::Error;
 use crate::cluster::TopicPartition;
 
-/// News that may wait; there are never more than three of one wish.
+/// News that may wait; there are never more than three for one desired state.
 const NEWS_LENGTH: usize = 16;
 
 /// Something that happens to a consumer, as [`Consumer::next_event`] tells it.
@@ -76,9 +76,9 @@ pub(super) struct Membership {
     /// The last assignment, perhaps let go meanwhile.
     previous: BTreeSet<TopicPartition>,
     state: State,
-    /// Number of the last wish; news of older ones are void.
+    /// Number of the last desired state; news of older ones are void.
     number: u64,
-    /// The wish could not be handed over yet.
+    /// The desired state could not be handed over yet.
     wants_join: bool,
     /// What the assignment is based on, if this member made it.
     counts: Option<Counts>,
@@ -396,14 +396,15 @@ impl Consumer {
         if !membership.wants_join {
             return;
         }
-        let wish = Wish {
+        let desired = DesiredState {
             number: membership.number + 1,
             topics: membership.topics.clone(),
             owned: membership.owned.clone(),
             previous: membership.previous.clone(),
         };
-        // A full queue means that the task has not come to the last wish yet: try again later.
-        if membership.commands.try_send(Command::Join(wish)).is_ok() {
+        // A full queue means that the task has not come to the last desired state yet: try again
+        // later.
+        if membership.commands.try_send(Command::Join(desired)).is_ok() {
             membership.number += 1;
             membership.wants_join = false;
             membership.state = State::Joining;

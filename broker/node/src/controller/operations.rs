@@ -176,8 +176,8 @@ fn vote(image: &MetadataImage, membership: &Membership, member: &Member, votes: 
     }
     let mut next = membership.next();
     next.put(Member { votes: Some(votes), ..member.clone() });
-    let count = |wish| {
-        next.members.iter().filter(|it| it.votes == wish && !image.is_drained(it.id)).count()
+    let count = |desired| {
+        next.members.iter().filter(|it| it.votes == desired && !image.is_drained(it.id)).count()
     };
     let (wanted, willing) = (count(Some(true)), count(Some(true)) + count(None));
     let seats = if willing >= MOST_VOTERS { MOST_VOTERS } else { LEAST_VOTERS };

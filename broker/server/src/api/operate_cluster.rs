@@ -166,7 +166,7 @@ async fn vote(
             Some(format!("The cluster has no broker {number} with directory {directory}.").into()),
         ));
     };
-    // Kafka's request is about the present, while the controller would note a wish.
+    // Kafka's request is about the present, while the controller would record a desired state.
     if !votes && !membership.is_voter(member.id) {
         let message = format!("Broker {number} is not a voter.");
         return Err((ErrorCode::VOTER_NOT_FOUND, Some(message.into())));

@@ -103,7 +103,7 @@ mod tests {
         drop(first);
         drop(second.now_or_never().expect("its turn"));
         assert!(budget.wanted().now_or_never().is_none());
-        let all = budget.take(1 << 40).now_or_never().expect("an oversized wish takes all");
+        let all = budget.take(1 << 40).now_or_never().expect("an oversized request takes all");
         assert_eq!(budget.used(), 88);
         drop(all);
         assert_eq!(budget.used(), 0);

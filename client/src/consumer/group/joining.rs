@@ -15,7 +15,7 @@ use synod_wire::{ErrorCode, Request, Str};
 use tokio::time::{Instant, sleep};
 
 use super::config::GroupConfig;
-use super::member::{Counts, Identity, Shared, Wish};
+use super::member::{Counts, DesiredState, Identity, Shared};
 use crate::Error;
 use crate::cluster::TopicPartition;
 use crate::coordinator::Coordinator;
@@ -32,7 +32,7 @@ pub(super) struct Joining<'a> {
     pub(super) config: &'a GroupConfig,
     pub(super) coordinator: &'a Coordinator,
     pub(super) shared: &'a Shared,
-    pub(super) wish: &'a Wish,
+    pub(super) desired: &'a DesiredState,
 }
 
 /// What joining leads to.
@@ -115,9 +115,9 @@ impl Joining<'_> {
     async fn join(&self, owned_since: i32) -> Result<JoinGroupResponse, Error> {
         let mut protocols = Vec::new();
         for assignor in &self.config.assignors {
-            let wish = self.wish;
-            let had = if assignor.is_cooperative() { &wish.owned } else { &wish.previous };
-            let subscription = assignor.subscription(&wish.topics, had, owned_since);
+            let desired = self.desired;
+            let had = if assignor.is_cooperative() { &desired.owned } else { &desired.previous };
+            let subscription = assignor.subscription(&desired.topics, had, owned_since);
             let metadata =
                 subscription.encode().map_err(|error| Error::config(error.to_string()))?;
             let name = assignor.name().into();

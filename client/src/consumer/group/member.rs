@@ -24,14 +24,14 @@ const LEAVE_MANY_VERSION: i16 = 3;
 #[derive(Debug)]
 pub(crate) enum Command {
     /// Join, or join again.
-    Join(Wish),
+    Join(DesiredState),
     /// Leave, then say so.
     Leave(oneshot::Sender<()>),
 }
 
 /// With what a member joins.
 #[derive(Debug)]
-pub(crate) struct Wish {
+pub(crate) struct DesiredState {
     /// News that follow from it carry the same number.
     pub(crate) number: u64,
     pub(crate) topics: BTreeSet<Arc<str>>,
@@ -124,7 +124,7 @@ pub(crate) struct MemberTask {
     pub(crate) shared: Arc<Shared>,
     pub(crate) commands: mpsc::Receiver<Command>,
     pub(crate) news: mpsc::Sender<(u64, News)>,
-    /// Number of the wish that news follow from.
+    /// Number of the desired state that news follow from.
     pub(crate) number: u64,
 }
 
@@ -141,7 +141,7 @@ impl MemberTask {
                     let _ = done.send(());
                     return;
                 }
-                Some(Command::Join(wish)) => self.join(wish).await,
+                Some(Command::Join(desired)) => self.join(desired).await,
             };
         }
     }
@@ -152,13 +152,13 @@ impl MemberTask {
     }
 
     /// Joins and stays a member; returns the command that ends that.
-    async fn join(&mut self, wish: Wish) -> Option<Command> {
-        self.number = wish.number;
+    async fn join(&mut self, desired: DesiredState) -> Option<Command> {
+        self.number = desired.number;
         let joining = Joining {
             config: &self.config,
             coordinator: &self.coordinator,
             shared: &self.shared,
-            wish: &wish,
+            desired: &desired,
         };
         let joined = tokio::select! {
             joined = joining.run() => joined,
