@@ -106,7 +106,7 @@ pub enum PlantedBug {
     GapNotCut,
     /// A value that was never committed takes the place of the one before it.
     AbortedOutdates,
-    /// Newcomers vote while they still copy the log.
+    /// Adding replicas vote while they still copy the log.
     ObserverVotes,
     /// The replicas before are not asked any more while the new ones begin to vote.
     JointSkipped,

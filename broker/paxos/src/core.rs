@@ -20,7 +20,7 @@ pub(crate) enum Reader {
     Candidate { node: NodeId, ballot: Ballot },
     /// A follower that lags behind what the leader remembers.
     Follower { node: NodeId },
-    /// A newcomer that asked for what is decided.
+    /// An adding replica that asked for what is decided.
     Learner { node: NodeId, ballot: Ballot, restart: bool },
 }
 

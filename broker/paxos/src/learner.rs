@@ -1,4 +1,5 @@
-//! A newcomer learns what is decided from any replica, at the pace that its runtime asks for.
+//! An adding replica learns what is decided from any replica, at the pace that its runtime asks
+//! for.
 //!
 //! Meanwhile it promises as ever but tells its leader nothing, so the leader sends it nothing. Once
 //! the leader itself has no more to give, it says where it stands and is a follower like any other.

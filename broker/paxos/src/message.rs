@@ -38,9 +38,9 @@ pub enum Message {
     Delete(Delete),
     /// Replica → leader: that is durable here.
     Deleted(Deleted),
-    /// Newcomer → any replica: give me what is decided behind my log.
+    /// Adding replica → any replica: give me what is decided behind my log.
     Learn(Learn),
-    /// Replica → newcomer: a part of it.
+    /// Replica → adding replica: a part of it.
     Learned(Learned),
 }
 

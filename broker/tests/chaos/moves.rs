@@ -17,7 +17,7 @@ const RECORDS: u64 = 10_000;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
-async fn replicas_move_while_sources_and_newcomers_die() {
+async fn replicas_move_while_sources_and_adding_replicas_die() {
     let mut cluster = TestCluster::start(4).await;
     let partitions = cluster.create_on("moves", &[1, 2, 3]).await;
     let admin = cluster.admin().await;
@@ -30,7 +30,8 @@ async fn replicas_move_while_sources_and_newcomers_die() {
     let counters = workload.counters();
     until("enough is written", || counters.written() >= RECORDS).await;
     let partition = [TopicPartition::new("moves", 0)];
-    // The leader, which feeds the newcomer; the newcomer itself; nobody, for one replica less.
+    // The leader, which feeds the adding replica; the adding replica itself; nobody, for one
+    // replica less.
     for (target, dies) in
         [(&[4, 2, 3][..], Some(1)), (&[2, 4, 1], Some(1)), (&[4, 1], None), (&[3, 1, 2], Some(4))]
     {
@@ -54,7 +55,7 @@ async fn replicas_move_while_sources_and_newcomers_die() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
-async fn another_replica_feeds_a_newcomer_whose_source_stays_dead() {
+async fn another_replica_feeds_an_adding_replica_whose_source_stays_dead() {
     let mut cluster = TestCluster::start(4).await;
     let workload = cluster.load(&cluster.create_on("moves", &[1, 2, 3]).await).await;
     cluster.until("there is something to copy", |_| workload.counters().written() > 500);

@@ -28,7 +28,7 @@ use crate::cluster::{PerPartition, TopicPartition};
 pub struct Reassignment {
     /// The partition.
     pub partition: TopicPartition,
-    /// All its replicas, the newcomers and those that leave included.
+    /// All its replicas, the adding replicas and those that leave included.
     pub replicas: Vec<i32>,
     /// Brokers that become replicas.
     pub adding: Vec<i32>,

@@ -20,7 +20,7 @@ const ANSWER_TIME: Duration = Duration::from_secs(2);
 /// Looks over which the rate is taken.
 const LOOKS: usize = 20;
 
-/// Bytes that newcomers hold.
+/// Bytes that adding replicas hold.
 #[derive(Debug, Default)]
 pub(super) struct Copied(BTreeMap<(TopicPartition, i32), u64>);
 

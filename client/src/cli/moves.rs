@@ -133,7 +133,7 @@ struct Move {
     replicas: Vec<i32>,
     adding: Vec<i32>,
     removing: Vec<i32>,
-    /// Records that the newcomer furthest behind lacks, where its leader tells.
+    /// Records that the adding replica furthest behind lacks, where its leader tells.
     records_left: Option<u64>,
     bytes_left: Option<u64>,
     /// False: it is planned, and waits for its turn.

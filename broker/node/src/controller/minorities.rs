@@ -1,7 +1,7 @@
 //! Partitions whose voters have no majority, and how some of them go on all the same.
 //!
 //! A majority of two replicas is both, so either has all that was decided and may go on alone. The
-//! other comes back as any newcomer does, and cannot be the survivor before that is through.
+//! other comes back as any adding replica does, and cannot be the survivor before that is through.
 
 use synod_log::key::PartitionKey;
 use synod_wire::messages::operate_cluster::Loss;
@@ -32,7 +32,7 @@ pub fn unblock(
     };
     let records = image.partitions().filter_map(|(key, known)| {
         if image.has_live_majority(known.established()) {
-            // The newcomers went in the middle of a change: back to copying.
+            // The adding replicas went in the middle of a change: back to copying.
             let is_stuck = !image.has_live_majority(&known.replicas);
             return is_stuck.then(|| aim(&leadership, key, known, known.target().to_vec()))?;
         }

@@ -62,16 +62,17 @@ impl CompactionImage {
 }
 
 impl PartitionImage {
-    /// Newcomers copy the log while others compact it. They may get a value from before and miss
-    /// the tombstone behind it, unless tombstones stay until the newcomers have compacted, too.
-    pub(super) fn note_newcomers(&mut self) {
-        let newcomers = self.adding();
+    /// Adding replicas copy the log while others compact it. They may get a value from before and
+    /// miss the tombstone behind it, unless tombstones stay until the adding replicas have
+    /// compacted, too.
+    pub(super) fn note_adding_replicas(&mut self) {
+        let adding_replicas = self.adding();
         if matches!(self.change.as_deref(), Some(ReplicaChange::Copying(_)))
-            && !newcomers.is_empty()
+            && !adding_replicas.is_empty()
             && let Some(compaction) = &mut self.compaction
         {
             let compaction = Arc::make_mut(compaction);
-            compaction.done.retain(|broker| !newcomers.contains(broker));
+            compaction.done.retain(|broker| !adding_replicas.contains(broker));
             compaction.kept = None;
         }
     }

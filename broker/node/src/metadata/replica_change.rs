@@ -3,7 +3,8 @@
 //! Each step is a decided record, and each set of voters has rounds of its own. The leader tells
 //! the controller when a step is through; whoever leads or controls next goes on from there.
 //!
-//! 1. *Copying*: the newcomers copy the log, and have no vote. From here the way back is free.
+//! 1. *Copying*: the adding replicas copy the log, and have no vote. From here the way back is
+//!    free.
 //! 2. *Joint*: the new replicas vote, and the ones before as well. Whatever is decided now is on
 //!    majorities of both.
 //! 3. *Leaving*: the new replicas vote alone. Those that left keep their data until a leader of
@@ -39,7 +40,7 @@ impl PartitionImage {
         }
     }
 
-    /// The replicas that can decide without the newcomers.
+    /// The replicas that can decide without the adding replicas.
     #[must_use]
     pub fn established(&self) -> &[BrokerId] {
         match self.change.as_deref() {
@@ -134,7 +135,7 @@ impl PartitionImage {
         let is_step = change.is_some();
         next.change = change.or_else(|| self.change.take());
         if is_step {
-            next.note_newcomers();
+            next.note_adding_replicas();
         }
         *self = next;
         Ok(())

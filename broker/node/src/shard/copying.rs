@@ -177,7 +177,7 @@ impl Transfer {
 }
 
 impl Shard {
-    /// Has a replica copy the log while the metadata calls it a newcomer.
+    /// Has a replica copy the log while the metadata calls it an adding replica.
     pub(super) fn follow_copying(
         &mut self,
         key: PartitionKey,

@@ -149,8 +149,8 @@ impl Shard {
     }
 }
 
-/// Whether newcomers, if they only copy so far, have come to the log's end, so that they and the
-/// others of the new set can decide at once when they vote.
+/// Whether adding replicas, if they only copy so far, have come to the log's end, so that they and
+/// the others of the new set can decide at once when they vote.
 fn has_copied(partition: &Partition, entry: &PartitionImage) -> bool {
     let Some(ReplicaChange::Copying(target)) = entry.change.as_deref() else { return true };
     let keeps_up = |broker: &BrokerId| {

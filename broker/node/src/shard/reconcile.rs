@@ -313,7 +313,7 @@ impl Shard {
             && durable.promised == Ballot::ZERO
             && !is_planted(PlantedBug::ReleasedVotes)
         {
-            durable.promised = promised_by_newcomers(entry);
+            durable.promised = promised_by_adding_replicas(entry);
         }
         let replica = Replica::new(self.configs.replica.clone(), durable);
         let marks = topic.partition(key.partition).map_or(Marks::BeforeAnswers, marks);
@@ -508,7 +508,7 @@ fn replica_set(partition: &PartitionImage) -> ReplicaSet {
 /// What a replica that has never promised anything here counts as promised. It may have been one
 /// before, until its data was removed: whoever led then and has not heard of the change must not
 /// get its vote again.
-fn promised_by_newcomers(partition: &PartitionImage) -> Ballot {
+fn promised_by_adding_replicas(partition: &PartitionImage) -> Ballot {
     match partition.round.saturating_sub(1) {
         0 => Ballot::ZERO,
         round => Ballot::new(round, NodeId(u32::MAX)),

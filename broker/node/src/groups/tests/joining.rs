@@ -98,7 +98,7 @@ fn assignments_too_large_for_a_record_are_refused() {
 }
 
 #[test]
-fn a_newcomer_makes_the_others_join_again() {
+fn a_new_member_makes_the_others_join_again() {
     let mut lab = Lab::new();
     let old = lab.stable(2);
     let (_, mut waiting) = lab.send_join_anew();
@@ -118,7 +118,7 @@ fn a_newcomer_makes_the_others_join_again() {
 fn who_does_not_join_again_in_time_is_out() {
     let mut lab = Lab::new();
     let old = lab.stable(3);
-    let (newcomer, mut waiting) = lab.send_join_anew();
+    let (new_member, mut waiting) = lab.send_join_anew();
     let mut second = lab.send_join(join(&old[1].member));
     for _ in 0..29 {
         lab.pass(1_000);
@@ -134,7 +134,7 @@ fn who_does_not_join_again_in_time_is_out() {
     assert_eq!(joined(&waiting.now()).leader, old[1].member);
     assert_eq!(lab.heartbeat(&old[0]), Err(GroupError::UnknownMember));
     assert_eq!(lab.send_join(join(&old[2].member)).now().error, Some(GroupError::UnknownMember));
-    assert_eq!(lab.heartbeat(&claim(&newcomer, 2)), Ok(()));
+    assert_eq!(lab.heartbeat(&claim(&new_member, 2)), Ok(()));
 }
 
 #[test]
@@ -345,11 +345,11 @@ fn a_group_full_of_the_dead_has_room_once_their_sessions_end() {
     for claim in &dead {
         assert_eq!(lab.heartbeat(claim), Err(GroupError::UnknownMember));
     }
-    let (newcomer, waiting) = lab.send_join_anew();
+    let (new_member, waiting) = lab.send_join_anew();
     lab.pass(6_100);
     let answer = waiting.now();
     let answer = joined(&answer);
-    assert_eq!((answer.members.len(), &answer.leader), (1, &newcomer));
+    assert_eq!((answer.members.len(), &answer.leader), (1, &new_member));
     assert!(answer.generation > dead[0].generation);
 }
 
@@ -416,9 +416,9 @@ fn a_rebalance_knows_whose_doing_it_is() {
         lab.send_join(join(&claim.member));
     }
     lab.pass(1_000);
-    let (newcomer, _waiting) = lab.send_join_anew();
+    let (new_member, _waiting) = lab.send_join_anew();
     assert_eq!(trigger(&lab), Cause::Left.by(&members[2].member), "not yet over");
-    assert_eq!(lab.coordinator.groups["g"].members.len(), 3, "{newcomer} is one of them");
+    assert_eq!(lab.coordinator.groups["g"].members.len(), 3, "{new_member} is one of them");
     let mut lab = Lab::new();
     let members = lab.stable(2);
     let silent = &members[1];

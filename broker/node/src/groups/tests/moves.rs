@@ -33,14 +33,14 @@ fn a_move_while_members_gather() {
 fn a_move_during_a_rebalance() {
     let mut lab = Lab::new();
     let members = lab.stable(2);
-    let (newcomer, waiting) = lab.send_join_anew();
+    let (new_member, waiting) = lab.send_join_anew();
     let rejoining = lab.send_join(join(&members[0].member));
     lab.take_over();
     assert_eq!(waiting.now().error, Some(GroupError::NotCoordinator));
     assert_eq!(rejoining.now().error, Some(GroupError::NotCoordinator));
     assert_eq!(lab.phase(), "Stable", "the last generation that was decided");
     assert_eq!(lab.heartbeat(&members[1]), Ok(()));
-    assert_eq!(lab.send_join(join(&newcomer)).now().error, Some(GroupError::UnknownMember));
+    assert_eq!(lab.send_join(join(&new_member)).now().error, Some(GroupError::UnknownMember));
     assert_eq!(lab.send_commit(&members[1], 3).now(), Ok(vec![Ok(())]));
 }
 

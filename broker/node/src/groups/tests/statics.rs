@@ -122,8 +122,8 @@ fn when_only_static_members_are_left_and_none_joins_the_group_waits() {
     let instance = Some("i0".into());
     let claim = Claim { instance, ..claim(&member, 1) };
     assert!(lab.send_sync(claim.clone(), &[]).now().is_ok());
-    let newcomer = Join { rebalance_timeout_ms: 10_000, can_come_back: false, ..join("") };
-    let waiting = lab.send_join(newcomer);
+    let new_member = Join { rebalance_timeout_ms: 10_000, can_come_back: false, ..join("") };
+    let waiting = lab.send_join(new_member);
     let leave = Leave { group: "g".into(), members: vec![("m-0002".into(), None)] };
     lab.ask(|reply| GroupRequest::Leave(leave, reply));
     assert_eq!(waiting.now().error, Some(GroupError::UnknownMember));

@@ -176,8 +176,8 @@ fn a_leader_that_fails_is_replaced_at_once_however_often_replicas_were_changed()
     world.create("t", 1, 3);
     world.pass(120);
     let before = world.partition(1, 0);
-    let newcomer = (1..=4).find(|id| !before.replicas.contains(&BrokerId(*id))).unwrap();
-    let wanted = [before.leader.0 as i32, newcomer as i32];
+    let new_broker = (1..=4).find(|id| !before.replicas.contains(&BrokerId(*id))).unwrap();
+    let wanted = [before.leader.0 as i32, new_broker as i32];
     for replicas in [Some(wanted.to_vec()), None].into_iter().cycle().take(6) {
         let item = NewReplicas { topic: "t".into(), partition: 0, replicas };
         let change = ChangeReplicas { partitions: vec![item], may_change_count: true };

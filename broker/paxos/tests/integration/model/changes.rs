@@ -19,7 +19,7 @@ struct Changes {
     bounds: Bounds,
     /// The first one is established.
     steps: Vec<Step>,
-    /// A newcomer that asks each voter once for what is decided.
+    /// An adding replica that asks each voter once for what is decided.
     learner: Option<usize>,
 }
 
@@ -170,7 +170,7 @@ fn one_of_three_replicas_takes_over_with_a_crash() {
 }
 
 #[test]
-fn a_newcomer_learns_from_any_replica_and_takes_over() {
+fn an_adding_replica_learns_from_any_replica_and_takes_over() {
     let steps =
         vec![step(1, &[1, 2], &[], &[3]), step(3, &[3], &[1, 2], &[]), step(3, &[3], &[], &[])];
     let bounds = Bounds { decides: true, ..bounds(false, &[]) };
