@@ -30,7 +30,7 @@ impl Group {
         };
         let ballot = Ballot::new(1, nodes[0]);
         let set = ReplicaSet::new(&nodes);
-        group.replicas[0].handle_appointed(ballot, set).expect("a first appointment");
+        group.replicas[0].handle_leader_assigned(ballot, set).expect("a first leader assignment");
         group.settle();
         for _ in 0..100 {
             if matches!(group.replicas[0].role(), Role::Leader { ready: true, .. }) {

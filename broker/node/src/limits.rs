@@ -16,7 +16,7 @@ pub const REPLICA_TICK: Duration = Duration::from_millis(50);
 pub const DATA_TICKS: u32 = 2;
 
 /// Ticks of a data partition's replica after which a leader that heard of no quorum stops taking
-/// batches, and a candidate without promises gives its appointment back.
+/// batches, and a candidate without promises gives its assignment back.
 pub const CHECK_QUORUM_TICKS: u32 = 15;
 
 /// Ticks of a replica after which an unanswered message is repeated.
@@ -32,7 +32,7 @@ pub const PROBE_TICKS: u32 = 100;
 /// Ticks for which a follower may lag before it no longer counts as in sync.
 pub const IN_SYNC_LAG_TICKS: u32 = 100;
 
-/// Ticks for which whoever waits for new partitions waits for the leader that was appointed here.
+/// Ticks for which whoever waits for new partitions waits for the leader that was assigned here.
 pub const TAKE_OVER_TICKS: u32 = 20;
 
 /// Producers whose rejected batches a partition remembers. Others may need one more retry.
@@ -66,7 +66,7 @@ pub const INTERNAL_SEGMENT_SIZE: u32 = 8 << 20;
 /// Time after a failed compaction before the next one begins: Kafka's `log.cleaner.backoff.ms`.
 pub const COMPACTION_BACKOFF: Duration = Duration::from_secs(15);
 
-/// Time between two requests of a shard to the controller to appoint others.
+/// Time between two requests of a shard to the controller to assign other leaders.
 pub const RESIGN_INTERVAL: Duration = Duration::from_millis(300);
 
 /// Ticks of a replica for which a preferred leader must have kept up before it is offered its

@@ -18,10 +18,10 @@ pub enum PlantedBug {
     UnknownIncarnationVotes,
     /// An older copy of a data directory is known by the number of its start alone.
     StartsCounted,
-    /// The controller appoints whoever is there, whether or not it reaches a majority.
+    /// The controller assigns any live replica as leader, whether or not it reaches a majority.
     ConnectivityIgnored,
-    /// The controller appoints in the round that is in force.
-    RoundAppointedTwice,
+    /// The controller assigns a leader in the round that is in force.
+    RoundAssignedTwice,
     /// A request is answered when its records are proposed.
     AnsweredBeforeDecided,
     /// What the log refused is answered as done.
@@ -135,7 +135,7 @@ impl PlantedBug {
         PlantedBug::UnknownIncarnationVotes,
         PlantedBug::StartsCounted,
         PlantedBug::ConnectivityIgnored,
-        PlantedBug::RoundAppointedTwice,
+        PlantedBug::RoundAssignedTwice,
         PlantedBug::AnsweredBeforeDecided,
         PlantedBug::RefusedTakenForDone,
         PlantedBug::BegunTooEarly,

@@ -9,3 +9,22 @@ impl crate::planted::PlantedBug {
     #[deprecated(since = "0.2.0", note = "renamed to `PromiseNotSynced`")]
     pub const VowNotSynced: Self = Self::PromiseNotSynced;
 }
+
+/// Former name of [`LeaderAssignmentError`](crate::LeaderAssignmentError).
+#[deprecated(since = "0.2.0", note = "renamed to `LeaderAssignmentError`")]
+pub type AppointError = crate::LeaderAssignmentError;
+
+impl crate::Replica {
+    /// Former name of [`Self::handle_leader_assigned`].
+    ///
+    /// # Errors
+    /// As there.
+    #[deprecated(since = "0.2.0", note = "renamed to `handle_leader_assigned`")]
+    pub fn handle_appointed(
+        &mut self,
+        ballot: crate::Ballot,
+        set: crate::ReplicaSet,
+    ) -> Result<(), crate::LeaderAssignmentError> {
+        self.handle_leader_assigned(ballot, set)
+    }
+}

@@ -1,14 +1,14 @@
 //! Ballot leader election by quorum connectivity, for the metadata group.
 //!
-//! The metadata group appoints the leaders of all other partitions; it has to elect its own. Each
+//! The metadata group assigns the leaders of all other partitions; it has to elect its own. Each
 //! member tells all others in a heartbeat whether it hears a majority, whom it leads or follows,
-//! and the highest round it has promised. A member campaigns only if it hears a majority itself
-//! and knows of no leader that does: neither directly nor through a member that hears one. So a
-//! member that is merely cut off from a working leader (a chain, a star) does not disturb it, and
-//! a leader that lost its majority is replaced although some members still hear it.
+//! and the highest round it has promised. A member campaigns only if it hears a majority itself and
+//! knows of no leader that does: neither directly nor through a member that hears one. So a member
+//! that is merely cut off from a working leader (a chain, a star) does not disturb it, and a leader
+//! that lost its majority is replaced although some members still hear it.
 //!
-//! Nothing here is needed for safety: a campaign is an appointment like any other. Time is ticks,
-//! chance is a seed.
+//! Nothing here is needed for safety: a campaign is a leader assignment like any other. Time is
+//! ticks, chance is a seed.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -64,9 +64,10 @@ pub enum ElectionOutput {
         /// What to tell it.
         heartbeat: Heartbeat,
     },
-    /// Stand for election: hand the ballot to [`Replica::handle_appointed`] with the group's set.
+    /// Stand for election: hand the ballot to [`Replica::handle_leader_assigned`] with the group's
+    /// set.
     ///
-    /// [`Replica::handle_appointed`]: crate::Replica::handle_appointed
+    /// [`Replica::handle_leader_assigned`]: crate::Replica::handle_leader_assigned
     Campaign {
         /// The ballot to run.
         ballot: Ballot,

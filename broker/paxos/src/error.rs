@@ -37,11 +37,11 @@ impl fmt::Display for ProposeError {
 
 impl Error for ProposeError {}
 
-/// Why an appointment was not taken.
+/// Why a leader assignment was not taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum AppointError {
+pub enum LeaderAssignmentError {
     /// The round is not above what this replica promised: perhaps it led that very ballot before a
-    /// restart, and a ballot is never resumed. The controller has to appoint a higher round.
+    /// restart, and a ballot is never resumed. The controller has to assign a higher round.
     Stale {
         /// What this replica has promised.
         promised: Ballot,
@@ -50,20 +50,20 @@ pub enum AppointError {
     NotMine,
 }
 
-impl fmt::Display for AppointError {
+impl fmt::Display for LeaderAssignmentError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            AppointError::Stale { promised } => {
+            LeaderAssignmentError::Stale { promised } => {
                 write!(f, "the assigned round is not above the promised ballot {promised}")
             }
-            AppointError::NotMine => {
+            LeaderAssignmentError::NotMine => {
                 f.write_str("the assigned leader is another node, or is not a voter")
             }
         }
     }
 }
 
-impl Error for AppointError {}
+impl Error for LeaderAssignmentError {}
 
 /// Why an input was dropped as malformed. A peer that sends such a thing is broken or lying; the
 /// replica did not change.

@@ -11,11 +11,11 @@
 //!
 //! # How agreement is reached
 //!
-//! *Phase 1.* An appointment names a [`Ballot`]. The candidate persists its own promise for it,
-//! asks all replicas for a [`Promise`], and, with a quorum of them, adopts the *whole* log of the
-//! promiser with the greatest `(accepted_ballot, durable_end)`: cuts what diverges, copies what is
-//! missing, and notes that its log is accepted under the new ballot. Then it leads, and makes every
-//! follower do the same by [`Adopt`].
+//! *Phase 1.* A leader assignment names a [`Ballot`]. The candidate persists its own promise for
+//! it, asks all replicas for a [`Promise`], and, with a quorum of them, adopts the *whole* log of
+//! the promiser with the greatest `(accepted_ballot, durable_end)`: cuts what diverges, copies what
+//! is missing, and notes that its log is accepted under the new ballot. Then it leads, and makes
+//! every follower do the same by [`Adopt`].
 //!
 //! *Phase 2.* Proposals are appended, sent by pipelined [`Accept`]s, and decided once a quorum has
 //! them synced *under this ballot*. The adopted log counts the same way: a new leader is
@@ -59,10 +59,11 @@
 //!    [`decided_end`](Replica::decided_end), and tell [`handle_trimmed`](Replica::handle_trimmed).
 //!    A user-visible start in the middle of a batch is the runtime's own affair. What users are
 //!    told is deleted goes through [`handle_delete`](Replica::handle_delete) first.
-//! 8. **Appointments.** Rounds are never reused, and a set changes through a
-//!    [joint](ReplicaSet::joint) one: the new set alone is appointed only after a leader of the
-//!    joint ballot was ready. A refused ballot is [stale](AppointError::Stale); appoint a higher
-//!    round. Safety does not need the appointing side to be right about who is alive.
+//! 8. **Leader assignments.** Rounds are never reused, and a set changes through a
+//!    [joint](ReplicaSet::joint) one: the new set alone is assigned only after a leader of the
+//!    joint ballot was ready. A refused ballot is [stale](LeaderAssignmentError::Stale); assign a
+//!    higher round. Safety does not need the side that assigns leaders to be right about who is
+//!    alive.
 //! 9. **Ticks** repeat what went unanswered and measure the leader's contact with a quorum. The
 //!    core never reads a clock. If heartbeats per partition cost too much, set
 //!    [`heartbeat_ticks`](ReplicaConfig::heartbeat_ticks) to 0 and report contact between nodes by
@@ -75,7 +76,7 @@
 //! loop {
 //!     match next_event() {
 //!         Message(from, message)  => replica.handle_message(from, message),
-//!         Appointed(ballot, set)  => replica.handle_appointed(ballot, set),
+//!         Assigned(ballot, set)   => replica.handle_leader_assigned(ballot, set),
 //!         Propose(batches)        => replica.handle_propose(&batches), // answered when decided
 //!         Written(write)          => { replica.handle_written(write); outbox.release(write) }
 //!         Tick                    => replica.handle_tick(),
@@ -139,7 +140,7 @@
 //!   If several replicas are corrupt at different places, a candidate waits until the runtime has
 //!   restored enough of their logs and begun new incarnations with them.
 //! * A candidate takes the missing suffix from one promiser; if that one dies in the middle, the
-//!   candidate gives up and another round has to be appointed.
+//!   candidate gives up and another round has to be assigned.
 //!
 //! # A worked example
 //!
@@ -150,7 +151,7 @@
 //!
 //! let node = NodeId(1);
 //! let mut replica = Replica::new(ReplicaConfig::new(node), Durable::default());
-//! replica.handle_appointed(Ballot::new(1, node), ReplicaSet::new(&[node]))?;
+//! replica.handle_leader_assigned(Ballot::new(1, node), ReplicaSet::new(&[node]))?;
 //! assert!(matches!(replica.poll_output(), Some(Output::Vow { write: WriteId(1), .. })));
 //!
 //! replica.handle_written(WriteId(1)); // its own promise is a quorum: it adopts its own log
@@ -189,7 +190,7 @@
 //!     }
 //! }
 //!
-//! replicas[0].handle_appointed(Ballot::new(1, nodes[0]), ReplicaSet::new(&nodes))?;
+//! replicas[0].handle_leader_assigned(Ballot::new(1, nodes[0]), ReplicaSet::new(&nodes))?;
 //! let mut proposed = false;
 //! loop {
 //!     drain(&mut replicas[0], &mut network);
@@ -230,8 +231,9 @@ mod write_stream;
 pub use ballot::{Ballot, NodeId};
 pub use batch::{Batch, Proposal};
 pub use config::{Durable, MAX_VOTERS, ReplicaConfig};
+pub use deprecated::*;
 pub use election::{Election, ElectionConfig, ElectionOutput, Heartbeat};
-pub use error::{AppointError, InputError, ProposeError};
+pub use error::{InputError, LeaderAssignmentError, ProposeError};
 pub use history::RoundStart;
 pub use message::{
     Accept, Accepted, Adopt, Confirm, Confirmed, Copied, Decide, Delete, Deleted, Entries, Learn,

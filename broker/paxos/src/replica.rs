@@ -6,7 +6,7 @@ use crate::core::{Core, Reader};
 use crate::planted::PlantedBug;
 use crate::proposer::{FollowerStatus, Outcome, Phase1, Phase2, Proposer};
 use crate::{
-    AppointError, Ballot, Batch, Durable, InputError, Message, NodeId, Output, Proposal,
+    Ballot, Batch, Durable, InputError, LeaderAssignmentError, Message, NodeId, Output, Proposal,
     ProposeError, ReadId, ReplicaConfig, ReplicaSet, Role, WriteId,
 };
 
@@ -75,25 +75,26 @@ impl Replica {
         result
     }
 
-    /// Takes an appointment: run phase 1 of `ballot` with `set`. Repeating the appointment of the
-    /// ballot at work changes nothing.
+    /// Takes a leader assignment: run phase 1 of `ballot` with `set`. Repeating the assignment of
+    /// the ballot at work changes nothing.
     ///
     /// # Errors
-    /// [`AppointError`] if the ballot is not this node's, or not above what it has promised.
-    pub fn handle_appointed(
+    /// [`LeaderAssignmentError`] if the ballot is not this node's, or not above what it has
+    /// promised.
+    pub fn handle_leader_assigned(
         &mut self,
         ballot: Ballot,
         set: ReplicaSet,
-    ) -> Result<(), AppointError> {
+    ) -> Result<(), LeaderAssignmentError> {
         if ballot.node != self.core.node() || !set.is_voter(ballot.node) {
-            return Err(AppointError::NotMine);
+            return Err(LeaderAssignmentError::NotMine);
         }
         if self.proposer.ballot() == Some(ballot) {
             return Ok(());
         }
         let resumes = self.core.planted(PlantedBug::ResumeBallot) && ballot == self.core.promised;
         if ballot.round <= self.core.promised.round && !resumes {
-            return Err(AppointError::Stale { promised: self.core.promised });
+            return Err(LeaderAssignmentError::Stale { promised: self.core.promised });
         }
         self.step_down();
         self.core.is_learning = false;

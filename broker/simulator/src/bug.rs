@@ -15,6 +15,7 @@ pub(crate) enum Bug {
 
 /// Former names of bugs, which command lines may still use, each with the name of today.
 const FORMER_NAMES: &[(&str, &str)] = &[
+    ("round-appointed-twice", "round-assigned-twice"),
     ("gap-folded-over", "gap-skipped"),
     ("void-not-written", "invalidation-not-written"),
     ("carrier-reused-early", "wal-reused-early"),
@@ -54,7 +55,7 @@ impl Bug {
         Bug::all().into_iter().find(|bug| bug.name() == name)
     }
 
-    /// Whether it shows only where the brokers' own controller appoints leaders.
+    /// Whether it shows only where the brokers' own controller assigns leaders.
     pub(crate) fn is_of_controller(self) -> bool {
         use planted::PlantedBug as InBroker;
         let everywhere =

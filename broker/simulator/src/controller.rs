@@ -1,5 +1,5 @@
 //! Who hosts and who leads what, as the run knows it: decided by the brokers' own controller, or
-//! by a script that appoints leaders by what it sees of the cluster, and errs when told to.
+//! by a script that assigns leaders by what it sees of the cluster, and errs when told to.
 //!
 //! Safety must not rest on what the script does; liveness after the heal does, and then it sees
 //! the truth.
@@ -21,7 +21,7 @@ use synod_node::metadata::{BrokerId, LEVEL, MetadataImage, MetadataRecord, Topic
 /// A leader that cannot lead for this long is replaced.
 const TIMEOUT: Micros = 500 * MS;
 
-/// A new appointment is left alone for this long.
+/// A new leader assignment is left alone for this long.
 const GRACE: Micros = 300 * MS;
 
 #[derive(Clone, Debug)]
@@ -32,7 +32,7 @@ pub(crate) struct Assignment {
     /// How many vote, or will.
     pub(crate) least: usize,
     pub(crate) ballot: Ballot,
-    appointed_at: Micros,
+    assigned_at: Micros,
     /// Since when its leader cannot lead.
     missing_since: Option<Micros>,
     /// Its round was given to two nodes.
@@ -68,9 +68,9 @@ impl Controller {
     pub(crate) fn assign(&mut self, key: PartitionKey, voters: Vec<NodeId>) {
         let ballot = Ballot::new(1, voters[0]);
         let (hosts, least) = (voters.clone(), voters.len());
-        let (appointed_at, missing_since, ambiguous) = (0, None, false);
+        let (assigned_at, missing_since, ambiguous) = (0, None, false);
         let assignment =
-            Assignment { voters, hosts, least, ballot, appointed_at, missing_since, ambiguous };
+            Assignment { voters, hosts, least, ballot, assigned_at, missing_since, ambiguous };
         self.assignments.insert(key, assignment);
     }
 
@@ -95,7 +95,7 @@ impl Controller {
                     least: entry.replicas.len().min(entry.target().len()),
                     hosts: entry.hosts().map(|broker| NodeId(broker.0)).collect(),
                     ballot: Ballot::new(entry.round, NodeId(entry.leader.0)),
-                    appointed_at: now,
+                    assigned_at: now,
                     missing_since: None,
                     ambiguous: false,
                 };
@@ -244,19 +244,19 @@ impl Controller {
                 .copied()
                 .filter(|node| can_lead(assignment, *node))
                 .collect();
-            if now < since + TIMEOUT || now < assignment.appointed_at + GRACE {
+            if now < since + TIMEOUT || now < assignment.assigned_at + GRACE {
                 continue;
             }
             if !able.is_empty() {
                 let node = random.pick(&able);
-                assignment.appoint(node, now);
+                assignment.assign_leader(node, now);
                 changed.push(*key);
             }
         }
         changed
     }
 
-    /// A leader gave up a round; true if that led to another appointment.
+    /// A leader gave up a round; true if that led to another leader assignment.
     pub(crate) fn resigned(
         &mut self,
         key: PartitionKey,
@@ -267,7 +267,7 @@ impl Controller {
         random: &mut Random,
     ) -> bool {
         let Some(assignment) = self.assignments.get_mut(&key) else { return false };
-        if assignment.ballot.round != round || now < assignment.appointed_at + 20 * MS {
+        if assignment.ballot.round != round || now < assignment.assigned_at + 20 * MS {
             return false;
         }
         let able: Vec<NodeId> =
@@ -276,18 +276,18 @@ impl Controller {
             return false;
         }
         assignment.ballot.round = assignment.ballot.round.max(promised);
-        assignment.appoint(random.pick(&able), now);
+        assignment.assign_leader(random.pick(&able), now);
         true
     }
 
     /// No more errors: a node that promised an ambiguous round to itself can only follow another.
     pub(crate) fn heal(&mut self, now: Micros) {
         for assignment in self.assignments.values_mut().filter(|a| a.ambiguous) {
-            assignment.appoint(assignment.ballot.node, now);
+            assignment.assign_leader(assignment.ballot.node, now);
         }
     }
 
-    /// An appointment that nobody needs. Returns the ballot to tell of.
+    /// A leader assignment that nobody needs. Returns the ballot to tell of.
     pub(crate) fn err(
         &mut self,
         partition: u64,
@@ -300,12 +300,12 @@ impl Controller {
         let assignment = self.assignments.get_mut(&key)?;
         let node = assignment.voters[voter as usize % assignment.voters.len()];
         match repeats {
-            Repeat::Nothing => assignment.appoint(node, now),
+            Repeat::Nothing => assignment.assign_leader(node, now),
             Repeat::Ballot => {}
             // Nothing is said of it to anybody else: the controller does not even know it.
             Repeat::Round => {
                 let other = assignment.voters[(voter >> 32) as usize % assignment.voters.len()];
-                assignment.appoint(other, now);
+                assignment.assign_leader(other, now);
                 assignment.ambiguous = true;
                 return Some((key, Ballot::new(assignment.ballot.round, node)));
             }
@@ -315,9 +315,9 @@ impl Controller {
 }
 
 impl Assignment {
-    fn appoint(&mut self, node: NodeId, now: Micros) {
+    fn assign_leader(&mut self, node: NodeId, now: Micros) {
         self.ballot = Ballot::new(self.ballot.round + 1, node);
-        self.appointed_at = now;
+        self.assigned_at = now;
         self.missing_since = None;
         self.ambiguous = false;
     }

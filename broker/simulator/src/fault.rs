@@ -24,7 +24,7 @@ pub(crate) enum FaultKind {
     Damage,
     EmptyDisk,
     Clock,
-    Appoint,
+    AssignLeader,
     OldLeader,
 }
 
@@ -47,7 +47,7 @@ impl FaultKind {
         FaultKind::Damage,
         FaultKind::EmptyDisk,
         FaultKind::Clock,
-        FaultKind::Appoint,
+        FaultKind::AssignLeader,
         FaultKind::OldLeader,
     ];
 }
@@ -86,9 +86,9 @@ pub(crate) enum Fault {
     OlderCopy { broker: usize, lasts: Micros },
     /// The wall clock jumps.
     Clock { broker: usize, by_ms: i64 },
-    /// The controller appoints, for no reason, or repeats an appointment, or repeats a round.
-    Appoint { partition: u64, voter: u64, repeats: Repeat },
-    /// A leader is cut off for long enough that another one is appointed, and comes back over links
+    /// The controller assigns a leader for no reason, or repeats an assignment, or repeats a round.
+    AssignLeader { partition: u64, voter: u64, repeats: Repeat },
+    /// A leader is cut off for long enough that another one is assigned, and comes back over links
     /// that lose much of what is sent.
     OldLeader { partition: u64, lasts: Micros },
 }
@@ -110,13 +110,13 @@ pub(crate) enum Damage {
     Unreadable,
 }
 
-/// What an unwanted appointment repeats.
+/// What an unwanted leader assignment repeats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Repeat {
     Nothing,
     /// The ballot in force.
     Ballot,
-    /// The round of another node that is appointed at the same time.
+    /// The round of another node that is assigned at the same time.
     Round,
 }
 
@@ -186,7 +186,7 @@ fn draw(kind: FaultKind, options: &Options, random: &mut Random) -> Fault {
             let by_ms = random.range(0, 20 * year_ms) as i64 - 10 * year_ms as i64;
             Fault::Clock { broker, by_ms }
         }
-        FaultKind::Appoint => Fault::Appoint {
+        FaultKind::AssignLeader => Fault::AssignLeader {
             partition: random.next(),
             voter: random.next(),
             repeats: random.pick(&[Repeat::Nothing, Repeat::Ballot, Repeat::Round]),

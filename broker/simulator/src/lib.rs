@@ -15,7 +15,7 @@
 //! machine, process    one broker: a disk that stays, a process that comes and goes
 //! journal             group commit in simulated time
 //! network             delay, loss, repetition, reordering, cuts
-//! controller          who is appointed
+//! controller          which broker is assigned to lead
 //! clients, history    what is asked of brokers, and what they answered
 //! third_party         producers that behave as librdkafka and Java's client do
 //! observe             what replicas hold, after each turn

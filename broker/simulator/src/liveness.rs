@@ -340,8 +340,8 @@ impl World {
         lines.extend(self.third_party.unfinished().map(|it| format!("{it:?}")));
         for (key, voters) in self.replicated() {
             let decided_end = self.invariants.decided.end(key);
-            let appointed = self.controller.get(key).map(|assignment| assignment.ballot);
-            lines.push(format!("{key}: appointed {appointed:?} decided {decided_end}"));
+            let assigned = self.controller.get(key).map(|assignment| assignment.ballot);
+            lines.push(format!("{key}: assigned {assigned:?} decided {decided_end}"));
             for voter in &voters {
                 let machine = &self.machines[machine_of(voter.0)];
                 let partition = machine.process.as_ref().and_then(|p| p.replica(key));

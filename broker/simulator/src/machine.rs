@@ -130,7 +130,7 @@ impl Machine {
         if now < self.slow.1 { self.slow.0 } else { 1 }
     }
 
-    /// Starts the process with the real recovery, where a script appoints leaders. `image` tells of
+    /// Starts the process with the real recovery, where a script assigns leaders. `image` tells of
     /// those partitions that this broker hosts.
     ///
     /// # Errors

@@ -36,11 +36,11 @@ pub(crate) struct Options {
     /// The kinds of faults that strike, and the mean time between two.
     pub(crate) faults: Vec<FaultKind>,
     pub(crate) fault_interval: Micros,
-    /// Leaders are appointed by a script and not by the brokers' own controller.
+    /// Leaders are assigned by a script and not by the brokers' own controller.
     pub(crate) scripted: bool,
     /// Brokers write small appends to the WAL.
     pub(crate) wal: bool,
-    /// The script appoints at random, too.
+    /// The script assigns leaders at random, too.
     pub(crate) errs: bool,
     /// Topics are created and deleted beside the one that is there all the time.
     pub(crate) passing_topics: bool,

@@ -43,7 +43,7 @@ pub(crate) enum Input {
     /// The last turn has left something to write.
     More,
     /// A script says who leads a partition in which round.
-    Appoint(PartitionKey, NodeId, u32),
+    AssignLeader(PartitionKey, NodeId, u32),
     Produce(Produce),
     /// Append a batch of a transaction, or a marker.
     Append(AppendRequest),
@@ -62,7 +62,7 @@ pub(crate) type Route = (NodeId, NodeId);
 /// What brokers send each other.
 #[derive(Clone, Debug)]
 pub(crate) enum Packet {
-    /// A sign of life, where a script appoints leaders.
+    /// A sign of life, where a script assigns leaders.
     Heartbeat,
     Messages(Vec<PartitionMessage>),
     Control(Vec<ControlMessage>),
@@ -85,7 +85,7 @@ pub(crate) struct Flushed {
     pub(crate) lazy_due: Option<Micros>,
     /// Another turn is to follow.
     pub(crate) more: bool,
-    /// What is asked of the script that appoints leaders.
+    /// What is asked of the script that assigns leaders.
     pub(crate) requests: Vec<Ask>,
     pub(crate) answers: Vec<Answered>,
     /// Transactions whose partitions are to be marked.
@@ -183,7 +183,7 @@ impl Process {
         }
     }
 
-    /// What this broker says of itself, where the brokers' own controller appoints leaders.
+    /// What this broker says of itself, where the brokers' own controller assigns leaders.
     pub(crate) fn introduction(&self) -> Option<&Introduction> {
         match &self.source {
             Source::Cluster(introduction) => Some(introduction),
@@ -225,7 +225,7 @@ impl Process {
                 Ok(())
             }
             Input::LazyMarks | Input::More => Ok(()),
-            Input::Appoint(key, leader, round) => {
+            Input::AssignLeader(key, leader, round) => {
                 if let Source::Script(publisher) = &self.source {
                     let mut image = MetadataImage::clone(&self.image.image());
                     let topic = TopicId::of(key);

@@ -27,19 +27,19 @@ pub(crate) struct Run {
     pub(crate) bug: Option<Bug>,
     /// Which of the seed's faults strike, by their number; `None`: all.
     pub(crate) kept: Option<Vec<usize>>,
-    /// The brokers' own controller appoints leaders, not a script.
+    /// The brokers' own controller assigns leaders, not a script.
     pub(crate) governed: bool,
     /// Small appends go to the WAL.
     pub(crate) wal: bool,
-    /// Producers write in transactions. The real controller appoints leaders then.
+    /// Producers write in transactions. The real controller assigns leaders then.
     pub(crate) transacts: bool,
     /// Producers behave as librdkafka and Java's client do. This includes `transacts`.
     pub(crate) third_party: bool,
     /// Clients use keys, watches and locks, with the real controller.
     pub(crate) kv: bool,
-    /// There is a compacted topic. The real controller appoints leaders then.
+    /// There is a compacted topic. The real controller assigns leaders then.
     pub(crate) compacts: bool,
-    /// Brokers come and go; replicas and voters move. The real controller appoints leaders then.
+    /// Brokers come and go; replicas and voters move. The real controller assigns leaders then.
     pub(crate) moves: bool,
     pub(crate) printed: bool,
 }

@@ -101,9 +101,9 @@ impl World {
                 let clock = &mut self.machines[broker].clock_ms;
                 *clock = clock.saturating_add(by_ms);
             }
-            Fault::Appoint { partition, voter, repeats } => {
+            Fault::AssignLeader { partition, voter, repeats } => {
                 if self.options.scripted && self.options.errs && self.healed_at.is_none() {
-                    self.appoint_for_nothing(partition, voter, repeats);
+                    self.assign_leader_needlessly(partition, voter, repeats);
                 }
             }
             Fault::OldLeader { partition, lasts } => self.cut_leader_off(partition, lasts),
@@ -151,12 +151,17 @@ impl World {
         self.agenda.add(latest, Event::Undo(Undo::Power { broker, pid }));
     }
 
-    fn appoint_for_nothing(&mut self, partition: u64, voter: u64, repeats: super::fault::Repeat) {
+    fn assign_leader_needlessly(
+        &mut self,
+        partition: u64,
+        voter: u64,
+        repeats: super::fault::Repeat,
+    ) {
         let Some((key, told)) = self.controller.err(partition, voter, repeats, self.now) else {
             return;
         };
         let Some(assignment) = self.controller.get(key).cloned() else { return };
-        let input = Input::Appoint(key, told.node, told.round);
+        let input = Input::AssignLeader(key, told.node, told.round);
         let broker = machine_of(told.node.0);
         let at = self.now + self.random.below(10 * MS);
         self.agenda.add(at, Event::Input { broker, pid: None, input });

@@ -88,7 +88,7 @@ fn the_first_seeds_keep_every_invariant_and_come_back_to_life() {
 #[ignore = "slow"]
 fn safety_does_not_need_the_controller_to_be_right() {
     let runs = (0..).map(|seed| Run { wal: seed % 2 == 0, ..Run::new(seed, Scale::Small) });
-    let errs = |options: Options| options.errs && options.faults.contains(&FaultKind::Appoint);
+    let errs = |options: Options| options.errs && options.faults.contains(&FaultKind::AssignLeader);
     all_hold(runs.filter(|run| errs(run.options())).take(SCRIPTED_SEED_COUNT));
 }
 
@@ -174,7 +174,7 @@ fn planted_bugs_are_found() {
         ("unknown-incarnation-votes", 0),
         ("starts-counted", 1),
         ("orphan-directory-deleted", 12),
-        ("round-appointed-twice", 0),
+        ("round-assigned-twice", 0),
         ("wal-reused-early", 17),
         ("deleted-by-leader-alone", 26),
         ("answered-before-decided", 14),

@@ -509,7 +509,8 @@ impl World {
         for (_, assignment) in self.controller.assignments() {
             self.trace.note(u64::from(assignment.ballot.round));
         }
-        // As brokers that tail the metadata would, all hear of all appointments, sooner or later.
+        // As brokers that tail the metadata would, all hear of all leader assignments, sooner or
+        // later.
         let keys: Vec<PartitionKey> = self.controller.assignments().map(|(key, _)| key).collect();
         for key in keys {
             self.tell_of(key);
@@ -522,12 +523,12 @@ impl World {
         for voter in &assignment.voters {
             let at = self.now + self.random.range(500, 20 * MS);
             let Ballot { round, node } = assignment.ballot;
-            let input = Input::Appoint(key, node, round);
+            let input = Input::AssignLeader(key, node, round);
             self.agenda.add(at, Event::Input { broker: machine_of(voter.0), pid: None, input });
         }
     }
 
-    /// Brokers tell the script of appointments that they cannot follow.
+    /// Brokers tell the script of leader assignments that they cannot follow.
     fn hear_resignation(&mut self, broker: usize, ask: &Ask) {
         let Ask::Resign(Resign { partitions, .. }) = ask else { return };
         for (topic, partition, round, reason) in partitions {

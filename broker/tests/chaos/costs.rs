@@ -45,7 +45,7 @@ async fn a_failover_costs_acceptors_a_few_journal_syncs_and_frames() {
         leaders.all(|leader| leader.is_some_and(|leader| leader != victim as i32))
     };
     cluster.wait_for(admin.cluster(), "many", "new leaders", is_replaced).await;
-    // Appointed is not ready yet: all of them have to be led.
+    // An assigned leader is not ready yet: all of them have to be led.
     let led_here = |node| {
         // Its own number for each partition that it leads.
         metric(&cluster, node, "kafka_topic_partition_leader", "many") / u64::from(node)

@@ -223,7 +223,7 @@ async fn a_thousand_leaders_on_one_killed_broker_are_replaced() {
     let before = client.refresh_topic("many").await.expect("the topic");
     let victim = (1..=3).max_by_key(|node| led_by(&before, *node).len()).expect("three brokers");
     let led = led_by(&before, victim).len();
-    let mut appointed = Duration::ZERO;
+    let mut assigned = Duration::ZERO;
     let kill = async |cluster: &mut TestCluster, admin: &Admin| {
         let killed = Instant::now();
         cluster.kill(victim);
@@ -232,10 +232,10 @@ async fn a_thousand_leaders_on_one_killed_broker_are_replaced() {
             leaders.all(|leader| leader.is_some_and(|leader| leader != victim as i32))
         };
         cluster.wait_for(admin.cluster(), "many", "new leaders", is_replaced).await;
-        appointed = killed.elapsed();
+        assigned = killed.elapsed();
     };
     let incident = trial.incident(victim, kill).await;
-    println!("FIGURE {led} leaders on the killed broker: all appointed after {appointed:?}");
+    println!("FIGURE {led} leaders on the killed broker: all assigned after {assigned:?}");
     trial.cluster.restart(victim);
     trial.cluster.wait_whole(&client, "many").await;
     let (acks, _cluster) = trial.judge().await;

@@ -15,8 +15,8 @@ use crate::metadata::{
     image::{BrokerImage, PartitionImage},
 };
 
-/// Appointments of one batch: a larger failover takes several, one after the other.
-pub const APPOINTMENTS_PER_BATCH: usize = 4096;
+/// Leader assignments of one batch: a larger failover takes several, one after the other.
+pub const ASSIGNMENTS_PER_BATCH: usize = 4096;
 
 /// Where nobody's links are steadier, a leader gets this long to find its majority again, in ticks
 /// of 50 ms: 1 s. What is lost for half a second, over and over, is there again before.
@@ -57,14 +57,14 @@ pub fn failover(
         return records;
     }
     let mut leadership = None;
-    let first_appointment = records.len();
+    let first_assignment = records.len();
     for topic in ahead.topics() {
         for (index, partition) in (0u32..).zip(&topic.partitions) {
             let key = topic.id.partition(index);
             let resigned = resignations.get(&key).filter(|resigned| resigned.is_of(partition));
             let suspect = suspects.get(&partition.leader);
             let broken = suspect.is_some_and(|why| why.holds(connectivity, partition));
-            if resigned.is_none() && !broken || !pacing.may_appoint(key) {
+            if resigned.is_none() && !broken || !pacing.may_assign(key) {
                 continue;
             }
             let leadership =
@@ -80,8 +80,8 @@ pub fn failover(
             let fit = fit.or_else(|| leadership.choose_among(&partition.replicas, may));
             let successor = successor(leadership, partition, broken, resigned, fit);
             let Some((leader, promised)) = successor else { continue };
-            records.extend(leadership.appoint(key, partition, leader, promised));
-            if records.len() - first_appointment >= APPOINTMENTS_PER_BATCH {
+            records.extend(leadership.assign_leader(key, partition, leader, promised));
+            if records.len() - first_assignment >= ASSIGNMENTS_PER_BATCH {
                 return records;
             }
         }
@@ -175,7 +175,7 @@ pub(super) fn suspects(
 }
 
 /// Who shall lead instead: `fit`, if need be one that could not lead lately; and the round that the
-/// appointment has to exceed besides the last one.
+/// leader assignment has to exceed besides the last one.
 fn successor(
     leadership: &Leadership<'_>,
     partition: &PartitionImage,

@@ -34,7 +34,12 @@ pub fn return_leadership(
             && connectivity.is_calm(preferred, &known.replicas)
             && leadership.can_lead(preferred, &known.replicas)
         {
-            records.extend(leadership.appoint(topic.partition(*partition), known, preferred, 0));
+            records.extend(leadership.assign_leader(
+                topic.partition(*partition),
+                known,
+                preferred,
+                0,
+            ));
         }
     }
     (records, Ok(()))
@@ -59,7 +64,7 @@ pub fn shut_down(
     (records, Ok(()))
 }
 
-/// Appoints others wherever a broker leads and another can.
+/// Assigns other leaders wherever a broker leads and another can.
 pub fn relieve(
     image: &MetadataImage,
     broker: BrokerId,
@@ -71,7 +76,7 @@ pub fn relieve(
     led.filter_map(|(key, partition)| {
         let successor =
             leadership.choose_among(&partition.replicas, |it| it != broker && !is_resting(it))?;
-        leadership.appoint(key, partition, successor, 0)
+        leadership.assign_leader(key, partition, successor, 0)
     })
     .collect()
 }
@@ -146,5 +151,5 @@ fn elect(
     }
     let used_up =
         || AdminError::new(Kind::LimitExceeded, "The partition's leader epochs are exhausted.");
-    leadership.appoint(topic.id.partition(index), known, chosen, 0).ok_or_else(used_up)
+    leadership.assign_leader(topic.id.partition(index), known, chosen, 0).ok_or_else(used_up)
 }

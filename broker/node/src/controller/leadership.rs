@@ -79,9 +79,9 @@ impl<'a> Leadership<'a> {
         (!is_first_startup && !self.connectivity.has_stayed(broker)).then_some(known.since)
     }
 
-    /// The record that appoints `leader`, in a round above the last one and above `promised`. Once
+    /// The record that assigns `leader`, in a round above the last one and above `promised`. Once
     /// per partition. `None` when the partition's rounds are used up.
-    pub(super) fn appoint(
+    pub(super) fn assign_leader(
         &mut self,
         key: PartitionKey,
         image: &PartitionImage,
@@ -96,13 +96,13 @@ impl<'a> Leadership<'a> {
         *self.counts.entry(leader).or_default() += 1;
         let replicas = image.replicas.to_vec();
         let (topic, partition) = (TopicId::of(key), key.partition);
-        Some(MetadataRecord::Appointed { topic, partition, leader, round, replicas })
+        Some(MetadataRecord::LeaderAssigned { topic, partition, leader, round, replicas })
     }
 }
 
 /// The partition's next round, above `promised`; `None` when its rounds are used up.
 pub(super) fn next_round(image: &PartitionImage, promised: u32) -> Option<u32> {
-    let last = image.round - u32::from(is_planted(PlantedBug::RoundAppointedTwice));
+    let last = image.round - u32::from(is_planted(PlantedBug::RoundAssignedTwice));
     let round = last.max(promised).checked_add(1);
     round.filter(|round| *round <= crate::metadata::image::MAX_ROUND)
 }

@@ -8,7 +8,7 @@ use synod_wire::messages::operate_cluster::Loss;
 
 use super::leadership::Leadership;
 use super::replicas::{aim, step};
-use super::{APPOINTMENTS_PER_BATCH, ControllerContext};
+use super::{ASSIGNMENTS_PER_BATCH, ControllerContext};
 use crate::controller::plan::Survey;
 use crate::failure_detection::connectivity::Connectivity;
 use crate::kafka_config::TopicConfig;
@@ -51,7 +51,7 @@ pub fn unblock(
             None => recover(image, &leadership, key, known),
         }
     });
-    records.take(APPOINTMENTS_PER_BATCH).collect()
+    records.take(ASSIGNMENTS_PER_BATCH).collect()
 }
 
 /// Of two replicas the one that is there, and the one that is not.

@@ -44,7 +44,7 @@ pub use create_partitions::create_partitions;
 pub use create_topics::{create_topics, validate_topic_name};
 pub use delete_topics::delete_topics;
 pub use dispatch::{Answer, Ask, ControllerRequest};
-pub use failover::{APPOINTMENTS_PER_BATCH, Resignations, failover};
+pub use failover::{ASSIGNMENTS_PER_BATCH, Resignations, failover};
 pub use handover::{elect_leaders, relieve, return_leadership, shut_down};
 pub use lifecycle::{allocate_producer_ids, begin_control, register_broker};
 pub use minorities::{losses, unblock};
@@ -55,7 +55,7 @@ pub use security::{ACL_LIMIT_MESSAGE, alter_security};
 pub use voters::{awaits_vote, choose_voters};
 pub use yielding::should_yield;
 
-/// Round of a partition's first appointment; 0 means "none yet" to the core.
+/// Round of a partition's first leader assignment; 0 means "none yet" to the core.
 pub const FIRST_ROUND: u32 = 1;
 
 /// Partitions that one request may create, as in Kafka.

@@ -1,8 +1,8 @@
 //! How often leadership may move: the controller's memory of what it did lately.
 //!
 //! A link or a broker that comes and goes must not make rounds without end. Each partition waits
-//! longer after each appointment, and each broker after each loss, until they have been left in
-//! peace for a while. Kept in memory only: a new controller begins afresh.
+//! longer after each leader assignment, and each broker after each loss, until they have been left
+//! in peace for a while. Kept in memory only: a new controller begins afresh.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -85,12 +85,12 @@ impl Pacing {
         }
     }
 
-    /// A leader was appointed.
-    pub fn note_appointed(&mut self, partition: PartitionKey) {
+    /// A leader was assigned.
+    pub fn note_assigned(&mut self, partition: PartitionKey) {
         self.partitions.entry(partition).or_default().note(self.tick);
     }
 
-    /// A broker could not lead a partition that it was appointed for.
+    /// A broker could not lead a partition that it was assigned.
     pub fn note_unfit(&mut self, partition: PartitionKey, broker: BrokerId) {
         self.unfit.insert((partition, broker), self.tick + LONGEST_WAIT_TICKS);
     }
@@ -114,7 +114,7 @@ impl Pacing {
 
     /// Whether the partition's leader may be replaced now.
     #[must_use]
-    pub fn may_appoint(&self, partition: PartitionKey) -> bool {
+    pub fn may_assign(&self, partition: PartitionKey) -> bool {
         self.partitions.get(&partition).is_none_or(|backoff| backoff.due_tick() <= self.tick)
     }
 
@@ -152,25 +152,25 @@ mod tests {
         (0..ticks).for_each(|_| pacing.handle_tick());
     }
 
-    /// Ten minutes with a fault of `length` ticks every `period`, and an appointment whenever it is
-    /// there and that is allowed; returns the appointments' ticks.
-    fn appointments(period: u64, length: u64) -> Vec<u64> {
+    /// Ten minutes with a fault of `length` ticks every `period`, and a leader assignment whenever
+    /// it is there and that is allowed; returns the leader assignments' ticks.
+    fn assignments(period: u64, length: u64) -> Vec<u64> {
         let mut pacing = Pacing::default();
-        let mut appointed = Vec::new();
+        let mut assigned = Vec::new();
         for tick in 0..12_000 {
-            if tick % period < length && pacing.may_appoint(P) {
-                pacing.note_appointed(P);
-                appointed.push(tick);
+            if tick % period < length && pacing.may_assign(P) {
+                pacing.note_assigned(P);
+                assigned.push(tick);
             }
             pacing.handle_tick();
         }
-        appointed
+        assigned
     }
 
     #[test]
     fn a_fault_that_stays_or_flaps_makes_few_rounds() {
         for (period, length) in [(1, 1), (20, 10)] {
-            let rounds = appointments(period, length);
+            let rounds = assignments(period, length);
             assert!(rounds.len() < 28, "{period}: {rounds:?}");
             let late = &rounds[rounds.len() - 5..];
             assert!(late.windows(2).all(|pair| pair[1] - pair[0] >= 600), "{rounds:?}");
@@ -180,19 +180,19 @@ mod tests {
     #[test]
     fn faults_far_apart_are_never_held_back() {
         // A broker that is killed every five seconds.
-        let rounds = appointments(100, 1);
+        let rounds = assignments(100, 1);
         assert_eq!(rounds.len(), 120, "{rounds:?}");
     }
 
     #[test]
     fn a_partition_is_quiet_again_after_some_peace() {
         let mut pacing = Pacing::default();
-        assert!(pacing.is_quiet(P) && pacing.may_appoint(P));
-        pacing.note_appointed(P);
-        assert!(!pacing.is_quiet(P) && !pacing.may_appoint(P));
-        assert!(pacing.may_appoint(TopicId::of(P).partition(1)));
+        assert!(pacing.is_quiet(P) && pacing.may_assign(P));
+        pacing.note_assigned(P);
+        assert!(!pacing.is_quiet(P) && !pacing.may_assign(P));
+        assert!(pacing.may_assign(TopicId::of(P).partition(1)));
         pass(&mut pacing, 10);
-        assert!(!pacing.is_quiet(P) && pacing.may_appoint(P));
+        assert!(!pacing.is_quiet(P) && pacing.may_assign(P));
         pass(&mut pacing, 30);
         assert!(pacing.is_quiet(P));
         pass(&mut pacing, 600);

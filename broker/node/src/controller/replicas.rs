@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use synod_log::key::PartitionKey;
 use synod_paxos::MAX_VOTERS;
 
-use super::APPOINTMENTS_PER_BATCH;
+use super::ASSIGNMENTS_PER_BATCH;
 use super::leadership::{Leadership, next_round};
 use crate::controller::plan::{Move, hindrance};
 use crate::controller::request::{
@@ -125,7 +125,7 @@ pub fn begin_moves(
         let taker = *to.iter().find(|it| !from.contains(it)).unwrap_or(&to[0]);
         let count = busy.entry(taker).or_default();
         *count += 1;
-        let waits = *count > MOVES_PER_BROKER || records.len() >= APPOINTMENTS_PER_BATCH;
+        let waits = *count > MOVES_PER_BROKER || records.len() >= ASSIGNMENTS_PER_BATCH;
         if !waits {
             records.extend(aim(&leadership, *key, known, to.clone()));
         }

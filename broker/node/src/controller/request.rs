@@ -169,7 +169,7 @@ pub struct RegisterBroker {
     pub address: Option<String>,
 }
 
-/// Why a broker does not lead a partition that it was appointed for.
+/// Why a broker does not lead a partition that it was assigned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ResignReason {
@@ -177,7 +177,7 @@ pub enum ResignReason {
     QuorumLost,
     /// No majority promised to follow it.
     PromisesMissing,
-    /// Its replica has promised a higher round than it was appointed in.
+    /// Its replica has promised a higher round than it was assigned in.
     Stale {
         /// That round.
         promised_round: u32,
@@ -189,9 +189,9 @@ pub enum ResignReason {
 /// A leader that gave up one partition, as the controller remembers it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Resigned {
-    /// The appointed leader.
+    /// The assigned leader.
     pub broker: BrokerId,
-    /// The round of its appointment.
+    /// The round of its assignment.
     pub round: u32,
     /// Why.
     pub reason: ResignReason,
@@ -200,17 +200,17 @@ pub struct Resigned {
 }
 
 impl Resigned {
-    /// Whether it speaks of the leader that is appointed now.
+    /// Whether it speaks of the leader that is assigned now.
     #[must_use]
     pub fn is_of(&self, partition: &PartitionImage) -> bool {
         (self.broker, self.round) == (partition.leader, partition.round)
     }
 }
 
-/// Tells the controller that this broker cannot lead partitions it was appointed for.
+/// Tells the controller that this broker cannot lead partitions it was assigned.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Resign {
-    /// The appointed leader, who asks.
+    /// The assigned leader, who asks.
     pub broker: BrokerId,
     /// The partitions, with round and reason.
     pub partitions: Vec<(TopicId, u32, u32, ResignReason)>,

@@ -5,7 +5,7 @@ use super::leadership::Leadership;
 use crate::failure_detection::connectivity::Connectivity;
 use crate::metadata::{BrokerId, MetadataImage, image::PartitionImage};
 
-/// Whether a partition waits for a leader that this controller cannot appoint, because it has no
+/// Whether a partition waits for a leader that this controller cannot assign, because it has no
 /// link to it, and another broker could: one that is linked to it and to a majority.
 ///
 /// The controller then lets others stand for election. Whoever wins sees for itself.
@@ -22,9 +22,9 @@ pub fn should_yield(image: &MetadataImage, connectivity: &Connectivity) -> bool 
     let up: Vec<BrokerId> = up.collect();
     let detached = image.brokers().filter(|it| connectivity.detached_end(it).is_some());
     let detached: Vec<BrokerId> = detached.map(|broker| broker.id).collect();
-    let is_appointable = |it: &&BrokerId| up.iter().any(|other| is_better(*other, **it));
-    let appointable: Vec<BrokerId> = detached.iter().filter(is_appointable).copied().collect();
-    if appointable.is_empty() {
+    let is_assignable = |it: &&BrokerId| up.iter().any(|other| is_better(*other, **it));
+    let assignable: Vec<BrokerId> = detached.iter().filter(is_assignable).copied().collect();
+    if assignable.is_empty() {
         return false;
     }
     let suspects = suspects(image, connectivity);
@@ -35,7 +35,7 @@ pub fn should_yield(image: &MetadataImage, connectivity: &Connectivity) -> bool 
     };
     let could_lead = |broker: &BrokerId, replicas: &[BrokerId]| {
         let reached = replicas.iter().filter(|replica| may_reach(*broker, **replica)).count();
-        appointable.contains(broker) && 2 * reached > replicas.len()
+        assignable.contains(broker) && 2 * reached > replicas.len()
     };
     let waits = |partition: &PartitionImage| {
         let (leader, replicas) = (partition.leader, &partition.replicas);

@@ -2,8 +2,8 @@
 //!
 //! Every broker tells all others whom it hears. Two brokers are *linked* if each hears the other:
 //! a link that is cut in one direction is no link, because replicas need answers. A broker that
-//! hears nothing of this one is as good as silent: it would learn of no appointment. Pure: time is
-//! ticks, and nothing here decides about safety.
+//! hears nothing of this one is as good as silent: it would learn of no leader assignment. Pure:
+//! time is ticks, and nothing here decides about safety.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

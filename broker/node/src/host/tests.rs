@@ -124,14 +124,14 @@ fn the_leader_serves_and_the_next_one_goes_on() {
     assert_eq!(early.try_recv().expect("told"), Ok(1));
     assert_eq!(world.answered(0, "a", 3), Ok(5));
     assert_eq!(world.answered(1, "a", 1), Err(Refusal::Unserved(Unserved::NotLeading)));
-    world.cluster.appoint(2);
+    world.cluster.assign_leader(2);
     let early = world.add(1, "a", 0);
     assert!(early.try_recv().is_err(), "it waits until this one leads");
     assert_eq!(world.answered(1, "a", 1), Ok(6));
     assert_eq!(early.try_recv().expect("told"), Ok(5));
     assert_eq!(world.answered(0, "a", 1), Err(Refusal::Unserved(Unserved::NotLeading)));
     world.cluster.nodes[1].crash();
-    world.cluster.appoint(3);
+    world.cluster.assign_leader(3);
     assert_eq!(world.answered(2, "a", 0), Ok(6));
 }
 
@@ -149,9 +149,9 @@ fn a_log_stays_short_and_whoever_was_away_goes_on_from_a_snapshot() {
     let starts = world.log_starts();
     assert!(starts.len() == 2 && starts.iter().all(|start| *start > 100), "{starts:?}");
     world.cluster.nodes[2].start();
-    world.cluster.appoint(1);
+    world.cluster.assign_leader(1);
     world.quiesce();
-    world.cluster.appoint(3);
+    world.cluster.assign_leader(3);
     assert_eq!(world.answered(2, "a", 0), Ok(300));
     for name in ["x", "y", "z"] {
         assert_eq!(world.answered(2, name, 0), Ok(7), "{name} was in the snapshots alone");

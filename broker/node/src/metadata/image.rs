@@ -106,7 +106,7 @@ impl TopicImage {
 pub struct PartitionImage {
     /// The ordered replica set; the first is the preferred leader. Never empty.
     pub replicas: Arc<[BrokerId]>,
-    /// The appointed leader, a member of the replica set.
+    /// The assigned leader, a member of the replica set.
     pub leader: BrokerId,
     /// The leader's round.
     pub round: u32,
@@ -263,7 +263,7 @@ impl MetadataImage {
         Ok(())
     }
 
-    /// Appoints a leader as no controller would: for scripts that err.
+    /// Assigns a leader as no controller would: for scripts that err.
     #[cfg(any(test, feature = "simulator"))]
     pub fn dictate(&mut self, id: TopicId, partition: u32, leader: BrokerId, round: u32) {
         let known = self.partition(id, partition);
@@ -330,7 +330,7 @@ impl MetadataImage {
                 topic.partitions.push(image);
                 self.partition_count += 1;
             }
-            MetadataRecord::Appointed { topic, partition, .. }
+            MetadataRecord::LeaderAssigned { topic, partition, .. }
             | MetadataRecord::ReplicasChanged { topic, partition, .. }
             | MetadataRecord::ReplicasSettled { topic, partition }
             | MetadataRecord::CompactionDecided { topic, partition, .. }

@@ -55,7 +55,7 @@ pub enum MetadataRecord {
         #[serde(default, skip_serializing_if = "is_first_level")]
         level: u16,
     },
-    /// Every partition that `broker` leads is appointed to it again, each in its next round.
+    /// Every partition that `broker` leads is assigned to it again, each in its next round.
     ///
     /// A restarted broker may not go on in a round it led before; this is one record however
     /// many partitions it leads.
@@ -78,18 +78,19 @@ pub enum MetadataRecord {
         partition: u32,
         /// The ordered replica set; the first is the preferred leader.
         replicas: Vec<BrokerId>,
-        /// The appointed leader.
+        /// The assigned leader.
         leader: BrokerId,
         /// The leader's round.
         round: u32,
     },
-    /// A leader, and possibly another replica set, is appointed for a partition.
-    Appointed {
+    /// A leader, and possibly another replica set, is assigned to a partition.
+    #[serde(rename = "appointed")]
+    LeaderAssigned {
         /// The topic.
         topic: TopicId,
         /// The partition's index.
         partition: u32,
-        /// The appointed leader.
+        /// The assigned leader.
         leader: BrokerId,
         /// Its round: higher than the partition's last one.
         round: u32,
@@ -183,7 +184,7 @@ pub enum MetadataRecord {
         topic: TopicId,
         /// The partition's index.
         partition: u32,
-        /// The appointed leader.
+        /// The assigned leader.
         leader: BrokerId,
         /// Its round: higher than the partition's last one.
         round: u32,
@@ -484,7 +485,13 @@ mod tests {
                 leader: broker,
                 round: 1,
             },
-            MetadataRecord::Appointed { topic, partition: 0, leader: broker, round: 2, replicas },
+            MetadataRecord::LeaderAssigned {
+                topic,
+                partition: 0,
+                leader: broker,
+                round: 2,
+                replicas,
+            },
             MetadataRecord::TopicDeleted { topic },
             MetadataRecord::ConfigSet { resource: of_topic, name, value },
             MetadataRecord::ConfigRemoved { resource: of_all, name: "n".into() },

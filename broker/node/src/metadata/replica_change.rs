@@ -106,7 +106,7 @@ impl PartitionImage {
     /// Applies what the record at `offset` says about this partition.
     pub(super) fn apply_record(&mut self, record: &MetadataRecord, offset: u64) -> Applied {
         let (leader, round, replicas, change) = match record {
-            MetadataRecord::Appointed { leader, round, replicas, .. } => {
+            MetadataRecord::LeaderAssigned { leader, round, replicas, .. } => {
                 (leader, round, replicas, None)
             }
             MetadataRecord::ReplicasChanged { leader, round, replicas, change, .. } => {
@@ -121,7 +121,7 @@ impl PartitionImage {
             _ => return self.apply_compaction(record),
         };
         let mut next = partition_image(replicas, *leader, *round, offset)?;
-        let repeats = u32::from(is_planted(PlantedBug::RoundAppointedTwice));
+        let repeats = u32::from(is_planted(PlantedBug::RoundAssignedTwice));
         ensure(self.round < next.round + repeats, "the leader epoch must increase")?;
         if self.replicas == next.replicas {
             // As a rule only the leader changes: all images share one list.

@@ -453,7 +453,11 @@ impl Group {
                         ballot = %ballot.round,
                         "starting an election to become the controller"
                     );
-                    self.partition.appoint(ballot, self.memberships.kept.replica_set(), effects)?;
+                    self.partition.assign_leader(
+                        ballot,
+                        self.memberships.kept.replica_set(),
+                        effects,
+                    )?;
                     if self.partition.ballot() == ballot {
                         self.memberships.stood_with = self.memberships.kept.version;
                     }
@@ -524,7 +528,7 @@ impl Group {
             };
             out.push((outgoing.to, message));
         }
-        // Nobody appoints the group's leader; a campaign in a stale round is followed by another.
+        // Nobody assigns the group's leader; a campaign in a stale round is followed by another.
         effects.resignations.retain(|resignation| resignation.key != METADATA_KEY);
     }
 }

@@ -1,6 +1,6 @@
 //! How the metadata group changes its own voters.
 //!
-//! Nobody appoints its leaders, so a candidate may count on voters that were replaced long ago.
+//! Nobody assigns its leaders, so a candidate may count on voters that were replaced long ago.
 //! Three rules make that harmless:
 //!
 //! 1. Voters change by decided membership records, from a plain set over a joint one to the next:

@@ -41,8 +41,8 @@ impl Supervisor {
     pub(super) fn handle_decided(&mut self, record: &MetadataRecord) {
         self.rebalancer.handle_decided(record);
         match record {
-            MetadataRecord::Appointed { topic, partition, .. } => {
-                self.pacing.note_appointed(topic.partition(*partition));
+            MetadataRecord::LeaderAssigned { topic, partition, .. } => {
+                self.pacing.note_assigned(topic.partition(*partition));
                 // One batch may not have been all.
                 self.due = true;
             }
@@ -156,7 +156,7 @@ impl Supervisor {
 
 /// Tells the operator.
 fn report(records: &[MetadataRecord]) {
-    let (mut appointments, mut moves) = (0, 0);
+    let (mut assignments, mut moves) = (0, 0);
     for record in records {
         match record {
             MetadataRecord::BrokerLost { broker, .. } => {
@@ -168,13 +168,13 @@ fn report(records: &[MetadataRecord]) {
             MetadataRecord::BrokerReturned { broker, .. } => {
                 tracing::info!(%broker, "a lost broker is reachable again");
             }
-            MetadataRecord::Appointed { .. } => appointments += 1,
+            MetadataRecord::LeaderAssigned { .. } => assignments += 1,
             MetadataRecord::ReplicasChanged { .. } => moves += 1,
             _ => {}
         }
     }
-    if appointments > 0 {
-        tracing::info!(appointments, "assigned new partition leaders");
+    if assignments > 0 {
+        tracing::info!(assignments, "assigned new partition leaders");
     }
     if moves > 0 {
         tracing::info!(partitions = moves, "changed the replicas of partitions");

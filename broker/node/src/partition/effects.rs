@@ -25,7 +25,7 @@ pub struct Effects {
     pub background: Vec<(PartitionKey, BackgroundJob)>,
     /// To be sent; everything that they wait for is durable.
     pub messages: Vec<Outgoing>,
-    /// Appointments that cannot be followed (any more).
+    /// Leader assignments that cannot be followed (any more).
     pub resignations: Vec<Resignation>,
     /// Partitions that have more to write, with the next turn.
     pub unfinished: BTreeSet<PartitionKey>,
@@ -38,12 +38,12 @@ pub struct Outgoing {
     pub message: PartitionMessage,
 }
 
-/// This broker was appointed to lead a partition and cannot. Told again with each tick for as long
+/// This broker was assigned to lead a partition and cannot. Told again with each tick for as long
 /// as it holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Resignation {
     pub key: PartitionKey,
-    /// The round of the appointment.
+    /// The round of the leader assignment.
     pub round: u32,
     pub reason: ResignReason,
 }

@@ -72,19 +72,19 @@ impl Harness {
         let partition = Partition::new(KEY, log, replica, view, Marks::BeforeAnswers);
         let mut harness =
             Harness { storage, partition, effects: Effects::default(), journaled: Vec::new() };
-        harness.appoint(round);
+        harness.assign_leader(round);
         harness
     }
 
-    pub fn appoint(&mut self, round: u32) {
+    pub fn assign_leader(&mut self, round: u32) {
         let ballot = Ballot { round, node: NODE };
         let set = ReplicaSet::new(&[NODE]);
-        self.partition.appoint(ballot, set, &mut self.effects).expect("appointed");
+        self.partition.assign_leader(ballot, set, &mut self.effects).expect("assigned");
     }
 
     /// Leads a new round.
     pub fn lead(&mut self, round: u32) {
-        self.appoint(round);
+        self.assign_leader(round);
         self.quiesce();
         assert_eq!(self.partition.view().leading_round(), Some(round));
     }

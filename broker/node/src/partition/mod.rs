@@ -9,7 +9,6 @@
 //! of the shard by [`Effects`], and reported by `handle_*`.
 mod answers;
 mod append;
-mod appointment;
 mod compaction;
 mod confirm;
 mod copying;
@@ -18,6 +17,7 @@ mod durability;
 mod effects;
 pub mod fence;
 mod in_sync;
+mod leader_assignment;
 #[cfg(any(test, feature = "simulator"))]
 pub mod lone;
 pub mod open;
@@ -61,11 +61,11 @@ pub use append::{
     Acks, AppendError, AppendItem, AppendOutcome, AppendReply, AppendRequest, AppendSlot, Appended,
     MemoryShare, PendingAppend, Produced,
 };
-use appointment::Appointment;
 pub use deletion::{DeleteReply, DeletionError};
 use durability::Durability;
 pub use effects::{Effects, Outgoing, Resignation};
 use in_sync::InSync;
+use leader_assignment::LeaderAssignment;
 pub use open::{Copies, OpenError, Past, recover};
 use payload::InTransit;
 pub use status::ReplicaStatus;
@@ -124,7 +124,7 @@ pub struct Partition {
     held: VecDeque<(WriteId, NodeId, Message)>,
     /// Clients that wait.
     answers: Answers,
-    appointment: Option<Appointment>,
+    leader_assignment: Option<LeaderAssignment>,
     in_sync: InSync,
     producer_charge: Option<Charge>,
     /// The last append found a shortage.
@@ -171,7 +171,7 @@ impl Partition {
             transit: InTransit::default(),
             held: VecDeque::new(),
             answers: Answers::default(),
-            appointment: None,
+            leader_assignment: None,
             in_sync: InSync::new(view.config().min_in_sync_replicas),
             producer_charge: None,
             is_short: false,
@@ -313,8 +313,8 @@ impl Partition {
         self.has_warned = false;
         self.ticks += 1;
         if self.ended.is_none() {
-            if let Some(appointment) = &self.appointment {
-                for peer in appointment.peers.iter().filter(|peer| heard(**peer)) {
+            if let Some(assignment) = &self.leader_assignment {
+                for peer in assignment.peers.iter().filter(|peer| heard(**peer)) {
                     self.replica.handle_contact(*peer);
                 }
             }
@@ -329,7 +329,7 @@ impl Partition {
         } else {
             self.sync_ended_log(effects)?;
         }
-        self.check_appointment(effects);
+        self.check_leader_assignment(effects);
         Ok(())
     }
 

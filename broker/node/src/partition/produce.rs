@@ -319,5 +319,5 @@ impl Partition {
 /// The round as the batch header carries it.
 fn leader_epoch(ballot: Ballot) -> i32 {
     i32::try_from(ballot.round)
-        .unwrap_or_else(|_| unreachable!("rounds are bounded at appointment"))
+        .unwrap_or_else(|_| unreachable!("rounds are bounded at leader assignment"))
 }

@@ -76,7 +76,7 @@ impl LeadershipRequests {
 }
 
 impl Shard {
-    /// Tells the controller of appointments that cannot be followed, all in one request. What
+    /// Tells the controller of leader assignments that cannot be followed, all in one request. What
     /// cannot be told now is told again with the next tick, if it still holds then.
     pub(super) fn resign(&mut self, now: Now) {
         let (requests, resignations) = (&mut self.leadership, &mut self.effects.resignations);

@@ -2,8 +2,8 @@
 //!
 //! The image says which partitions this broker hosts, who leads them and how they are configured.
 //! A reconciliation opens what is missing, closes and deletes what a decided record deleted,
-//! applies changed settings and takes new appointments. Files are opened and removed elsewhere, so
-//! a shard goes on serving meanwhile.
+//! applies changed settings and takes new leader assignments. Files are opened and removed
+//! elsewhere, so a shard goes on serving meanwhile.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -210,7 +210,7 @@ impl Shard {
                 }
                 open.configure(&config, &self.configs.broker);
                 open.set_marks(marks(partition));
-                self.appoint(key, partition)?;
+                self.assign_leader(key, partition)?;
                 self.follow_copying(key, image, partition);
             } else if is_hosted && self.reconciler.may_open(key) {
                 let config = log_config(&config, &self.configs.broker);
@@ -254,7 +254,7 @@ impl Shard {
             let topic = image.topic_by_id(TopicId::of(key));
             let partition = topic.and_then(|topic| topic.partition(key.partition));
             if let Some(partition) = partition.filter(|it| hosts(it, self.place.broker)) {
-                self.appoint(key, partition)?;
+                self.assign_leader(key, partition)?;
                 self.follow_copying(key, &image, partition);
             }
         }
@@ -325,8 +325,12 @@ impl Shard {
         Ok(Some(view))
     }
 
-    /// Takes the appointment that the image shows, if it is this broker's.
-    fn appoint(&mut self, key: PartitionKey, image: &PartitionImage) -> Result<(), PartitionError> {
+    /// Takes the leader assignment that the image shows, if it is this broker's.
+    fn assign_leader(
+        &mut self,
+        key: PartitionKey,
+        image: &PartitionImage,
+    ) -> Result<(), PartitionError> {
         let me = self.place.broker;
         let Some(partition) = self.partitions.get_mut(&key) else { return Ok(()) };
         partition.set_has_absent(image.absent.is_some());
@@ -338,11 +342,11 @@ impl Shard {
             false => self.reconciler.changing.remove(&key),
         };
         if image.leader != me {
-            partition.handle_appointed_elsewhere();
+            partition.handle_other_leader_assigned();
             return Ok(());
         }
         let ballot = Ballot { round: image.round, node: NodeId(me.0) };
-        partition.appoint(ballot, replica_set(image), &mut self.effects)?;
+        partition.assign_leader(ballot, replica_set(image), &mut self.effects)?;
         if !partition.is_ready() && partition.can_become_ready() {
             self.reconciler.unready.insert(key);
         }

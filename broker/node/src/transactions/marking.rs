@@ -92,15 +92,15 @@ impl Marking {
 
 /// Checks that a coordinator, which leads its `log` in that round, may add partitions to a
 /// transaction. It has to know them from an image in which its round is the last. Every successor
-/// is appointed after that, and knows them too: so a partition that a coordinator misses is
-/// deleted, and never one that it has yet to hear of.
+/// is assigned after that, and knows them too: so a partition that a coordinator misses is deleted,
+/// and never one that it has yet to hear of.
 pub fn check_adding(
     image: &MetadataImage,
     (log, leading_round): (PartitionKey, Option<u32>),
     partitions: &BTreeSet<TopicPartition>,
 ) -> Result<(), TransactionError> {
-    let appointed = image.partition(TopicId::of(log), log.partition);
-    if appointed.is_none_or(|it| leading_round < Some(it.round)) {
+    let assigned = image.partition(TopicId::of(log), log.partition);
+    if assigned.is_none_or(|it| leading_round < Some(it.round)) {
         return Err(TransactionError::NotCoordinator);
     }
     let are_known = partitions.iter().all(|it| leader(image, it).is_some());

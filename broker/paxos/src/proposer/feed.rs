@@ -218,7 +218,9 @@ mod tests {
     #[test]
     fn a_follower_that_ends_inside_a_batch_gets_nothing_until_it_corrects_itself() {
         let mut replica = Replica::new(ReplicaConfig::new(ME), Durable::default());
-        replica.handle_appointed(BALLOT, ReplicaSet::new(&[ME, OTHER])).expect("its own ballot");
+        replica
+            .handle_leader_assigned(BALLOT, ReplicaSet::new(&[ME, OTHER]))
+            .expect("its own ballot");
         replica.handle_written(WriteId(1));
         let promise = Promise {
             ballot: BALLOT,

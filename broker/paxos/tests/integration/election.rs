@@ -130,7 +130,7 @@ impl Group {
                 ElectionOutput::Campaign { ballot } => {
                     self.campaigns += 1;
                     let set = self.set.clone();
-                    self.with(id, |node| node.appoint(ballot, set));
+                    self.with(id, |node| node.assign_leader(ballot, set));
                 }
             }
         }

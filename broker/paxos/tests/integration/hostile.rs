@@ -132,7 +132,7 @@ fn run(seed: u64) {
         match liar.0.below(12) {
             0 => {
                 let round = before.0.round.saturating_add(1).min(1 << 20);
-                node.appoint(Ballot::new(round, me), set.clone());
+                node.assign_leader(Ballot::new(round, me), set.clone());
             }
             1 => {
                 node.propose(&[Proposal { count: 2, size: 60, checksum: 9 }]);

@@ -1,8 +1,8 @@
-//! A replica set of one goes the whole way: appointed, promise persisted, own promise counted,
+//! A replica set of one goes the whole way: assigned, promise persisted, own promise counted,
 //! adoption, leader, append, synced, decided.
 
 use synod_paxos::{
-    AppointError, Ballot, Batch, Durable, NodeId, Output, Proposal, ProposeError, Replica,
+    Ballot, Batch, Durable, LeaderAssignmentError, NodeId, Output, Proposal, ProposeError, Replica,
     ReplicaConfig, ReplicaSet, Role, RoundStart, WriteId,
 };
 
@@ -18,8 +18,8 @@ fn set() -> ReplicaSet {
 
 fn leader() -> Replica {
     let mut replica = Replica::new(ReplicaConfig::new(NODE), Durable::default());
-    let appointed = replica.handle_appointed(Ballot::new(1, NODE), set());
-    assert_eq!(appointed, Ok(()));
+    let assigned = replica.handle_leader_assigned(Ballot::new(1, NODE), set());
+    assert_eq!(assigned, Ok(()));
     outputs(&mut replica);
     replica.handle_written(WriteId(1));
     outputs(&mut replica);
@@ -37,7 +37,7 @@ fn the_whole_path() {
     let mut replica = Replica::new(ReplicaConfig::new(NODE), Durable::default());
     let ballot = Ballot::new(1, NODE);
     assert_eq!(replica.handle_propose(&[proposal(1)]), Err(ProposeError::NotLeader { hint: None }));
-    replica.handle_appointed(ballot, set()).unwrap();
+    replica.handle_leader_assigned(ballot, set()).unwrap();
     assert_eq!(
         outputs(&mut replica),
         vec![
@@ -104,12 +104,12 @@ fn a_restarted_leader_needs_a_new_round_and_decides_its_old_log_first() {
     let mut replica = Replica::new(ReplicaConfig::new(NODE), durable);
     assert_eq!((replica.log_start(), replica.decided_end(), replica.log_end()), (10, 10, 40));
     assert_eq!(
-        replica.handle_appointed(ballot, set()),
-        Err(AppointError::Stale { promised: ballot }),
+        replica.handle_leader_assigned(ballot, set()),
+        Err(LeaderAssignmentError::Stale { promised: ballot }),
         "what it had appended unsynced may live on elsewhere"
     );
     let next = Ballot::new(2, NODE);
-    replica.handle_appointed(next, set()).unwrap();
+    replica.handle_leader_assigned(next, set()).unwrap();
     replica.handle_written(WriteId(1));
     outputs(&mut replica);
     assert_eq!(replica.decided_end(), 10, "not decided under the new ballot yet");
@@ -123,7 +123,7 @@ fn back_pressure_is_definite_and_ends_when_something_is_decided() {
     let mut config = ReplicaConfig::new(NODE);
     config.undecided_batch_count = 4;
     let mut replica = Replica::new(config, Durable::default());
-    replica.handle_appointed(Ballot::new(1, NODE), set()).unwrap();
+    replica.handle_leader_assigned(Ballot::new(1, NODE), set()).unwrap();
     replica.handle_written(WriteId(1));
     replica.handle_written(WriteId(2));
     replica.handle_propose(&[proposal(1); 3]).unwrap();
@@ -135,16 +135,16 @@ fn back_pressure_is_definite_and_ends_when_something_is_decided() {
 }
 
 #[test]
-fn an_appointment_again_changes_nothing_and_a_higher_one_moves_on() {
+fn a_repeated_assignment_changes_nothing_and_a_higher_one_moves_on() {
     let mut replica = leader();
     let first = Ballot::new(1, NODE);
     replica.handle_propose(&[proposal(1)]).unwrap();
     outputs(&mut replica);
-    replica.handle_appointed(first, set()).unwrap();
+    replica.handle_leader_assigned(first, set()).unwrap();
     assert_eq!(outputs(&mut replica), vec![]);
 
     let second = Ballot::new(2, NODE);
-    replica.handle_appointed(second, set()).unwrap();
+    replica.handle_leader_assigned(second, set()).unwrap();
     replica.handle_written(WriteId(4));
     replica.handle_written(WriteId(5));
     let all = outputs(&mut replica);
@@ -156,13 +156,16 @@ fn an_appointment_again_changes_nothing_and_a_higher_one_moves_on() {
 }
 
 #[test]
-fn appointments_for_others_are_refused() {
+fn assignments_for_others_are_refused() {
     let mut replica = leader();
     let elsewhere = Ballot::new(9, NodeId(2));
     let other = ReplicaSet::new(&[NodeId(2)]);
-    assert_eq!(replica.handle_appointed(elsewhere, other.clone()), Err(AppointError::NotMine));
+    assert_eq!(
+        replica.handle_leader_assigned(elsewhere, other.clone()),
+        Err(LeaderAssignmentError::NotMine)
+    );
     let mine = Ballot::new(9, NODE);
-    assert_eq!(replica.handle_appointed(mine, other), Err(AppointError::NotMine));
+    assert_eq!(replica.handle_leader_assigned(mine, other), Err(LeaderAssignmentError::NotMine));
     assert_eq!(replica.ballot(), Ballot::new(1, NODE));
 }
 
@@ -178,7 +181,7 @@ fn a_corrupt_log_of_the_only_voter_waits_for_repair() {
         ..Durable::default()
     };
     let mut replica = Replica::new(ReplicaConfig::new(NODE), durable);
-    replica.handle_appointed(Ballot::new(2, NODE), set()).unwrap();
+    replica.handle_leader_assigned(Ballot::new(2, NODE), set()).unwrap();
     replica.handle_written(WriteId(1));
     for _ in 0..100 {
         replica.handle_tick();

@@ -8,7 +8,7 @@
 //! | command | does |
 //! |---|---|
 //! | `cluster 3 [window N] [message N] [cached N]` | begins with nodes 1 to 3; limits |
-//! | `appoint 1 2 [voters 1,2 [old 2,3]] [observers 4]` | node 1 is to run round 2 |
+//! | `assign 1 2 [voters 1,2 [old 2,3]] [observers 4]` | node 1 is to run round 2 |
 //! | `propose 1 3 2` | node 1 proposes batches of 3 and of 2 records |
 //! | `sync 1 [2]` | the oldest (two) writes of node 1 become durable; without a number, all |
 //! | `deliver 1 2 [all]`, `drop 1 2 [all]`, `repeat 1 2` | the oldest message from 1 to 2 |
@@ -52,7 +52,7 @@ impl Stage {
         };
         match words[0] {
             "cluster" => self.begin(number(1), option),
-            "appoint" => {
+            "assign" => {
                 let mut voters = list("voters");
                 if voters.is_empty() {
                     voters = self.nodes.keys().map(|id| NodeId(*id)).collect();
@@ -60,7 +60,7 @@ impl Stage {
                 let set = ReplicaSet::joint(&voters, &list("old"));
                 let set = set.with_observers(&list("observers"));
                 let ballot = Ballot::new(number(2), NodeId(number(1)));
-                self.with(number(1), |node| node.appoint(ballot, set));
+                self.with(number(1), |node| node.assign_leader(ballot, set));
             }
             "propose" => {
                 let mut proposals = Vec::new();

@@ -52,8 +52,8 @@ impl<'a> Lookup<'a> {
         hosted.ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)
     }
 
-    /// The view of a partition that is led here, and its round. An appointment that is about to be
-    /// carried out is waited for.
+    /// The view of a partition that is led here, and its round. A leader assignment that is about
+    /// to be carried out is waited for.
     ///
     /// `current_leader_epoch` is what the client believes; negative is "does not say".
     ///

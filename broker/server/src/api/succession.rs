@@ -47,7 +47,8 @@ pub(super) async fn carried_out_image(
     }
 }
 
-/// Waits until this broker leads a partition in `round` or a later one, if it was just appointed.
+/// Waits until this broker leads a partition in `round` or a later one, if it was just assigned to
+/// lead.
 pub(super) async fn taken_over(context: &Context, view: &PartitionView, round: u32) {
     let leads = || view.leading_round().is_some_and(|leading| leading >= round);
     if leads() {

@@ -260,7 +260,7 @@ mod tests {
         assert_eq!(world.in_sync(), [0; 0], "without a leader nobody knows");
         let (topic, partition, leader, round) = (TOPIC, 0, BrokerId(3), 2);
         let replicas = [1, 2, 3].map(BrokerId).to_vec();
-        world.decide(Record::Appointed { topic, partition, leader, round, replicas });
+        world.decide(Record::LeaderAssigned { topic, partition, leader, round, replicas });
         assert_eq!(world.in_sync(), [3], "the next one has yet to look");
         world.tell(3, &[]);
         assert_eq!(world.in_sync(), [2, 3]);

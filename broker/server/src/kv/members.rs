@@ -9,7 +9,7 @@ use super::Port;
 use super::connection::Client;
 use super::exchange::{HttpResponse, json};
 use crate::broker::Broker;
-use crate::kv_leader::appointed;
+use crate::kv_leader::assigned;
 
 /// The release of etcd whose answers these are compared with. Clients choose features by it.
 const VERSION: &str = "3.6.17";
@@ -21,7 +21,7 @@ pub(super) fn sign(broker: &Broker, header: &mut Header) {
     broker.image_reader().look(|image| {
         header.cluster_id =
             image.cluster_id().map_or(0, |id| crc32fast::hash(id.as_bytes())).into();
-        header.raft_term = appointed(image).map_or(0, |(_, round)| round).into();
+        header.raft_term = assigned(image).map_or(0, |(_, round)| round).into();
     });
 }
 
@@ -47,7 +47,7 @@ pub(super) fn list(client: &Client, _: Empty) -> MemberListResponse {
 
 pub(super) async fn status(port: &Port, request: Empty) -> Result<StatusResponse, Error> {
     let status = port.ask(request).await?;
-    let (leader, round) = port.broker.image_reader().look(appointed).ok_or(Error::NO_LEADER)?;
+    let (leader, round) = port.broker.image_reader().look(assigned).ok_or(Error::NO_LEADER)?;
     let (leader, raft_term) = (member_id(leader), round.into());
     Ok(StatusResponse {
         version: VERSION.into(),

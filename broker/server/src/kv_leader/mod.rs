@@ -22,7 +22,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(7);
 /// First and longest pause before a request is asked again.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(200));
 
-/// How long a leader may still answer when another has been appointed.
+/// How long a leader may still answer when another has been assigned.
 const LAST_WORD: Duration = Duration::from_millis(200);
 
 /// An answer of this size is encoded and decoded on a thread where nobody waits.
@@ -35,8 +35,8 @@ static TURNS: Semaphore = Semaphore::const_new(WAITING_REQUESTS - 16);
 /// Long reads at once: each takes a core, and keeps a snapshot alive.
 static LONG_READS: Semaphore = Semaphore::const_new(2);
 
-/// Who is appointed to lead the store, and in which round.
-pub(crate) fn appointed(image: &MetadataImage) -> Option<(BrokerId, u32)> {
+/// Who is assigned to lead the store, and in which round.
+pub(crate) fn assigned(image: &MetadataImage) -> Option<(BrokerId, u32)> {
     image.topic(KV_TOPIC)?.partition(0).map(|it| (it.leader, it.round))
 }
 
@@ -52,7 +52,7 @@ where
 pub(crate) async fn answer_to(broker: &Broker, ask: Ask) -> Answer {
     let (deadline, mut pause) = (Instant::now() + REQUEST_TIMEOUT, PAUSES.0);
     loop {
-        let leader = broker.image_reader().look(appointed);
+        let leader = broker.image_reader().look(assigned);
         let attempt = timeout_at(deadline, attempt(broker, leader, &ask)).await;
         match attempt.unwrap_or(Error::TIMED_OUT.into()) {
             Answer::Refused(it) if ask.may_repeat(&it) && Instant::now() + pause < deadline => {}
@@ -89,10 +89,10 @@ async fn attempt(broker: &Broker, leader: Option<(BrokerId, u32)>, ask: &Ask) ->
     }
 }
 
-/// Waits until there is another appointment than this.
+/// Waits until the leader assignment differs from this one.
 async fn succeeded(broker: &Broker, leader: Option<(BrokerId, u32)>) {
     let mut images = broker.image_reader().clone();
-    while images.look(appointed) == leader {
+    while images.look(assigned) == leader {
         if images.changed().await.is_none() {
             return std::future::pending().await;
         }

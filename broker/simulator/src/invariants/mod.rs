@@ -107,7 +107,7 @@ impl Invariants {
     /// Batches of the metadata log are decided.
     pub(crate) fn metadata_decided(&mut self, batches: &Bytes) -> Checked {
         for (key, assigned) in self.state.decided(batches)? {
-            self.leaders.appointed(key, assigned)?;
+            self.leaders.assigned(key, assigned)?;
         }
         for topic in self.state.take_deleted() {
             self.deletion.decided(topic);

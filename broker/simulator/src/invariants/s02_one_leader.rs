@@ -13,8 +13,8 @@ pub(crate) const NAME: &str = "S2 one leader per round";
 #[derive(Debug, Default)]
 pub(crate) struct OneLeader {
     led: BTreeMap<(PartitionKey, u32), Ballot>,
-    /// Whom the real controller appointed last.
-    appointed: BTreeMap<PartitionKey, Ballot>,
+    /// The leader that the real controller assigned last.
+    assigned: BTreeMap<PartitionKey, Ballot>,
 }
 
 impl OneLeader {
@@ -27,10 +27,10 @@ impl OneLeader {
     }
 
     /// The controller decided on a leader: in a round of its own, unless it is the known one.
-    pub(crate) fn appointed(&mut self, key: PartitionKey, ballot: Ballot) -> Checked {
-        let last = self.appointed.insert(key, ballot).unwrap_or_default();
+    pub(crate) fn assigned(&mut self, key: PartitionKey, ballot: Ballot) -> Checked {
+        let last = self.assigned.insert(key, ballot).unwrap_or_default();
         demand(NAME, last == ballot || last.round < ballot.round, || {
-            format!("{ballot} was appointed for {key} after {last}")
+            format!("{ballot} was assigned for {key} after {last}")
         })
     }
 }

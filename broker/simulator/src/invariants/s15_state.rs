@@ -41,7 +41,7 @@ impl ExpectedState {
         self.newest.end()
     }
 
-    /// Applies batches of which some may be known. Returns whom they appoint.
+    /// Applies batches of which some may be known. Returns the leaders that they assign.
     pub(crate) fn decided(
         &mut self,
         batches: &Bytes,
@@ -83,7 +83,7 @@ impl ExpectedState {
             news = true;
             self.images.insert(self.newest.end(), self.newest.clone());
         }
-        Ok(if news { self.appointments() } else { Vec::new() })
+        Ok(if news { self.assignments() } else { Vec::new() })
     }
 
     /// Who has the data of the partition whose replicas a record changes.
@@ -116,7 +116,7 @@ impl ExpectedState {
         self.released.contains_key(&(node, key))
     }
 
-    fn appointments(&self) -> Vec<(PartitionKey, Ballot)> {
+    fn assignments(&self) -> Vec<(PartitionKey, Ballot)> {
         let mut all = Vec::new();
         for topic in self.newest.topics() {
             for (partition, entry) in (0u32..).zip(&topic.partitions) {

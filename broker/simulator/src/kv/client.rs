@@ -23,7 +23,7 @@ pub(super) struct Stage {
     pub(super) now: Micros,
     /// Clients are to come to an end.
     pub(super) is_over: bool,
-    /// The broker that is appointed to lead the store.
+    /// The broker that is assigned to lead the store.
     pub(super) leader: usize,
     /// The leader of the fenced topic, and its replica.
     pub(super) fenced: Option<(usize, Arc<PartitionView>)>,
@@ -57,7 +57,7 @@ impl Stage {
 
 pub(super) struct Client {
     stage: Rc<RefCell<Stage>>,
-    /// It stays with a broker that answers, whoever has been appointed since.
+    /// It stays with a broker that answers, whoever has been assigned since.
     broker: Cell<Option<usize>>,
 }
 

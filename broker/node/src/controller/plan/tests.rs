@@ -67,7 +67,7 @@ impl Cluster {
                 copied += without(&to, &from).len() as u64 * self.survey.sizes[&key];
                 let (partition, leader) = (key.partition, to[0]);
                 let round = self.image.partition(TOPIC, partition).unwrap().round + 1;
-                self.take(MetadataRecord::Appointed {
+                self.take(MetadataRecord::LeaderAssigned {
                     topic: TOPIC,
                     partition,
                     leader,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::*;
 use crate::controller::{
-    APPOINTMENTS_PER_BATCH, Resignations, failover,
+    ASSIGNMENTS_PER_BATCH, Resignations, failover,
     pacing::Pacing,
     request::{ResignReason, Resigned},
     should_yield,
@@ -94,9 +94,9 @@ impl Net {
     }
 
     /// Lets time pass, with a heartbeat of everybody every second tick, and decides what failover
-    /// makes of it. Returns the appointments.
+    /// makes of it. Returns the leader assignments.
     pub(super) fn pass(&mut self, ticks: u64) -> Vec<MetadataRecord> {
-        let mut appointed = Vec::new();
+        let mut assigned = Vec::new();
         for _ in 0..ticks {
             self.connectivity.handle_tick();
             self.pacing.handle_tick();
@@ -107,9 +107,9 @@ impl Net {
             let records = failover(image, &self.connectivity, &self.pacing, &self.resignations);
             for record in &records {
                 match record {
-                    MetadataRecord::Appointed { topic, partition, .. } => {
-                        self.pacing.note_appointed(topic.partition(*partition));
-                        appointed.push(record.clone());
+                    MetadataRecord::LeaderAssigned { topic, partition, .. } => {
+                        self.pacing.note_assigned(topic.partition(*partition));
+                        assigned.push(record.clone());
                     }
                     MetadataRecord::BrokerLost { broker, .. } => self.pacing.note_lost(*broker),
                     _ => {}
@@ -117,7 +117,7 @@ impl Net {
             }
             self.cluster.take(records);
         }
-        appointed
+        assigned
     }
 
     fn beat(&mut self) {
@@ -189,8 +189,8 @@ fn a_dead_brokers_leaderships_are_spread_and_it_returns_without_them() {
     let mut net = Net::of(4).with_topic(40, 3);
     let before = net.leads();
     net.kill(2);
-    let appointed = net.pass(12);
-    assert_eq!(appointed.len(), before[1]);
+    let assigned = net.pass(12);
+    assert_eq!(assigned.len(), before[1]);
     assert!(!net.cluster.image.is_live(BrokerId(2)));
     let after = net.leads();
     assert_eq!(after[1], 0);
@@ -204,7 +204,7 @@ fn a_dead_brokers_leaderships_are_spread_and_it_returns_without_them() {
 }
 
 #[test]
-fn without_a_majority_nobody_is_appointed_until_it_returns() {
+fn without_a_majority_no_leader_is_assigned_until_it_returns() {
     let mut net = Net::of(3).with_partition(&[2, 3, 1]);
     net.kill(2);
     net.kill(3);
@@ -212,8 +212,8 @@ fn without_a_majority_nobody_is_appointed_until_it_returns() {
     assert_eq!(net.leader(), 2);
     assert!(net.cluster.image.is_live(BrokerId(2)), "whoever is alone does not judge the others");
     net.down = vec![2];
-    let appointed = net.pass(40);
-    assert_eq!(appointed.len(), 1);
+    let assigned = net.pass(40);
+    assert_eq!(assigned.len(), 1);
     assert_ne!(net.leader(), 2);
 }
 
@@ -266,7 +266,7 @@ fn a_controller_that_does_not_reach_the_replicas_lets_others_stand() {
     net.cut(1, 2);
     assert!(net.pass(100).is_empty() && !should_yield(&net), "a majority is left");
     net.cut(1, 3);
-    assert!(net.pass(100).is_empty() && should_yield(&net), "4 and 5 could appoint 2 or 3");
+    assert!(net.pass(100).is_empty() && should_yield(&net), "4 and 5 could assign 2 or 3");
     net.heal();
     net.pass(100);
     for replica in [2, 3] {
@@ -277,7 +277,7 @@ fn a_controller_that_does_not_reach_the_replicas_lets_others_stand() {
 }
 
 #[test]
-fn a_leader_that_cannot_have_heard_of_its_appointment_is_replaced() {
+fn a_leader_that_cannot_have_heard_of_its_assignment_is_replaced() {
     let mut net = Net::of(3).with_topic(1, 1);
     net.cut(2, 1);
     net.pass(30);
@@ -324,8 +324,8 @@ fn chain_star_and_bridge_come_to_rest_after_one_round_each() {
         for (a, b) in links {
             net.cut(*a, *b);
         }
-        let appointed = net.pass(1000);
-        assert_eq!(appointed.len(), usize::from(moves), "{links:?} {replicas:?} {appointed:?}");
+        let assigned = net.pass(1000);
+        assert_eq!(assigned.len(), usize::from(moves), "{links:?} {replicas:?} {assigned:?}");
         let members: Vec<_> = replicas.iter().map(|id| BrokerId(*id as u32)).collect();
         let leader = BrokerId(net.leader());
         assert!(net.connectivity.reaches_majority(leader, &members), "{links:?} {replicas:?}");
@@ -349,7 +349,7 @@ fn a_broker_that_flaps_makes_few_rounds() {
 }
 
 /// Lets links be cut for 550 ms and be there for 450 ms, several times; returns how many
-/// appointments that makes.
+/// leader assignments that makes.
 fn flap(net: &mut Net, links: &[(u32, u32)], times: u32) -> usize {
     let mut rounds = 0;
     for _ in 0..times {
@@ -370,8 +370,8 @@ fn a_leader_is_waited_for_where_nobodys_links_are_steadier() {
     let leader = net.leader();
     let others: Vec<u32> = [2, 3, 4].into_iter().filter(|it| *it != leader).collect();
     others.iter().for_each(|other| net.cut(leader, *other));
-    let appointed = net.pass(30);
-    assert_eq!(appointed.len(), 1, "it does not come back");
+    let assigned = net.pass(30);
+    assert_eq!(assigned.len(), 1, "it does not come back");
     assert!(others.contains(&net.leader()));
 }
 
@@ -450,11 +450,11 @@ fn a_resignation_moves_leadership_according_to_its_reason() {
 }
 
 #[test]
-fn who_resigns_alone_is_appointed_again_but_never_with_a_damaged_log() {
-    for (reason, appointments) in [(ResignReason::QuorumLost, 1), (ResignReason::Faulty, 0)] {
+fn a_sole_replica_that_resigns_is_assigned_again_unless_its_log_is_damaged() {
+    for (reason, assignments) in [(ResignReason::QuorumLost, 1), (ResignReason::Faulty, 0)] {
         let mut net = Net::of(2).with_partition(&[2]);
         net.resign(reason);
-        assert_eq!(net.pass(100).len(), appointments, "{reason:?}");
+        assert_eq!(net.pass(100).len(), assignments, "{reason:?}");
     }
 }
 
@@ -473,15 +473,15 @@ fn resignations_without_end_are_slowed_down() {
 fn a_restarted_leader_gets_time_to_register_and_then_is_lost() {
     let mut net = Net::of(3).with_partition(&[2, 3, 1]);
     let incarnation = IncarnationId([7; 16]);
-    let mut appointed = 0;
+    let mut assigned = 0;
     for tick in 0..30 {
         net.down = vec![2];
         let report = Report { start: 1, incarnation, ..net.report(3) };
         net.connectivity.handle_heartbeat(BrokerId(2), report);
-        appointed += net.pass(1).len();
-        assert_eq!(appointed > 0, tick >= 9, "{tick}");
+        assigned += net.pass(1).len();
+        assert_eq!(assigned > 0, tick >= 9, "{tick}");
     }
-    assert_eq!(appointed, 1);
+    assert_eq!(assigned, 1);
 }
 
 #[test]
@@ -496,6 +496,6 @@ fn a_large_failover_takes_several_batches() {
     net.kill(3);
     let mut sizes: Vec<usize> = (0..100).map(|_| net.pass(1).len()).collect();
     sizes.retain(|size| *size > 0);
-    assert_eq!(sizes, [APPOINTMENTS_PER_BATCH, 5000 - APPOINTMENTS_PER_BATCH]);
+    assert_eq!(sizes, [ASSIGNMENTS_PER_BATCH, 5000 - ASSIGNMENTS_PER_BATCH]);
     assert_eq!(net.leads(), [2500, 2500, 0]);
 }

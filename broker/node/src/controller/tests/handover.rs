@@ -16,16 +16,16 @@ fn incarnation() -> IncarnationId {
 /// Brokers 1 to 3, partition 0 of "t" on 2, 3, 1 and led by 3, all healthy again.
 fn moved() -> Net {
     let mut net = Net::of(3).with_partition(&[2, 3, 1]);
-    appoint(&mut net, 3);
+    assign_leader(&mut net, 3);
     net.pass(CALM_TICKS);
     net
 }
 
-fn appoint(net: &mut Net, leader: u32) {
+fn assign_leader(net: &mut Net, leader: u32) {
     let topic = net.cluster.image.topic("t").unwrap();
     let replicas = topic.partitions[0].replicas.to_vec();
     let (topic, leader, round) = (topic.id, BrokerId(leader), net.round() + 1);
-    net.cluster.take(vec![MetadataRecord::Appointed {
+    net.cluster.take(vec![MetadataRecord::LeaderAssigned {
         topic,
         partition: 0,
         leader,
@@ -83,7 +83,7 @@ fn a_preferred_leader_whose_links_flap_waits_until_that_is_forgotten() {
     // To the controller, or between replicas, where the controller itself is none.
     for (links, replicas) in [([(2, 1), (2, 1)], [2, 3, 1]), ([(2, 3), (2, 4)], [2, 3, 4])] {
         let mut net = Net::of(4).with_partition(&replicas);
-        appoint(&mut net, 3);
+        assign_leader(&mut net, 3);
         for _ in 0..2 {
             links.iter().for_each(|(a, b)| net.cut(*a, *b));
             net.pass(15);
@@ -151,7 +151,7 @@ fn an_operator_moves_leaders_to_the_preferred_replicas() {
     let outcomes = elect(&mut net, true, Some(&[("t", 0)]));
     assert_eq!(outcomes, [Some(Kind::ElectionNotNeeded)]);
     assert_eq!(elect(&mut net, true, None), [], "of all only what was moved");
-    appoint(&mut net, 1);
+    assign_leader(&mut net, 1);
     assert_eq!(elect(&mut net, true, None), [None]);
     assert_eq!(net.leader(), 2);
 }

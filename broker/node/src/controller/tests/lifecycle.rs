@@ -113,7 +113,7 @@ fn only_what_a_restarted_broker_still_leads_is_renewed() {
     let other = BrokerId(3 - leader.0);
     let replicas = vec![leader, other];
     let moved =
-        MetadataRecord::Appointed { topic, partition: 0, leader: other, round: 4, replicas };
+        MetadataRecord::LeaderAssigned { topic, partition: 0, leader: other, round: 4, replicas };
     cluster.take(vec![moved]);
     let (records, _) = register_broker(&cluster.image, &registration(leader.0, 9));
     assert_eq!(records.len(), 1, "{records:?}");

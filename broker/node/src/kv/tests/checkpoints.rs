@@ -62,7 +62,7 @@ impl Hosted {
         (self.host, self.loads) = (host(), Vec::new());
         self.cluster.node(1).crash();
         self.cluster.node(1).start();
-        self.cluster.appoint(1);
+        self.cluster.assign_leader(1);
         self.cluster.run(3);
         self.lead()
     }

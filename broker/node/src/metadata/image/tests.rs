@@ -14,9 +14,9 @@ fn partition(topic: TopicId, partition: u32, leader: u32, round: u32) -> Metadat
     MetadataRecord::PartitionCreated { topic, partition, replicas, leader: BrokerId(leader), round }
 }
 
-fn appointed(partition: u32, round: u32, replicas: &[u32]) -> MetadataRecord {
+fn assigned(partition: u32, round: u32, replicas: &[u32]) -> MetadataRecord {
     let replicas = replicas.iter().map(|id| BrokerId(*id)).collect();
-    MetadataRecord::Appointed { topic: T, partition, leader: ONE, round, replicas }
+    MetadataRecord::LeaderAssigned { topic: T, partition, leader: ONE, round, replicas }
 }
 
 fn formed() -> MetadataRecord {
@@ -59,11 +59,11 @@ fn records_that_contradict_the_image_are_refused() {
         partition(T, 2, 1, 1),
         partition(T, 1, 2, 1),
         partition(T, 1, 1, MAX_ROUND + 1),
-        appointed(1, 2, &[1]),
-        appointed(0, 1, &[1]),
-        appointed(0, MAX_ROUND + 1, &[1]),
-        appointed(0, 2, &[2]),
-        appointed(0, 2, &[]),
+        assigned(1, 2, &[1]),
+        assigned(0, 1, &[1]),
+        assigned(0, MAX_ROUND + 1, &[1]),
+        assigned(0, 2, &[2]),
+        assigned(0, 2, &[]),
         MetadataRecord::BrokerLost { broker: ONE, incarnation: INCARNATION },
         MetadataRecord::BrokerReturned { broker: ONE, incarnation: INCARNATION },
         MetadataRecord::TopicDeleted { topic: ABSENT },
@@ -121,11 +121,11 @@ fn a_broker_is_lost_and_returns_in_one_incarnation_and_a_new_incarnation_is_not_
 #[test]
 fn rounds_may_be_skipped_and_never_go_back() {
     let mut image = image();
-    image.apply(4, &appointed(0, 7, &[1])).unwrap();
+    image.apply(4, &assigned(0, 7, &[1])).unwrap();
     for stale in [7, 6, 2] {
-        assert!(image.apply(5, &appointed(0, stale, &[1])).is_err());
+        assert!(image.apply(5, &assigned(0, stale, &[1])).is_err());
     }
-    image.apply(5, &appointed(0, MAX_ROUND, &[1])).unwrap();
+    image.apply(5, &assigned(0, MAX_ROUND, &[1])).unwrap();
     assert_eq!(image.partition(T, 0).unwrap().round, MAX_ROUND);
 }
 
@@ -133,7 +133,7 @@ fn rounds_may_be_skipped_and_never_go_back() {
 fn a_clone_keeps_what_it_saw() {
     let before = image();
     let mut after = before.clone();
-    after.apply(4, &appointed(0, 2, &[3, 1])).unwrap();
+    after.apply(4, &assigned(0, 2, &[3, 1])).unwrap();
     after.apply(5, &created(ABSENT, "u")).unwrap();
     after.apply(6, &MetadataRecord::TopicDeleted { topic: T }).unwrap();
     assert_eq!(before, image());
@@ -176,7 +176,7 @@ fn a_snapshot_that_is_out_of_date_is_refused() {
     };
     let before = image();
     let mut now = before.clone();
-    now.apply(now.end(), &appointed(0, 2, &[1])).unwrap();
+    now.apply(now.end(), &assigned(0, 2, &[1])).unwrap();
     let known = now.clone();
     now.apply(now.end(), &snapshot(&before)).unwrap_err();
     assert_eq!(now, known);

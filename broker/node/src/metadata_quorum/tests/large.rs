@@ -1,7 +1,7 @@
 //! Many partitions at once.
 
 use super::world::World;
-use crate::controller::APPOINTMENTS_PER_BATCH;
+use crate::controller::ASSIGNMENTS_PER_BATCH;
 use crate::metadata::BrokerId;
 
 /// Ten thousand partitions lose a third of their leaders: one batch, all led again, evenly.
@@ -17,7 +17,7 @@ fn a_large_failover_is_decided_in_one_batch() {
         partitions.iter().filter(|it| it.leader == BrokerId(broker)).count()
     };
     let count = led(&world, dead);
-    assert!((2500..APPOINTMENTS_PER_BATCH).contains(&count), "{count}");
+    assert!((2500..ASSIGNMENTS_PER_BATCH).contains(&count), "{count}");
     world.kill(dead);
     world.pass(9);
     let end = world.image(controller).end();
@@ -28,7 +28,10 @@ fn a_large_failover_is_decided_in_one_batch() {
     }
     ends.dedup();
     let last = 1 + count as u64;
-    assert!(ends == [0, last] || ends == [last], "the loss and each appointment once: {ends:?}");
+    assert!(
+        ends == [0, last] || ends == [last],
+        "the loss and each leader assignment once: {ends:?}"
+    );
     assert_eq!(led(&world, dead), 0);
     for broker in (1..=3).filter(|id| *id != dead) {
         let leads = led(&world, broker);

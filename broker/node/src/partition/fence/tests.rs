@@ -31,7 +31,7 @@ struct State {
 #[derive(Clone, Debug, PartialEq)]
 enum Action {
     Grant,
-    Appoint(usize),
+    AssignLeader(usize),
     Advance(usize),
 }
 
@@ -78,7 +78,7 @@ impl Model for Fencing {
 
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {
         actions.extend((state.holder <= TOKENS as i64).then_some(Action::Grant));
-        actions.extend((0..BROKERS).filter(|_| state.round < ROUNDS).map(Action::Appoint));
+        actions.extend((0..BROKERS).filter(|_| state.round < ROUNDS).map(Action::AssignLeader));
         actions.extend((0..TOKENS).map(Action::Advance));
     }
 
@@ -88,7 +88,7 @@ impl Model for Fencing {
         let mut state = state.clone();
         match action {
             Action::Grant => state.holder += 1,
-            Action::Appoint(leader) => (state.round, state.leader) = (state.round + 1, leader),
+            Action::AssignLeader(leader) => (state.round, state.leader) = (state.round + 1, leader),
             Action::Advance(index) => state.advance(index),
         }
         Some(state)

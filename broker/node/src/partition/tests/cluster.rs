@@ -201,7 +201,7 @@ impl Cluster {
     /// Broker 1 leads, everybody follows.
     pub(crate) fn led() -> Cluster {
         let mut cluster = Cluster::new();
-        cluster.appoint(1);
+        cluster.assign_leader(1);
         cluster.quiesce();
         assert!(cluster.node(1).partition.as_ref().expect("up").is_ready());
         cluster
@@ -215,15 +215,15 @@ impl Cluster {
         self.node(id).partition.as_mut().expect("up")
     }
 
-    pub(crate) fn appoint(&mut self, id: u32) {
+    pub(crate) fn assign_leader(&mut self, id: u32) {
         self.round += 1;
         let ballot = Ballot { round: self.round, node: NodeId(id) };
         let set = ReplicaSet::new(&[1, 2, 3].map(NodeId));
         for node in &mut self.nodes {
             let (me, set) = (node.id, set.clone());
             node.with(|partition, effects| match me == NodeId(id) {
-                true => partition.appoint(ballot, set, effects).expect("log"),
-                false => partition.handle_appointed_elsewhere(),
+                true => partition.assign_leader(ballot, set, effects).expect("log"),
+                false => partition.handle_other_leader_assigned(),
             });
         }
     }

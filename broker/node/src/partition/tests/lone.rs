@@ -125,7 +125,10 @@ fn a_restart_goes_on_in_a_new_round_and_refuses_the_old_one() {
     again.quiesce();
     assert_eq!(again.partition.view().leading_round(), Some(2));
     assert_eq!(again.partition.view().high_watermark(), 2);
-    again.partition.appoint(ballot, ReplicaSet::new(&[NODE]), &mut again.effects).expect("log");
+    again
+        .partition
+        .assign_leader(ballot, ReplicaSet::new(&[NODE]), &mut again.effects)
+        .expect("log");
     let reason = ResignReason::Stale { promised_round: 2 };
     assert_eq!(again.effects.resignations, [Resignation { key: KEY, round: 1, reason }]);
     let mut next = again.append(plain(&["c"]), Acks::All);

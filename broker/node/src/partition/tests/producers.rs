@@ -147,7 +147,7 @@ fn producer_that_gave_a_rejected_batch_up_goes_on_after_the_timeout() {
 fn leader_of_the_next_round_acknowledges_the_batches_of_its_last() {
     let mut cluster = Cluster::led();
     let mut answer = cluster.node(1).append(sequenced(0, &["a"]), Acks::All);
-    cluster.appoint(1);
+    cluster.assign_leader(1);
     assert_eq!(base_of(&mut answer), None);
     cluster.quiesce();
     assert_eq!(base_of(&mut answer), Some(0));
@@ -158,13 +158,13 @@ fn kept_producer_is_not_acknowledged_if_the_next_round_overrules_its_batch() {
     let mut cluster = Cluster::led();
     cluster.cut = vec![NodeId(1)];
     let answer = cluster.node(1).append(sequenced(0, &["overruled"]), Acks::All);
-    cluster.appoint(2);
+    cluster.assign_leader(2);
     cluster.quiesce();
     let mut other = cluster.node(2).append(plain(&["chosen"]), Acks::All);
     cluster.quiesce();
     assert_eq!(base_of(&mut other), Some(0));
     cluster.cut.clear();
-    cluster.appoint(1);
+    cluster.assign_leader(1);
     cluster.quiesce();
     assert!(cluster.partition(1).is_ready());
     assert_eq!(answer.try_recv().expect("a response"), [Err(AppendError::Unknown)]);
@@ -175,7 +175,7 @@ fn kept_producer_times_out_if_the_next_round_does_not_begin() {
     let mut cluster = Cluster::led();
     cluster.cut = vec![NodeId(1)];
     let answer = cluster.node(1).append(sequenced(0, &["a"]), Acks::All);
-    cluster.appoint(1);
+    cluster.assign_leader(1);
     cluster.run(TAKE_OVER_TICKS + 1);
     assert_eq!(answer.try_recv().expect("a response"), [Err(AppendError::Unknown)]);
 }

@@ -15,7 +15,7 @@ fn written() -> (Cluster, Producer) {
     let (mut cluster, mut producer) = (Cluster::led(), Producer::default());
     for index in 0..5 {
         if index == 3 {
-            cluster.appoint(1);
+            cluster.assign_leader(1);
             cluster.run(3);
         }
         producer.send(cluster.node(1), format!("value-{index}"));
@@ -35,7 +35,7 @@ fn corrupt(node: &Node, index: u64, in_header: bool) {
 
 /// Assigns another leader whenever the present one resigns, as the controller does.
 fn run_led(cluster: &mut Cluster, mut leader: u32) {
-    cluster.appoint(leader);
+    cluster.assign_leader(leader);
     for _ in 0..2 * PROBE_TICKS {
         cluster.run(1);
         let (round, resignations) = (cluster.round, &cluster.node(leader).effects.resignations);
@@ -43,7 +43,7 @@ fn run_led(cluster: &mut Cluster, mut leader: u32) {
         let partition = cluster.partition(leader);
         if has_resigned || partition.role() == Role::Follower {
             leader = 1 + leader % 3;
-            cluster.appoint(leader);
+            cluster.assign_leader(leader);
         }
     }
 }
@@ -104,7 +104,7 @@ fn a_lagging_candidate_leads_once_the_others_have_repaired_each_other() {
         cluster.node(id).start();
     }
     cluster.cut.clear();
-    cluster.appoint(3);
+    cluster.assign_leader(3);
     cluster.quiesce();
     cluster.run(20);
     assert!(cluster.partition(3).is_ready());
@@ -139,7 +139,7 @@ fn an_overruled_tail_is_not_repaired_under_a_later_ballot_whenever_the_power_fai
         corrupt(cluster.node(1), 5, false);
         cluster.node(1).start();
         cluster.cut.clear();
-        cluster.appoint(2);
+        cluster.assign_leader(2);
         for _ in 0..crash_at {
             cluster.deliver_all();
             cluster.nodes.iter_mut().for_each(Node::write_journal);

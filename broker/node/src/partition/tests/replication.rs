@@ -88,7 +88,7 @@ fn an_overruled_tail_is_cut_after_its_mark_whatever_moment_the_power_fails() {
         let _lost = cluster.node(1).append(sequenced(0, &["lost"]), Acks::All);
         cluster.node(1).sync();
         cluster.node(1).write_journal();
-        cluster.appoint(2);
+        cluster.assign_leader(2);
         cluster.run(3);
         producer.send(cluster.node(2), "new".into());
         cluster.run(3);
@@ -118,7 +118,7 @@ fn an_overruled_tail_is_cut_after_its_mark_whatever_moment_the_power_fails() {
         cluster.assert_equal();
         cluster.nodes.iter().for_each(|node| producer.check(node));
         // The overruled batch is forgotten as a producer's first, too.
-        cluster.appoint(1);
+        cluster.assign_leader(1);
         cluster.run(5);
         let mut again = cluster.node(1).append(sequenced(0, &["lost"]), Acks::All);
         cluster.run(2);
@@ -131,7 +131,7 @@ fn whoever_waits_when_leadership_is_lost_hears_that_the_outcome_is_unknown() {
     let mut cluster = Cluster::led();
     cluster.cut = vec![NodeId(1)];
     let mut waits = cluster.node(1).append(plain(&["a"]), Acks::All);
-    cluster.appoint(2);
+    cluster.assign_leader(2);
     cluster.run(3);
     assert!(waits.try_recv().is_err());
     cluster.cut.clear();
@@ -147,7 +147,7 @@ fn a_slow_journal_holds_the_log_back_and_nothing_is_promised_early() {
     let mut before = cluster.node(1).append(plain(&["a"]), Acks::All);
     cluster.quiesce();
     assert_eq!(ok(&mut before), 0);
-    cluster.appoint(2);
+    cluster.assign_leader(2);
     // Broker 3's journal does not answer: its promise for round 2 stays out.
     for _ in 0..20 {
         cluster.deliver_all();
@@ -180,7 +180,7 @@ fn a_repeat_is_known_to_the_next_leader() {
     cluster.quiesce();
     assert_eq!(ok(&mut first), 0);
     cluster.node(1).crash();
-    cluster.appoint(2);
+    cluster.assign_leader(2);
     cluster.run(3);
     let mut repeat = cluster.node(2).append(sequenced(0, &["a", "b"]), Acks::All);
     let mut next = cluster.node(2).append(sequenced(2, &["c"]), Acks::All);
@@ -215,10 +215,10 @@ fn a_leader_without_its_quorum_refuses_and_resigns() {
 }
 
 #[test]
-fn a_candidate_that_hears_nobody_gives_its_appointment_back() {
+fn a_candidate_that_hears_nobody_gives_its_assignment_back() {
     let mut cluster = Cluster::new();
     cluster.cut = vec![NodeId(2)];
-    cluster.appoint(2);
+    cluster.assign_leader(2);
     cluster.run(16);
     let reason = ResignReason::PromisesMissing;
     let resignation = Resignation { key: KEY, round: 1, reason };
@@ -257,7 +257,7 @@ fn a_peer_that_claims_to_hold_half_a_batch_ends_no_broker() {
     cluster.node(2).effects.messages.clear();
     cluster.cut = vec![NodeId(1), NodeId(3)];
     cluster.round += 1;
-    cluster.appoint(2);
+    cluster.assign_leader(2);
     cluster.quiesce();
     let ballot = cluster.partition(2).ballot();
     let promise = Promise {
@@ -280,7 +280,7 @@ fn a_peer_that_claims_to_hold_half_a_batch_ends_no_broker() {
     assert!(cluster.partition(2).has_ended(), "it cannot follow that");
     cluster.cut.clear();
     cluster.run(1);
-    cluster.appoint(1);
+    cluster.assign_leader(1);
     cluster.run(5);
     assert!(cluster.partition(1).is_ready());
     cluster.assert_equal();
@@ -310,7 +310,7 @@ fn a_restarted_leader_never_takes_its_round_up_again() {
     let set = ReplicaSet::new(&[1, 2, 3].map(NodeId));
     let node = cluster.node(1);
     let partition = node.partition.as_mut().expect("up");
-    partition.appoint(ballot, set, &mut node.effects).expect("log");
+    partition.assign_leader(ballot, set, &mut node.effects).expect("log");
     assert!(matches!(partition.role(), Role::Follower));
     let reason = ResignReason::Stale { promised_round: 1 };
     assert_eq!(node.effects.resignations, [Resignation { key: KEY, round: 1, reason }]);
@@ -379,14 +379,14 @@ fn producers_before_a_trim_are_told_to_whoever_begins_behind_it() {
         cluster.cut.clear();
         if asks {
             cluster.in_flight.clear();
-            cluster.appoint(3);
+            cluster.assign_leader(3);
             cluster.quiesce();
         } else {
             cluster.run(PROBE_TICKS + 5);
             assert_eq!(cluster.partition(3).log().start(), 3);
             cluster.node(3).crash();
             cluster.node(3).start();
-            cluster.appoint(3);
+            cluster.assign_leader(3);
         }
         cluster.run(3);
         let log = cluster.partition(3).log();
@@ -414,13 +414,13 @@ fn deleted_records_stay_deleted_whoever_leads_next() {
         assert_eq!(deleted.try_recv(), Ok(Ok(3)), "a majority does");
         cluster.node(1).crash();
         cluster.cut.clear();
-        cluster.appoint(other);
+        cluster.assign_leader(other);
         cluster.run(3);
         assert!(cluster.partition(other).is_ready());
         assert_eq!(cluster.partition(other).log().start(), 3, "heard from {knows}");
         cluster.node(knows).crash();
         cluster.node(1).start();
-        cluster.appoint(1);
+        cluster.assign_leader(1);
         cluster.run(3);
         assert!(cluster.partition(1).is_ready());
         assert_eq!(cluster.partition(1).log().start(), 3, "after a restart");

@@ -54,7 +54,7 @@ pub(crate) fn strike(cluster: &mut Cluster, random: &mut Random) {
         74..77 => {
             let id = u32::try_from(at + 1).expect("small");
             if cluster.nodes[at].partition.is_some() {
-                cluster.appoint(id);
+                cluster.assign_leader(id);
             }
         }
         77..79 => {
@@ -82,7 +82,7 @@ pub(crate) fn strike(cluster: &mut Cluster, random: &mut Random) {
     }
 }
 
-/// Ends all that is wrong, and appoints somebody, who leads then.
+/// Ends all that is wrong, and assigns a leader, which then leads.
 pub(crate) fn heal(cluster: &mut Cluster, random: &mut Random) -> u32 {
     cluster.cut.clear();
     for node in &mut cluster.nodes {
@@ -93,7 +93,7 @@ pub(crate) fn heal(cluster: &mut Cluster, random: &mut Random) -> u32 {
     }
     cluster.run(3);
     let leader = u32::try_from(random.below(3) + 1).expect("small");
-    cluster.appoint(leader);
+    cluster.assign_leader(leader);
     cluster.run(60);
     assert!(cluster.partition(leader).is_ready(), "no leader after all healed");
     leader

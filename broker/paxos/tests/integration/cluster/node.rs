@@ -57,9 +57,9 @@ impl Node {
         effects
     }
 
-    pub(crate) fn appoint(&mut self, ballot: Ballot, set: ReplicaSet) -> Effects {
+    pub(crate) fn assign_leader(&mut self, ballot: Ballot, set: ReplicaSet) -> Effects {
         let Some(replica) = &mut self.replica else { return Effects::default() };
-        let refused = replica.handle_appointed(ballot, set).is_err();
+        let refused = replica.handle_leader_assigned(ballot, set).is_err();
         let mut effects = self.drain();
         effects.refused = refused;
         effects

@@ -17,14 +17,15 @@ pub(crate) struct Options {
     replay_percent: usize,
     reorder: bool,
     crash_weight: usize,
-    appoint_weight: usize,
+    assign_weight: usize,
     corrupt_percent: usize,
     trim_percent: usize,
-    /// Appointments may repeat the last round for another node: never right, must be harmless.
+    /// Leader assignments may repeat the last round for another node: never right, must be
+    /// harmless.
     repeat_rounds: bool,
     reconfigure: bool,
-    /// The same appointment arrives again, perhaps after a restart.
-    reappoint_percent: usize,
+    /// The same leader assignment arrives again, perhaps after a restart.
+    repeat_assignment_percent: usize,
     cut_weight: usize,
 }
 
@@ -39,12 +40,12 @@ impl Options {
             replay_percent: [0, 0, 10, 30][random.below(4)],
             reorder: random.chance(60),
             crash_weight: [0, 2, 6, 16][random.below(4)],
-            appoint_weight: [2, 5, 12][random.below(3)],
+            assign_weight: [2, 5, 12][random.below(3)],
             corrupt_percent: [0, 0, 0, 30][random.below(4)],
             trim_percent: [0, 0, 80][random.below(3)],
             repeat_rounds: random.chance(20),
             reconfigure,
-            reappoint_percent: [0, 10, 50][random.below(3)],
+            repeat_assignment_percent: [0, 10, 50][random.below(3)],
             cut_weight: [0, 2, 6][random.below(3)],
         }
     }
@@ -75,7 +76,7 @@ pub(crate) struct Schedule {
     pub(crate) invariants: Invariants,
     membership: Membership,
     round: u32,
-    appointed: Ballot,
+    assigned: Ballot,
     next_value: u32,
     /// A digest of every event: the same seed must give the same one.
     pub(crate) trace: u64,
@@ -154,7 +155,7 @@ impl Schedule {
             invariants: Invariants::default(),
             membership: Membership { set: ReplicaSet::new(&voters), target: None },
             round: 0,
-            appointed: Ballot::ZERO,
+            assigned: Ballot::ZERO,
             next_value: 1,
             trace: 0,
             traced: false,
@@ -176,9 +177,9 @@ impl Schedule {
 
     fn step(&mut self) -> Result<(), String> {
         let busy = if self.network.is_empty() { 0 } else { 220 };
-        let (crash, appoint) = (self.options.crash_weight, self.options.appoint_weight);
+        let (crash, assign_leader) = (self.options.crash_weight, self.options.assign_weight);
         let cut = self.options.cut_weight;
-        match self.random.weighted(&[busy, 100, 20, crash, 40, appoint, 50, 6, cut, 20]) {
+        match self.random.weighted(&[busy, 100, 20, crash, 40, assign_leader, 50, 6, cut, 20]) {
             0 => self.deliver(),
             1 => self.sync(),
             2 => self.tick(),
@@ -190,7 +191,7 @@ impl Schedule {
                 self.restart();
                 Ok(())
             }
-            5 => self.appoint(),
+            5 => self.assign_leader(),
             6 => self.propose(),
             7 => self.trim(),
             8 => {
@@ -328,7 +329,7 @@ impl Schedule {
         }
     }
 
-    fn appoint(&mut self) -> Result<(), String> {
+    fn assign_leader(&mut self) -> Result<(), String> {
         self.change_members();
         let voters: Vec<NodeId> = self.membership.set.voters().to_vec();
         let node = voters[self.random.below(voters.len())];
@@ -337,11 +338,11 @@ impl Schedule {
             self.round += 1;
         }
         let mut ballot = Ballot::new(self.round, node);
-        if self.random.chance(self.options.reappoint_percent) {
-            // The same appointment once more, perhaps after a restart.
-            ballot = self.appointed;
+        if self.random.chance(self.options.repeat_assignment_percent) {
+            // The same leader assignment once more, perhaps after a restart.
+            ballot = self.assigned;
         }
-        self.appointed = ballot;
+        self.assigned = ballot;
         let node = ballot.node;
         if node == NodeId(0) {
             return Ok(());
@@ -352,7 +353,7 @@ impl Schedule {
             let all: Vec<NodeId> = self.nodes.iter().map(Node::id).collect();
             set = set.with_observers(&all);
         }
-        let effects = self.nodes[at].appoint(ballot, set);
+        let effects = self.nodes[at].assign_leader(ballot, set);
         self.took(at, effects)
     }
 
@@ -442,7 +443,7 @@ impl Schedule {
 
     // ---- liveness ----------------------------------------------------------------------------
 
-    /// No more faults: within a few ticks a newly appointed leader must decide a probe everywhere.
+    /// No more faults: within a few ticks a newly assigned leader must decide a probe everywhere.
     fn heal(&mut self) -> Result<(), String> {
         for at in 0..self.nodes.len() {
             if !self.nodes[at].is_up() {
@@ -461,7 +462,7 @@ impl Schedule {
         let set = self.membership.set.clone().with_observers(&all);
         let whole = |node: &&Node| node.disk.recover().faulty_end.is_none();
         let whole: Vec<NodeId> = self.nodes.iter().filter(whole).map(Node::id).collect();
-        let effects = self.nodes[at].appoint(Ballot::new(self.round, id(at)), set.clone());
+        let effects = self.nodes[at].assign_leader(Ballot::new(self.round, id(at)), set.clone());
         self.took(at, effects)?;
         let mut probe = None;
         for _ in 0..60 {

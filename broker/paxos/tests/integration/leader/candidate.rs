@@ -5,7 +5,7 @@ use super::*;
 #[test]
 fn prepares_wait_until_the_own_promise_is_durable() {
     let mut replica = Replica::new(config(), Durable::default());
-    replica.handle_appointed(b5(), set()).unwrap();
+    replica.handle_leader_assigned(b5(), set()).unwrap();
     let waits = |output: &&Output| matches!(output, Output::Send { after: Some(WriteId(1)), .. });
     assert_eq!(outputs(&mut replica).iter().filter(waits).count(), 2);
 }
@@ -13,7 +13,7 @@ fn prepares_wait_until_the_own_promise_is_durable() {
 #[test]
 fn promises_of_others_do_not_make_up_for_the_own_promise() {
     let mut replica = Replica::new(config(), Durable::default());
-    replica.handle_appointed(b5(), set()).unwrap();
+    replica.handle_leader_assigned(b5(), set()).unwrap();
     take(&mut replica, B, Message::Promise(promise(Ballot::ZERO, 0)));
     take(&mut replica, C, Message::Promise(promise(Ballot::ZERO, 0)));
     assert_eq!(replica.role(), Role::Candidate);
@@ -73,7 +73,7 @@ fn entries_are_taken_from_the_chosen_source_only_and_not_beyond_it() {
 #[test]
 fn an_observer_neither_votes_nor_serves() {
     let mut replica = Replica::new(config(), Durable::default());
-    replica.handle_appointed(b5(), set().with_observers(&[NodeId(7)])).unwrap();
+    replica.handle_leader_assigned(b5(), set().with_observers(&[NodeId(7)])).unwrap();
     settle(&mut replica);
     take(&mut replica, NodeId(7), Message::Promise(promise(ballot(4, 9), 50)));
     assert_eq!(replica.role(), Role::Candidate);
@@ -93,7 +93,7 @@ fn strangers_do_not_vote() {
 fn a_joint_set_needs_promises_of_both_sides() {
     let mut replica = Replica::new(config(), Durable::default());
     let joint = ReplicaSet::joint(&[ME, B, C], &[NodeId(4), NodeId(5), NodeId(6)]);
-    replica.handle_appointed(b5(), joint).unwrap();
+    replica.handle_leader_assigned(b5(), joint).unwrap();
     settle(&mut replica);
     for node in [2, 3, 4] {
         take(&mut replica, NodeId(node), Message::Promise(promise(Ballot::ZERO, 0)));
@@ -209,7 +209,7 @@ fn an_older_ballot_is_not_passed_over_where_its_log_is_damaged_as_well() {
 fn new_voters_deny_nothing_of_the_old_ones() {
     let mut replica = candidate(3);
     let joint = ReplicaSet::joint(&[ME, NodeId(4), NodeId(5)], &[ME, B, C]);
-    replica.handle_appointed(Ballot::new(6, ME), joint).unwrap();
+    replica.handle_leader_assigned(Ballot::new(6, ME), joint).unwrap();
     settle(&mut replica);
     let under_6 = |promise| Promise { ballot: Ballot::new(6, ME), ..promise };
     let damaged = Promise { faulty_end: Some(8), ..promise(ballot(1, 9), 3) };
@@ -312,7 +312,7 @@ fn a_source_that_lacks_what_is_decided_is_not_followed() {
         ..Durable::default()
     };
     let mut replica = Replica::new(config(), durable);
-    replica.handle_appointed(b5(), set()).unwrap();
+    replica.handle_leader_assigned(b5(), set()).unwrap();
     settle(&mut replica);
     take(&mut replica, B, Message::Promise(promise(ballot(2, 9), 3)));
     assert_eq!((replica.role(), replica.log_end()), (Role::Candidate, 6));

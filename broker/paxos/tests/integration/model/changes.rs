@@ -5,7 +5,7 @@ use synod_paxos::Learn;
 
 use super::*;
 
-/// An appointment, in the next round.
+/// A leader assignment, in the next round.
 #[derive(Clone, Debug)]
 struct Step {
     leader: u32,
@@ -45,7 +45,7 @@ impl Changes {
         let Step { leader, set, .. } = self.steps[it.taken as usize].clone();
         it.taken += 1;
         it.state.with(&self.bounds, leader as usize - 1, |node| {
-            node.appoint(ballot(it.taken, leader), set)
+            node.assign_leader(ballot(it.taken, leader), set)
         });
     }
 }

@@ -39,8 +39,8 @@ const COUNT: usize = 3;
 /// The bounds of one check.
 #[derive(Clone, Debug)]
 struct Bounds {
-    /// Ballots to be appointed, each at most once, in any order.
-    appointments: Vec<Ballot>,
+    /// Ballots to be assigned, each at most once, in any order.
+    assignments: Vec<Ballot>,
     /// Whether ballot 1 of node 1 is established on all replicas to begin with.
     established: bool,
     proposal_count: u8,
@@ -67,7 +67,7 @@ struct State {
     network: BTreeSet<Shared<Packet>>,
     /// Every batch ever decided anywhere, in order.
     decided: Vec<Batch>,
-    appointed: u8,
+    assigned: u8,
     proposals: u8,
     crashes: u8,
     corruptions: u8,
@@ -81,7 +81,7 @@ struct State {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Action {
-    Appoint(usize),
+    AssignLeader(usize),
     Propose(usize),
     Deliver(Shared<Packet>),
     /// … and crash with only so many of the writes that it led to.
@@ -289,7 +289,7 @@ impl Bounds {
             nodes,
             network: BTreeSet::new(),
             decided: Vec::new(),
-            appointed: 0,
+            assigned: 0,
             proposals: 0,
             crashes: 0,
             corruptions: 0,
@@ -298,7 +298,7 @@ impl Bounds {
             broken: None,
         };
         if self.established {
-            state.with(self, 0, |node| node.appoint(ballot(1, 1), Bounds::set()));
+            state.with(self, 0, |node| node.assign_leader(ballot(1, 1), Bounds::set()));
             while let Some(action) = self.quiet_action(&state) {
                 state = self.step(state, action);
             }
@@ -314,12 +314,12 @@ impl Bounds {
 
     fn step(&self, mut state: State, action: Action) -> State {
         match action {
-            Action::Appoint(which) => {
-                let ballot = self.appointments[which];
-                state.appointed |= 1 << which;
+            Action::AssignLeader(which) => {
+                let ballot = self.assignments[which];
+                state.assigned |= 1 << which;
                 state.with(self, ballot.node.0 as usize - 1, |node| {
-                    // A stale appointment is refused, and that is that.
-                    let effects = node.appoint(ballot, Bounds::set());
+                    // A stale leader assignment is refused, and that is that.
+                    let effects = node.assign_leader(ballot, Bounds::set());
                     Effects { refused: false, ..effects }
                 });
             }
@@ -373,9 +373,9 @@ impl Model for Bounds {
     }
 
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {
-        for which in 0..self.appointments.len() {
-            if state.appointed & (1 << which) == 0 {
-                actions.push(Action::Appoint(which));
+        for which in 0..self.assignments.len() {
+            if state.assigned & (1 << which) == 0 {
+                actions.push(Action::AssignLeader(which));
             }
         }
         for packet in &state.network {
@@ -451,9 +451,9 @@ const CUT: &str = "diverging tail cut";
 const DISCARDED: &str = "faulty: discarded";
 const WAITED: &str = "faulty: waited for";
 
-fn bounds(established: bool, appointments: &[Ballot]) -> Bounds {
+fn bounds(established: bool, assignments: &[Ballot]) -> Bounds {
     Bounds {
-        appointments: appointments.to_vec(),
+        assignments: assignments.to_vec(),
         established,
         proposal_count: 1,
         crash_count: 1,
@@ -468,7 +468,7 @@ fn check(bounds: Bounds) {
     let checker = bounds.checker().threads(1).spawn_dfs().join();
     println!(
         "{} ballots, {} batches, {} crashes, {} corruptions: {} states, depth {}",
-        checker.model().appointments.len() + usize::from(checker.model().established),
+        checker.model().assignments.len() + usize::from(checker.model().established),
         checker.model().proposal_count,
         checker.model().crash_count,
         checker.model().corruption_count,
@@ -520,11 +520,11 @@ fn three_ballots_and_a_crash() {
 #[test]
 #[ignore = "slow"]
 fn corruption_below_the_mark() {
-    for appointments in [vec![ballot(2, 1)], vec![ballot(2, 1), ballot(3, 2)]] {
+    for assignments in [vec![ballot(2, 1)], vec![ballot(2, 1), ballot(3, 2)]] {
         check(Bounds {
             corruption_count: 1,
             must_reach: &[ADOPTED, COPIED, DECIDED_LATER, DISCARDED, WAITED],
-            ..bounds(true, &appointments)
+            ..bounds(true, &assignments)
         });
     }
 }

@@ -11,7 +11,7 @@ use synod_wire::ErrorCode;
 
 use super::validate::Refusal;
 use crate::api::Call;
-use crate::kv_leader::{appointed, ask};
+use crate::kv_leader::{ask, assigned};
 
 /// Makes the claims of one request.
 #[derive(Debug, Default)]
@@ -47,7 +47,7 @@ impl Claims {
     }
 
     async fn holder(&mut self, call: &Call, name: &Arc<str>) -> Option<RangeResponse> {
-        if self.unreadable.contains(name) || appointed(&call.context.image()).is_none() {
+        if self.unreadable.contains(name) || assigned(&call.context.image()).is_none() {
             return None;
         }
         let read = ask(call.context.broker(), lock::holder(name.as_bytes())).await;

@@ -1,6 +1,6 @@
-//! Being appointed to lead: taking it up, and saying when it cannot be done.
+//! Leader assignments: taking one up, and saying when it cannot be done.
 
-use synod_paxos::{AppointError, Ballot, NodeId, ReplicaSet, Role};
+use synod_paxos::{Ballot, LeaderAssignmentError, NodeId, ReplicaSet, Role};
 
 use super::{Effects, Partition, PartitionError, Resignation};
 use crate::controller::FIRST_ROUND;
@@ -9,9 +9,9 @@ use crate::limits::{CHECK_QUORUM_TICKS, TAKE_OVER_TICKS};
 use crate::metadata::named;
 use crate::planted::{PlantedBug, is_planted};
 
-/// The appointment to lead that the metadata last told of.
+/// The leader assignment that the metadata last told of.
 #[derive(Debug)]
-pub(super) struct Appointment {
+pub(super) struct LeaderAssignment {
     pub(super) ballot: Ballot,
     /// The other replicas of its set.
     pub(super) peers: Vec<NodeId>,
@@ -24,28 +24,28 @@ pub(super) struct Appointment {
 }
 
 impl Partition {
-    /// Takes an appointment to lead. One that was taken before is not news. If the round is used
-    /// up, that is told as a [`Resignation`].
+    /// Takes a leader assignment. One that was taken before is not news. If the round is used up,
+    /// that is told as a [`Resignation`].
     ///
     /// # Errors
     /// The log failed for good.
-    pub fn appoint(
+    pub fn assign_leader(
         &mut self,
         ballot: Ballot,
         replicas: ReplicaSet,
         effects: &mut Effects,
     ) -> Result<(), PartitionError> {
-        if self.appointment.as_ref().is_some_and(|known| known.ballot == ballot) {
+        if self.leader_assignment.as_ref().is_some_and(|known| known.ballot == ballot) {
             return Ok(());
         }
         let peers = replicas.members().filter(|node| *node != self.replica.node()).collect();
-        let mut appointment =
-            Appointment { ballot, peers, stale: false, ticks: 0, waiting_ticks: 0 };
+        let mut assignment =
+            LeaderAssignment { ballot, peers, stale: false, ticks: 0, waiting_ticks: 0 };
         if self.ended.is_none() {
-            match self.replica.handle_appointed(ballot, replicas) {
+            match self.replica.handle_leader_assigned(ballot, replicas) {
                 Ok(()) => {}
-                Err(AppointError::Stale { .. }) => appointment.stale = true,
-                Err(error @ AppointError::NotMine) => {
+                Err(LeaderAssignmentError::Stale { .. }) => assignment.stale = true,
+                Err(error @ LeaderAssignmentError::NotMine) => {
                     tracing::error!(
                         partition = %named(self.key), ballot = %ballot.round, %error,
                         "ignored an invalid leader assignment"
@@ -54,39 +54,39 @@ impl Partition {
                 }
             }
         }
-        self.appointment = Some(appointment);
+        self.leader_assignment = Some(assignment);
         if let Some(resignation) = self.resignation() {
             effects.resignations.push(resignation);
         }
         self.step(effects)
     }
 
-    /// Another broker was appointed: nothing is owed to an earlier appointment any more. This
-    /// replica goes on leading until it hears of the new ballot from a candidate.
-    pub fn handle_appointed_elsewhere(&mut self) {
-        self.appointment = None;
+    /// Another broker was assigned to lead: an earlier assignment no longer applies. This replica
+    /// goes on leading until it hears of the new ballot from a candidate.
+    pub fn handle_other_leader_assigned(&mut self) {
+        self.leader_assignment = None;
     }
 
-    /// Lets an appointment age, and tells if it cannot be followed.
-    pub(super) fn check_appointment(&mut self, effects: &mut Effects) {
-        let Some(appointment) = &mut self.appointment else { return };
-        appointment.ticks = appointment.ticks.saturating_add(1);
+    /// Lets a leader assignment age, and tells if it cannot be followed.
+    pub(super) fn check_leader_assignment(&mut self, effects: &mut Effects) {
+        let Some(assignment) = &mut self.leader_assignment else { return };
+        assignment.ticks = assignment.ticks.saturating_add(1);
         let promisers = self.replica.promisers();
         let has_quorum = |set: &ReplicaSet| set.is_quorum(|node| promisers.contains(&node));
         let waits = self.replica.role() == Role::Candidate
             && !self.replica.replica_set().is_some_and(has_quorum);
-        appointment.waiting_ticks =
-            if waits { appointment.waiting_ticks.saturating_add(1) } else { 0 };
+        assignment.waiting_ticks =
+            if waits { assignment.waiting_ticks.saturating_add(1) } else { 0 };
         effects.resignations.extend(self.resignation());
     }
 
-    /// Why the appointment in force cannot be followed, if that is so.
+    /// Why the leader assignment in force cannot be followed, if that is so.
     fn resignation(&self) -> Option<Resignation> {
-        let appointment = self.appointment.as_ref()?;
+        let assignment = self.leader_assignment.as_ref()?;
         let promised = self.replica.promised();
-        let reason = if appointment.stale {
+        let reason = if assignment.stale {
             ResignReason::Stale { promised_round: promised.round }
-        } else if appointment.peers.is_empty() {
+        } else if assignment.peers.is_empty() {
             // Nobody could do better.
             return None;
         } else if self.ended.is_some() {
@@ -96,13 +96,13 @@ impl Partition {
                 Role::Leader { quorum: false, .. } => ResignReason::QuorumLost,
                 // One that is not ready yet copies its log to its followers, which takes its time.
                 Role::Leader { quorum: true, .. } => return None,
-                Role::Candidate if appointment.waiting_ticks < CHECK_QUORUM_TICKS => return None,
-                // A newer ballot: whoever appointed that knows.
-                Role::Follower if promised != appointment.ballot => return None,
+                Role::Candidate if assignment.waiting_ticks < CHECK_QUORUM_TICKS => return None,
+                // A newer ballot: whoever assigned that knows.
+                Role::Follower if promised != assignment.ballot => return None,
                 Role::Candidate | Role::Follower => ResignReason::PromisesMissing,
             }
         };
-        Some(Resignation { key: self.key, round: appointment.ballot.round, reason })
+        Some(Resignation { key: self.key, round: assignment.ballot.round, reason })
     }
 
     /// Shows everybody whether this replica may serve as leader: what it adopted is decided, it
@@ -180,14 +180,14 @@ impl Partition {
         self.in_sync.caught_up_ticks(follower)
     }
 
-    /// Whether leading, once appointed, is only a matter of a little time.
+    /// Whether leading, once assigned, is only a matter of a little time.
     pub fn can_become_ready(&self) -> bool {
-        let Some(appointment) = self.appointment.as_ref() else { return false };
-        if appointment.peers.is_empty() {
+        let Some(assignment) = self.leader_assignment.as_ref() else { return false };
+        if assignment.peers.is_empty() {
             return self.log.faulty().is_none();
         }
         let tries = self.role() != Role::Follower;
-        tries && appointment.ticks < TAKE_OVER_TICKS
+        tries && assignment.ticks < TAKE_OVER_TICKS
     }
 
     /// Whether other brokers hold what this replica holds, as far as it knows.
