@@ -1,4 +1,4 @@
-//! Work that a log hands out to be run on another thread: syncs and background upkeep.
+//! Work that a log hands out to be run on another thread: syncs and background maintenance.
 //!
 //! A job owns all it needs and may run at any later time, in any order with other jobs of the same
 //! log except that a log has at most one [`SyncJob`] out. What it did is told to the log by handing
@@ -153,7 +153,7 @@ impl SyncDone {
     }
 }
 
-/// Upkeep that no append has to wait for. Run it on any thread, then hand the result to
+/// Maintenance that no append has to wait for. Run it on any thread, then hand the result to
 /// [`Log::handle_background`](crate::Log::handle_background).
 #[must_use]
 pub struct BackgroundJob(pub(crate) Work);

@@ -29,6 +29,7 @@
 mod append;
 mod compact;
 mod cut;
+mod maintenance;
 pub mod recovery;
 mod repair;
 mod retention;
@@ -37,7 +38,6 @@ mod staging;
 #[cfg(test)]
 mod tests;
 mod unsynced;
-mod upkeep;
 
 pub use compact::Dirt;
 pub use salvage::Salvaged;
@@ -54,10 +54,10 @@ use crate::epochs::EpochHistory;
 use crate::epochs_file::EpochsFile;
 use crate::error::is_shortage;
 use crate::jobs::{FileSync, SyncDone, SyncJob};
+use crate::log::maintenance::Maintenance;
 use crate::log::recovery::RecoveryReport;
 use crate::log::staging::Staged;
 use crate::log::unsynced::Unsynced;
-use crate::log::upkeep::Upkeep;
 use crate::log_error::{LogError, LogResult};
 use crate::producers::ProducerStates;
 use crate::segment::{Fence, Segment};
@@ -101,7 +101,7 @@ pub struct Log {
     pub(crate) producers: ProducerStates,
     pub(crate) snapshots: Arc<Snapshots>,
     pub(crate) fence: Arc<Fence>,
-    pub(crate) upkeep: Upkeep,
+    pub(crate) maintenance: Maintenance,
     /// Acknowledged offsets at the log's end that cannot be read.
     pub(crate) faulty: Option<Range<u64>>,
     /// All offsets that are known to be unreadable, the faulty ones included.
@@ -204,9 +204,8 @@ impl Log {
     }
 
     /// Acknowledged offsets that are known to be unreadable: those found at the start, anywhere in
-    /// the log, and those found by upkeep and by readers since. A replica must not
-    /// vote on them before they are repaired. Batches between and behind them can be read, and
-    /// appended.
+    /// the log, and those found by maintenance and by readers since. A replica must not vote on
+    /// them before they are repaired. Batches between and behind them can be read, and appended.
     pub fn corrupt(&self) -> &[Range<u64>] {
         &self.corrupt
     }
@@ -265,7 +264,7 @@ impl Log {
 
     /// The next sync, unless one is out or everything is durable.
     pub fn poll_sync(&mut self) -> Option<SyncJob> {
-        let is_idle = self.sync.is_none() && !self.upkeep.sync_waits;
+        let is_idle = self.sync.is_none() && !self.maintenance.sync_waits;
         if self.poisoned || !is_idle || self.durable_end == self.end() {
             return None;
         }
@@ -278,7 +277,7 @@ impl Log {
         assert!(self.segment_synced_end < self.end(), "a sync has something to do");
         let id = self.next_sync_id;
         self.next_sync_id += 1;
-        self.upkeep.note_sync();
+        self.maintenance.note_sync();
         let end = self.end();
         let unsynced = std::mem::replace(&mut self.unsynced, Unsynced::from(end));
         let (files, covered) = self.file_sync();
@@ -316,7 +315,7 @@ impl Log {
         self.rolled.retain(|rolled| {
             let synced = covered.sealed.iter().any(|s| Arc::ptr_eq(s, rolled));
             if synced {
-                self.upkeep.queue_seal(rolled);
+                self.maintenance.queue_seal(rolled);
             }
             !synced
         });
@@ -341,7 +340,7 @@ impl Log {
         if let Err(error) = done.result {
             // A shortage is found before anything is synced: the next job covers the same.
             let is_short = matches!(error, LogError::Shortage { .. });
-            self.upkeep.sync_waits = is_short;
+            self.maintenance.sync_waits = is_short;
             self.poisoned |= !is_short;
             return Err(error);
         }
@@ -352,7 +351,7 @@ impl Log {
         }
         assert!(done.end >= self.durable_end && done.end <= self.end(), "a sync goes forward");
         self.durable_end = done.end;
-        self.upkeep.note_wal_sync(done.via_wal);
+        self.maintenance.note_wal_sync(done.via_wal);
         if done.via_wal {
             self.wal_end = done.end;
         } else {
@@ -420,7 +419,7 @@ impl Log {
         let is_known = |faulty: &Range<u64>| self.corrupt.contains(faulty);
         assert!(self.faulty.as_ref().is_none_or(is_known), "what is faulty is corrupt");
         self.unsynced.check(self.durable_end, end);
-        self.upkeep.check(self.durable_end);
+        self.maintenance.check(self.durable_end);
         let is_behind_end = |staged: &Staged| staged.is_in(&self.active);
         assert!(self.staged.as_ref().is_none_or(is_behind_end), "what is staged comes next");
         assert!(self.staged.is_none() || self.faulty.is_none(), "nothing follows what is faulty");

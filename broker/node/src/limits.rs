@@ -50,7 +50,7 @@ pub const HELD_MESSAGES: usize = 4096;
 
 /// Ticks of a shard between two looks at retention, segment age and background work of its
 /// partitions: a second.
-pub const UPKEEP_TICKS: u32 = 20;
+pub const MAINTENANCE_TICKS: u32 = 20;
 
 /// Largest decompressed size of a batch, in bytes: many times what any client batches, and little
 /// enough for several at once.

@@ -174,7 +174,7 @@ impl Log {
             let (file, late) = part.segment.reserve(part.size).map_err(|error| {
                 self.refused_after_roll(segments(parts), error, part.segment.path())
             })?;
-            self.upkeep.note_reserve(late);
+            self.maintenance.note_reserve(late);
             files.push(file);
         }
         Ok(files)
@@ -186,13 +186,13 @@ impl Log {
             Some(first) if first >= 0 && timestamp >= 0 => {
                 u64::try_from(timestamp.saturating_sub(first)).unwrap_or(0)
             }
-            _ => self.upkeep.age_ms(base),
+            _ => self.maintenance.age_ms(base),
         };
         let aged = self.config.segment_ms.is_some_and(|ms| age >= ms);
         let full = size + batch.size() as u64 > u64::from(self.config.segment_size.get());
         // Kafka's own limit, and that of the index entries.
         let far = batch.end_offset() - base > i32::MAX as u64;
-        aged || full || far || self.upkeep.roll_wanted
+        aged || full || far || self.maintenance.roll_wanted
     }
 
     /// As [`Log::refused`], and the segments that were to take a part are removed.
@@ -247,8 +247,8 @@ impl Log {
         self.rolled.push(std::mem::replace(&mut self.active, segment.clone()));
         self.shared.push_segment(segment);
         self.dir_changes += 1;
-        self.upkeep.roll_wanted = false;
-        self.upkeep.want_snapshot();
+        self.maintenance.roll_wanted = false;
+        self.maintenance.want_snapshot();
         self.check_segments();
     }
 
@@ -274,7 +274,7 @@ impl Log {
         let size = part.segment.size() + part.size;
         part.segment.publish(batches);
         assert_eq!(part.segment.size(), size, "space was reserved for all");
-        self.upkeep.note_appended(part.size);
+        self.maintenance.note_appended(part.size);
     }
 }
 

@@ -96,7 +96,7 @@ impl Log {
         let end = sources.last().map_or(0, |segment| segment.end());
         let is_damaged = self.corrupt.iter().any(|range| range.start < upto);
         // An old segment's index and footer must not come to be written over the new one's.
-        let awaits_seal = self.upkeep.seals_before(upto)
+        let awaits_seal = self.maintenance.seals_before(upto)
             || self.rolled.iter().any(|segment| segment.base() < upto);
         if count == 0 || is_damaged || awaits_seal || !sources.iter().all(is_ready) {
             return Ok(None);
@@ -160,7 +160,7 @@ impl Log {
     fn roll_soon(&mut self) -> LogResult<()> {
         let is_idle = self.segment_synced_end == self.end() && self.sync.is_none();
         if !is_idle {
-            self.upkeep.roll_wanted = true;
+            self.maintenance.roll_wanted = true;
             return Ok(());
         }
         match self.active.size() {

@@ -71,7 +71,7 @@ impl Log {
         assert!(cut.first().is_none_or(|s| s.base() >= extent.end), "only what lies behind is cut");
         self.shared.set_segments(kept.to_vec());
         self.active = last.clone();
-        self.upkeep.retain_seals(|s| sealed.iter().any(|kept| Arc::ptr_eq(kept, s)));
+        self.maintenance.retain_seals(|s| sealed.iter().any(|kept| Arc::ptr_eq(kept, s)));
         // A footer vouches for the bytes of its segment: it is durably gone before they are.
         last.index.truncate(extent.end).map_err(io(last))?;
         cut.iter().for_each(|segment| segment.note_dropped());
@@ -94,7 +94,7 @@ impl Log {
         for segment in std::mem::take(&mut self.rolled) {
             if sealed.iter().any(|s| Arc::ptr_eq(s, &segment)) {
                 segment.sync().map_err(io(&segment))?;
-                self.upkeep.queue_seal(&segment);
+                self.maintenance.queue_seal(&segment);
             }
         }
         let cut_epochs = self.epochs.truncate(extent.end);
@@ -122,7 +122,7 @@ impl Log {
         self.wal_end = self.wal_end.min(end);
         self.unsynced = Unsynced::from(end);
         self.unstage();
-        self.upkeep.forget_segment_sync();
+        self.maintenance.forget_segment_sync();
     }
 
     /// Moves the log's start up to `new_start`; it may lie inside a batch. Segments that end before
@@ -196,10 +196,10 @@ impl Log {
         self.shared.set_segments(segments[dropped..].to_vec());
         segments[..dropped].iter().for_each(|segment| segment.note_dropped());
         let gone = |s: &Arc<Segment>| segments[..dropped].iter().any(|d| Arc::ptr_eq(d, s));
-        self.upkeep.retain_seals(|s| !gone(s));
+        self.maintenance.retain_seals(|s| !gone(s));
         self.rolled.retain(|s| !gone(s));
         let paths: Vec<PathBuf> = segments[..dropped].iter().map(|s| s.path().to_owned()).collect();
-        self.upkeep.queue_removal(paths);
+        self.maintenance.queue_removal(paths);
         self.check_segments();
     }
 
@@ -275,10 +275,10 @@ impl Log {
         self.rolled.clear();
         self.faulty = None;
         self.corrupt.clear();
-        self.upkeep.retain_seals(|_| false);
+        self.maintenance.retain_seals(|_| false);
         let gone = old.iter().filter(|s| !Arc::ptr_eq(s, &self.active));
         gone.clone().for_each(|segment| segment.note_dropped());
-        self.upkeep.queue_removal(gone.map(|s| s.path().to_owned()).collect());
+        self.maintenance.queue_removal(gone.map(|s| s.path().to_owned()).collect());
         Ok(())
     }
 }

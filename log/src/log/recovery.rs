@@ -26,8 +26,8 @@ use crate::epochs_file::EpochsFile;
 use crate::file_names::{LOG_SUFFIX, parse_file_name};
 use crate::jobs::DELETED_EXTENSION;
 use crate::log::Log;
+use crate::log::maintenance::Maintenance;
 use crate::log::unsynced::Unsynced;
-use crate::log::upkeep::Upkeep;
 use crate::log_error::{Damage, LogError, LogResult};
 use crate::planted::{PlantedBug, is_planted};
 use crate::segment::Segment;
@@ -160,7 +160,7 @@ pub(crate) fn open(
         producers: Default::default(),
         snapshots: Arc::new(snapshots),
         fence: Arc::default(),
-        upkeep: begin_upkeep(&unsealed, durable_end),
+        maintenance: begin_maintenance(&unsealed, durable_end),
         faulty: tail_faulty,
         corrupt: report.faulty.clone(),
         progress: Arc::new(progress),
@@ -192,12 +192,12 @@ fn open_snapshots(
 
 /// Footers for the segments that lack one. It must not be durable before its batches: the others
 /// get theirs after the next sync.
-fn begin_upkeep(unsealed: &[Arc<Segment>], durable_end: u64) -> Upkeep {
-    let mut upkeep = Upkeep::default();
+fn begin_maintenance(unsealed: &[Arc<Segment>], durable_end: u64) -> Maintenance {
+    let mut maintenance = Maintenance::default();
     for segment in unsealed.iter().filter(|s| s.end() <= durable_end) {
-        upkeep.queue_seal(segment);
+        maintenance.queue_seal(segment);
     }
-    upkeep
+    maintenance
 }
 
 fn find(storage: &dyn Storage, dir: &Path) -> LogResult<Found> {
@@ -277,7 +277,7 @@ impl Log {
                             if header.is_transactional() {
                                 transactions.note(&header, walker.marker(&header));
                             }
-                            self.upkeep.note_appended(header.size() as u64);
+                            self.maintenance.note_appended(header.size() as u64);
                         }
                         walker.advance(&header);
                         continue;

@@ -77,7 +77,7 @@ impl Log {
         self.unstage();
         self.begin_segment(segment);
         // No sync is owed, and none may come for long.
-        self.rolled.drain(..).for_each(|segment| self.upkeep.queue_seal(&segment));
+        self.rolled.drain(..).for_each(|segment| self.maintenance.queue_seal(&segment));
         Ok(())
     }
 }

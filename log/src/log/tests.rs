@@ -50,8 +50,8 @@ fn sync(log: &mut Log) {
     log.handle_synced(job.run()).expect("a healthy disk");
 }
 
-/// Does all upkeep up to the first job of this kind, which is given back.
-fn upkeep_until(log: &mut Log, kind: WorkKind) -> BackgroundJob {
+/// Does all maintenance up to the first job of this kind, which is given back.
+fn maintain_until(log: &mut Log, kind: WorkKind) -> BackgroundJob {
     loop {
         let job = log.poll_background().expect("there is such work");
         if job.0.kind() == kind {
@@ -78,11 +78,11 @@ fn an_index_that_is_written_anew_while_its_segment_fills_up_costs_no_batch() {
     let mut log = log(&disk);
     (0..300).for_each(|_| append(&mut log));
     sync(&mut log);
-    let store = upkeep_until(&mut log, WorkKind::StoreIndex);
+    let store = maintain_until(&mut log, WorkKind::StoreIndex);
     log.handle_background(store.run()).expect("a healthy disk");
     // The index loses what was stored of it.
     log.truncate(299).expect("a healthy disk");
-    let late = upkeep_until(&mut log, WorkKind::Seal);
+    let late = maintain_until(&mut log, WorkKind::Seal);
     while log.view().segment_count() == 1 {
         append(&mut log);
     }
@@ -102,7 +102,7 @@ fn a_late_segment_sync_is_ignored_after_a_failed_truncation() {
     let done = log.poll_sync().expect("there is news").done_by_wal();
     log.handle_synced(done).expect("a healthy disk");
     log.want_segment_sync();
-    let late = upkeep_until(&mut log, WorkKind::SegmentSync);
+    let late = maintain_until(&mut log, WorkKind::SegmentSync);
     disk.schedule(disk.operation_count(), Fault::DiskFull);
     assert!(matches!(log.truncate(1), Err(LogError::Shortage { .. })));
     log.handle_background(late.run()).expect("a healthy disk");
@@ -116,7 +116,7 @@ fn an_index_may_be_stored_while_the_log_is_closed() {
         log.set_config(LogConfig { segment_ms: None, ..LogConfig::default() });
         (0..700).for_each(|_| append(&mut log));
         sync(&mut log);
-        let store = upkeep_until(&mut log, WorkKind::StoreIndex);
+        let store = maintain_until(&mut log, WorkKind::StoreIndex);
         let ready = Barrier::new(2);
         let stored = thread::scope(|scope| {
             let job = scope.spawn(|| {

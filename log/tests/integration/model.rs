@@ -315,7 +315,7 @@ impl Run {
             let at = self.random.below(self.background.len() as u64) as usize;
             let job = self.background.swap_remove(at);
             self.note(format!("run {job:.40?}"));
-            self.log().handle_background(job.run()).expect("upkeep");
+            self.log().handle_background(job.run()).expect("maintenance");
         }
     }
 

@@ -151,7 +151,7 @@ fn what_nobody_reads_is_sealed_like_any_other() {
             }
             while let Some(job) = log.poll_background() {
                 evictions += usize::from(format!("{job:?}").contains("Evict"));
-                log.handle_background(job.run()).expect("upkeep succeeds");
+                log.handle_background(job.run()).expect("maintenance succeeds");
             }
         }
         sync(&mut log);
@@ -184,9 +184,9 @@ fn damage_in_what_nobody_reads_is_found_and_keeps_nothing_busy() {
         }
         let mut jobs = 0;
         while let Some(job) = log.poll_background() {
-            log.handle_background(job.run()).expect("upkeep succeeds");
+            log.handle_background(job.run()).expect("maintenance succeeds");
             jobs += 1;
-            assert!(jobs < 100, "upkeep ends");
+            assert!(jobs < 100, "maintenance ends");
         }
     }
     assert_eq!(log.corrupt()[0].start, 10);

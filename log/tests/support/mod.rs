@@ -136,10 +136,10 @@ pub fn sync(log: &mut Log) -> u64 {
     log.durable_end()
 }
 
-/// Runs all upkeep on this thread.
+/// Runs all maintenance on this thread.
 pub fn run_background(log: &mut Log) {
     while let Some(job) = log.poll_background() {
-        log.handle_background(job.run()).expect("upkeep succeeds");
+        log.handle_background(job.run()).expect("maintenance succeeds");
     }
 }
 

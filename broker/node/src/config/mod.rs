@@ -131,7 +131,7 @@ pub struct Limits {
     pub fetch_size: ByteSize,
 }
 
-/// The durable log's upkeep.
+/// The durable log's maintenance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Storage {
     /// Time between two applications of `retention.ms` and `retention.bytes`.

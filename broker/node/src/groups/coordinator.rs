@@ -135,7 +135,7 @@ impl TopicService for Coordinator {
 
     /// Writes again what the log would not take, forgets offsets that are too old, and shows the
     /// rest of the broker, such as its metrics, the groups as they are now.
-    fn handle_upkeep(&mut self, now: Now) {
+    fn handle_maintenance(&mut self, now: Now) {
         self.advance(now);
         for id in std::mem::take(&mut self.context.unsaved) {
             if let Some(group) = self.groups.get_mut(&id) {

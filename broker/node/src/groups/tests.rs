@@ -154,7 +154,7 @@ impl Lab {
             self.now.mono_ms += step;
             self.now.wall_ms += i64::try_from(step).expect("small");
             self.coordinator.handle_tick(self.now);
-            self.coordinator.handle_upkeep(self.now);
+            self.coordinator.handle_maintenance(self.now);
             self.step();
         }
     }

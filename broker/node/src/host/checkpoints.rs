@@ -13,11 +13,11 @@ pub(super) enum Saving<S> {
     Idle,
     UnderWay,
     Done(io::Result<Saved<S>>),
-    /// The next try waits for so many upkeeps.
+    /// The next try waits for so many maintenance runs.
     Paused(u32),
 }
 
-/// Upkeeps between a checkpoint that failed and the next try.
+/// Maintenance runs between a checkpoint that failed and the next try.
 const PAUSE: u32 = 10;
 
 impl<S: StateMachine> Saving<S> {
@@ -67,7 +67,7 @@ impl<S: StateMachine> Saving<S> {
             && status.is_some_and(|it| it.unsaved_size > 16 * small_log_size())
     }
 
-    pub(super) fn handle_upkeep(&mut self) {
+    pub(super) fn handle_maintenance(&mut self) {
         match self {
             Saving::Paused(0) => *self = Saving::Idle,
             Saving::Paused(left) => *left -= 1,

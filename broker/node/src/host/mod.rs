@@ -286,7 +286,7 @@ impl<S: Service> Host<S> {
         partition: &mut Partition,
         effects: &mut Effects,
     ) -> Result<(), PartitionError> {
-        self.saving.handle_upkeep();
+        self.saving.handle_maintenance();
         if self.round.is_none() {
             return Ok(());
         }

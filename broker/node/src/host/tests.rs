@@ -79,9 +79,9 @@ impl World {
         }
     }
 
-    fn upkeep(&mut self) {
+    fn maintain(&mut self) {
         for (node, hosts) in self.cluster.nodes.iter_mut().zip(&mut self.hosts) {
-            hosts.upkeep(&mut node.partition, self.now, &mut node.effects).expect("log");
+            hosts.maintain(&mut node.partition, self.now, &mut node.effects).expect("log");
         }
     }
 
@@ -90,7 +90,7 @@ impl World {
         for _ in 0..20 {
             self.step();
             self.cluster.run(1);
-            self.upkeep();
+            self.maintain();
         }
     }
 
@@ -201,7 +201,7 @@ fn run_seed(seed: u64) {
                 let answer = world.add(broker, "a", by);
                 history.due.push((by, history.told, answer));
             }
-            3 => world.upkeep(),
+            3 => world.maintain(),
             _ => strike(&mut world.cluster, &mut random),
         }
         if random.below(3) > 0 {

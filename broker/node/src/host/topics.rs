@@ -55,7 +55,7 @@ trait Hosted: fmt::Debug + Send {
         now: Now,
         effects: &mut Effects,
     ) -> Result<(), PartitionError>;
-    fn upkeep(
+    fn maintain(
         &mut self,
         partition: &mut Partition,
         now: Now,
@@ -93,14 +93,14 @@ impl<S: TopicService> Hosted for Host<S> {
         self.propose(partition, now, effects)
     }
 
-    fn upkeep(
+    fn maintain(
         &mut self,
         partition: &mut Partition,
         now: Now,
         effects: &mut Effects,
     ) -> Result<(), PartitionError> {
         if self.is_leading() {
-            self.service.handle_upkeep(now);
+            self.service.handle_maintenance(now);
         }
         self.keep_short(partition, effects)
     }
@@ -360,7 +360,7 @@ impl Hosts {
     ///
     /// # Errors
     /// A partition's log failed for good.
-    pub fn upkeep(
+    pub fn maintain(
         &mut self,
         partitions: &mut impl PartitionTable,
         now: Now,
@@ -369,7 +369,7 @@ impl Hosts {
         for (key, slot) in &mut self.slots {
             if let (Some(host), Some(partition)) = (&mut slot.host, partitions.partition_mut(*key))
             {
-                host.upkeep(partition, now, effects)?;
+                host.maintain(partition, now, effects)?;
             }
         }
         Ok(())

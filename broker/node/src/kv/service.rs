@@ -37,7 +37,7 @@ pub struct KvService {
     /// Up to which revision history is being swept. It follows compaction by a second or two, so
     /// that a watch which keeps up loses nothing.
     swept: i64,
-    /// What `swept` becomes at the next upkeep.
+    /// What `swept` becomes at the next maintenance run.
     next_swept: i64,
     /// No garbage lies before this.
     first_garbage: Garbage,
@@ -61,7 +61,7 @@ pub struct Usage {
 }
 
 impl KvService {
-    /// While it leads, it leaves its usage in `shown` at each upkeep.
+    /// While it leads, it leaves its usage in `shown` at each maintenance run.
     pub fn new(log: StateLog<Store>, config: &KvConfig, shown: Arc<ArcSwapOption<Usage>>) -> Self {
         KvService {
             log,
@@ -361,7 +361,7 @@ impl TopicService for KvService {
         self.begin_chore();
     }
 
-    fn handle_upkeep(&mut self, _: Now) {
+    fn handle_maintenance(&mut self, _: Now) {
         let (store, limit) = (self.log.state(), self.history_size);
         self.swept = std::mem::replace(&mut self.next_swept, store.totals.compacted);
         if store.totals.history_size > limit {

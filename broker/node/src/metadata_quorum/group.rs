@@ -431,8 +431,8 @@ impl Group {
     ///
     /// # Errors
     /// The log failed.
-    pub fn upkeep(&mut self, now_ms: i64, effects: &mut Effects) -> Result<(), PartitionError> {
-        self.partition.upkeep(now_ms, false, effects)?;
+    pub fn maintain(&mut self, now_ms: i64, effects: &mut Effects) -> Result<(), PartitionError> {
+        self.partition.maintain(now_ms, false, effects)?;
         self.host.keep_short(&mut self.partition, effects)
     }
 

@@ -148,8 +148,8 @@ impl Control {
     ///
     /// # Errors
     /// The log failed.
-    pub fn upkeep(&mut self, now_ms: i64, effects: &mut Effects) -> Result<(), PartitionError> {
-        self.group_mut().upkeep(now_ms, effects)
+    pub fn maintain(&mut self, now_ms: i64, effects: &mut Effects) -> Result<(), PartitionError> {
+        self.group_mut().maintain(now_ms, effects)
     }
 
     /// If the replica had to stop and nothing of it is under way: what it is to be opened anew

@@ -6,7 +6,7 @@
 use synod_log::LogError;
 use synod_log::journal::JournalRecord;
 
-use super::upkeep::first_batch_base;
+use super::maintenance::first_batch_base;
 use super::{Effects, Partition, PartitionError};
 use crate::metadata::named;
 use crate::reply::Reply;

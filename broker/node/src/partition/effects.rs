@@ -21,7 +21,7 @@ pub struct Effects {
     pub syncs: Vec<(PartitionKey, SyncJob)>,
     /// Partitions whose earlier WAL entries must not be replayed.
     pub invalidations: Vec<PartitionKey>,
-    /// Upkeep to do where it does not block.
+    /// Maintenance to do where it does not block.
     pub background: Vec<(PartitionKey, BackgroundJob)>,
     /// To be sent; everything that they wait for is durable.
     pub messages: Vec<Outgoing>,

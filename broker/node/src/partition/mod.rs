@@ -20,6 +20,7 @@ mod in_sync;
 mod leader_assignment;
 #[cfg(any(test, feature = "simulator"))]
 pub mod lone;
+mod maintenance;
 pub mod open;
 mod outputs;
 mod payload;
@@ -36,7 +37,6 @@ mod storing;
 pub(crate) mod tests;
 mod transactions;
 mod trouble;
-mod upkeep;
 mod view;
 mod waiters;
 mod writes;
@@ -66,13 +66,13 @@ use durability::Durability;
 pub use effects::{Effects, Outgoing, Resignation};
 use in_sync::InSync;
 use leader_assignment::LeaderAssignment;
+pub use maintenance::{first_batch_base, log_config, replica_config};
 pub use open::{Copies, OpenError, Past, recover};
 use payload::InTransit;
 pub use status::ReplicaStatus;
 use storing::Mark;
 pub use transactions::Verified;
 pub use trouble::{Trouble, Troubles};
-pub use upkeep::{first_batch_base, log_config, replica_config};
 pub use view::PartitionView;
 pub use waiters::Registration;
 use writes::WriteStream;
@@ -129,7 +129,7 @@ pub struct Partition {
     producer_charge: Option<Charge>,
     /// The last append found a shortage.
     is_short: bool,
-    /// Syncs and upkeep that other threads have not reported back.
+    /// Syncs and maintenance jobs that other threads have not reported back.
     jobs_out: usize,
     ended: Option<EndReason>,
     /// Offsets found unreadable while running.

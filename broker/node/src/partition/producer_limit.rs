@@ -104,7 +104,7 @@ mod tests {
         assert_eq!([1, 2, 3].map(|id| send(&mut leader, id, 0)), [Ok(0), Ok(1), REJECTED]);
         for ticks in [0, 10_000_000] {
             leader.partition.ticks = ticks;
-            leader.partition.upkeep(0, false, &mut leader.effects).unwrap();
+            leader.partition.maintain(0, false, &mut leader.effects).unwrap();
         }
         assert_eq!(budget.used(), 0);
         assert_eq!(send(&mut leader, 3, 0), Ok(2));

@@ -169,7 +169,7 @@ impl Partition {
         }
     }
 
-    /// Takes the result of upkeep.
+    /// Takes the result of maintenance.
     ///
     /// # Errors
     /// As [`Partition::handle_synced`].

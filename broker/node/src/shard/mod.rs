@@ -219,7 +219,7 @@ impl Shard {
             }
             Done::Wal(done) => self.handle_wal_done(done)?,
             Done::Prepared(prepared) => self.wal.handle_prepared(prepared)?,
-            Done::Upkeep(key, done) => {
+            Done::Maintenance(key, done) => {
                 if done.is_segment_sync() {
                     self.wal.handle_segments_synced(key);
                 }
@@ -270,7 +270,7 @@ impl Shard {
                 }
                 Ok(())
             }
-            // Whoever waits for these records goes on waiting; upkeep tries them again.
+            // Whoever waits for these records goes on waiting; maintenance tries them again.
             Err(JournalError::DiskFull) => {
                 tracing::warn!(
                     count = records.len(),

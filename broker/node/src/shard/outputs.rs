@@ -57,8 +57,9 @@ impl Shard {
         }
         outputs.journal.append(&mut effects.journal);
         outputs.lazy_marks.append(&mut effects.lazy_marks);
-        let upkeep = effects.background.drain(..).map(|(key, job)| Work::Upkeep(key, job));
-        outputs.work.extend(upkeep);
+        let maintenance =
+            effects.background.drain(..).map(|(key, job)| Work::Maintenance(key, job));
+        outputs.work.extend(maintenance);
         outputs.work.extend(self.reconciler.take_opening().map(Work::Open));
         Ok(())
     }

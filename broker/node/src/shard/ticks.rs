@@ -4,7 +4,7 @@ use synod_log::key::PartitionKey;
 use synod_paxos::NodeId;
 
 use super::Shard;
-use crate::limits::{DATA_TICKS, SCRUB_INTERVAL, UPKEEP_TICKS};
+use crate::limits::{DATA_TICKS, MAINTENANCE_TICKS, SCRUB_INTERVAL};
 use crate::metadata::{BrokerId, TopicId};
 use crate::metadata_quorum::METADATA_KEY;
 use crate::partition::{Partition, PartitionError};
@@ -62,15 +62,15 @@ impl Shard {
             self.resign_unopened();
             self.advance_replicas();
         }
-        if self.clock.ticks.is_multiple_of(UPKEEP_TICKS) {
-            self.upkeep(now)?;
+        if self.clock.ticks.is_multiple_of(MAINTENANCE_TICKS) {
+            self.maintain(now)?;
         }
         Ok(())
     }
 
     /// Ages segments, drops old ones, forgets producers, opens anew what had to stop, removes what
     /// could not be removed.
-    fn upkeep(&mut self, now: Now) -> Result<(), PartitionError> {
+    fn maintain(&mut self, now: Now) -> Result<(), PartitionError> {
         self.reopen_ended();
         self.delete_again();
         let retain = now.mono_ms >= self.clock.retention_due_ms;
@@ -92,12 +92,12 @@ impl Shard {
             self.scrub();
         }
         for partition in self.partitions.values_mut() {
-            partition.upkeep(now.wall_ms, retain, &mut self.effects)?;
+            partition.maintain(now.wall_ms, retain, &mut self.effects)?;
         }
         if let Some(control) = &mut self.control {
-            control.upkeep(now.wall_ms, &mut self.effects)?;
+            control.maintain(now.wall_ms, &mut self.effects)?;
         }
-        self.hosts.upkeep(&mut self.partitions, now, &mut self.effects)?;
+        self.hosts.maintain(&mut self.partitions, now, &mut self.effects)?;
         self.compact(now)?;
         self.nominate();
         self.tell_sizes(now);

@@ -26,8 +26,8 @@ pub enum Sync {
 /// What may take as long as it likes.
 #[derive(Debug)]
 pub enum Work {
-    /// Upkeep of a partition's log.
-    Upkeep(PartitionKey, BackgroundJob),
+    /// Maintenance of a partition's log.
+    Maintenance(PartitionKey, BackgroundJob),
     /// Preparing room in the WAL.
     Prepare(WalPreparation),
     /// Replaying the log of a replicated state.
@@ -49,7 +49,7 @@ pub enum Work {
 pub enum Done {
     Synced(PartitionKey, SyncDone),
     Wal(WalDone),
-    Upkeep(PartitionKey, BackgroundDone),
+    Maintenance(PartitionKey, BackgroundDone),
     Prepared(WalPrepared),
     Loaded(PartitionKey, Loaded),
     Opened(Vec<Opened>),
@@ -86,7 +86,7 @@ impl Work {
         journal: &mut dyn FnMut(JournalRecord) -> Result<(), JournalError>,
     ) -> Done {
         match self {
-            Work::Upkeep(key, job) => Done::Upkeep(key, job.run()),
+            Work::Maintenance(key, job) => Done::Maintenance(key, job.run()),
             Work::Prepare(job) => Done::Prepared(job.run()),
             Work::Load(key, load) => Done::Loaded(key, load.run()),
             Work::Open(partitions) => Done::Opened(open_partitions(data_dir, partitions, journal)),

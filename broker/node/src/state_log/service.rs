@@ -125,7 +125,7 @@ pub trait TopicService: Service + fmt::Debug + Send + 'static {
     }
 
     /// Does what is in no hurry, each second or so.
-    fn handle_upkeep(&mut self, now: Now) {
+    fn handle_maintenance(&mut self, now: Now) {
         let _ = now;
     }
 

@@ -155,7 +155,7 @@ impl TopicService for Coordinator {
 
     /// Aborts what is open for too long, tries again what the log would not take, and forgets ids
     /// that nobody uses.
-    fn handle_upkeep(&mut self, now: Now) {
+    fn handle_maintenance(&mut self, now: Now) {
         self.now = now;
         let open = self.open.iter().filter(|(_, deadline_ms)| now.mono_ms >= **deadline_ms);
         let open =

@@ -155,7 +155,7 @@ impl Lab {
     fn pass(&mut self, ms: u64) {
         self.now.mono_ms += ms;
         self.now.wall_ms += i64::try_from(ms).expect("small");
-        self.coordinator.handle_upkeep(self.now);
+        self.coordinator.handle_maintenance(self.now);
         self.step();
     }
 

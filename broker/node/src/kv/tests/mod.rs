@@ -63,7 +63,7 @@ impl Leader {
     fn pass(&mut self, seconds: u64) {
         for _ in 0..seconds {
             self.now.mono_ms += 1000;
-            self.service.handle_upkeep(self.now);
+            self.service.handle_maintenance(self.now);
             self.service.handle_tick(self.now);
             while self.decide() {}
         }

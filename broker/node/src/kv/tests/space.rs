@@ -108,7 +108,7 @@ fn sweeping_keeps_up_with_many_writers() {
     (0..3000).for_each(|_| leader.put("k", 0, 0).unwrap());
     leader.compact(3000);
     leader.pass(1);
-    leader.service.handle_upkeep(leader.now);
+    leader.service.handle_maintenance(leader.now);
     leader.service.handle_tick(leader.now);
     let [before, after] = [(); 2].map(|()| {
         (0..1000).for_each(|_| drop(leader.send(put("k", 0, 0))));

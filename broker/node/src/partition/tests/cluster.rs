@@ -94,7 +94,7 @@ impl Node {
         for (_, job) in std::mem::take(&mut self.effects.background) {
             let done = job.run();
             self.with(|partition, effects| {
-                partition.handle_background(done, effects).expect("upkeep");
+                partition.handle_background(done, effects).expect("maintenance");
             });
         }
     }

@@ -69,7 +69,7 @@ fn last_values_expire_only_where_the_policy_has_delete_too() {
         partition.handle_compacted(&mut pass);
         partition.end_compaction();
         assert_eq!(partition.compacted_end(), 2);
-        partition.upkeep(9_000, true, &mut effects).expect("log");
+        partition.maintain(9_000, true, &mut effects).expect("log");
         assert_eq!(partition.log().start(), start);
     }
 }

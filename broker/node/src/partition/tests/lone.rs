@@ -174,7 +174,7 @@ fn a_clock_that_jumps_by_years_makes_nobody_forget_a_producer() {
     assert_eq!(base_of(&mut first), Some(0));
     for now_ms in [i64::MAX, 0, i64::MIN, 1 << 60] {
         harness.partition.tick(&|_| true, &mut harness.effects).expect("log");
-        harness.partition.upkeep(now_ms, false, &mut harness.effects).expect("log");
+        harness.partition.maintain(now_ms, false, &mut harness.effects).expect("log");
         let mut repeat = harness.append(sequenced(0, &["a"]), Acks::All);
         assert_eq!(base_of(&mut repeat), Some(0), "known at {now_ms}");
     }

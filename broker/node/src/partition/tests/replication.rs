@@ -445,7 +445,7 @@ fn a_deletion_waits_for_a_majority_and_retention_tells_the_others() {
     cluster.run(3);
     assert_eq!(ok(&mut answer), 2);
     let node = cluster.node(1);
-    node.with(|partition, effects| partition.upkeep(i64::MAX, true, effects).expect("log"));
+    node.with(|partition, effects| partition.maintain(i64::MAX, true, effects).expect("log"));
     cluster.run(3);
     let starts = [1, 2, 3].map(|id| cluster.partition(id).log().start());
     assert_eq!(starts, [3, 3, 3]);

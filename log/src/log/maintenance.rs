@@ -1,4 +1,4 @@
-//! Background upkeep of a log: preparing space, storing hints, sealing, removing.
+//! Background maintenance of a log: preparing space, storing hints, sealing, removing.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -31,7 +31,7 @@ const EVICTION_SIZE: u64 = 8 << 20;
 
 /// What the background has to do, is doing, or could not do.
 #[derive(Debug)]
-pub(crate) struct Upkeep {
+pub(crate) struct Maintenance {
     in_flight: Vec<WorkKind>,
     seals: VecDeque<Arc<Segment>>,
     removals: VecDeque<Vec<PathBuf>>,
@@ -66,7 +66,7 @@ pub(crate) struct Upkeep {
     segment_sync: Option<(u64, Covered)>,
 }
 
-impl Default for Upkeep {
+impl Default for Maintenance {
     fn default() -> Self {
         Self {
             in_flight: Vec::new(),
@@ -93,7 +93,7 @@ impl Default for Upkeep {
     }
 }
 
-impl Upkeep {
+impl Maintenance {
     pub(crate) fn queue_seal(&mut self, segment: &Arc<Segment>) {
         self.seals.push_back(segment.clone());
     }
@@ -162,7 +162,7 @@ impl Upkeep {
 }
 
 impl Log {
-    /// The next piece of upkeep, if there is any. Poll until `None`.
+    /// The next maintenance job, if there is any. Poll until `None`.
     pub fn poll_background(&mut self) -> Option<BackgroundJob> {
         if self.poisoned {
             return None;
@@ -176,8 +176,8 @@ impl Log {
             .or_else(|| self.next_eviction())
             .or_else(|| self.next_snapshot())
             .or_else(|| self.next_scrub())?;
-        assert!(self.upkeep.is_idle(work.kind()), "one job of a kind is out at a time");
-        self.upkeep.in_flight.push(work.kind());
+        assert!(self.maintenance.is_idle(work.kind()), "one job of a kind is out at a time");
+        self.maintenance.in_flight.push(work.kind());
         Some(BackgroundJob(work))
     }
 
@@ -187,15 +187,15 @@ impl Log {
     /// [`LogError::Io`] if the device failed: the log is poisoned. A full disk is no error here,
     /// and damaged batches that the job found are told by [`Log::corrupt`].
     pub fn handle_background(&mut self, done: BackgroundDone) -> LogResult<()> {
-        let at = self.upkeep.in_flight.iter().position(|k| *k == done.kind);
+        let at = self.maintenance.in_flight.iter().position(|k| *k == done.kind);
         assert!(at.is_some(), "only a job that is out comes back");
         if let Some(at) = at {
-            self.upkeep.in_flight.swap_remove(at);
+            self.maintenance.in_flight.swap_remove(at);
         }
         match done.result {
             // It means nothing to a log that a cut has left in pieces.
             Ok(()) if done.kind == WorkKind::SegmentSync && !self.poisoned => {
-                if let Some((end, covered)) = self.upkeep.segment_sync.take() {
+                if let Some((end, covered)) = self.maintenance.segment_sync.take() {
                     self.note_segments_synced(end, &covered);
                 }
                 self.check();
@@ -207,9 +207,9 @@ impl Log {
             }
             Ok(()) => Ok(()),
             Err(LogError::Shortage { .. }) => {
-                self.upkeep.short = true;
+                self.maintenance.short = true;
                 if done.kind == WorkKind::SegmentSync {
-                    self.upkeep.segment_sync = None;
+                    self.maintenance.segment_sync = None;
                 }
                 Ok(())
             }
@@ -260,20 +260,20 @@ impl Log {
             let is_known = |id| producers.state(id).is_some();
             self.shared.transactions_mut().retain_markers(is_known);
         }
-        if !std::mem::take(&mut self.upkeep.prepared_since_tick) {
-            self.upkeep.step = (self.upkeep.step / 2).max(PREPARE_UNIT as u32);
+        if !std::mem::take(&mut self.maintenance.prepared_since_tick) {
+            self.maintenance.step = (self.maintenance.step / 2).max(PREPARE_UNIT as u32);
         }
-        self.upkeep.short = false;
-        self.upkeep.sync_waits = false;
+        self.maintenance.short = false;
+        self.maintenance.sync_waits = false;
         if self.segment_synced_end == self.end() {
             self.active.close_if_scarce();
         }
-        self.upkeep.now_ms = now_ms;
+        self.maintenance.now_ms = now_ms;
         let base = self.active.base();
         if self.active.size() == 0 {
-            self.upkeep.begun = None;
-        } else if self.upkeep.begun.is_none_or(|(of, _)| of != base) {
-            self.upkeep.begun = Some((base, now_ms));
+            self.maintenance.begun = None;
+        } else if self.maintenance.begun.is_none_or(|(of, _)| of != base) {
+            self.maintenance.begun = Some((base, now_ms));
         }
     }
 
@@ -302,28 +302,30 @@ impl Log {
     pub fn scrub_next(&mut self) -> bool {
         let segments = self.shared.segments();
         let filled = || segments.iter().filter(|segment| segment.size() > 0);
-        let next = filled().find(|segment| self.upkeep.scrubbed.is_none_or(|b| segment.base() > b));
+        let next =
+            filled().find(|segment| self.maintenance.scrubbed.is_none_or(|b| segment.base() > b));
         let next = next.or_else(|| filled().next()).cloned();
-        self.upkeep.scrubbed = next.as_ref().map(|segment| segment.base());
-        self.upkeep.scrub = next;
-        self.upkeep.scrub.is_some()
+        self.maintenance.scrubbed = next.as_ref().map(|segment| segment.base());
+        self.maintenance.scrub = next;
+        self.maintenance.scrub.is_some()
     }
 
     /// Asks for a sync, as a background job, of what is durable only in the WAL.
     pub fn want_segment_sync(&mut self) {
-        self.upkeep.segment_sync_wanted = true;
+        self.maintenance.segment_sync_wanted = true;
     }
 
     fn next_segment_sync(&mut self) -> Option<Work> {
-        if !self.upkeep.segment_sync_wanted || !self.upkeep.is_idle(WorkKind::SegmentSync) {
+        if !self.maintenance.segment_sync_wanted || !self.maintenance.is_idle(WorkKind::SegmentSync)
+        {
             return None;
         }
-        self.upkeep.segment_sync_wanted = false;
+        self.maintenance.segment_sync_wanted = false;
         if self.segment_synced_end == self.durable_end {
             return None;
         }
         let (files, covered) = self.file_sync();
-        self.upkeep.segment_sync = Some((self.durable_end, covered));
+        self.maintenance.segment_sync = Some((self.durable_end, covered));
         Some(Work::SegmentSync(files))
     }
 
@@ -331,7 +333,7 @@ impl Log {
     /// not stay in memory: the system then writes into pages that it has at hand, rather than to
     /// look for others and to take them from logs that are read.
     pub fn set_has_readers(&mut self, has_readers: bool) {
-        self.upkeep.has_readers = has_readers;
+        self.maintenance.has_readers = has_readers;
     }
 
     fn next_eviction(&mut self) -> Option<Work> {
@@ -339,10 +341,10 @@ impl Log {
         let piece = EVICTION_SIZE.min(u64::from(self.config.segment_size.get()) / 8).max(1);
         let end = size.saturating_sub(piece) / piece * piece;
         // Until damage is repaired, the same would be found again at once.
-        if self.upkeep.has_readers
+        if self.maintenance.has_readers
             || !self.corrupt.is_empty()
             || end <= self.active.evicted_end()
-            || !self.upkeep.is_idle(WorkKind::Evict)
+            || !self.maintenance.is_idle(WorkKind::Evict)
         {
             return None;
         }
@@ -352,10 +354,10 @@ impl Log {
     }
 
     fn next_scrub(&mut self) -> Option<Work> {
-        if !self.upkeep.is_idle(WorkKind::Scrub) {
+        if !self.maintenance.is_idle(WorkKind::Scrub) {
             return None;
         }
-        let segment = self.upkeep.scrub.take()?;
+        let segment = self.maintenance.scrub.take()?;
         Some(Work::Scrub {
             size: segment.size(),
             segment,
@@ -366,10 +368,10 @@ impl Log {
     }
 
     fn next_removal(&mut self) -> Option<Work> {
-        if !self.upkeep.is_idle(WorkKind::Remove) || self.upkeep.short {
+        if !self.maintenance.is_idle(WorkKind::Remove) || self.maintenance.short {
             return None;
         }
-        let paths = self.upkeep.removals.pop_front()?;
+        let paths = self.maintenance.removals.pop_front()?;
         let segments = self.shared.segments();
         let lies_before = |path: &PathBuf| path.as_path() < segments[0].path();
         assert!(paths.last().is_none_or(lies_before), "no file is removed that the log holds");
@@ -392,35 +394,35 @@ impl Log {
             return None;
         }
         let size = self.active.size();
-        let upkeep = &mut self.upkeep;
-        let bulk = upkeep.sync_size >= BULK_SYNC_SIZE;
+        let maintenance = &mut self.maintenance;
+        let bulk = maintenance.sync_size >= BULK_SYNC_SIZE;
         if size == 0
             || bulk
-            || upkeep.used_wal
-            || upkeep.short
-            || !upkeep.is_idle(WorkKind::Prepare)
+            || maintenance.used_wal
+            || maintenance.short
+            || !maintenance.is_idle(WorkKind::Prepare)
         {
             return None;
         }
-        let step = u64::from(upkeep.step);
+        let step = u64::from(maintenance.step);
         let prepared_end = self.active.prepared_end();
         let limit = u64::from(self.config.segment_size.get()).next_multiple_of(PREPARE_UNIT);
         if prepared_end.saturating_sub(size) >= step / 2 || prepared_end >= limit {
             return None;
         }
-        upkeep.prepared_since_tick = true;
-        upkeep.step = upkeep
+        maintenance.prepared_since_tick = true;
+        maintenance.step = maintenance
             .step
             .saturating_mul(2)
             .min(self.config.prepare_max_size)
             .max(PREPARE_UNIT as u32);
-        let target = (size + u64::from(upkeep.step)).next_multiple_of(PREPARE_UNIT).min(limit);
+        let target = (size + u64::from(maintenance.step)).next_multiple_of(PREPARE_UNIT).min(limit);
         let work = Work::Prepare { segment: self.active.clone(), target };
         Some(work)
     }
 
     fn next_index_store(&mut self) -> Option<Work> {
-        let idle = self.upkeep.is_idle(WorkKind::StoreIndex) && !self.upkeep.short;
+        let idle = self.maintenance.is_idle(WorkKind::StoreIndex) && !self.maintenance.short;
         if !idle || !self.active.index.has_full_block() {
             return None;
         }
@@ -433,11 +435,11 @@ impl Log {
     }
 
     fn next_seal(&mut self) -> Option<Work> {
-        if !self.upkeep.is_idle(WorkKind::Seal) || self.upkeep.short {
+        if !self.maintenance.is_idle(WorkKind::Seal) || self.maintenance.short {
             return None;
         }
         let damaged = self.active.index.is_damaged().then(|| self.active.clone());
-        let segment = self.upkeep.seals.pop_front().or(damaged)?;
+        let segment = self.maintenance.seals.pop_front().or(damaged)?;
         let is_sealed = segment.is_sealed();
         let is_active = Arc::ptr_eq(&segment, &self.active);
         assert_ne!(is_sealed, is_active, "all segments but the last are sealed");
@@ -455,16 +457,19 @@ impl Log {
     }
 
     fn next_snapshot(&mut self) -> Option<Work> {
-        let upkeep = &self.upkeep;
+        let maintenance = &self.maintenance;
         let size = self.producers.len() as u64 * SNAPSHOT_PRODUCER_SIZE
             + self.shared.transactions().encoded_size() as u64;
         let cost = size * SNAPSHOT_COST_FACTOR;
-        let due = upkeep.appended_since_snapshot >= SNAPSHOT_INTERVAL_SIZE.max(cost);
-        if !(due || upkeep.snapshot_wanted) || upkeep.short || !upkeep.is_idle(WorkKind::Snapshot) {
+        let due = maintenance.appended_since_snapshot >= SNAPSHOT_INTERVAL_SIZE.max(cost);
+        if !(due || maintenance.snapshot_wanted)
+            || maintenance.short
+            || !maintenance.is_idle(WorkKind::Snapshot)
+        {
             return None;
         }
-        self.upkeep.appended_since_snapshot = 0;
-        self.upkeep.snapshot_wanted = false;
+        self.maintenance.appended_since_snapshot = 0;
+        self.maintenance.snapshot_wanted = false;
         let new = self.encode_snapshot();
         Some(Work::Snapshot { snapshots: self.snapshots.clone(), new })
     }
@@ -479,7 +484,8 @@ impl Log {
         assert_eq!(self.segment_synced_end, self.end(), "hints tell of what is durable");
         // Below this size the walk of the next start is not worth a file.
         const WORTH_SIZE: u64 = 64 << 10;
-        let worth = self.upkeep.appended_since_snapshot > WORTH_SIZE || !self.producers.is_empty();
+        let worth =
+            self.maintenance.appended_since_snapshot > WORTH_SIZE || !self.producers.is_empty();
         if worth && self.end() > self.start() {
             let new = self.encode_snapshot();
             if let Err(error) = self.snapshots.install(&new) {

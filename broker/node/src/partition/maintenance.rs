@@ -50,7 +50,7 @@ impl Partition {
     ///
     /// # Errors
     /// As [`Partition::handle_synced`].
-    pub fn upkeep(
+    pub fn maintain(
         &mut self,
         now_ms: i64,
         retain: bool,
