@@ -3,6 +3,7 @@
 #![allow(deprecated)]
 #![cfg_attr(feature = "planted-bugs", allow(non_upper_case_globals))]
 
+pub use self::in_error::*;
 pub use self::in_journal::*;
 
 /// Re-exported by [`crate::journal`].
@@ -196,5 +197,14 @@ impl crate::data_dir::Starts {
     #[deprecated(since = "0.2.0", note = "renamed to `incarnation_history`")]
     pub fn lineage(&self) -> crate::identity::IncarnationHistory {
         self.incarnation_history()
+    }
+}
+
+/// Re-exported by [`crate::error`].
+pub(crate) mod in_error {
+    /// Former name of [`is_resource_exhausted`](crate::is_resource_exhausted).
+    #[deprecated(since = "0.2.0", note = "renamed to `is_resource_exhausted`")]
+    pub fn is_shortage(error: &std::io::Error) -> bool {
+        crate::is_resource_exhausted(error)
     }
 }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use crate::epochs::{DecodedEpochs, ENTRY_SIZE, EpochHistory};
-use crate::error::is_shortage;
+use crate::error::is_resource_exhausted;
 use crate::log_error::{LogError, LogResult};
 use crate::mutex::lock;
 use crate::storage::{Access, Storage, read_file, replace_file};
@@ -50,7 +50,7 @@ impl EpochsFile {
         }
         match read_file(&*self.storage, &self.path, MAX_SIZE) {
             Ok(image) => Ok(Some(EpochHistory::decode(&image))),
-            Err(error) if is_shortage(&error) => Err(LogError::io(&self.path)(error)),
+            Err(error) if is_resource_exhausted(&error) => Err(LogError::io(&self.path)(error)),
             Err(error) => {
                 tracing::warn!(
                     path = %self.path.display(), %error,

@@ -1,5 +1,6 @@
 //! Errors that more than one part of this package speaks of.
 
+pub use crate::deprecated::in_error::*;
 use std::io;
 
 use rustix::io::Errno;
@@ -8,7 +9,7 @@ use rustix::io::Errno;
 /// the user's quota, open files, memory. An ordinary condition that passes, unlike every other
 /// failed write.
 #[must_use]
-pub fn is_shortage(error: &io::Error) -> bool {
+pub fn is_resource_exhausted(error: &io::Error) -> bool {
     use io::ErrorKind as Kind;
     matches!(error.kind(), Kind::StorageFull | Kind::QuotaExceeded | Kind::OutOfMemory)
         || matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE))

@@ -10,7 +10,7 @@ use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use bytes::Bytes;
 
-use crate::error::is_shortage;
+use crate::error::is_resource_exhausted;
 use crate::file_names::{INDEX_SUFFIX, file_name};
 use crate::index_block::{
     BLOCK_ENTRY_COUNT, BLOCK_SIZE, FOOTER_SIZE, Footer, IndexEntry, decode_block, encode_block,
@@ -144,7 +144,7 @@ impl Index {
                         path = %self.path.display(), %error,
                         "cannot open a segment's index; continuing without it"
                     );
-                    inner.damaged |= !is_shortage(&error);
+                    inner.damaged |= !is_resource_exhausted(&error);
                 }
             }
         }

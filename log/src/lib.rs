@@ -19,8 +19,8 @@
 //!    truncation cuts synced entries, the lower mark is durable, and the log's WAL entries are
 //!    invalidated.
 //! 2. After a failed write or sync of anything, the data directory is marked suspect and the
-//!    process ends. A shortage (of space, descriptors or memory) is not such a failure: refuse
-//!    appends, keep serving.
+//!    process ends. Resource exhaustion (of space, descriptors or memory) is not such a failure:
+//!    refuse appends, keep serving.
 //! 3. What may block runs on the threads of `sync`, and so do reads that are not resident.
 
 pub mod bit_flip;
@@ -69,7 +69,7 @@ pub use crate::config::LogConfig;
 pub use crate::data_dir::{ClaimedDir, ClusterClaim, DataDir, DataDirError};
 pub use crate::deprecated::*;
 pub use crate::epochs::{EpochHistory, EpochStart};
-pub use crate::error::{LockError, is_shortage};
+pub use crate::error::{LockError, is_resource_exhausted};
 pub use crate::identity::{ClusterId, Identity};
 pub use crate::jobs::{BackgroundDone, BackgroundJob, SyncDone, SyncJob};
 pub use crate::journal::{

@@ -52,7 +52,7 @@ use crate::compaction::progress::ProgressFile;
 use crate::config::LogConfig;
 use crate::epochs::EpochHistory;
 use crate::epochs_file::EpochsFile;
-use crate::error::is_shortage;
+use crate::error::is_resource_exhausted;
 use crate::jobs::{FileSync, SyncDone, SyncJob};
 use crate::log::maintenance::Maintenance;
 use crate::log::recovery::RecoveryReport;
@@ -338,7 +338,7 @@ impl Log {
         assert!(in_flight.is_some(), "only the job that is out comes back");
         let Some(in_flight) = in_flight else { return Err(LogError::Poisoned) };
         if let Err(error) = done.result {
-            // A shortage is found before anything is synced: the next job covers the same.
+            // Resource exhaustion is found before anything is synced: the next job covers the same.
             let is_short = matches!(error, LogError::Shortage { .. });
             self.maintenance.sync_waits = is_short;
             self.poisoned |= !is_short;
@@ -452,9 +452,10 @@ impl Log {
         Ok(())
     }
 
-    /// An error before anything was written: a shortage is ordinary, everything else final.
+    /// An error before anything was written: resource exhaustion is ordinary, everything else
+    /// final.
     pub(crate) fn refused(&mut self, error: io::Error, path: &Path) -> LogError {
-        self.poisoned |= !is_shortage(&error);
+        self.poisoned |= !is_resource_exhausted(&error);
         LogError::io(path)(error)
     }
 }

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use crate::batch::BatchError;
-use crate::error::is_shortage;
+use crate::error::is_resource_exhausted;
 
 /// Why an operation on a [`Log`](crate::Log) or [`LogView`](crate::LogView) failed.
 #[derive(Debug, thiserror::Error)]
@@ -118,10 +118,10 @@ pub enum Damage {
 pub(crate) type LogResult<T> = Result<T, LogError>;
 
 impl LogError {
-    /// A shortage, or a failure of the device.
+    /// Resource exhaustion, or a failure of the device.
     pub(crate) fn io(path: &Path) -> impl FnOnce(io::Error) -> Self + use<> {
         let path = path.to_owned();
-        move |source| match is_shortage(&source) {
+        move |source| match is_resource_exhausted(&source) {
             true => Self::Shortage { path, source },
             false => Self::Io { path, source },
         }

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use rustix::fs::{Advice, FallocateFlags};
 
 use crate::descriptors;
-use crate::error::{LockError, is_shortage};
+use crate::error::{LockError, is_resource_exhausted};
 use crate::mmap;
 use crate::storage::{
     Access, Entry, EntryKind, File, Lock, Stay, Storage, check_same_dir, invalid,
@@ -213,10 +213,10 @@ impl OsFile {
         Ok(())
     }
 
-    /// Notes a failure as final unless there merely is a shortage.
+    /// Notes a failure as final unless a resource is merely exhausted.
     fn note<T>(&self, result: io::Result<T>) -> io::Result<T> {
         if let Err(error) = &result
-            && !is_shortage(error)
+            && !is_resource_exhausted(error)
         {
             self.failed.store(true, Ordering::Release);
         }
@@ -236,7 +236,7 @@ impl OsFile {
         let size = self.size();
         match &result {
             Ok(()) => self.size.store(size.max(end), Ordering::Release),
-            Err(error) if is_shortage(error) => {
+            Err(error) if is_resource_exhausted(error) => {
                 let mapped = self.map.read().unwrap_or_else(PoisonError::into_inner).len();
                 assert!(mapped as u64 <= size, "nobody can touch what goes away here");
                 self.note(self.file.set_len(size))?;

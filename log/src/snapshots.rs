@@ -4,7 +4,7 @@ use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
-use crate::error::is_shortage;
+use crate::error::is_resource_exhausted;
 use crate::file_names::file_name;
 use crate::mutex::lock;
 use crate::producers::{ProducerSnapshot, ProducerStates};
@@ -131,13 +131,13 @@ impl Snapshots {
     /// The newest sound snapshot at or before `end`.
     ///
     /// # Errors
-    /// A shortage: what cannot be read for now is not damaged.
+    /// Resource exhaustion: what cannot be read for now is not damaged.
     pub(crate) fn newest(&self, end: u64) -> io::Result<Option<ProducerSnapshot>> {
         let offsets = lock(&self.held).offsets.clone();
         for offset in offsets.into_iter().rev().filter(|o| *o <= end) {
             let path = self.path(offset);
             let image = match read_file(&*self.storage, &path, MAX_SIZE) {
-                Err(error) if is_shortage(&error) => return Err(error),
+                Err(error) if is_resource_exhausted(&error) => return Err(error),
                 read => read.ok(),
             };
             let snapshot = image.and_then(|image| ProducerStates::decode(&image));

@@ -11,9 +11,9 @@
 //!
 //! # Failures
 //!
-//! * A [shortage](crate::error::is_shortage), such as a full disk, is an ordinary error: the file
-//!   is as long as before, and the caller may go on with everything that needs no more of it.
-//!   No failed sync is reported as one.
+//! * [Resource exhaustion](crate::error::is_resource_exhausted), such as a full disk, is an
+//!   ordinary error: the file is as long as before, and the caller may go on with everything that
+//!   needs no more of it. No failed sync is reported as one.
 //! * Any other failed write and every failed sync is final. The kernel reports such a failure once
 //!   and forgets it, so a retry that "succeeds" proves nothing. The caller stops using the file,
 //!   marks the data directory suspect and ends the process.

@@ -354,7 +354,7 @@ impl Machine {
     pub(crate) fn stopped(&self) -> Vec<PartitionKey> {
         let Some(process) = &self.process else { return Vec::new() };
         let over = process.shard.replicas().filter_map(|it| Some((it.key(), it.poll_ended()?)));
-        let short = over.filter(|(_, ended)| ended.reason == EndReason::Shortage);
+        let short = over.filter(|(_, ended)| ended.reason == EndReason::ResourceExhausted);
         short.map(|(key, _)| key).collect()
     }
 

@@ -45,7 +45,7 @@ pub(crate) fn is_definite(error: AppendError) -> bool {
         | AppendError::NoTransaction
         | AppendError::OpenTransaction
         | AppendError::Fenced
-        | AppendError::Shortage
+        | AppendError::ResourceExhausted
         | AppendError::TooManyProducers
         | AppendError::Faulty => true,
     }

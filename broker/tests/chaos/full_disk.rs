@@ -139,7 +139,7 @@ async fn endure(controls: bool) {
     let others = [1 + full % 3, 1 + (full + 1) % 3];
     let disk = &disks[full as usize - 1];
     disk.fill();
-    let stopped = ["it is offline until the broker reopens it", "Shortage"];
+    let stopped = ["it is offline until the broker reopens it", "ResourceExhausted"];
     let mut count = 0;
     while !has_said(&cluster, full, &stopped) {
         assert!(count < TOPIC_LIMIT, "{count} topics still fit");

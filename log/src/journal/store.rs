@@ -15,7 +15,7 @@ use super::queue::Submission;
 use super::record::JournalRecord;
 use super::recover::{Mend, Recovered, recover};
 use super::state::{PartitionDurable, State};
-use crate::error::is_shortage;
+use crate::error::is_resource_exhausted;
 use crate::identity::Identity;
 use crate::key::PartitionKey;
 use crate::storage::{Access, File, Storage, read_file, temporary_path};
@@ -366,7 +366,7 @@ impl JournalStore {
                 self.sequence = fresh.sequence;
                 Ok(())
             }
-            Err(error) if is_shortage(&error) => Err(JournalError::DiskFull),
+            Err(error) if is_resource_exhausted(&error) => Err(JournalError::DiskFull),
             Err(error) => Err(self.fail(error)),
         }
     }
@@ -380,7 +380,7 @@ impl JournalStore {
         }
         match self.file.zero(end..need.next_multiple_of(self.sizes.reserve_step)) {
             Ok(()) => self.file.sync().map_err(|error| self.fail(error)),
-            Err(error) if is_shortage(&error) => Err(JournalError::DiskFull),
+            Err(error) if is_resource_exhausted(&error) => Err(JournalError::DiskFull),
             Err(error) => Err(self.fail(error)),
         }
     }
@@ -462,7 +462,7 @@ fn write_fresh(
     }
     let file = storage.create_file(&temporary)?;
     let written = write_content(file, header, state, sizes);
-    if written.as_ref().is_err_and(is_shortage) {
+    if written.as_ref().is_err_and(is_resource_exhausted) {
         storage.remove_file(&temporary)?;
     }
     let fresh = written?;

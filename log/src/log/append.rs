@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::batch::{Batch, Marker};
-use crate::error::is_shortage;
+use crate::error::is_resource_exhausted;
 use crate::log::Log;
 use crate::log_error::{LogError, LogResult};
 use crate::segment::{Opened, Segment};
@@ -230,7 +230,7 @@ impl Log {
     /// the active segment, where an append begins.
     fn undo_write(&mut self, parts: &[Part], file: &Opened, error: io::Error) -> LogError {
         let path = self.active.path().to_owned();
-        if !is_shortage(&error) {
+        if !is_resource_exhausted(&error) {
             return self.poison(error, &path);
         }
         let from = self.active.size();

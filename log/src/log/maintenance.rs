@@ -50,7 +50,7 @@ pub(crate) struct Maintenance {
     begun: Option<(u64, u64)>,
     /// The next append begins a new segment.
     pub(crate) roll_wanted: bool,
-    /// There was a shortage: nothing that can wait is tried before the next tick.
+    /// A resource was exhausted: nothing that can wait is tried before the next tick.
     short: bool,
     /// The same of the last sync, which could not begin.
     pub(crate) sync_waits: bool,

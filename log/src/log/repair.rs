@@ -37,7 +37,7 @@ impl Log {
     /// again before it is used.
     ///
     /// # Errors
-    /// A shortage, or a failure of the device, which poisons the log.
+    /// Resource exhaustion, or a failure of the device, which poisons the log.
     pub fn repair(&mut self, copies: &[Batch], end: u64) -> LogResult<bool> {
         self.refuse_if_poisoned()?;
         // The history in memory ends at a faulty tail; its file goes on.

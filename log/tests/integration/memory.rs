@@ -6,7 +6,7 @@ use std::io::IoSlice;
 use std::path::Path;
 use std::sync::Arc;
 
-use synod_log::error::{LockError, is_shortage};
+use synod_log::error::{LockError, is_resource_exhausted};
 use synod_log::memory::{Fault, FaultRates, MemoryStorage};
 use synod_log::storage::{Access, File, Storage, replace_file};
 
@@ -119,7 +119,7 @@ fn every_fault_strikes_once_where_it_was_aimed() {
     disk.aim(at("/f"), Fault::WriteError).unwrap();
     assert!(file.zero(0..1).is_err() && file.zero(0..1).is_ok());
     disk.aim(at("/f"), Fault::DiskFull).unwrap();
-    assert!(is_shortage(&file.zero(0..1).unwrap_err()) && file.zero(0..1).is_ok());
+    assert!(is_resource_exhausted(&file.zero(0..1).unwrap_err()) && file.zero(0..1).is_ok());
     disk.set_unreadable(at("/f"), 512..513).unwrap();
     assert!(file.read(0..512).is_ok() && file.read(500..513).is_err());
     put(&file, 512, 9, 512);
@@ -166,7 +166,7 @@ fn capacity_and_locks_and_kills() {
     let (disk, file) = prepared(1);
     disk.set_capacity(Some(5000));
     assert_eq!(disk.free_size(at("/")).unwrap(), 904);
-    assert!(is_shortage(&file.zero(4096..5001).unwrap_err()));
+    assert!(is_resource_exhausted(&file.zero(4096..5001).unwrap_err()));
     assert_eq!(file.size(), 4096);
     file.zero(4096..5000).unwrap();
     let lock = disk.lock(at("/lock")).unwrap();

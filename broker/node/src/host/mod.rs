@@ -234,7 +234,7 @@ impl<S: Service> Host<S> {
         {
             let proposed = match encode(&proposal, now.wall_ms) {
                 Ok(batch) => partition.propose(batch, effects)?.map_err(|refusal| {
-                    let is_full = refusal == AppendError::Shortage;
+                    let is_full = refusal == AppendError::ResourceExhausted;
                     let reason = if is_full { NotDone::DiskFull } else { NotDone::Refused };
                     (reason, refusal.to_string())
                 }),

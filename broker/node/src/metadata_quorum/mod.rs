@@ -162,7 +162,7 @@ impl Control {
             return None;
         }
         let Ended { reason, journaled, corrupt } = self.partition().poll_ended()?;
-        if reason == EndReason::Shortage && !has_space() {
+        if reason == EndReason::ResourceExhausted && !has_space() {
             return None;
         }
         self.reopening.begin();
@@ -183,7 +183,7 @@ impl Control {
                 tracing::info!("reopened the metadata log");
                 self.group_mut().reopen(opened);
             }
-            Err(error) if error.is_shortage() => {}
+            Err(error) if error.is_resource_exhausted() => {}
             Err(error) if error.is_device_failure() => return Err(error.into()),
             Err(error) => {
                 tracing::error!(%error, "cannot open the metadata log; retrying later");

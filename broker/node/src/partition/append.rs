@@ -146,7 +146,7 @@ pub enum AppendError {
     #[error("the producer does not hold the topic's lock")]
     Fenced,
     #[error("out of disk space or file descriptors")]
-    Shortage,
+    ResourceExhausted,
     #[error("cannot add a producer to this partition: memory limit reached (memory.producers)")]
     TooManyProducers,
     #[error("acknowledged records of the partition cannot be read")]
@@ -167,7 +167,7 @@ impl AppendError {
             | Self::NotEnoughReplicas
             | Self::NotEnoughReplicasAfterAppend
             | Self::Busy
-            | Self::Shortage
+            | Self::ResourceExhausted
             | Self::TooManyProducers
             | Self::Faulty
             | Self::Unknown => Some(self),

@@ -87,7 +87,7 @@ impl Partition {
 /// work with. Where it goes on failing, the replica is about to be found corrupt.
 ///
 /// # Errors
-/// A shortage.
+/// Resource exhaustion.
 pub fn first_batch_base(log: &Log) -> Result<u64, LogError> {
     let start = log.start();
     for _ in 0..READ_TRIES {

@@ -91,7 +91,7 @@ pub enum Marks {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EndReason {
     /// Something that had to be written found no space, or no file could be opened.
-    Shortage,
+    ResourceExhausted,
     /// Records that were acknowledged cannot be read; peers have them.
     Corrupt,
     /// A peer said of its log what cannot be.
@@ -127,7 +127,7 @@ pub struct Partition {
     leader_assignment: Option<LeaderAssignment>,
     in_sync: InSync,
     producer_charge: Option<Charge>,
-    /// The last append found a shortage.
+    /// The last append ran out of disk space or file descriptors.
     is_short: bool,
     /// Syncs and maintenance jobs that other threads have not reported back.
     jobs_out: usize,

@@ -7,7 +7,7 @@ use std::ops::Range;
 use synod_log::data_dir::DataDir;
 use synod_log::journal::{JournalError, JournalRecord, PartitionDurable};
 use synod_log::key::PartitionKey;
-use synod_log::{Log, LogConfig, LogError, is_shortage};
+use synod_log::{Log, LogConfig, LogError, is_resource_exhausted};
 use synod_paxos::{Ballot, Durable, NodeId, RoundStart};
 
 use super::{PartitionError, first_batch_base};
@@ -46,11 +46,11 @@ pub enum OpenError {
 }
 
 impl OpenError {
-    /// Whether there was a shortage, of space or open files for example, which passes.
-    pub fn is_shortage(&self) -> bool {
+    /// Whether a resource such as disk space or file descriptors ran out, which is temporary.
+    pub fn is_resource_exhausted(&self) -> bool {
         match self {
             OpenError::Log(error) => matches!(error, LogError::Shortage { .. }),
-            OpenError::Io(error) => is_shortage(error),
+            OpenError::Io(error) => is_resource_exhausted(error),
             OpenError::Journal(error) => matches!(error, JournalError::DiskFull),
             OpenError::Lost { .. } => false,
         }
@@ -63,7 +63,7 @@ impl OpenError {
         let is_device = |error: &io::Error| {
             use io::ErrorKind as Kind;
             let harmless = [Kind::NotFound, Kind::PermissionDenied, Kind::ReadOnlyFilesystem];
-            !harmless.contains(&error.kind()) && !is_shortage(error)
+            !harmless.contains(&error.kind()) && !is_resource_exhausted(error)
         };
         match self {
             OpenError::Log(LogError::Poisoned) => true,

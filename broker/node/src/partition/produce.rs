@@ -170,8 +170,8 @@ impl Partition {
     }
 
     /// Stamps a batch and writes it to the log, behind those in `written`, which the core does not
-    /// know yet. The log comes first: a shortage is then an ordinary refusal, of which the core
-    /// never hears.
+    /// know yet. The log comes first: resource exhaustion is then an ordinary rejection, of which
+    /// the core never hears.
     fn write_ahead(
         &mut self,
         mut batch: Batch,
@@ -191,11 +191,11 @@ impl Partition {
         let base_offset = self.log.end();
         batch.stamp(base_offset, leader_epoch(ballot));
         match self.log.append(std::slice::from_ref(&batch)) {
-            Ok(()) => self.note_shortage(None),
+            Ok(()) => self.note_exhaustion(None),
             Err(error @ LogError::Shortage { .. }) => {
-                self.note_shortage(Some(&error));
+                self.note_exhaustion(Some(&error));
                 self.view.metrics().refused_appends.add(1);
-                return Ok(Err(AppendError::Shortage));
+                return Ok(Err(AppendError::ResourceExhausted));
             }
             Err(LogError::Faulty(_)) => return Ok(Err(AppendError::Faulty)),
             Err(error) => return Err(error.into()),
@@ -238,11 +238,12 @@ impl Partition {
 
     /// There is space again.
     pub fn note_space(&mut self) {
-        self.note_shortage(None);
+        self.note_exhaustion(None);
     }
 
-    /// Tells the operator when a shortage begins and ends to refuse this partition's producers.
-    fn note_shortage(&mut self, error: Option<&LogError>) {
+    /// Tells the operator when this partition starts and stops rejecting producers because a
+    /// resource is exhausted.
+    fn note_exhaustion(&mut self, error: Option<&LogError>) {
         match error {
             Some(error) if !self.is_short => {
                 tracing::warn!(

@@ -111,12 +111,12 @@ impl Partition {
     pub fn trouble(&self) -> Option<Trouble> {
         match self.ended {
             Some(EndReason::Left) => None,
-            Some(EndReason::Shortage) => Some(Trouble::Shortage),
+            Some(EndReason::ResourceExhausted) => Some(Trouble::ResourceExhausted),
             Some(EndReason::Corrupt | EndReason::Misled) => Some(Trouble::Damaged),
             None if self.replica.faulty_end().is_some() || !self.log.corrupt().is_empty() => {
                 Some(Trouble::Damaged)
             }
-            None => self.is_short.then_some(Trouble::Shortage),
+            None => self.is_short.then_some(Trouble::ResourceExhausted),
         }
     }
 }

@@ -373,8 +373,8 @@ impl Partition {
         }
     }
 
-    /// Ends this incarnation because of a shortage, which passes: the next one finds out how far
-    /// the log came. Any other error is one.
+    /// Ends this incarnation because a resource is exhausted, which is temporary: the next one
+    /// finds out how far the log came. Any other error is one.
     pub(super) fn end_if_short(&mut self, error: LogError) -> Result<(), PartitionError> {
         if !matches!(error, LogError::Shortage { .. }) {
             return Err(error.into());
@@ -384,7 +384,7 @@ impl Partition {
             "cannot write the log: out of disk space or file descriptors; the replica is offline \
              until some are freed"
         );
-        self.end(EndReason::Shortage);
+        self.end(EndReason::ResourceExhausted);
         Ok(())
     }
 

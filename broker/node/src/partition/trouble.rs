@@ -8,7 +8,8 @@ use synod_log::key::PartitionKey;
 #[serde(rename_all = "snake_case")]
 pub enum Trouble {
     /// It takes no records for want of space or of open files.
-    Shortage,
+    #[serde(rename = "shortage")]
+    ResourceExhausted,
     /// Records that it should hold cannot be read.
     Damaged,
     /// Its leader has more than it.
@@ -16,12 +17,12 @@ pub enum Trouble {
 }
 
 impl Trouble {
-    pub const ALL: [Trouble; 3] = [Trouble::Shortage, Trouble::Damaged, Trouble::Behind];
+    pub const ALL: [Trouble; 3] = [Trouble::ResourceExhausted, Trouble::Damaged, Trouble::Behind];
 
     /// Its name in metrics.
     pub fn name(self) -> &'static str {
         match self {
-            Trouble::Shortage => "shortage",
+            Trouble::ResourceExhausted => "shortage",
             Trouble::Damaged => "damaged",
             Trouble::Behind => "behind",
         }
@@ -30,7 +31,7 @@ impl Trouble {
     /// Its name for people.
     pub fn text(self) -> &'static str {
         match self {
-            Trouble::Shortage => "out of disk space or file descriptors",
+            Trouble::ResourceExhausted => "out of disk space or file descriptors",
             Trouble::Damaged => "corrupt",
             Trouble::Behind => "lagging",
         }

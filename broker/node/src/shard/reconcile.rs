@@ -126,7 +126,7 @@ impl Reconciler {
             |key: &&PartitionKey| self.pasts.get(*key).is_some_and(|past| !past.corrupt.is_empty());
         let repaired = self.opening.iter().filter(is_damaged);
         let damaged = self.refused.iter().chain(repaired).map(|key| (*key, Trouble::Damaged));
-        self.waiting.iter().map(|key| (*key, Trouble::Shortage)).chain(damaged)
+        self.waiting.iter().map(|key| (*key, Trouble::ResourceExhausted)).chain(damaged)
     }
 
     /// The mark of a partition that was served before and is closed.
@@ -279,7 +279,7 @@ impl Shard {
         };
         let (log, mut durable) = match result {
             Ok(opened) => opened,
-            Err(error) if error.is_shortage() => {
+            Err(error) if error.is_resource_exhausted() => {
                 if self.reconciler.waiting.insert(key) {
                     tracing::warn!(
                         partition = %named(key), %error,

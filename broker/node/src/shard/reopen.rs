@@ -11,7 +11,7 @@ use crate::partition::{EndReason, Ended};
 
 impl Shard {
     /// Closes replicas that had to stop, once nothing of them is under way, and opens them anew.
-    /// Those that found a shortage wait for its end.
+    /// Those that ran out of a resource wait until it is available again.
     pub(super) fn reopen_ended(&mut self) {
         let ended: Vec<(PartitionKey, Ended)> = self
             .partitions
@@ -28,7 +28,7 @@ impl Shard {
             self.reconciler.pasts.insert(key, past);
             match reason {
                 _ if !self.is_kept(key) => self.release(key),
-                EndReason::Shortage => {
+                EndReason::ResourceExhausted => {
                     self.reconciler.waiting.insert(key);
                 }
                 EndReason::Corrupt | EndReason::Misled | EndReason::Left => self.reopen(key),

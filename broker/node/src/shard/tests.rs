@@ -98,8 +98,8 @@ fn shard() -> Shard {
 
 #[test]
 fn a_partition_that_was_deleted_before_it_could_be_opened_leaves_nothing() {
-    let shortage = || OpenError::Io(io::ErrorKind::StorageFull.into());
-    for error in [shortage(), OpenError::Lost { mark: 7 }] {
+    let exhausted = || OpenError::Io(io::ErrorKind::StorageFull.into());
+    for error in [exhausted(), OpenError::Lost { mark: 7 }] {
         let mut shard = shard();
         let opened = Opened { key: KEY, result: Err(error) };
         shard.handle_done(Done::Opened(vec![opened])).expect("no failure of the device");

@@ -108,12 +108,12 @@ pub(crate) fn of_append_error(error: AppendError, version: i16) -> ErrorCode {
         AppendError::InvalidProducerEpoch => ErrorCode::INVALID_PRODUCER_EPOCH,
         AppendError::Fenced => ErrorCode::PRODUCER_FENCED,
         AppendError::NoTransaction | AppendError::OpenTransaction => ErrorCode::INVALID_TXN_STATE,
-        AppendError::Shortage | AppendError::TooManyProducers | AppendError::Faulty
+        AppendError::ResourceExhausted | AppendError::TooManyProducers | AppendError::Faulty
             if version < STORAGE_ERROR_FROM =>
         {
             ErrorCode::NOT_LEADER_OR_FOLLOWER
         }
-        AppendError::Shortage | AppendError::TooManyProducers | AppendError::Faulty => {
+        AppendError::ResourceExhausted | AppendError::TooManyProducers | AppendError::Faulty => {
             ErrorCode::KAFKA_STORAGE_ERROR
         }
     }
@@ -159,7 +159,7 @@ mod tests {
 
     #[test]
     fn old_producers_are_told_of_a_bad_disk_in_words_that_they_know() {
-        for error in [AppendError::Shortage, AppendError::Faulty] {
+        for error in [AppendError::ResourceExhausted, AppendError::Faulty] {
             assert_eq!(of_append_error(error, 3), ErrorCode::NOT_LEADER_OR_FOLLOWER);
             assert_eq!(of_append_error(error, 4), ErrorCode::KAFKA_STORAGE_ERROR);
         }

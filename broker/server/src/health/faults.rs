@@ -54,7 +54,8 @@ mod tests {
         let key = |partition| PartitionKey { topic: [9; 16], partition };
         let mut condition = Condition::default();
         assert!(condition.is_well());
-        condition.troubles = (0..9).map(|partition| (key(partition), Trouble::Shortage)).collect();
+        condition.troubles =
+            (0..9).map(|partition| (key(partition), Trouble::ResourceExhausted)).collect();
         condition.troubles.push((key(12), Trouble::Damaged));
         condition.majority_lost = MajorityLost::of(&[2, 3], 3);
         let text = condition.to_string().replace(&"09".repeat(16), "orders");

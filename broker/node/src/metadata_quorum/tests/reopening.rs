@@ -22,7 +22,7 @@ fn a_follower_without_space_goes_on_when_there_is_some() {
     world.pass(100);
     let (controller, round) = (world.controller(), world.round());
     world.storage(full).set_capacity(None);
-    assert_eq!(world.reopen(full), Some(EndReason::Shortage));
+    assert_eq!(world.reopen(full), Some(EndReason::ResourceExhausted));
     world.pass(40);
     world.check_agreement();
     assert_eq!((world.controller(), world.round()), (controller, round), "nobody else noticed");
@@ -50,7 +50,7 @@ fn a_controller_without_space_is_replaced_by_one_that_has_some() {
     world.create("t", MANY, 3);
     assert!(world.image(next).topic("t").is_some());
     world.storage(full).set_capacity(None);
-    assert_eq!(world.reopen(full), Some(EndReason::Shortage));
+    assert_eq!(world.reopen(full), Some(EndReason::ResourceExhausted));
     world.pass(60);
     world.check_agreement();
     assert_eq!(world.controller(), Some(next), "space alone changes nothing");

@@ -57,7 +57,7 @@ impl Node {
         let opened =
             recover(dir, KEY, LogConfig::default(), past, |record| journal.write(&[record]));
         let (log, durable) = match opened {
-            Err(error) if error.is_shortage() => return,
+            Err(error) if error.is_resource_exhausted() => return,
             opened => opened.expect("opens"),
         };
         let config = Arc::new(topic_config());

@@ -94,7 +94,7 @@ fn a_full_disk_refuses_and_passes() {
     harness.storage.set_capacity(Some(0));
     let large = "x".repeat(1 << 20);
     let refused = harness.append(plain(&[&large]), Acks::All);
-    assert_eq!(refused.try_recv().expect("refused"), [Err(AppendError::Shortage)]);
+    assert_eq!(refused.try_recv().expect("refused"), [Err(AppendError::ResourceExhausted)]);
     harness.storage.set_capacity(None);
     let mut taken = harness.append(plain(&[&large]), Acks::All);
     harness.quiesce();

@@ -47,9 +47,9 @@ fn batches_behind_one_that_found_the_disk_full_get_the_same_error() {
         (0..first).for_each(|sequence| assert!(write(&mut harness, sequence).is_ok()));
         harness.storage.set_capacity(Some(0));
         let large = sequenced(first, &[&"x".repeat(1 << 20)]);
-        assert_eq!(outcome(&mut harness, item(large.clone())), Err(AppendError::Shortage));
+        assert_eq!(outcome(&mut harness, item(large.clone())), Err(AppendError::ResourceExhausted));
         harness.storage.set_capacity(None);
-        assert_eq!(write(&mut harness, first + 1), Err(AppendError::Shortage));
+        assert_eq!(write(&mut harness, first + 1), Err(AppendError::ResourceExhausted));
         assert_eq!(outcome(&mut harness, item(large)), Ok(first as u64));
         assert_eq!(write(&mut harness, first + 1), Ok(first as u64 + 1));
     }
