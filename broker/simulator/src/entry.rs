@@ -109,7 +109,7 @@ impl World {
                 Ok(None) => {}
                 Ok(Some(initial_membership)) => return self.join(broker, initial_membership),
                 Err(reason) => {
-                    // What only the operator can mend: the process ends and is started again.
+                    // What only the operator can fix: the process ends and is started again.
                     self.trace.say(self.now, format_args!("{} gives up: {reason}", node(broker)));
                     self.end(broker, false, Some(ROUND));
                     return Ok(());

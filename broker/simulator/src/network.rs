@@ -125,7 +125,7 @@ impl Network {
         }
     }
 
-    pub(crate) fn mend(&mut self, links: &[(usize, usize)]) {
+    pub(crate) fn restore(&mut self, links: &[(usize, usize)]) {
         for (from, to) in links {
             let link = self.link(*from, *to);
             link.cuts = link.cuts.saturating_sub(1);

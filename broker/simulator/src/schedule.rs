@@ -151,7 +151,7 @@ impl Schedule {
             world.run_until(AT_REST + PARTED)?;
             world.check_leaders()?;
             world.check_quiet(&quiet)?;
-            world.network.mend(&links);
+            world.network.restore(&links);
         }
         let healed = world.controller.rounds();
         few_rounds(&before, &healed)?;
@@ -223,15 +223,15 @@ impl World {
         Ok(())
     }
 
-    /// Cuts the links and mends them, over and over. No partition is without a leader that reaches
-    /// a majority for longer than promised.
+    /// Cuts the links and restores them, over and over. No partition is without a leader that
+    /// reaches a majority for longer than promised.
     fn flap(&mut self, links: &[(usize, usize)]) -> Checked {
         let begun = self.now;
         let mut led_at: BTreeMap<PartitionKey, Micros> = BTreeMap::new();
         for half in 0..PARTED / FLAP {
             match half % 2 {
                 0 => self.part(links),
-                _ => self.network.mend(links),
+                _ => self.network.restore(links),
             }
             self.run_until(begun + (half + 1) * FLAP)?;
             for (key, assignment) in self.controller.assignments() {

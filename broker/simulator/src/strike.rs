@@ -21,7 +21,7 @@ const RESTART: Micros = 200 * MS;
 /// What ends a fault.
 #[derive(Clone, Debug)]
 pub(crate) enum Undo {
-    Mend(Vec<(usize, usize)>),
+    Restore(Vec<(usize, usize)>),
     /// There is space again.
     Space(usize),
     /// The disk with the data is back.
@@ -43,7 +43,7 @@ impl World {
         match fault {
             Fault::Cut { links, lasts } => {
                 self.part(&links);
-                self.agenda.add(now + lasts, Event::Undo(Undo::Mend(links)));
+                self.agenda.add(now + lasts, Event::Undo(Undo::Restore(links)));
             }
             Fault::Clog { links, lasts } => self.network.clog(&links, now + lasts),
             Fault::Kill { broker, down } => self.end(broker, false, Some(down)),
@@ -138,7 +138,7 @@ impl World {
         let links = around(self.machines.len(), broker);
         self.network.cut(&links);
         self.network.spoil(&links, self.now + lasts + SECOND);
-        self.agenda.add(self.now + lasts, Event::Undo(Undo::Mend(links)));
+        self.agenda.add(self.now + lasts, Event::Undo(Undo::Restore(links)));
     }
 
     fn arm_power_off(&mut self, broker: usize, operations: u64, down: Micros) {
@@ -170,14 +170,14 @@ impl World {
             // They do not hear of each other for a while.
             let links = vec![(broker, rival), (rival, broker)];
             self.network.cut(&links);
-            self.agenda.add(self.now + 300 * MS, Event::Undo(Undo::Mend(links)));
+            self.agenda.add(self.now + 300 * MS, Event::Undo(Undo::Restore(links)));
         }
         self.tell_of(key);
     }
 
     pub(crate) fn undo(&mut self, undo: Undo) {
         match undo {
-            Undo::Mend(links) => self.network.mend(&links),
+            Undo::Restore(links) => self.network.restore(&links),
             Undo::Space(broker) => {
                 let machine = &self.machines[broker];
                 for disk in

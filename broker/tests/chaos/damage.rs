@@ -1,4 +1,4 @@
-//! Records that rot on a broker's disk: never served, and repaired from the others.
+//! Records that become corrupt on a broker's disk: never served, and repaired from the others.
 
 use std::fs::{self, File, OpenOptions};
 use std::os::unix::fs::FileExt;

@@ -501,7 +501,7 @@ fn damage_that_a_reader_or_a_start_finds_is_told_everywhere() {
         let mut broker = Broker::start();
         printed(&broker, &["topic", "create", "orders", "-p", "1"]);
         for _ in 0..2 {
-            feed(&broker, &["produce", "orders"], b"a record that rots\n");
+            feed(&broker, &["produce", "orders"], b"a record that ages\n");
         }
         assert_eq!(run(&broker, &["cluster", "health"]).status.code(), Some(0));
         if stopped {

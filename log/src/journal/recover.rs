@@ -7,7 +7,7 @@
 //!   file is damaged and refused.
 //! * What follows the last intact frame and is no intact frame either is the torn rest of one write
 //!   that nobody was told about: it is wiped. The other reading would be two damaged copies of the
-//!   very last frame; one damaged copy is mended from the other.
+//!   very last frame; one damaged copy is repaired from the other.
 //! * Zeros always follow the last frame. A file that ends before them was cut.
 //! * What is read may be in memory only, and clean there, when the sync before the last process's
 //!   end failed. So the last frame and the zeros after it are written again before anything else.
@@ -30,7 +30,7 @@ pub(super) struct Recovered {
     /// Number of the next frame.
     pub(super) sequence: u64,
     /// Intact bytes to write over damaged copies.
-    pub(super) mends: Vec<Mend>,
+    pub(super) repairs: Vec<Repair>,
     /// An intact copy of the last frame, which may be in memory only.
     pub(super) last: Option<Range<usize>>,
     /// From the first to the last byte of a torn rest.
@@ -39,7 +39,7 @@ pub(super) struct Recovered {
 
 /// A damaged copy and where the intact one lies.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Mend {
+pub(super) struct Repair {
     pub(super) from: Range<usize>,
     pub(super) to: u64,
 }
@@ -63,7 +63,7 @@ pub(super) fn recover(file: &[u8]) -> Result<Recovered, JournalOpenError> {
         previous: header.chain(),
         sequence: 1,
         state: State::default(),
-        mends: Vec::new(),
+        repairs: Vec::new(),
         last: None,
     };
     while scan.step()? {}
@@ -84,7 +84,7 @@ pub(super) fn recover(file: &[u8]) -> Result<Recovered, JournalOpenError> {
         position: scan.at as u64,
         previous: scan.previous,
         sequence: scan.sequence,
-        mends: scan.mends,
+        repairs: scan.repairs,
         last: scan.last,
         torn,
     })
@@ -97,7 +97,7 @@ struct Scan<'a> {
     previous: u32,
     sequence: u64,
     state: State,
-    mends: Vec<Mend>,
+    repairs: Vec<Repair>,
     last: Option<Range<usize>>,
 }
 
@@ -127,7 +127,7 @@ impl<'a> Scan<'a> {
             .map_err(|_| damaged(self.at, "a record reverts an earlier one"))?;
         let intact = intact..intact + frame.size();
         if self.file[other..other + frame.size()] != self.file[intact.clone()] {
-            self.mends.push(Mend { from: intact.clone(), to: other as u64 });
+            self.repairs.push(Repair { from: intact.clone(), to: other as u64 });
         }
         self.last = Some(intact);
         self.at += 2 * frame.size();

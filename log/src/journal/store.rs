@@ -13,7 +13,7 @@ use super::frame::{
 };
 use super::queue::Submission;
 use super::record::JournalRecord;
-use super::recover::{Mend, Recovered, recover};
+use super::recover::{Recovered, Repair, recover};
 use super::state::{PartitionDurable, State};
 use crate::error::is_resource_exhausted;
 use crate::identity::Identity;
@@ -50,7 +50,7 @@ pub struct JournalReport {
     pub clean: bool,
     /// Bytes of a torn write that were wiped. No one was told of them.
     pub torn_size: u64,
-    /// Damaged copies that were mended from the intact ones.
+    /// Damaged copies that were repaired from the intact ones.
     pub mended_count: u64,
     /// How far the journal had come before.
     pub progress: JournalProgress,
@@ -133,7 +133,7 @@ impl JournalStore {
         Ok(recover(&read_file(storage, path, MAX_FILE_SIZE)?)?.state.partitions)
     }
 
-    /// Opens an existing journal, wipes what a crash tore, mends what is damaged in one copy, and
+    /// Opens an existing journal, wipes what a crash tore, repairs what is damaged in one copy, and
     /// notes the new incarnation. Everything it found is durable when it returns.
     ///
     /// # Errors
@@ -168,7 +168,7 @@ impl JournalStore {
             incarnation: recovered.state.incarnation + 1,
             clean: recovered.state.closed,
             torn_size: recovered.torn.map_or(0, |torn| torn.end - torn.start),
-            mended_count: recovered.mends.len() as u64,
+            mended_count: recovered.repairs.len() as u64,
             progress: JournalProgress::new(recovered.header.generation, recovered.sequence),
         };
         if recovered.state.incarnation == 0 {
@@ -401,8 +401,9 @@ pub(super) fn payload_size(records: &[JournalRecord]) -> usize {
     records.iter().map(JournalRecord::encoded_size).sum()
 }
 
-/// Wipes and mends what recovery found. The last frame, the zeros after it and the file's name are
-/// made durable even where they look so: after a failed sync, memory has what the device has not.
+/// Wipes and repairs what recovery found. The last frame, the zeros after it and the file's name
+/// are made durable even where they look so: after a failed sync, memory has what the device has
+/// not.
 fn repair(
     storage: &dyn Storage,
     path: &Path,
@@ -423,7 +424,7 @@ fn repair(
         assert!(begin >= FRAMES_START, "no frame comes over the header");
         file.write_at(&[frame, frame], begin)?;
     }
-    for Mend { from, to } in &recovered.mends {
+    for Repair { from, to } in &recovered.repairs {
         tracing::warn!(
             position = to,
             "one copy of a journal frame is corrupt; repairing it from the other; check the disk"

@@ -231,7 +231,7 @@ fn any_flipped_bit_costs_nothing() {
             assert_eq!(store.partitions(), &state.partitions, "bit {bit} of byte {position}");
             if position % 8 == bit {
                 drop(store);
-                let (_, report) = open(&disk).expect("mended");
+                let (_, report) = open(&disk).expect("repaired");
                 assert_eq!((report.mended_count, report.torn_size), (0, 0), "byte {position}");
             }
         }

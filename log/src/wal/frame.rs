@@ -393,6 +393,6 @@ pub(super) struct Link {
     pub(super) sequence: u64,
     /// Number of the first frame that still counts.
     pub(super) floor: u64,
-    /// How often it is written: twice where one rotten sector must not look like a torn write.
+    /// How often it is written: twice where one corrupt sector must not look like a torn write.
     pub(super) copies: usize,
 }

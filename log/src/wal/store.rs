@@ -217,7 +217,7 @@ impl Wal {
 
     /// The next round, unless one is out or nothing waits that has room. A frame without anything
     /// in it follows once nothing before is needed, or nothing in the other file, and says so: what
-    /// rots there then, or is written over, is no loss.
+    /// is corrupted or overwritten there afterwards is no loss.
     pub fn poll_round(&mut self) -> Option<WalRound> {
         let last_filled = self.last_filled.max(1);
         let is_news = |floor: u64| self.floor >= floor && self.told_floor < floor;

@@ -1,4 +1,4 @@
-//! Frames and files: what comes back of them, torn, rotten, used again.
+//! Frames and files: what comes back of them, torn, corrupt, used again.
 
 use std::io;
 use std::path::Path;

@@ -1,7 +1,7 @@
 //! When a replica that had to stop is opened anew.
 
 /// Until the next attempt after one that failed, in ticks of 50 ms: 10 s. What kept the files from
-/// being opened may be mended while the broker runs.
+/// being opened may be fixed while the broker runs.
 const PAUSE_TICKS: u32 = 200;
 
 /// Attempts to open one replica's files.

@@ -80,8 +80,8 @@ use writes::WriteStream;
 /// When a write to the log counts as durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Marks {
-    /// Not before its durability mark is durable as well: nobody could repair what rots before
-    /// that. For replica sets of one, and for the metadata group.
+    /// Not before its durability mark is durable as well: nobody could repair what is corrupted
+    /// before that. For replica sets of one, and for the metadata group.
     BeforeAnswers,
     /// Once it is synced; the mark follows, because peers can repair.
     Lazy,

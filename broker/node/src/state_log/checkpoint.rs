@@ -2,7 +2,7 @@
 //! startup.
 //!
 //! They are the replica's own, and only save time: no peer sees them, and whatever is wrong with
-//! them is mended by replaying the log.
+//! them is repaired by replaying the log.
 
 use std::io;
 use std::path::PathBuf;

@@ -65,7 +65,7 @@ impl Formation {
     /// cancelled.
     ///
     /// # Errors
-    /// Something is wrong that only the operator can mend.
+    /// Something is wrong that only the operator can fix.
     pub(super) async fn run(
         mut self,
         report: &(dyn Fn(String) + Sync),

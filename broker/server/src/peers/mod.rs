@@ -135,7 +135,7 @@ impl Peers {
     /// then calls [`Peers::join`]. May be cancelled.
     ///
     /// # Errors
-    /// Something is wrong that only the operator can mend.
+    /// Something is wrong that only the operator can fix.
     pub(crate) async fn form(
         &self,
         report: &(dyn Fn(String) + Sync),
@@ -247,7 +247,7 @@ impl Peers {
     }
 
     /// Becomes the reason as soon as something keeps this broker from taking part that only its
-    /// operator can mend.
+    /// operator can fix.
     pub(crate) fn trouble(&self) -> watch::Receiver<Option<String>> {
         self.registry.trouble()
     }

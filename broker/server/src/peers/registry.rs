@@ -354,7 +354,7 @@ impl PeerRegistry {
         self.newer_copy.subscribe()
     }
 
-    /// Something that only the operator can mend.
+    /// Something that only the operator can fix.
     fn give_up(&self, text: String) {
         if self.log_limiter.is_due("this broker", &text) {
             tracing::error!("this broker cannot participate in the cluster: {text}");

@@ -259,7 +259,7 @@ impl Schedule {
         self.took(packet.to, effects)
     }
 
-    /// Cuts links: one node off, a split, one way only, a single link; or mends them all.
+    /// Cuts links: one node off, a split, one way only, a single link; or restores them all.
     fn cut(&mut self) {
         self.cuts.clear();
         let count = self.nodes.len();
