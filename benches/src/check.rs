@@ -89,7 +89,7 @@ pub(crate) async fn check(
             bytes += value.len() as u64;
             match payload.recognise(value) {
                 Content::Record(place) => comparison.handle_record(place),
-                Content::Damaged => comparison.handle_damaged(),
+                Content::Corrupt => comparison.handle_corrupt(),
                 Content::Foreign => comparison.handle_foreign(),
             }
             read += 1;

@@ -18,7 +18,7 @@ pub(crate) enum BenchError {
     /// What was acknowledged is not there as it was written.
     #[error(
         "verification failed: of {} acknowledged records, {} are lost, {} duplicated, {} \
-         reordered, {} corrupt", .0.acked, .0.lost, .0.repeated, .0.reordered, .0.damaged
+         reordered, {} corrupt", .0.acked, .0.lost, .0.repeated, .0.reordered, .0.corrupted
     )]
     Unsound(Findings),
     /// Too many records failed for a measurement.

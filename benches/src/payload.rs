@@ -25,7 +25,7 @@ pub(crate) enum Content {
     /// The record of this place, byte for byte.
     Record(Place),
     /// It has the run's name, and other bytes than were written.
-    Damaged,
+    Corrupt,
     /// Not written by this run.
     Foreign,
 }
@@ -81,7 +81,7 @@ impl Payload {
         let place = Place { lane: (name >> 64) as u32, sequence: name as u64 };
         match rest == self.rest(place) {
             true => Content::Record(place),
-            false => Content::Damaged,
+            false => Content::Corrupt,
         }
     }
 
@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_are_recognised_and_damage_is_seen() {
+    fn values_are_recognised_and_corruption_is_seen() {
         for size in [NAME_SIZE, 17, 100, 1024, 3 << 20] {
             let payload = Payload::new(7, size);
             let mut arena = BytesMut::new();
@@ -115,16 +115,16 @@ mod tests {
                 let value = payload.value(&mut arena, place);
                 assert_eq!(value.len(), size);
                 assert_eq!(payload.recognise(&value), Content::Record(place));
-                let mut damaged = value.to_vec();
-                damaged.push(0);
-                assert_eq!(payload.recognise(&damaged), Content::Damaged);
-                if let Some(last) = damaged.get_mut(NAME_SIZE) {
+                let mut corrupted = value.to_vec();
+                corrupted.push(0);
+                assert_eq!(payload.recognise(&corrupted), Content::Corrupt);
+                if let Some(last) = corrupted.get_mut(NAME_SIZE) {
                     *last ^= 1;
                     assert_eq!(
-                        payload.recognise(&damaged[..size]),
+                        payload.recognise(&corrupted[..size]),
                         match size {
                             NAME_SIZE => Content::Record(place),
-                            _ => Content::Damaged,
+                            _ => Content::Corrupt,
                         }
                     );
                 }

@@ -90,7 +90,8 @@ pub(crate) struct Findings {
     /// Behind a later one of their lane.
     pub(crate) reordered: u64,
     /// With other bytes than were written, or never written.
-    pub(crate) damaged: u64,
+    #[serde(rename = "damaged")]
+    pub(crate) corrupted: u64,
     /// Not written by this run.
     pub(crate) foreign: u64,
 }
@@ -100,7 +101,7 @@ impl Findings {
     /// may repeat and reorder.
     pub(crate) fn is_sound(&self, idempotent: bool) -> bool {
         let strict = self.repeated == 0 && self.reordered == 0;
-        self.lost == 0 && self.damaged == 0 && (strict || !idempotent)
+        self.lost == 0 && self.corrupted == 0 && (strict || !idempotent)
     }
 }
 
@@ -114,8 +115,8 @@ impl<'a> Comparison<'a> {
         self.found.foreign += 1;
     }
 
-    pub(crate) fn handle_damaged(&mut self) {
-        self.found.damaged += 1;
+    pub(crate) fn handle_corrupt(&mut self) {
+        self.found.corrupted += 1;
     }
 
     /// A record was read whose content is what was written there.
@@ -123,11 +124,11 @@ impl<'a> Comparison<'a> {
         let index = place.lane as usize;
         let (Some(lane), Some(seen)) = (self.tally.lanes.get(index), self.lanes.get_mut(index))
         else {
-            self.found.damaged += 1;
+            self.found.corrupted += 1;
             return;
         };
         if place.sequence >= lane.sent() {
-            self.found.damaged += 1;
+            self.found.corrupted += 1;
             return;
         }
         self.found.read += 1;
@@ -227,9 +228,9 @@ mod tests {
     }
 
     #[test]
-    fn records_nobody_wrote_are_damage() {
+    fn records_nobody_wrote_are_corruption() {
         let tally = Tally::new(vec![lane(1, &[])]);
-        assert_eq!(compare(&tally, &[(0, 0), (0, 1)]).damaged, 1);
-        assert_eq!(compare(&tally, &[(0, 0), (9, 0)]).damaged, 1);
+        assert_eq!(compare(&tally, &[(0, 0), (0, 1)]).corrupted, 1);
+        assert_eq!(compare(&tally, &[(0, 0), (9, 0)]).corrupted, 1);
     }
 }

@@ -112,7 +112,7 @@ pub enum Error {
         /// The error of the last attempt.
         last: Option<Arc<Error>>,
     },
-    /// Fetched or produced records are damaged.
+    /// Fetched or produced records are corrupt.
     #[error("{context}: {source}")]
     Corrupt {
         /// Where, such as `orders-3, offset 17`.

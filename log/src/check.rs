@@ -12,7 +12,7 @@ use crate::epochs_file::EpochsFile;
 use crate::file_names::{INDEX_SUFFIX, LOG_SUFFIX, file_name, parse_file_name};
 use crate::index::Index;
 use crate::jobs::DELETED_EXTENSION;
-use crate::log_error::{Damage, LogError, LogResult};
+use crate::log_error::{Corruption, LogError, LogResult};
 use crate::producers::ProducerStates;
 use crate::snapshots::SNAPSHOT_SUFFIX;
 use crate::start::StartFile;
@@ -33,7 +33,7 @@ pub enum Found {
         /// Its header.
         header: BatchHeader,
         /// What is wrong with its records, if anything.
-        damage: Option<Damage>,
+        corruption: Option<Corruption>,
     },
     /// Bytes that are no batch. The next batch is the next sound one behind them, if there is one.
     Bad {
@@ -42,7 +42,7 @@ pub enum Found {
         /// The offset that was expected there.
         offset: u64,
         /// What is wrong.
-        damage: Damage,
+        corruption: Corruption,
     },
     /// Zeros up to the end of the file: space that is prepared and not used.
     Unused {
@@ -93,14 +93,14 @@ impl SegmentDump {
         let mut walker = Walker::new(&*file, position, offset, size);
         match walker.peek().map_err(LogError::io(&self.path))? {
             Frame::Batch(header) => {
-                let damage = walker.check(&header).err();
+                let corruption = walker.check(&header).err();
                 walker.advance(&header);
                 self.go_to(&walker);
-                Ok(Some(Found::Batch { position, header, damage }))
+                Ok(Some(Found::Batch { position, header, corruption }))
             }
-            Frame::Bad(damage) => {
+            Frame::Bad(corruption) => {
                 self.go_behind(&mut walker);
-                Ok(Some(Found::Bad { position, offset, damage }))
+                Ok(Some(Found::Bad { position, offset, corruption }))
             }
             Frame::End => {
                 let rest = find_nonzero(&*file, position..size);
@@ -115,7 +115,7 @@ impl SegmentDump {
                 } else {
                     self.ended = true;
                 }
-                Ok(Some(Found::Bad { position: at, offset, damage: Damage::Missing }))
+                Ok(Some(Found::Bad { position: at, offset, corruption: Corruption::Missing }))
             }
         }
     }
@@ -285,35 +285,39 @@ fn check_segment(
     // What is wrong at the very end of the last segment may never have been acknowledged, unless
     // the mark tells that it was. What is wrong before a sound batch is no torn end.
     let is_open_ended = next_base.is_none() && footer.is_none();
-    let mut damaged = Vec::new();
+    let mut corrupted = Vec::new();
     let mut last_sound = None;
     while let Some(found) = dump.step()? {
         match found {
-            Found::Batch { position, header, damage } => {
+            Found::Batch { position, header, corruption } => {
                 segment.end_offset = header.end_offset();
                 segment.size = position + header.size() as u64;
                 segment.batch_count += 1;
                 segment.record_count += u64::from(header.record_count().unsigned_abs());
                 segment.max_timestamp =
                     segment.max_timestamp.max(Some(header.max_timestamp()).filter(|t| *t >= 0));
-                match damage {
-                    Some(damage) => damaged.push((position, header.base_offset(), damage)),
+                match corruption {
+                    Some(corruption) => {
+                        corrupted.push((position, header.base_offset(), corruption))
+                    }
                     None => last_sound = Some(position),
                 }
                 let expected = epochs.and_then(|e| e.epoch_at(header.base_offset()));
                 if let Some(expected) = expected.filter(|e| *e != header.leader_epoch()) {
                     let found = header.leader_epoch();
-                    report.note(&path, position, Damage::LeaderEpoch { found, expected }, true);
+                    report.note(&path, position, Corruption::LeaderEpoch { found, expected }, true);
                 }
             }
-            Found::Bad { position, offset, damage } => damaged.push((position, offset, damage)),
+            Found::Bad { position, offset, corruption } => {
+                corrupted.push((position, offset, corruption))
+            }
             Found::Unused { .. } => {}
         }
     }
-    for (position, offset, damage) in damaged {
+    for (position, offset, corruption) in corrupted {
         let is_acked = mark.is_some_and(|mark| offset < mark);
         let is_serious = !is_open_ended || is_acked || Some(position) < last_sound;
-        report.note(&path, position, damage, is_serious);
+        report.note(&path, position, corruption, is_serious);
     }
     if let Some(next) = next_base.filter(|next| *next != segment.end_offset) {
         let what = format!("ends at {} and the next segment begins at {next}", segment.end_offset);

@@ -17,7 +17,7 @@ use bytes::Bytes;
 
 use crate::batch::{Batch, BatchHeader};
 use crate::epochs::EpochHistory;
-use crate::log_error::{Damage, LogError, LogResult};
+use crate::log_error::{Corruption, LogError, LogResult};
 use crate::mutex::lock;
 use crate::reader::Reader;
 use crate::segment::seal::{self, Checked};
@@ -130,7 +130,7 @@ impl Compaction {
             let source_end = self.sources.get(self.at + 1).map_or(self.end, |next| next.base());
             let reader = Reader::at(&source, self.offset)?;
             let run = reader.read(&self.epochs, left, true, source_end)?;
-            let Some(run) = run else { return Err(output.corrupt(Damage::Missing)) };
+            let Some(run) = run else { return Err(output.corrupt(Corruption::Missing)) };
             assert!(run.next_offset > self.offset, "every run goes forward");
             left = left.saturating_sub(run.bytes.len());
             let mut rest = run.bytes;
@@ -140,7 +140,7 @@ impl Compaction {
                 let header = header.map_err(|e| output.corrupt(e.into()))?;
                 let (found, expected) = (header.base_offset(), self.offset);
                 if found != expected {
-                    return Err(output.corrupt(Damage::BaseOffset { found, expected }));
+                    return Err(output.corrupt(Corruption::BaseOffset { found, expected }));
                 }
                 let batch = rest.split_to(header.size());
                 output.take(&header, &batch, judge(&header, &batch))?;
@@ -382,7 +382,7 @@ impl Output {
         }
     }
 
-    fn corrupt(&self, reason: Damage) -> LogError {
+    fn corrupt(&self, reason: Corruption) -> LogError {
         let path = self.segment.path().to_owned();
         LogError::Corrupt { path, position: 0, offsets: self.end()..self.end(), reason }
     }

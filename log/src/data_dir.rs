@@ -145,7 +145,7 @@ pub enum DataDirError {
         /// What is missing.
         missing: &'static str,
     },
-    /// The file that says whose it is is damaged.
+    /// The file that says whose it is is corrupt.
     #[error("{}: {reason}; restore the file", .path.display())]
     DamagedMeta {
         /// The file.
@@ -566,7 +566,7 @@ fn read_meta(storage: &dyn Storage, path: &Path) -> Result<Meta, DataDirError> {
         MetaError::Newer(found) => {
             DataDirError::NewerFormat { path: path.to_owned(), found, supported: Meta::FORMAT }
         }
-        MetaError::Damaged(reason) => DataDirError::DamagedMeta { path: file, reason },
+        MetaError::Corrupt(reason) => DataDirError::DamagedMeta { path: file, reason },
     })
 }
 

@@ -5,6 +5,7 @@
 
 pub use self::in_error::*;
 pub use self::in_journal::*;
+pub use self::in_log_error::*;
 
 /// Re-exported by [`crate::journal`].
 pub(crate) mod in_journal {
@@ -207,4 +208,18 @@ pub(crate) mod in_error {
     pub fn is_shortage(error: &std::io::Error) -> bool {
         crate::is_resource_exhausted(error)
     }
+}
+
+/// Re-exported by [`crate::log_error`].
+pub(crate) mod in_log_error {
+    /// Former name of [`Corruption`](crate::log_error::Corruption).
+    #[deprecated(since = "0.2.0", note = "renamed to `Corruption`")]
+    pub type Damage = crate::log_error::Corruption;
+}
+
+#[cfg(feature = "planted-bugs")]
+impl crate::planted::PlantedBug {
+    /// Former name of [`Self::CorruptFrameEnds`].
+    #[deprecated(since = "0.2.0", note = "renamed to `CorruptFrameEnds`")]
+    pub const DamagedFrameEnds: Self = Self::CorruptFrameEnds;
 }

@@ -16,7 +16,7 @@
 use std::ops::Range;
 
 use crate::batch::{BatchHeader, LENGTH_PREFIX_SIZE};
-use crate::log_error::Damage;
+use crate::log_error::Corruption;
 
 /// Where a batch has its leader epoch.
 pub(crate) const LEADER_EPOCH: Range<usize> = LENGTH_PREFIX_SIZE..LENGTH_PREFIX_SIZE + 4;
@@ -44,7 +44,7 @@ pub struct EpochHistory {
 /// What [`EpochHistory::decode`] found.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct DecodedEpochs {
-    /// The entries up to the first damaged one.
+    /// The entries up to the first corrupt one.
     pub(crate) history: EpochHistory,
     /// False if something other than zeros follows the last sound entry.
     pub(crate) sound: bool,
@@ -73,12 +73,12 @@ impl EpochHistory {
     }
 
     /// Whether a batch carries the leader epoch that it must: its checksum does not cover that.
-    pub(crate) fn check(&self, header: &BatchHeader) -> Result<(), Damage> {
+    pub(crate) fn check(&self, header: &BatchHeader) -> Result<(), Corruption> {
         let (found, expected) = (header.leader_epoch(), self.epoch_at(header.base_offset()));
         if expected == Some(found) {
             return Ok(());
         }
-        Err(Damage::LeaderEpoch { found, expected: expected.unwrap_or(-1) })
+        Err(Corruption::LeaderEpoch { found, expected: expected.unwrap_or(-1) })
     }
 
     /// Notes a batch. Returns the new entry if the batch begins a leader epoch.
@@ -152,7 +152,7 @@ impl EpochHistory {
         out
     }
 
-    /// Reads a file image, up to the first damaged entry.
+    /// Reads a file image, up to the first corrupt entry.
     pub(crate) fn decode(bytes: &[u8]) -> DecodedEpochs {
         let mut history = Self::new();
         let mut chain = 0;

@@ -1,7 +1,7 @@
 //! A segment's sparse offset and time index: where to begin walking the batches.
 //!
 //! Entries live in memory until a block of them is full, then in the index file, read through its
-//! map. So an idle or long log costs no memory for its index. The file is only a hint: a damaged or
+//! map. So an idle or long log costs no memory for its index. The file is only a hint: a corrupt or
 //! missing block makes a lookup begin earlier, and a background job writes the file anew.
 
 use std::io::{self, IoSlice};
@@ -38,7 +38,7 @@ struct Inner {
     /// Position of the newest entry, 0 if there is none.
     last_position: u64,
     /// The file cannot be relied upon and should be written anew.
-    damaged: bool,
+    corrupted: bool,
 }
 
 impl Inner {
@@ -119,7 +119,7 @@ impl Index {
                 let after = entries.partition_point(&holds);
                 return after.checked_sub(1).map(|i| entries[i]);
             }
-            self.write().damaged = true;
+            self.write().corrupted = true;
             number = number.checked_sub(1)?;
         }
     }
@@ -144,7 +144,7 @@ impl Index {
                         path = %self.path.display(), %error,
                         "cannot open a segment's index; continuing without it"
                     );
-                    inner.damaged |= !is_resource_exhausted(&error);
+                    inner.corrupted |= !is_resource_exhausted(&error);
                 }
             }
         }
@@ -180,14 +180,14 @@ impl Index {
     }
 
     /// Whether the file should be written anew from the batches.
-    pub(crate) fn is_damaged(&self) -> bool {
-        self.read().damaged
+    pub(crate) fn is_corrupt(&self) -> bool {
+        self.read().corrupted
     }
 
     /// Whether a whole block of entries waits to be stored.
     pub(crate) fn has_full_block(&self) -> bool {
         let inner = self.read();
-        !inner.damaged && inner.tail.len() >= BLOCK_ENTRY_COUNT as usize
+        !inner.corrupted && inner.tail.len() >= BLOCK_ENTRY_COUNT as usize
     }
 
     /// Writes the full blocks to the file, which makes room in memory. With `partial` also the last
@@ -198,7 +198,7 @@ impl Index {
             (inner.stored_count, inner.tail.clone(), inner.file.clone())
         };
         let first = stored_count / BLOCK_ENTRY_COUNT;
-        if self.is_damaged() || (tail.is_empty() && !partial) {
+        if self.is_corrupt() || (tail.is_empty() && !partial) {
             return Ok(());
         }
         let size = BLOCK_ENTRY_COUNT as usize;
@@ -256,7 +256,7 @@ impl Index {
         inner.tail = entries[whole..].iter().copied().chain(newer).collect();
         inner.stored_count = whole as u32;
         inner.file = None;
-        inner.damaged = false;
+        inner.corrupted = false;
         inner.last_position = inner
             .tail
             .last()
@@ -302,7 +302,7 @@ impl Index {
     /// Takes over the stored entries of an unsealed segment up to `limit`, the offset until which
     /// the log was durable, and wipes the others: they may name batches that a crash has lost.
     ///
-    /// Returns the last entry taken over. Where the file is missing or damaged that is an earlier
+    /// Returns the last entry taken over. Where the file is missing or corrupt that is an earlier
     /// one or none; the walk from there notes the later ones again.
     pub(crate) fn load(&self, limit: u64, file_size: u64) -> io::Result<Option<IndexEntry>> {
         let file = match self.storage.open_file(&self.path, Access::ReadWrite) {
@@ -345,7 +345,7 @@ impl Index {
             file: None,
             tail: kept,
             last_position: last.map_or(0, |e| u64::from(e.position)),
-            damaged: false,
+            corrupted: false,
         };
         Ok(last)
     }
@@ -366,7 +366,7 @@ impl Index {
     pub(crate) fn truncate(&self, end: u64) -> io::Result<()> {
         let mut inner = self.write();
         inner.tail.retain(|e| self.base + u64::from(e.offset_delta) < end);
-        inner.damaged |= inner.stored_count > 0;
+        inner.corrupted |= inner.stored_count > 0;
         inner.stored_count = 0;
         inner.file = None;
         inner.last_position = inner.tail.last().map_or(0, |e| u64::from(e.position));
@@ -392,7 +392,7 @@ impl Index {
         }
         entries.extend(tail);
         entries.retain(|entry| u64::from(entry.position) < position);
-        (!self.is_damaged()).then_some(entries)
+        (!self.is_corrupt()).then_some(entries)
     }
 
     /// Position of the first entry that memory holds: the stored ones lie before it.

@@ -3,7 +3,7 @@
 //! # File `<base offset>.index`
 //!
 //! Blocks of [`BLOCK_SIZE`] bytes, then, once the segment is sealed, one footer. Little-endian.
-//! An index is a hint: whatever is damaged or missing is found again by walking the batches.
+//! An index is a hint: whatever is corrupt or missing is found again by walking the batches.
 //!
 //! | bytes of a block | field |
 //! |---|---|
@@ -83,7 +83,7 @@ pub(crate) fn encode_block(base: u64, number: u32, entries: &[IndexEntry]) -> Ve
     out
 }
 
-/// Decodes block `number` of the segment at `base`; `None` if it is damaged or another block.
+/// Decodes block `number` of the segment at `base`; `None` if it is corrupt or another block.
 pub(crate) fn decode_block(bytes: &[u8], base: u64, number: u32) -> Option<Vec<IndexEntry>> {
     if bytes.len() != BLOCK_SIZE as usize
         || bytes[..4] != BLOCK_MAGIC[..]
@@ -125,7 +125,7 @@ impl Footer {
         out
     }
 
-    /// Decodes the footer of the segment at `base`; `None` if it is damaged or another's.
+    /// Decodes the footer of the segment at `base`; `None` if it is corrupt or another's.
     pub(crate) fn decode(bytes: &[u8], base: u64) -> Option<Self> {
         let sound = bytes.len() == FOOTER_SIZE as usize
             && bytes[..4] == FOOTER_MAGIC[..]
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn footers_round_trip_and_notice_damage() {
+    fn footers_round_trip_and_notice_corruption() {
         let footer = Footer {
             base: 7,
             end: 900,

@@ -79,7 +79,7 @@ pub use crate::journal::{
 pub use crate::key::PartitionKey;
 pub use crate::log::Log;
 pub use crate::log::recovery::RecoveryReport;
-pub use crate::log_error::{Damage, LogError};
+pub use crate::log_error::{Corruption, LogError};
 pub use crate::memory::MemoryStorage;
 pub use crate::mmap::merge_freed_memory_at_once;
 pub use crate::os::OsStorage;

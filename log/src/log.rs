@@ -158,8 +158,8 @@ impl Log {
     /// by the next sync.
     ///
     /// # Errors
-    /// [`LogError::Io`], [`LogError::StartUnknown`]. Damage to batches is no error here, but part
-    /// of the report.
+    /// [`LogError::Io`], [`LogError::StartUnknown`]. Corruption of batches is no error here, but
+    /// part of the report.
     pub fn open(
         storage: Arc<dyn Storage>,
         dir: &Path,

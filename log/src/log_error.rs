@@ -1,5 +1,6 @@
 //! What can go wrong in a partition's log.
 
+pub use crate::deprecated::in_log_error::*;
 use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -45,23 +46,23 @@ pub enum LogError {
     #[error("{} is corrupt at position {position}, offsets {}..{}: {reason}",
         .path.display(), .offsets.start, .offsets.end)]
     Corrupt {
-        /// The damaged file.
+        /// The corrupt file.
         path: PathBuf,
-        /// Where in the file the damaged batch begins, bytes.
+        /// Where in the file the corrupt batch begins, bytes.
         position: u64,
         /// Offsets that cannot be read because of it, as far as known.
         offsets: Range<u64>,
         /// What is wrong.
-        reason: Damage,
+        reason: Corruption,
     },
     /// The log holds acknowledged records that it cannot read (see [`Log::faulty`](crate::Log)):
     /// nothing is appended behind them before they are repaired.
     #[error("offsets {}..{} are corrupt; repair them before appending", .0.start, .0.end)]
     Faulty(Range<u64>),
-    /// The log start file is damaged, so where the log starts is not known.
+    /// The log start file is corrupt, so where the log starts is not known.
     #[error("{} is corrupt: the log start offset is unknown", .path.display())]
     StartUnknown {
-        /// The damaged file.
+        /// The corrupt file.
         path: PathBuf,
     },
     /// A write or a sync failed before. What is durable is no longer known: end the process.
@@ -79,7 +80,7 @@ pub enum LogError {
 
 /// What is wrong with bytes that should be a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum Damage {
+pub enum Corruption {
     /// They are not the form of a batch, or the checksum is wrong.
     #[error(transparent)]
     Batch(#[from] BatchError),

@@ -183,7 +183,7 @@ struct OsFile {
     /// Set by the first final failure; every later write and sync is refused.
     failed: AtomicBool,
     /// The device could not read a part. To touch that in the mapping would end the process.
-    is_damaged: AtomicBool,
+    is_corrupt: AtomicBool,
     /// It is open for a moment only. That is not worth a mapping, and what it could not read may
     /// have been forgotten with an earlier handle.
     is_brief: AtomicBool,
@@ -201,7 +201,7 @@ impl OsFile {
             growth: Mutex::new(()),
             map: RwLock::new(Bytes::new()),
             failed: AtomicBool::new(false),
-            is_damaged: AtomicBool::new(false),
+            is_corrupt: AtomicBool::new(false),
             is_brief: AtomicBool::new(false),
         })
     }
@@ -335,7 +335,7 @@ impl File for OsFile {
 
     fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
         self.check_range(&range)?;
-        if !self.is_damaged.load(Ordering::Acquire) && !self.is_brief.load(Ordering::Acquire) {
+        if !self.is_corrupt.load(Ordering::Acquire) && !self.is_brief.load(Ordering::Acquire) {
             if let Some(bytes) = self.mapped(&range) {
                 return Ok(bytes);
             }
@@ -381,7 +381,7 @@ impl File for OsFile {
         while !left.is_empty() {
             let size = (left.end - left.start).min(LOAD_SIZE as u64);
             let read = self.read_at(&mut buffer[..size as usize], left.start);
-            read.inspect_err(|_| self.is_damaged.store(true, Ordering::Release))?;
+            read.inspect_err(|_| self.is_corrupt.store(true, Ordering::Release))?;
             left.start += size;
         }
         Ok(())

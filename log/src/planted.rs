@@ -8,7 +8,7 @@
 pub enum PlantedBug {
     /// The producer states are not rebuilt after a restart.
     DedupForgotten,
-    /// What is damaged below the mark is cut like a torn tail.
+    /// What is corrupt below the mark is cut like a torn tail.
     TornTailBelowMark,
     /// What is cut is not overwritten with zeros.
     CutNotZeroed,
@@ -20,8 +20,8 @@ pub enum PlantedBug {
     InvalidationNotWritten,
     /// A WAL file is used again before its entries are synced to their segments.
     WalReusedEarly,
-    /// A damaged frame of a WAL is taken for the end of what was written.
-    DamagedFrameEnds,
+    /// A corrupt frame of a WAL is taken for the end of what was written.
+    CorruptFrameEnds,
     /// What is staged of one batch is taken for the beginning of another.
     StagedForAnother,
 }
@@ -36,7 +36,7 @@ impl PlantedBug {
         PlantedBug::SyncRetried,
         PlantedBug::InvalidationNotWritten,
         PlantedBug::WalReusedEarly,
-        PlantedBug::DamagedFrameEnds,
+        PlantedBug::CorruptFrameEnds,
         PlantedBug::StagedForAnother,
     ];
 }

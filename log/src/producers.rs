@@ -333,7 +333,7 @@ impl ProducerStates {
         image
     }
 
-    /// Where the log begins that an [image](Self::image_at) is for; `None` if it is damaged.
+    /// Where the log begins that an [image](Self::image_at) is for; `None` if it is corrupt.
     pub fn image_offset(image: &[u8]) -> Option<u64> {
         Self::decode(image).map(|it| it.offset)
     }
@@ -381,7 +381,7 @@ impl ProducerStates {
         out
     }
 
-    /// Reads a snapshot file; `None` if it is damaged in any way.
+    /// Reads a snapshot file; `None` if it is corrupt in any way.
     pub(crate) fn decode(bytes: &[u8]) -> Option<ProducerSnapshot> {
         let (body, checksum) = bytes.split_last_chunk::<4>()?;
         if crc32fast::hash(body) != u32::from_le_bytes(*checksum) {

@@ -148,7 +148,7 @@ fn a_snapshot_restores_the_states() {
 }
 
 #[test]
-fn a_damaged_snapshot_is_refused() {
+fn a_corrupt_snapshot_is_refused() {
     let image = states(&[batch(1, 0, 0, 1, 0), batch(2, 0, 0, 1, 1)]).encode(
         2,
         None,

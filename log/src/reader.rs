@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::batch::{self, BatchError, BatchHeader, HEADER_SIZE};
 use crate::epochs::EpochHistory;
-use crate::log_error::{Damage, LogError, LogResult};
+use crate::log_error::{Corruption, LogError, LogResult};
 use crate::segment::Segment;
 use crate::storage::File;
 
@@ -125,7 +125,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Whole, checked batches of at most `max_size` bytes together, or one of any size with
-    /// `min_one`. `None` if there are none. A damaged batch ends the run, and is an error only at
+    /// `min_one`. `None` if there are none. A corrupt batch ends the run, and is an error only at
     /// its beginning. The epochs were read after this reader began.
     pub(crate) fn read(
         mut self,
@@ -179,12 +179,12 @@ impl<'a> Reader<'a> {
         let header = BatchHeader::parse(&bytes).map_err(|e| self.corrupt(e.into()))?;
         if header.base_offset() != self.offset {
             let (found, expected) = (header.base_offset(), self.offset);
-            return Err(self.corrupt(Damage::BaseOffset { found, expected }));
+            return Err(self.corrupt(Corruption::BaseOffset { found, expected }));
         }
         // It would pass for one that nobody may read yet, and readers would wait for ever.
         if header.end_offset() > self.segment.end() {
             let (found, expected) = (header.end_offset(), self.segment.end());
-            return Err(self.corrupt(Damage::EndOffset { found, expected }));
+            return Err(self.corrupt(Corruption::EndOffset { found, expected }));
         }
         let left = self.size - self.position;
         if header.size() as u64 > left {
@@ -202,9 +202,9 @@ impl<'a> Reader<'a> {
         if wanted.start < held.start || wanted.end > held.end {
             let ahead = self.size.min(wanted.end.max(wanted.start + WINDOW_SIZE));
             let range = wanted.start..ahead.max(wanted.end);
-            // The end of a window may be damaged where its beginning is not.
+            // The end of a window may be corrupt where its beginning is not.
             let read = self.file.read(range).or_else(|_| self.file.read(wanted.clone()));
-            self.window = read.map_err(|_| self.corrupt(Damage::Unreadable))?;
+            self.window = read.map_err(|_| self.corrupt(Corruption::Unreadable))?;
             self.window_position = wanted.start;
         }
         let from = (wanted.start - self.window_position) as usize;
@@ -213,14 +213,14 @@ impl<'a> Reader<'a> {
 
     /// The checksum, and what it does not cover: the base offset was compared already.
     fn verify(&self, epochs: &EpochHistory, header: &BatchHeader, bytes: &Bytes) -> LogResult<()> {
-        let sound = header.check_crc(batch::checksum(bytes)).map_err(Damage::from);
-        sound.and_then(|()| epochs.check(header)).map_err(|damage| self.corrupt(damage))
+        let sound = header.check_crc(batch::checksum(bytes)).map_err(Corruption::from);
+        sound.and_then(|()| epochs.check(header)).map_err(|corruption| self.corrupt(corruption))
     }
 
-    fn corrupt(&self, reason: Damage) -> LogError {
+    fn corrupt(&self, reason: Corruption) -> LogError {
         let end = match reason {
-            Damage::Batch(BatchError::BadChecksum { .. }) | Damage::LeaderEpoch { .. } => {
-                self.damaged_batch_end().unwrap_or(self.segment.end())
+            Corruption::Batch(BatchError::BadChecksum { .. }) | Corruption::LeaderEpoch { .. } => {
+                self.corrupt_batch_end().unwrap_or(self.segment.end())
             }
             _ => self.segment.end(),
         };
@@ -233,7 +233,7 @@ impl<'a> Reader<'a> {
     }
 
     /// End of the batch at the position, whose header is sound.
-    fn damaged_batch_end(&self) -> Option<u64> {
+    fn corrupt_batch_end(&self) -> Option<u64> {
         let from = (self.position - self.window_position) as usize;
         BatchHeader::parse(self.window.get(from..)?).ok().map(|h| h.end_offset())
     }

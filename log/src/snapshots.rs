@@ -72,7 +72,7 @@ impl Snapshots {
     }
 
     /// Writes a snapshot file and drops the oldest ones. Nothing is synced: it is a hint, whole or
-    /// noticed to be damaged.
+    /// found to be corrupt.
     pub(crate) fn install(&self, new: &NewSnapshot) -> io::Result<()> {
         let mut held = lock(&self.held);
         if held.generation != new.generation || held.offsets.contains(&new.offset) {
@@ -131,7 +131,7 @@ impl Snapshots {
     /// The newest sound snapshot at or before `end`.
     ///
     /// # Errors
-    /// Resource exhaustion: what cannot be read for now is not damaged.
+    /// Resource exhaustion: what cannot be read for now is not corrupt.
     pub(crate) fn newest(&self, end: u64) -> io::Result<Option<ProducerSnapshot>> {
         let offsets = lock(&self.held).offsets.clone();
         for offset in offsets.into_iter().rev().filter(|o| *o <= end) {

@@ -29,7 +29,7 @@ impl StartFile {
     /// Reads the file.
     ///
     /// # Errors
-    /// [`LogError::StartUnknown`] if both copies are damaged, and what the storage reports.
+    /// [`LogError::StartUnknown`] if both copies are corrupt, and what the storage reports.
     pub(crate) fn open(storage: &Arc<dyn Storage>, dir: &Path) -> LogResult<Self> {
         let path = dir.join(NAME);
         let start = match storage.exists(&path).map_err(LogError::io(&path))? {

@@ -2,8 +2,8 @@
 //!
 //! [`Storage`] names files and directories, [`File`] is one open file. Two implementations exist:
 //! [`OsStorage`](crate::os::OsStorage) on a real file system, and the simulated disk
-//! [`MemoryStorage`](crate::memory::MemoryStorage), which loses, tears and damages what a real disk
-//! may lose, tear and damage, from a seed.
+//! [`MemoryStorage`](crate::memory::MemoryStorage), which loses, tears and corrupts what a real
+//! disk may lose, tear and corrupt, from a seed.
 //!
 //! The seam is narrow on purpose: it has exactly the operations that a log needs, and each one says
 //! what survives a power loss. Nothing is durable before the sync that names it returned `Ok`:

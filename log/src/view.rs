@@ -9,14 +9,14 @@ use bytes::Bytes;
 
 use crate::batch::{BatchHeader, HEADER_SIZE, Marker};
 use crate::epochs::EpochHistory;
-use crate::log_error::{Damage, LogError, LogResult};
+use crate::log_error::{Corruption, LogError, LogResult};
 use crate::reader::{Next, Reader};
 use crate::segment::Segment;
 use crate::transactions::{AbortedTransaction, Transactions};
 
-/// Damaged ranges that readers may have reported and the owner not yet taken; what is beyond is
+/// Corrupt ranges that readers may have reported and the owner not yet taken; what is beyond is
 /// reported by those who read it next.
-const DAMAGE_REPORTS: usize = 16;
+const CORRUPTION_REPORTS: usize = 16;
 
 /// What the owner of a log shares with its readers.
 #[derive(Debug)]
@@ -26,10 +26,10 @@ pub(crate) struct Shared {
     epochs: RwLock<Arc<EpochHistory>>,
     transactions: RwLock<Transactions>,
     start: AtomicU64,
-    /// Counts truncations: what a reader found damaged may only have been cut meanwhile.
+    /// Counts truncations: what a reader found corrupt may only have been cut meanwhile.
     generation: AtomicU64,
-    /// What readers found damaged since the owner last asked.
-    damaged: Mutex<Vec<Range<u64>>>,
+    /// What readers found corrupt since the owner last asked.
+    corrupted: Mutex<Vec<Range<u64>>>,
 }
 
 impl Shared {
@@ -41,7 +41,7 @@ impl Shared {
             transactions: RwLock::default(),
             start: AtomicU64::new(start),
             generation: AtomicU64::new(0),
-            damaged: Mutex::default(),
+            corrupted: Mutex::default(),
         }
     }
 
@@ -96,16 +96,19 @@ impl Shared {
         self.generation.load(Ordering::Acquire)
     }
 
-    fn note_damage(&self, offsets: &Range<u64>) {
-        let mut damaged = self.damaged.lock().unwrap_or_else(PoisonError::into_inner);
-        if !offsets.is_empty() && damaged.len() < DAMAGE_REPORTS && !damaged.contains(offsets) {
-            damaged.push(offsets.clone());
+    fn note_corruption(&self, offsets: &Range<u64>) {
+        let mut corrupted = self.corrupted.lock().unwrap_or_else(PoisonError::into_inner);
+        if !offsets.is_empty()
+            && corrupted.len() < CORRUPTION_REPORTS
+            && !corrupted.contains(offsets)
+        {
+            corrupted.push(offsets.clone());
         }
     }
 
-    /// What readers found damaged since the last call.
-    pub(crate) fn take_damage(&self) -> Vec<Range<u64>> {
-        std::mem::take(&mut *self.damaged.lock().unwrap_or_else(PoisonError::into_inner))
+    /// What readers found corrupt since the last call.
+    pub(crate) fn take_corruption(&self) -> Vec<Range<u64>> {
+        std::mem::take(&mut *self.corrupted.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
 
@@ -213,7 +216,7 @@ impl LogView {
     ///
     /// # Errors
     /// [`LogError::OutOfRange`] if `from` is not in `start..=end`; [`LogError::Corrupt`] if the
-    /// batch at `from` is damaged (those before a damaged one are returned without error);
+    /// batch at `from` is corrupt (those before a corrupt one are returned without error);
     /// [`LogError::Io`].
     pub fn read(&self, from: u64, max_size: usize, min_one: bool, end: u64) -> LogResult<Slice> {
         self.retry(|| {
@@ -356,8 +359,9 @@ impl LogView {
         Ok(())
     }
 
-    /// Damage that is found while the log is truncated, or a file that is gone because its segment
-    /// was deleted, is no damage: look again. The owner hears of what is, by [`Log::corrupt`].
+    /// Corruption that is found while the log is truncated, or a file that is gone because its
+    /// segment was deleted, is not corruption: look again. The owner hears of what is, by
+    /// [`Log::corrupt`].
     ///
     /// [`Log::corrupt`]: crate::Log::corrupt
     fn retry<T>(&self, read: impl Fn() -> LogResult<T>) -> LogResult<T> {
@@ -369,12 +373,12 @@ impl LogView {
                 Err(LogError::Corrupt { .. } | LogError::Io { .. }) if moved => {}
                 Err(LogError::Io { path, source }) if source.kind() == io::ErrorKind::NotFound => {
                     let offsets = self.start()..self.start();
-                    let reason = Damage::Missing;
+                    let reason = Corruption::Missing;
                     return Err(LogError::Corrupt { path, position: 0, offsets, reason });
                 }
                 other => {
                     if let Err(LogError::Corrupt { offsets, .. }) = &other {
-                        self.shared.note_damage(offsets);
+                        self.shared.note_corruption(offsets);
                     }
                     return other;
                 }

@@ -8,7 +8,7 @@ use std::io;
 use crc_fast::{CrcAlgorithm, Digest};
 
 use crate::batch::{BatchError, BatchHeader, CRC_START, HEADER_SIZE, Marker, field};
-use crate::log_error::Damage;
+use crate::log_error::Corruption;
 use crate::storage::File;
 
 /// Bytes read at once.
@@ -17,7 +17,7 @@ const WINDOW_SIZE: usize = 64 << 10;
 /// Batches at least this large are hopped over by reading only their headers.
 const LARGE_SIZE: usize = 16 << 10;
 
-/// Bytes that are searched at once for a batch behind damage: about a sector, so that one that
+/// Bytes that are searched at once for a batch behind corruption: about a sector, so that one that
 /// cannot be read hides little of what follows.
 const SEARCH_SIZE: usize = 512 + HEADER_SIZE - 1;
 
@@ -29,7 +29,7 @@ pub(crate) enum Frame {
     /// Only zeros follow, at least as far as a header would reach, or nothing at all.
     End,
     /// Something else.
-    Bad(Damage),
+    Bad(Corruption),
 }
 
 /// Walks batches from a position on, each expected to begin where the one before ended.
@@ -82,7 +82,7 @@ impl<'a> Walker<'a> {
         let expected = self.offset;
         let bytes = match self.bytes(wanted) {
             Ok(bytes) => bytes,
-            Err(_) => return Ok(Frame::Bad(Damage::Unreadable)),
+            Err(_) => return Ok(Frame::Bad(Corruption::Unreadable)),
         };
         if bytes.iter().all(|b| *b == 0) {
             return Ok(Frame::End);
@@ -93,10 +93,10 @@ impl<'a> Walker<'a> {
         };
         if header.base_offset() != expected {
             let found = header.base_offset();
-            return Ok(Frame::Bad(Damage::BaseOffset { found, expected }));
+            return Ok(Frame::Bad(Corruption::BaseOffset { found, expected }));
         }
         if header.end_offset() - header.base_offset() != header.offset_count() {
-            return Ok(Frame::Bad(Damage::BaseOffset { found: expected, expected }));
+            return Ok(Frame::Bad(Corruption::BaseOffset { found: expected, expected }));
         }
         if header.size() as u64 > left {
             let (needed, available) = (header.size(), left as usize);
@@ -124,7 +124,7 @@ impl<'a> Walker<'a> {
     }
 
     /// Checks the checksum of the batch that [`peek`](Self::peek) returned.
-    pub(crate) fn check(&mut self, header: &BatchHeader) -> Result<(), Damage> {
+    pub(crate) fn check(&mut self, header: &BatchHeader) -> Result<(), Corruption> {
         let end = self.position + header.size() as u64;
         assert!(end <= self.limit, "only a batch that is there as a whole is checked");
         let mut at = self.position;
@@ -133,7 +133,7 @@ impl<'a> Walker<'a> {
             let size = (end - at).min(WINDOW_SIZE as u64) as usize;
             self.large = false;
             let skipped = if at == self.position { CRC_START } else { 0 };
-            let bytes = self.bytes_at(at, size).map_err(|_| Damage::Unreadable)?;
+            let bytes = self.bytes_at(at, size).map_err(|_| Corruption::Unreadable)?;
             crc.update(&bytes[skipped..]);
             at += size as u64;
         }

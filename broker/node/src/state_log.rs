@@ -83,7 +83,7 @@ pub trait StateMachine: Clone + Default + Send + 'static {
     /// record leaves the state as it was.
     ///
     /// # Errors
-    /// The record contradicts the state: a bug or a damaged log.
+    /// The record contradicts the state: a bug or a corrupt log.
     fn apply(&mut self, offset: u64, record: &Self::Record) -> Result<(), StateError>;
 
     /// The record's key and value in the log.

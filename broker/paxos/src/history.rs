@@ -23,7 +23,7 @@ pub(crate) struct RoundHistory {
 }
 
 impl RoundHistory {
-    /// Takes round starts in order; drops those that do not rise (damaged hints from a disk).
+    /// Takes round starts in order; drops those that do not rise (corrupt hints from a disk).
     pub(crate) fn from_starts(starts: &[RoundStart], end: u64) -> RoundHistory {
         let mut history = RoundHistory::default();
         for start in starts.iter().filter(|start| start.base < end) {
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn damaged_starts_are_dropped() {
+    fn corrupt_starts_are_dropped() {
         let history = RoundHistory::from_starts(&starts(&[(1, 0), (3, 5), (2, 7), (4, 5)]), 9);
         assert_eq!(history.since(0), starts(&[(1, 0), (3, 5)]));
         assert_eq!(RoundHistory::from_starts(&starts(&[(1, 0), (3, 9)]), 9).last_round(), 1);

@@ -118,7 +118,7 @@ impl World {
             let mut brokers: Vec<i32> =
                 self.controller.image().brokers().map(|it| it.id.as_wire()).collect();
             let any = self.random.range(1, brokers.len() as u64) as usize;
-            // What is damaged and not noticed yet must stay a minority.
+            // What is corrupt and not noticed yet must stay a minority.
             let key = self.controller.key_of(&topic, partition as u32);
             let keeps = key.is_none_or(|key| self.invariants.corruption.count(key) > 0);
             let count = if keeps || self.random.chance(70) { count } else { any };

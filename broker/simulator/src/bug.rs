@@ -15,6 +15,7 @@ pub(crate) enum Bug {
 
 /// Former names of bugs, which command lines may still use, each with the name of today.
 const FORMER_NAMES: &[(&str, &str)] = &[
+    ("damaged-frame-ends", "corrupt-frame-ends"),
     ("round-appointed-twice", "round-assigned-twice"),
     ("gap-folded-over", "gap-skipped"),
     ("void-not-written", "invalidation-not-written"),
@@ -94,7 +95,7 @@ impl Bug {
         matches!(
             self,
             Bug::Log(
-                InLog::InvalidationNotWritten | InLog::WalReusedEarly | InLog::DamagedFrameEnds
+                InLog::InvalidationNotWritten | InLog::WalReusedEarly | InLog::CorruptFrameEnds
             )
         )
     }

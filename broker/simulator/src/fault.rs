@@ -21,7 +21,7 @@ pub(crate) enum FaultKind {
     WriteError,
     ReadError,
     DiskFull,
-    Damage,
+    Corruption,
     EmptyDisk,
     Clock,
     AssignLeader,
@@ -44,7 +44,7 @@ impl FaultKind {
         FaultKind::WriteError,
         FaultKind::ReadError,
         FaultKind::DiskFull,
-        FaultKind::Damage,
+        FaultKind::Corruption,
         FaultKind::EmptyDisk,
         FaultKind::Clock,
         FaultKind::AssignLeader,
@@ -77,8 +77,9 @@ pub(crate) enum Fault {
     Storage { broker: usize, fault: StorageFault },
     /// No space is left.
     DiskFull { broker: usize, lasts: Micros },
-    /// The machine loses power, and something below a durability mark is damaged when it returns.
-    Damage { broker: usize, damage: Damage, place: u64, down: Micros },
+    /// The machine loses power, and something below a durability mark has been corrupted when it
+    /// returns.
+    Corruption { broker: usize, corruption: Corruption, place: u64, down: Micros },
     /// The machine starts with an empty disk, and gets the old one back later.
     EmptyDisk { broker: usize, lasts: Micros },
     /// The machine's disk is copied. Later the machine is set back to the copy, starts over and
@@ -103,7 +104,7 @@ pub(crate) enum StorageFault {
 
 /// What becomes of durable bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Damage {
+pub(crate) enum Corruption {
     BitFlip,
     Zeros,
     Stale,
@@ -176,9 +177,10 @@ fn draw(kind: FaultKind, options: &Options, random: &mut Random) -> Fault {
         FaultKind::WriteError => Fault::Storage { broker, fault: StorageFault::Write },
         FaultKind::ReadError => Fault::Storage { broker, fault: StorageFault::Read },
         FaultKind::DiskFull => Fault::DiskFull { broker, lasts },
-        FaultKind::Damage => {
-            let all = [Damage::BitFlip, Damage::Zeros, Damage::Stale, Damage::Unreadable];
-            Fault::Damage { broker, damage: random.pick(&all), place: random.next(), down }
+        FaultKind::Corruption => {
+            let all =
+                [Corruption::BitFlip, Corruption::Zeros, Corruption::Stale, Corruption::Unreadable];
+            Fault::Corruption { broker, corruption: random.pick(&all), place: random.next(), down }
         }
         FaultKind::EmptyDisk => Fault::EmptyDisk { broker, lasts: lasts + SECOND },
         FaultKind::Clock => {

@@ -35,7 +35,7 @@ mod clients;
 mod compaction;
 mod controller;
 mod copies;
-mod damage;
+mod corruption;
 mod entry;
 mod event;
 mod fault;

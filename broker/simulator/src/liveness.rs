@@ -20,11 +20,11 @@ use synod_node::metadata_quorum::METADATA_KEY;
 /// A leader and an acked probe have to be there after this long.
 const PROBE_LIMIT: Micros = 2 * SECOND;
 
-/// The same where something damaged has to be repaired first, or more replicas than a majority have
+/// The same where something corrupt has to be repaired first, or more replicas than a majority have
 /// to catch up.
 const REPAIR_LIMIT: Micros = 10 * SECOND;
 
-/// All replicas are equal after this long, once it is known what is damaged.
+/// All replicas are equal after this long, once it is known what is corrupt.
 const EQUAL_LIMIT: Micros = 60 * SECOND;
 
 /// The heal of all but the network waits this long for a first move.
@@ -92,15 +92,15 @@ impl World {
         let since = self.now - self.healed_at.unwrap_or(self.now);
         let acked = self.clients.probes.values().all(Option::is_some);
         if !acked {
-            let damaged =
-                self.partition_keys().chain([METADATA_KEY]).any(|key| self.is_damaged(key));
+            let corrupted =
+                self.partition_keys().chain([METADATA_KEY]).any(|key| self.is_corrupt(key));
             let enough = match self.options.replica_count as u32 {
                 // One of two goes on alone; the other may have to be copied anew.
                 2 if self.options.moves => 1,
                 count => count / 2 + 1,
             };
             let awaits_more = self.options.tuning.min_in_sync > enough;
-            let limit = if damaged || awaits_more { REPAIR_LIMIT } else { PROBE_LIMIT };
+            let limit = if corrupted || awaits_more { REPAIR_LIMIT } else { PROBE_LIMIT };
             demand(NAME_PROBE, since <= limit, || self.describe())?;
             // Who lags catches up only where the load leaves room, and a majority that keeps up
             // lets it go on.
@@ -126,16 +126,16 @@ impl World {
         self.controller.assignments().map(|(key, _)| key)
     }
 
-    fn is_damaged(&self, key: PartitionKey) -> bool {
+    fn is_corrupt(&self, key: PartitionKey) -> bool {
         self.invariants.corruption.count(key) > 0
     }
 
-    /// How long it takes until the scrub has seen every segment of what is damaged, one after
-    /// the other: a replica knows no earlier that it has to be repaired.
+    /// How long it takes until the scrub has seen every segment of what is corrupt, one after the
+    /// other: a replica knows no earlier that it has to be repaired.
     fn scrub_time(&self) -> Micros {
-        let damaged =
-            self.partition_keys().chain([METADATA_KEY]).filter(|key| self.is_damaged(*key));
-        let replicas = damaged.flat_map(|key| {
+        let corrupted =
+            self.partition_keys().chain([METADATA_KEY]).filter(|key| self.is_corrupt(*key));
+        let replicas = corrupted.flat_map(|key| {
             let processes = self.machines.iter().filter_map(|machine| machine.process.as_ref());
             processes.filter_map(move |process| Some((process, process.replica(key)?)))
         });

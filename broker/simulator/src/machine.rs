@@ -14,7 +14,7 @@ use synod_paxos::NodeId;
 
 use super::agenda::Micros;
 use super::copies::OlderCopy;
-use super::damage::Whole;
+use super::corruption::Whole;
 use super::entry::Entry;
 use super::invariants::s03_promises::ballot;
 use super::invariants::s04_decided_end::Held;
@@ -78,7 +78,7 @@ pub(crate) struct Machine {
     pub(crate) clock_ms: i64,
     /// The power goes off at some operation.
     pub(crate) power_off: bool,
-    /// A WAL file that was damaged, as long as the process does not start with it.
+    /// A WAL file that was corrupted, as long as the process does not start with it.
     pub(crate) intact_wal: Option<Whole>,
     /// What the disk held for sure when the last process ended.
     held: BTreeMap<PartitionKey, Held>,
@@ -390,8 +390,8 @@ fn held(process: &Process, key: PartitionKey) -> Option<Held> {
     let partition = process.replica(key)?;
     let journaled = process.journal.partition(key);
     let promise = journaled.vow.unwrap_or_default();
-    // What a disk held and has lost to damage still counts: up to the mark its replica says that it
-    // is faulty, also after a crash in the middle of the repair, and denies nothing.
+    // What a disk held and has lost to corruption still counts: up to the mark its replica says
+    // that it is faulty, also after a crash in the middle of the repair, and denies nothing.
     let durable_end = partition.log().durable_end().max(journaled.mark);
     let durable_end = durable_end.max(partition.replica().faulty_end().unwrap_or(0));
     Some(Held { accepted: ballot(promise.accepted), durable_end })

@@ -75,15 +75,15 @@ impl World {
         };
         let back_at = image.filter(has_it).map_or(0, |it| it.end());
         if durable.log_end == 0 && self.invariants.state.begins_anew((machine.id, *key), back_at) {
-            // If the broker died before the journal forgot the replica, it takes that for damaged.
+            // If the broker died before the journal forgot the replica, it takes that for corrupt.
             self.invariants.persisted_promises.forget(id, *key);
             self.invariants.corruption.forget(id, *key);
             self.invariants.deletion.own(broker, *key);
             self.seen.remove(&(broker, *key));
             return Ok(());
         }
-        let damaged = self.invariants.corruption.is_damaged(id, *key);
-        self.invariants.persisted_promises.recovered(id, *key, durable, damaged)?;
+        let corrupted = self.invariants.corruption.is_corrupt(id, *key);
+        self.invariants.persisted_promises.recovered(id, *key, durable, corrupted)?;
         self.invariants.deletion.own(broker, *key);
         self.invariants.corruption.recovered(id, *key, durable)?;
         self.seen.remove(&(broker, *key));
@@ -196,7 +196,7 @@ impl World {
                 }
                 Ok(slice) if slice.is_empty() => break,
                 Ok(slice) => slice,
-                // Damaged or unreadable here; another replica shows what it is.
+                // Corrupt or unreadable here; another replica shows what it is.
                 Err(LogError::Corrupt { .. } | LogError::Io { .. }) => {
                     self.unseen.insert(key);
                     if key == METADATA_KEY {

@@ -64,9 +64,9 @@ impl World {
         })
     }
 
-    /// A lost disk beside damage that nobody has found yet is more than three replicas survive.
+    /// A lost disk beside corruption that nobody has found yet is more than three replicas survive.
     fn may_lose_disks(&self) -> bool {
-        !self.options.faults.contains(&FaultKind::Damage)
+        !self.options.faults.contains(&FaultKind::Corruption)
     }
 
     /// What the heal waits for: brokers serve again, and a vote goes to another one.

@@ -7,7 +7,7 @@ use std::sync::Once;
 
 use super::agenda::{Micros, SECOND};
 use super::bug::{Bug, Plant};
-use super::damage::Target;
+use super::corruption::Target;
 use super::fault::{Planned, plan};
 use super::options::{Options, Scale};
 use super::violation::Violation;

@@ -7,7 +7,7 @@ use synod_log::memory::Fault as DeviceFault;
 
 use super::agenda::{MS, Micros, SECOND};
 use super::controller::Controller;
-use super::damage::Target;
+use super::corruption::Target;
 use super::fault::{Fault, StorageFault, around};
 use super::machine::Machine;
 use super::process::machine_of;
@@ -84,15 +84,15 @@ impl World {
                 self.machines[broker].storage.set_capacity(Some(0));
                 self.agenda.add(now + lasts, Event::Undo(Undo::Space(broker)));
             }
-            Fault::Damage { broker, damage, place, down } => {
+            Fault::Corruption { broker, corruption, place, down } => {
                 self.end(broker, true, Some(down));
                 match Target::of(place) {
                     Target::Metadata if !self.options.scripted => {
-                        self.damage_metadata(broker, damage, place);
+                        self.corrupt_metadata(broker, corruption, place);
                     }
                     Target::AllReplicas
-                        if self.damage_all_replicas(broker, damage, place, down) => {}
-                    _ => self.damage(broker, damage, place),
+                        if self.corrupt_all_replicas(broker, corruption, place, down) => {}
+                    _ => self.corrupt(broker, corruption, place),
                 }
             }
             Fault::EmptyDisk { broker, lasts } => self.empty_disk(broker, lasts),

@@ -4,7 +4,7 @@ use clap::Parser as _;
 
 use super::bug::Bug;
 use super::cli::{Arguments, find, run_of};
-use super::damage::Target;
+use super::corruption::Target;
 use super::fault::{Fault, FaultKind};
 use super::options::{Options, Scale};
 use super::run::{Outcome, Run};
@@ -141,7 +141,7 @@ fn corruption_of_every_replica_or_of_the_metadata_log_is_repaired() {
             ..Run::new(seed, Scale::Small)
         });
         let is_aimed =
-            |fault| matches!(fault, Fault::Damage { place, .. } if Target::of(place) == target);
+            |fault| matches!(fault, Fault::Corruption { place, .. } if Target::of(place) == target);
         let aimed = runs.filter(|run| {
             run.options().broker_count == brokers
                 && run.faults().into_iter().any(|it| is_aimed(it.fault))

@@ -138,7 +138,7 @@ async fn a_lost_majority_is_written_off_only_when_the_operator_agrees() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
-async fn a_broker_is_not_replaced_while_the_other_copies_are_damaged() {
+async fn a_broker_is_not_replaced_while_the_other_copies_are_corrupt() {
     let mut cluster = TestCluster::start(3).await;
     cluster.create_on("kept", &[3, 1, 2]).await;
     assert!(cluster.write("kept", "a\nb\n"));
@@ -158,12 +158,12 @@ async fn a_broker_is_not_replaced_while_the_other_copies_are_damaged() {
     [1, 2].into_iter().for_each(|node| cluster.start(node).expect("it starts"));
     cluster.wait_lost("3");
     let admin = cluster.admin().await;
-    let is_damaged = async |node| {
+    let is_corrupt = async |node| {
         let replicas = admin.replicas(node).await.unwrap_or_default();
         replicas.iter().any(|(_, it)| it.trouble == Some(ReplicaTrouble::Damaged))
     };
-    let noticed = async { while !(is_damaged(1).await && is_damaged(2).await) {} };
-    tokio::time::timeout(WAIT_TIMEOUT, noticed).await.expect("both know of their damage");
+    let noticed = async { while !(is_corrupt(1).await && is_corrupt(2).await) {} };
+    tokio::time::timeout(WAIT_TIMEOUT, noticed).await.expect("both know of their corruption");
     for line in ["cluster replace 3 --dry-run", "cluster replace 3"] {
         cluster.refused(line, "so broker 3 may have its last intact copy");
     }
@@ -242,19 +242,19 @@ async fn a_removal_that_is_interrupted_goes_on_and_can_be_asked_for_again() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "slow"]
-async fn a_metadata_log_that_is_missing_or_damaged_comes_back_from_the_others() {
+async fn a_metadata_log_that_is_missing_or_corrupt_comes_back_from_the_others() {
     let mut cluster = TestCluster::start(3).await;
     cluster.create_on("kept", &[1, 2, 3]).await;
     cluster.create_on("single", &[3]).await;
     assert!(cluster.write("single", "a\nb\n"));
     let log = cluster.data_dir(3).join("partitions/00000000000000000000000000000001-0");
-    let damage = |log: &Path| {
+    let corrupt = |log: &Path| {
         let mut files = fs::read_dir(log).expect("a log").map(|it| it.expect("a file").path());
         let segment = files.find(|it| it.extension().is_some_and(|it| it == "log"));
         let file = fs::File::options().write(true).open(segment.expect("a segment"));
-        file.and_then(|it| it.write_all_at(b"damage", 100)).expect("written");
+        file.and_then(|it| it.write_all_at(b"broken", 100)).expect("written");
     };
-    for harm in [damage, |log: &Path| fs::remove_dir_all(log).expect("removed")] {
+    for harm in [corrupt, |log: &Path| fs::remove_dir_all(log).expect("removed")] {
         assert!(cluster.stop(3, WAIT_TIMEOUT).is_some_and(|status| status.success()));
         harm(&log);
         cluster.restart(3);

@@ -8,8 +8,8 @@
 mod aimed;
 mod answers;
 pub(crate) mod cluster;
+mod corruption;
 mod costs;
-mod damage;
 mod demo;
 mod disk;
 mod failover;

@@ -447,9 +447,9 @@ fn segment_with(directory: &Path, wanted: &[u8]) -> PathBuf {
 
 /// One changed byte in a batch's header hides the sound batches behind it: whoever looks says so.
 #[test]
-fn damage_before_sound_batches_is_told_by_all_who_look() {
+fn corruption_before_sound_batches_is_told_by_all_who_look() {
     let mut broker = Broker::start();
-    let topic = topic(&broker, "damaged", "1");
+    let topic = topic(&broker, "flipped", "1");
     for value in ["before\n", "changed\n", "behind\n", "behind\n"] {
         feed(&broker, &["produce", &topic], value.as_bytes());
     }
@@ -479,7 +479,7 @@ fn damage_before_sound_batches_is_told_by_all_who_look() {
 }
 
 /// Flips a bit of the first record of a broker's only partition of this name.
-fn damage(broker: &Broker, partition: &str) {
+fn corrupt(broker: &Broker, partition: &str) {
     let directory = broker.data_dir().to_str().expect("text");
     let listed = json(&printed(broker, &["log", "list", directory, "--json"]));
     let mut found = listed.as_array().expect("a list").iter();
@@ -488,15 +488,15 @@ fn damage(broker: &Broker, partition: &str) {
     let path = path.join("00000000000000000000.log");
     let mut bytes = vec![0; 1];
     let segment = OpenOptions::new().read(true).write(true).open(path).expect("the segment");
-    segment.read_exact_at(&mut bytes, DAMAGED_AT).expect("read");
-    segment.write_all_at(&[bytes[0] ^ 1], DAMAGED_AT).expect("written");
+    segment.read_exact_at(&mut bytes, CORRUPTED_AT).expect("read");
+    segment.write_all_at(&[bytes[0] ^ 1], CORRUPTED_AT).expect("written");
 }
 
 /// In the value of the first record, behind its batch's header of 61 bytes.
-const DAMAGED_AT: u64 = 69;
+const CORRUPTED_AT: u64 = 69;
 
 #[test]
-fn damage_that_a_reader_or_a_start_finds_is_told_everywhere() {
+fn corruption_that_a_reader_or_a_start_finds_is_told_everywhere() {
     for stopped in [false, true] {
         let mut broker = Broker::start();
         printed(&broker, &["topic", "create", "orders", "-p", "1"]);
@@ -507,7 +507,7 @@ fn damage_that_a_reader_or_a_start_finds_is_told_everywhere() {
         if stopped {
             assert!(broker.terminate().0.success());
         }
-        damage(&broker, "orders-0");
+        corrupt(&broker, "orders-0");
         if stopped {
             broker.restart();
         }

@@ -29,7 +29,7 @@ fn assert_whole(gateway: &Gateway) {
 }
 
 #[test]
-fn keys_outlast_a_kill_and_a_damaged_checkpoint_and_reading_all_holds_up_nobody() {
+fn keys_outlast_a_kill_and_a_corrupt_checkpoint_and_reading_all_holds_up_nobody() {
     let (mut broker, gateway) = start(&[]);
     for first in (0..KEYS).step_by(KEYS / TRANSACTIONS) {
         let put = |key| format!("{{request_put:{{key:'k/{key:05}',value:'{}'}}}}", value(key));

@@ -120,7 +120,7 @@ fn a_newer_format() {
 }
 
 #[test]
-fn a_damaged_identity() {
+fn a_corrupt_identity() {
     with_changed_meta(|meta| meta.replace("node 1\n", "node 3\n"), &["checksum"]);
     with_changed_meta(|_| String::new(), &["meta"]);
 }

@@ -25,7 +25,7 @@ const SYSTEM_FILES: [&str; 4] = [
 /// All certificates of a file, in its order.
 ///
 /// # Errors
-/// There is none, or one is damaged.
+/// There is none, or one is corrupt.
 pub fn certificates(file: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
     let text = text_of(file);
     let sections = sections(&text)?.into_iter().filter(|(label, _)| label == "CERTIFICATE");
@@ -37,7 +37,7 @@ pub fn certificates(file: &[u8]) -> Result<Vec<CertificateDer<'static>>, String>
 /// The first private key of a file.
 ///
 /// # Errors
-/// There is none, or it is damaged or encrypted.
+/// There is none, or it is corrupt or encrypted.
 pub fn private_key(file: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
     for (label, body) in sections(&text_of(file))? {
         if label == "ENCRYPTED PRIVATE KEY" || body.contains(",ENCRYPTED") {
@@ -56,7 +56,7 @@ pub fn private_key(file: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
 /// The certificates of a file, as those to trust.
 ///
 /// # Errors
-/// There is none, or one is damaged.
+/// There is none, or one is corrupt.
 pub fn authorities(file: &[u8]) -> Result<RootCertStore, String> {
     let mut store = RootCertStore::empty();
     for (number, certificate) in (1..).zip(certificates(file)?) {

@@ -189,8 +189,8 @@ pub(super) fn is_out_of_range(error: &Error) -> bool {
     error.code() == Some(ErrorCode::OFFSET_OUT_OF_RANGE)
 }
 
-/// Whether the records there are damaged, and no other replica can lend its own: brokers answer
+/// Whether the records there are corrupt, and no other replica can lend its own: brokers answer
 /// with an error that passes where one can.
-pub(super) fn is_damaged(error: &Error) -> bool {
+pub(super) fn is_corrupt(error: &Error) -> bool {
     error.code() == Some(ErrorCode::CORRUPT_MESSAGE)
 }

@@ -54,7 +54,7 @@ impl Fetched {
     /// position on. Returns true when nothing is left here.
     ///
     /// # Errors
-    /// [`Error::Corrupt`]; the position stands at the damaged batch or record.
+    /// [`Error::Corrupt`]; the position stands at the corrupt batch or record.
     pub(super) fn read(
         &mut self,
         position: &mut i64,
@@ -231,12 +231,12 @@ mod tests {
     }
 
     #[test]
-    fn damage_is_reported_with_its_place_and_what_came_before_is_kept() {
+    fn corruption_is_reported_with_its_place_and_what_came_before_is_kept() {
         let mut bytes = BytesMut::from(&batch(1, &["bad"], plain).into_bytes()[..]);
         let last = bytes.len() - 2;
         bytes[last] ^= 1;
-        let damaged = Batch::split_from(&mut bytes.freeze()).unwrap();
-        let mut fetched = fetched([batch(0, &["good"], plain), damaged], Vec::new());
+        let corrupted = Batch::split_from(&mut bytes.freeze()).unwrap();
+        let mut fetched = fetched([batch(0, &["good"], plain), corrupted], Vec::new());
         let (mut position, mut out) = (0, Vec::new());
         let isolation = Isolation::ReadCommitted;
         let error = fetched.read(&mut position, isolation, 1 << 20, 10, &mut out).unwrap_err();

@@ -137,7 +137,7 @@ impl Consumer {
                     break;
                 }
                 Err(error) => {
-                    // What was read before the damage is handed out first; then it is fetched
+                    // What was read before the corruption is handed out first; then it is fetched
                     // again, since it may be repaired by then.
                     self.buffered_size -= fetched.size;
                     self.refetch(&fetched.partition);
@@ -399,7 +399,7 @@ impl Consumer {
             Err(error) if fetch::is_out_of_range(&error) => self.reset(asked, error),
             Err(error) => {
                 self.postpone(asked, now, &error);
-                if fetch::is_damaged(&error) { Err(error) } else { self.tolerate(error) }
+                if fetch::is_corrupt(&error) { Err(error) } else { self.tolerate(error) }
             }
         }
     }

@@ -408,7 +408,7 @@ impl Consumer {
     /// ```
     ///
     /// # Errors
-    /// [`Error::Corrupt`] for damaged records, [`Error::Broker`] for an offset that no longer
+    /// [`Error::Corrupt`] for corrupt records, [`Error::Broker`] for an offset that no longer
     /// exists (if no reset is configured), a topic that is gone, or a denied access; what has not
     /// passed within the configured [retry timeout](ConsumerConfig::retry_timeout). The next call
     /// tries again.

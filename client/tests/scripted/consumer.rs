@@ -1,4 +1,4 @@
-//! The consumer against faults: every record once, in order, and damage is never handed out.
+//! The consumer against faults: every record once, in order, and corruption is never handed out.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -222,7 +222,7 @@ async fn an_offset_that_is_gone_is_dealt_with_as_configured() {
 }
 
 #[tokio::test]
-async fn damage_is_an_error_and_reading_goes_on_once_it_is_repaired() {
+async fn corruption_is_an_error_and_reading_goes_on_once_it_is_repaired() {
     let mut served = 0;
     let fake = partition(50, move |call| {
         fetch(call, |_, offset| {

@@ -159,13 +159,13 @@ impl BatchHeader {
     }
 
     /// Offset of the first record. What a producer sends here means nothing until the leader has
-    /// stamped the batch, and damage can leave any value: compare it with the expected offset.
+    /// stamped the batch, and corruption can leave any value: compare it with the expected offset.
     #[must_use]
     pub fn base_offset(&self) -> u64 {
         field::BASE_OFFSET.of(&self.0).cast_unsigned()
     }
 
-    /// First offset after the batch. Saturates where a damaged base offset would overflow.
+    /// First offset after the batch. Saturates where a corrupt base offset would overflow.
     #[must_use]
     pub fn end_offset(&self) -> u64 {
         self.base_offset().saturating_add(self.offset_count())

@@ -118,8 +118,8 @@ fn each_bad_field_has_its_error() {
         let error = BatchError::BadCount { field, value: -1 };
         assert_eq!(parse(&with(position, [0xff; 4])), Err(error));
     }
-    let damaged = parse(&with(0, [0xff; 8])).expect("form only");
-    assert_eq!(damaged.end_offset(), u64::MAX);
+    let corrupted = parse(&with(0, [0xff; 8])).expect("form only");
+    assert_eq!(corrupted.end_offset(), u64::MAX);
 }
 
 proptest! {

@@ -39,16 +39,16 @@ pub(crate) struct ProgressFile {
 }
 
 impl ProgressFile {
-    /// Reads the file. Also returns whether it is there and damaged.
+    /// Reads the file. Also returns whether it is there and corrupt.
     pub(crate) fn open(storage: &Arc<dyn Storage>, dir: &Path) -> LogResult<(Self, bool)> {
         let path = dir.join(NAME);
         let decoded = match storage.exists(&path).map_err(LogError::io(&path))? {
             false => Some(Progress::default()),
             true => decode(&read_file(&**storage, &path, 4096).map_err(LogError::io(&path))?),
         };
-        let is_damaged = decoded.is_none();
+        let is_corrupt = decoded.is_none();
         let durable = Mutex::new(decoded.unwrap_or_default());
-        Ok((Self { storage: storage.clone(), path, durable }, is_damaged))
+        Ok((Self { storage: storage.clone(), path, durable }, is_corrupt))
     }
 
     pub(crate) fn get(&self) -> Progress {

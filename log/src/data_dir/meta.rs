@@ -26,7 +26,7 @@ pub(super) struct Meta {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum MetaError {
     Newer(u32),
-    Damaged(&'static str),
+    Corrupt(&'static str),
 }
 
 impl Meta {
@@ -67,14 +67,15 @@ impl Meta {
     }
 
     pub(super) fn decode(content: &[u8]) -> Result<Self, MetaError> {
-        let damaged = MetaError::Damaged;
+        let corrupted = MetaError::Corrupt;
         let other = "not a data directory's meta file";
         let (text, format, mut lines) = sheet::open(content, TITLE, other, Self::FORMAT)?;
-        let cluster_id: ClusterId = field(lines.next(), "cluster").ok_or(damaged("no cluster"))?;
-        let node_id = field(lines.next(), "node").ok_or(damaged("no node"))?;
+        let cluster_id: ClusterId =
+            field(lines.next(), "cluster").ok_or(corrupted("no cluster"))?;
+        let node_id = field(lines.next(), "node").ok_or(corrupted("no node"))?;
         let meta = Self { identity: Identity { cluster_id, node_id }, format };
         // There is one way to write it, so this compares the checksum and all else.
-        if meta.encode() == text { Ok(meta) } else { Err(damaged("the checksum does not match")) }
+        if meta.encode() == text { Ok(meta) } else { Err(corrupted("the checksum does not match")) }
     }
 }
 
@@ -102,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn any_damage_is_noticed() {
+    fn any_corruption_is_noticed() {
         let identity = Identity { cluster_id: ClusterId(*b"0123456789abcdef"), node_id: 17 };
         let text = Meta::new(identity).encode();
         assert_eq!(Meta::decode(text.as_bytes()), Ok(Meta::new(identity)));

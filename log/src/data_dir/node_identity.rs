@@ -71,12 +71,12 @@ impl NodeIdentity {
     }
 
     pub(super) fn decode(content: &[u8]) -> Result<Self, MetaError> {
-        let damaged = MetaError::Damaged;
+        let corrupted = MetaError::Corrupt;
         let other = "not a node identity file";
         let (text, _, mut lines) = sheet::open(content, TITLE, other, Self::FORMAT)?;
-        let directory = field(lines.next(), "directory").ok_or(damaged("no directory id"))?;
-        let node_id = field(lines.next(), "node").ok_or(damaged("no node"))?;
-        let starts = field(lines.next(), "starts").ok_or(damaged("no starts"))?;
+        let directory = field(lines.next(), "directory").ok_or(corrupted("no directory id"))?;
+        let node_id = field(lines.next(), "node").ok_or(corrupted("no node"))?;
+        let starts = field(lines.next(), "starts").ok_or(corrupted("no starts"))?;
         let is_formatted = lines.next() == Some("formatted yes");
         let mut lines = lines.peekable();
         let initial_membership = match field(lines.peek().copied(), "cluster") {
@@ -104,7 +104,7 @@ impl NodeIdentity {
         if node_identity.encode() == text {
             Ok(node_identity)
         } else {
-            Err(damaged("the checksum does not match"))
+            Err(corrupted("the checksum does not match"))
         }
     }
 }
@@ -120,7 +120,7 @@ mod tests {
     use crate::identity::ClusterId;
 
     #[test]
-    fn any_damage_is_noticed() {
+    fn any_corruption_is_noticed() {
         let member = |node_id| Member { node_id, directory: DirectoryId([node_id as u8; 16]) };
         let alone = NodeIdentity {
             current_membership: None,

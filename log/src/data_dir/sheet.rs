@@ -18,12 +18,12 @@ pub(super) fn open<'a>(
     other: &'static str,
     newest_format: u32,
 ) -> Result<(&'a str, u32, Lines<'a>), MetaError> {
-    let text = std::str::from_utf8(content).map_err(|_| MetaError::Damaged("not valid UTF-8"))?;
+    let text = std::str::from_utf8(content).map_err(|_| MetaError::Corrupt("not valid UTF-8"))?;
     let mut lines = text.lines();
     if lines.next() != Some(title) {
-        return Err(MetaError::Damaged(other));
+        return Err(MetaError::Corrupt(other));
     }
-    let format = field(lines.next(), "format").ok_or(MetaError::Damaged("no format"))?;
+    let format = field(lines.next(), "format").ok_or(MetaError::Corrupt("no format"))?;
     if format > newest_format {
         return Err(MetaError::Newer(format));
     }

@@ -214,8 +214,8 @@ impl Notes {
         content
     }
 
-    /// What a build wrote that knows incarnation histories; `None` if there is no such thing, or
-    /// only damage.
+    /// What a build wrote that knows incarnation histories; `None` if there is no such thing, or it
+    /// is corrupt.
     fn decode(content: &[u8; SIZE]) -> Option<Self> {
         let (checked, checksum) = content[HISTORY_AT..].split_last_chunk::<4>()?;
         if crc32fast::hash(checked) != u32::from_le_bytes(*checksum) {
@@ -238,7 +238,7 @@ impl Notes {
     }
 }
 
-/// The number of the last start, as every build writes it; 0 if there is none, or if it is damaged.
+/// The number of the last start, as every build writes it; 0 if there is none, or if it is corrupt.
 fn counted(content: &[u8; SIZE]) -> u64 {
     let (number, rest) = content.split_first_chunk().expect("long enough");
     let is_whole = rest.starts_with(&crc32fast::hash(number).to_le_bytes());

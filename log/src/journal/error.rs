@@ -66,7 +66,7 @@ pub enum JournalOpenError {
         /// Who opens it.
         expected: Identity,
     },
-    /// Something that was synced is damaged or missing. The journal holds promises to other nodes;
+    /// Something that was synced is corrupt or missing. The journal holds promises to other nodes;
     /// going on without one of them could lose acknowledged records elsewhere, so nothing is
     /// guessed.
     #[error(
@@ -74,7 +74,7 @@ pub enum JournalOpenError {
          lost. Restore the file, or replace the broker with an empty data directory"
     )]
     Damaged {
-        /// Where the damage begins.
+        /// Where the corruption begins.
         position: u64,
         /// What is wrong.
         reason: &'static str,

@@ -14,7 +14,7 @@
 //!
 //! All numbers are little-endian. A frame's checksum covers the generation, which a rewrite raises,
 //! and the checksum of the frame before; so a frame fits one place in one file. Each frame is
-//! written twice, back to back and byte for byte the same: one damaged copy costs nothing, and the
+//! written twice, back to back and byte for byte the same: one corrupt copy costs nothing, and the
 //! last frame of the file, which nothing behind it vouches for, is as safe as the others.
 
 use super::record::{JournalRecord, take, take_u32, take_u64};
@@ -51,7 +51,7 @@ pub(super) struct Header {
 /// What the first sectors of a file say.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum HeaderFound {
-    Good { header: Header, damaged_copies: u32 },
+    Good { header: Header, corrupt_copies: u32 },
     Newer(u32),
     Unreadable,
 }
@@ -91,8 +91,8 @@ impl Header {
             return HeaderFound::Unreadable;
         };
         let whole = header.encode();
-        let damaged = copies.iter().filter(|copy| **copy != Some(&whole[..HEADER_SIZE]));
-        HeaderFound::Good { header, damaged_copies: damaged.count() as u32 }
+        let corrupted = copies.iter().filter(|copy| **copy != Some(&whole[..HEADER_SIZE]));
+        HeaderFound::Good { header, corrupt_copies: corrupted.count() as u32 }
     }
 }
 

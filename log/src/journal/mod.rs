@@ -10,7 +10,7 @@
 //!
 //! The file's form is in `frame.rs`, the rules of reading it back in `recover.rs`. Its promise:
 //! what a callback reported as durable is there after any crash, also with one bit of the file
-//! flipped; what is there was submitted; and a file that is damaged beyond that, cut, or from
+//! flipped; what is there was submitted; and a file that is corrupt beyond that, cut, or from
 //! another node is refused.
 
 mod error;

@@ -1,13 +1,13 @@
-//! Reads a journal's file back: what counts, what was never acknowledged, what is damaged.
+//! Reads a journal's file back: what counts, what was never acknowledged, what is corrupt.
 //!
 //! Writing and syncing alternate, one frame at a time, into zeros that were synced before. From
 //! that follow the rules:
 //!
 //! * An intact frame proves that every frame before it was synced. If one of those is missing, the
-//!   file is damaged and refused.
+//!   file is corrupt and refused.
 //! * What follows the last intact frame and is no intact frame either is the torn rest of one write
-//!   that nobody was told about: it is wiped. The other reading would be two damaged copies of the
-//!   very last frame; one damaged copy is repaired from the other.
+//!   that nobody was told about: it is wiped. The other reading would be two corrupt copies of the
+//!   very last frame; one corrupt copy is repaired from the other.
 //! * Zeros always follow the last frame. A file that ends before them was cut.
 //! * What is read may be in memory only, and clean there, when the sync before the last process's
 //!   end failed. So the last frame and the zeros after it are written again before anything else.
@@ -29,7 +29,7 @@ pub(super) struct Recovered {
     pub(super) previous: u32,
     /// Number of the next frame.
     pub(super) sequence: u64,
-    /// Intact bytes to write over damaged copies.
+    /// Intact bytes to write over corrupt copies.
     pub(super) repairs: Vec<Repair>,
     /// An intact copy of the last frame, which may be in memory only.
     pub(super) last: Option<Range<usize>>,
@@ -37,7 +37,7 @@ pub(super) struct Recovered {
     pub(super) torn: Option<Range<u64>>,
 }
 
-/// A damaged copy and where the intact one lies.
+/// A corrupt copy and where the intact one lies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Repair {
     pub(super) from: Range<usize>,
@@ -49,8 +49,8 @@ pub(super) struct Repair {
 /// # Errors
 /// All that concern the content, except `Foreign`.
 pub(super) fn recover(file: &[u8]) -> Result<Recovered, JournalOpenError> {
-    let (header, damaged_headers) = match Header::find(file) {
-        HeaderFound::Good { header, damaged_copies } => (header, damaged_copies),
+    let (header, corrupt_headers) = match Header::find(file) {
+        HeaderFound::Good { header, corrupt_copies } => (header, corrupt_copies),
         HeaderFound::Newer(found) => {
             return Err(JournalOpenError::NewerFormat { found, supported: FORMAT });
         }
@@ -68,11 +68,11 @@ pub(super) fn recover(file: &[u8]) -> Result<Recovered, JournalOpenError> {
     };
     while scan.step()? {}
     if scan.is_cut() {
-        return Err(damaged(scan.at, "the file is truncated"));
+        return Err(corrupted(scan.at, "the file is truncated"));
     }
     assert!(scan.at + FRAME_PREFIX_SIZE <= file.len(), "the next frame begins inside the file");
     let torn = scan.torn();
-    if damaged_headers > 0 {
+    if corrupt_headers > 0 {
         tracing::warn!(
             "one copy of the journal's header is corrupt; repairing it from the other; check the \
              disk"
@@ -113,18 +113,20 @@ impl<'a> Scan<'a> {
                 Some((distance, frame)) if self.continues(&frame) && distance == frame.size() => {
                     (frame, self.at + distance, self.at)
                 }
-                Some(_) => return Err(damaged(self.at, "a frame is missing before an intact one")),
+                Some(_) => {
+                    return Err(corrupted(self.at, "a frame is missing before an intact one"));
+                }
             },
         };
         if self.file.len() < self.at + 2 * frame.size() {
-            return Err(damaged(self.at, "the file is truncated"));
+            return Err(corrupted(self.at, "the file is truncated"));
         }
         let records = frame.records();
         let records =
-            records.ok_or_else(|| damaged(self.at, "a frame contains unknown records"))?;
+            records.ok_or_else(|| corrupted(self.at, "a frame contains unknown records"))?;
         self.state
             .apply(&records)
-            .map_err(|_| damaged(self.at, "a record reverts an earlier one"))?;
+            .map_err(|_| corrupted(self.at, "a record reverts an earlier one"))?;
         let intact = intact..intact + frame.size();
         if self.file[other..other + frame.size()] != self.file[intact.clone()] {
             self.repairs.push(Repair { from: intact.clone(), to: other as u64 });
@@ -156,6 +158,6 @@ impl<'a> Scan<'a> {
     }
 }
 
-fn damaged(position: usize, reason: &'static str) -> JournalOpenError {
+fn corrupted(position: usize, reason: &'static str) -> JournalOpenError {
     JournalOpenError::Damaged { position: position as u64, reason }
 }

@@ -50,7 +50,7 @@ pub struct JournalReport {
     pub clean: bool,
     /// Bytes of a torn write that were wiped. No one was told of them.
     pub torn_size: u64,
-    /// Damaged copies that were repaired from the intact ones.
+    /// Corrupt copies that were repaired from the intact ones.
     pub mended_count: u64,
     /// How far the journal had come before.
     pub progress: JournalProgress,
@@ -133,7 +133,7 @@ impl JournalStore {
         Ok(recover(&read_file(storage, path, MAX_FILE_SIZE)?)?.state.partitions)
     }
 
-    /// Opens an existing journal, wipes what a crash tore, repairs what is damaged in one copy, and
+    /// Opens an existing journal, wipes what a crash tore, repairs what is corrupt in one copy, and
     /// notes the new incarnation. Everything it found is durable when it returns.
     ///
     /// # Errors

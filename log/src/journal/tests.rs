@@ -222,10 +222,10 @@ fn any_flipped_bit_costs_nothing() {
         // Everything in and around the last group, one bit per byte elsewhere.
         let thorough = (end - 500..end + 50).contains(&position);
         for bit in (0..8).filter(|bit| thorough || position % 8 == *bit) {
-            let mut damaged = content.clone();
-            damaged[position] ^= 1 << bit;
+            let mut corrupted = content.clone();
+            corrupted[position] ^= 1 << bit;
             let disk = MemoryStorage::new(0);
-            disk.install(path(), &damaged).expect("the root is there");
+            disk.install(path(), &corrupted).expect("the root is there");
             let (store, _) =
                 open(&disk).unwrap_or_else(|error| panic!("bit {bit} of byte {position}: {error}"));
             assert_eq!(store.partitions(), &state.partitions, "bit {bit} of byte {position}");
@@ -246,9 +246,9 @@ fn lost_sectors_are_refused_or_leave_a_prefix() {
     let mut refused = 0;
     for start in (0..content.len()).step_by(512) {
         for from in (0..content.len()).step_by(512) {
-            let mut damaged = content.clone();
-            damaged.copy_within(from..(from + 512).min(content.len()), start);
-            match open_content(&damaged) {
+            let mut corrupted = content.clone();
+            corrupted.copy_within(from..(from + 512).min(content.len()), start);
+            match open_content(&corrupted) {
                 Ok((store, _)) if store.partitions() == &state.partitions => {}
                 Ok((store, _)) => {
                     let known = |prefix: &State| prefix.partitions == *store.partitions();

@@ -94,11 +94,11 @@ impl Log {
         let sources = &segments[..count];
         let first = sources.first().map_or(0, |segment| segment.base());
         let end = sources.last().map_or(0, |segment| segment.end());
-        let is_damaged = self.corrupt.iter().any(|range| range.start < upto);
+        let is_corrupt = self.corrupt.iter().any(|range| range.start < upto);
         // An old segment's index and footer must not come to be written over the new one's.
         let awaits_seal = self.maintenance.seals_before(upto)
             || self.rolled.iter().any(|segment| segment.base() < upto);
-        if count == 0 || is_damaged || awaits_seal || !sources.iter().all(is_ready) {
+        if count == 0 || is_corrupt || awaits_seal || !sources.iter().all(is_ready) {
             return Ok(None);
         }
         let follows = |pair: &[Arc<Segment>]| pair[0].end() == pair[1].base();

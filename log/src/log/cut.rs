@@ -110,7 +110,7 @@ impl Log {
         self.sync_before_append = false;
         self.note_cut(extent.end);
         self.faulty = None;
-        self.hear_of_damage();
+        self.collect_corruption_reports();
         self.corrupt.retain(|range| range.start < extent.end);
         Ok(())
     }

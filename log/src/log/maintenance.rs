@@ -185,7 +185,7 @@ impl Log {
     ///
     /// # Errors
     /// [`LogError::Io`] if the device failed: the log is poisoned. A full disk is no error here,
-    /// and damaged batches that the job found are told by [`Log::corrupt`].
+    /// and corrupt batches that the job found are told by [`Log::corrupt`].
     pub fn handle_background(&mut self, done: BackgroundDone) -> LogResult<()> {
         let at = self.maintenance.in_flight.iter().position(|k| *k == done.kind);
         assert!(at.is_some(), "only a job that is out comes back");
@@ -231,24 +231,24 @@ impl Log {
     }
 
     pub(crate) fn note_corrupt(&mut self, offsets: Range<u64>) {
-        assert!(offsets.start <= offsets.end, "damage does not end before it begins");
+        assert!(offsets.start <= offsets.end, "corruption does not end before it begins");
         if !self.corrupt.contains(&offsets) {
             self.corrupt.push(offsets);
         }
     }
 
-    /// Takes in what readers found damaged.
-    pub(crate) fn hear_of_damage(&mut self) {
-        for offsets in self.shared.take_damage() {
+    /// Takes in what readers found corrupt.
+    pub(crate) fn collect_corruption_reports(&mut self) {
+        for offsets in self.shared.take_corruption() {
             self.note_corrupt(offsets);
         }
     }
 
-    /// Lets time pass: hears what readers found damaged, forgets expired producers, prepares less
+    /// Lets time pass: hears what readers found corrupt, forgets expired producers, prepares less
     /// space for a partition that is written less, and leaves a scarce descriptor to others.
     /// `now_ms` is the process's own time, which begins anywhere and never jumps.
     pub fn tick(&mut self, now_ms: u64) {
-        self.hear_of_damage();
+        self.collect_corruption_reports();
         let transactions = self.shared.transactions();
         self.producers.expire(now_ms, self.config.producer_expiration_ms, |id| {
             transactions.first_offset(id).is_some()
@@ -297,8 +297,8 @@ impl Log {
     }
 
     /// Asks for a check of the next segment, from the oldest to the newest and again from the
-    /// oldest, as a background job. Damage shows itself in [`Log::corrupt`]. `false`: the log is
-    /// empty.
+    /// oldest, as a background job. Corruption shows itself in [`Log::corrupt`]. `false`: the log
+    /// is empty.
     pub fn scrub_next(&mut self) -> bool {
         let segments = self.shared.segments();
         let filled = || segments.iter().filter(|segment| segment.size() > 0);
@@ -340,7 +340,7 @@ impl Log {
         let size = self.active.synced_size();
         let piece = EVICTION_SIZE.min(u64::from(self.config.segment_size.get()) / 8).max(1);
         let end = size.saturating_sub(piece) / piece * piece;
-        // Until damage is repaired, the same would be found again at once.
+        // Until corruption is repaired, the same would be found again at once.
         if self.maintenance.has_readers
             || !self.corrupt.is_empty()
             || end <= self.active.evicted_end()
@@ -438,8 +438,8 @@ impl Log {
         if !self.maintenance.is_idle(WorkKind::Seal) || self.maintenance.short {
             return None;
         }
-        let damaged = self.active.index.is_damaged().then(|| self.active.clone());
-        let segment = self.maintenance.seals.pop_front().or(damaged)?;
+        let corrupted = self.active.index.is_corrupt().then(|| self.active.clone());
+        let segment = self.maintenance.seals.pop_front().or(corrupted)?;
         let is_sealed = segment.is_sealed();
         let is_active = Arc::ptr_eq(&segment, &self.active);
         assert_ne!(is_sealed, is_active, "all segments but the last are sealed");

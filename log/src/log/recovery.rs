@@ -28,7 +28,7 @@ use crate::jobs::DELETED_EXTENSION;
 use crate::log::Log;
 use crate::log::maintenance::Maintenance;
 use crate::log::unsynced::Unsynced;
-use crate::log_error::{Damage, LogError, LogResult};
+use crate::log_error::{Corruption, LogError, LogResult};
 use crate::planted::{PlantedBug, is_planted};
 use crate::segment::Segment;
 use crate::segment::seal;
@@ -58,9 +58,9 @@ pub struct RecoveryReport {
     pub cut_segment_count: usize,
     /// Offsets below the mark that cannot be read, ascending. They were acknowledged: this replica
     /// must not vote on them before they are repaired from a peer. Where the leader-epoch history
-    /// was damaged, also those whose epochs contradict one another, wherever they are.
+    /// was corrupted, also those whose epochs contradict one another, wherever they are.
     pub faulty: Vec<Range<u64>>,
-    /// The leader-epoch history was missing or damaged and was found again from the batches.
+    /// The leader-epoch history was missing or corrupt and was found again from the batches.
     pub epochs_rebuilt: bool,
     /// Segments without a sound footer, which get one in the background.
     pub unsealed_count: usize,
@@ -282,8 +282,8 @@ impl Log {
                         walker.advance(&header);
                         continue;
                     }
-                    Frame::End => Damage::Missing,
-                    Frame::Bad(damage) => damage,
+                    Frame::End => Corruption::Missing,
+                    Frame::Bad(corruption) => corruption,
                 };
                 // A producer that is forgotten could have its batches appended twice. What is in
                 // the way may lie before: only the headers were looked at.

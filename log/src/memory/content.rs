@@ -74,7 +74,7 @@ impl Content {
     }
 
     pub(super) fn flip_bit(&mut self, position: u64, bit: u8) {
-        assert!(position < self.size, "damage does not make a file longer");
+        assert!(position < self.size, "corruption does not make a file longer");
         let mut byte = [0];
         self.read(position, &mut byte);
         self.write(position, &[byte[0] ^ (1 << (bit % 8))]);

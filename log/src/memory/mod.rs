@@ -171,7 +171,7 @@ impl MemoryStorage {
     /// # Errors
     /// `NotFound`, and `UnexpectedEof` for a position beyond the file.
     pub fn flip_bit(&self, path: &Path, position: u64, bit: u8) -> io::Result<()> {
-        self.damage(path, position..position.saturating_add(1), |content| {
+        self.corrupt(path, position..position.saturating_add(1), |content| {
             content.flip_bit(position, bit);
         })
     }
@@ -183,7 +183,7 @@ impl MemoryStorage {
     /// As [`MemoryStorage::flip_bit`].
     pub fn overwrite(&self, path: &Path, position: u64, bytes: &[u8]) -> io::Result<()> {
         let end = position.saturating_add(bytes.len() as u64);
-        self.damage(path, position..end, |content| content.write(position, bytes))
+        self.corrupt(path, position..end, |content| content.write(position, bytes))
     }
 
     /// Makes the sectors of the range unreadable until they are overwritten.
@@ -209,7 +209,7 @@ impl MemoryStorage {
     }
 
     /// Puts a file with exactly this content at the path, durably and without faults. For building
-    /// damaged directories; the parent must exist.
+    /// corrupt directories; the parent must exist.
     ///
     /// # Errors
     /// `NotFound` when the parent is missing.
@@ -235,11 +235,11 @@ impl MemoryStorage {
         hasher.finish()
     }
 
-    fn damage(
+    fn corrupt(
         &self,
         path: &Path,
         range: Range<u64>,
-        damage: impl Fn(&mut content::Content),
+        change: impl Fn(&mut content::Content),
     ) -> io::Result<()> {
         let mut world = self.world();
         let node = world.disk.find(path)?;
@@ -247,9 +247,9 @@ impl MemoryStorage {
         if range.end > file.current.size() {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
-        damage(&mut file.current);
+        change(&mut file.current);
         if range.end <= file.durable.size() {
-            damage(&mut file.durable);
+            change(&mut file.durable);
         }
         Ok(())
     }

@@ -12,7 +12,7 @@ use crc_fast::{CrcAlgorithm, Digest};
 use crate::batch::BatchHeader;
 use crate::epochs::EpochHistory;
 use crate::index_block::{Footer, IndexEntry};
-use crate::log_error::{Damage, LogError, LogResult};
+use crate::log_error::{Corruption, LogError, LogResult};
 use crate::mutex::lock;
 use crate::segment::Fence;
 use crate::segment::{PREPARE_UNIT, Segment};
@@ -23,7 +23,7 @@ use crate::walk::{Frame, Walker};
 /// `generation`.
 ///
 /// # Errors
-/// [`LogError::Corrupt`] if a batch is damaged; then no footer is written.
+/// [`LogError::Corrupt`] if a batch is corrupt; then no footer is written.
 pub(crate) fn seal(
     segment: &Segment,
     size: u64,
@@ -34,7 +34,7 @@ pub(crate) fn seal(
     let checked = check_on(segment, size, generation);
     let current = lock(fence);
     if *current != generation {
-        // What looked like damage was the truncation.
+        // What looked like corruption was the truncation.
         return Ok(());
     }
     let (checked, entries) = checked?;
@@ -60,7 +60,7 @@ pub(crate) fn seal(
 /// log was truncated since `generation`, or the segment is gone by now.
 ///
 /// # Errors
-/// [`LogError::Corrupt`] if a batch is damaged or cannot be read.
+/// [`LogError::Corrupt`] if a batch is corrupt or cannot be read.
 pub(crate) fn scrub(
     segment: &Segment,
     size: u64,
@@ -78,10 +78,10 @@ pub(crate) fn scrub(
     }
 }
 
-/// Finds where a segment is damaged whose headers do not follow one another.
+/// Finds where a segment is corrupt whose headers do not follow one another.
 ///
 /// # Errors
-/// [`LogError::Corrupt`] from the first damaged batch on.
+/// [`LogError::Corrupt`] from the first corrupt batch on.
 pub(crate) fn verify(segment: &Segment) -> LogResult<()> {
     check(segment, segment.size(), u64::MAX, None)
 }
@@ -132,7 +132,7 @@ pub(crate) struct Checked {
 /// there: it need not read again what is no longer in memory.
 ///
 /// # Errors
-/// [`LogError::Corrupt`] if a batch is damaged.
+/// [`LogError::Corrupt`] if a batch is corrupt.
 pub(crate) fn check_ahead(
     segment: &Segment,
     size: u64,
@@ -205,7 +205,7 @@ impl Checked {
         let file = segment.file().map_err(LogError::io(segment.path()))?;
         let mut walker = Walker::new(&*file, self.position, self.end, size);
         while walker.position() < until {
-            let damage = match walker.peek().map_err(LogError::io(segment.path()))? {
+            let corruption = match walker.peek().map_err(LogError::io(segment.path()))? {
                 Frame::Batch(header) => {
                     let is_read = walker.position() < read_end;
                     let sound = if is_read { walker.check(&header) } else { Ok(()) }
@@ -216,17 +216,17 @@ impl Checked {
                             walker.advance(&header);
                             continue;
                         }
-                        Err(damage) => damage,
+                        Err(corruption) => corruption,
                     }
                 }
-                Frame::End => Damage::Missing,
-                Frame::Bad(damage) => damage,
+                Frame::End => Corruption::Missing,
+                Frame::Bad(corruption) => corruption,
             };
             return Err(LogError::Corrupt {
                 path: segment.path().to_owned(),
                 position: walker.position(),
                 offsets: walker.offset()..segment.end().max(walker.offset()),
-                reason: damage,
+                reason: corruption,
             });
         }
         let walked = (walker.position(), walker.offset());

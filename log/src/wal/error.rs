@@ -30,7 +30,7 @@ pub enum WalError {
         /// The newest that this build reads.
         supported: u32,
     },
-    /// Something that was synced is damaged, and nothing is left that says of which partitions it
+    /// Something that was synced is corrupt, and nothing is left that says of which partitions it
     /// was. Going on could lose acknowledged records unnoticed.
     #[error(
         "{} is corrupt at byte {position}: {reason}; acknowledged records are lost. Restore the \
@@ -41,7 +41,7 @@ pub enum WalError {
     Damaged {
         /// The file.
         path: PathBuf,
-        /// Where the damage begins.
+        /// Where the corruption begins.
         position: u64,
         /// What is wrong.
         reason: &'static str,

@@ -1,4 +1,4 @@
-//! What a WAL's files hold, frame by frame, for whoever wants to damage them in a known way.
+//! What a WAL's files hold, frame by frame, for whoever wants to corrupt them in a known way.
 
 use std::io;
 use std::ops::Range;
@@ -25,7 +25,7 @@ pub struct FrameFound {
     floor: u64,
 }
 
-/// Everything in a WAL directory that is intact and followed by nothing damaged.
+/// Everything in a WAL directory that is intact and followed by nothing corrupt.
 ///
 /// # Errors
 /// Whatever the storage reports.

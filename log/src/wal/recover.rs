@@ -5,9 +5,9 @@
 //!
 //! * What follows the last intact frame is the torn rest of one write that nobody was told about,
 //!   or what an earlier use of the file left. It does not count. Where the last frame matters most,
-//!   it stands there twice: one damaged copy costs nothing.
-//! * Frames below the floor of any intact one count no more, damaged or not.
-//! * A damaged frame with an intact one behind it was acknowledged. A summary of it tells of which
+//!   it stands there twice: one corrupt copy costs nothing.
+//! * Frames below the floor of any intact one count no more, corrupt or not.
+//! * A corrupt frame with an intact one behind it was acknowledged. A summary of it tells of which
 //!   partitions it was, and their logs are asked then; without one the file is refused.
 
 use std::collections::BTreeMap;
@@ -28,7 +28,7 @@ pub(super) struct Piece {
     pub(super) sequence: u64,
     pub(super) base: u64,
     pub(super) end: u64,
-    /// Back to back; `None` where the frame is damaged.
+    /// Back to back; `None` where the frame is corrupt.
     pub(super) batches: Option<Bytes>,
 }
 
@@ -60,7 +60,9 @@ pub(super) fn recover(files: Vec<Content>) -> Result<(Pieces, Vec<Content>), Wal
                 let (path, supported) = (file.path, FORMAT);
                 return Err(WalError::NewerFormat { path, found, supported });
             }
-            HeaderFound::Unreadable => return Err(damaged(&file, 0, "its header cannot be read")),
+            HeaderFound::Unreadable => {
+                return Err(corrupted(&file, 0, "its header cannot be read"));
+            }
         }
     }
     used.sort_by_key(|(header, _)| header.seal.generation);
@@ -68,12 +70,12 @@ pub(super) fn recover(files: Vec<Content>) -> Result<(Pieces, Vec<Content>), Wal
         && (first.seal.salt != second.seal.salt
             || first.seal.generation + 1 != second.seal.generation)
     {
-        return Err(damaged(file, 0, "it does not match the other WAL file"));
+        return Err(corrupted(file, 0, "it does not match the other WAL file"));
     }
     if let ([(header, _)], [file]) = (&used[..], &unused[..])
         && header.seal.generation > 1
     {
-        return Err(damaged(file, 0, "its header is missing"));
+        return Err(corrupted(file, 0, "its header is missing"));
     }
     let mut found = Found::default();
     for (index, (header, file)) in used.iter().enumerate() {
@@ -98,7 +100,7 @@ struct Found {
     pieces: Pieces,
     /// The greatest floor of all intact frames.
     floor: u64,
-    /// Damaged frames of which nothing tells what they held.
+    /// Corrupt frames of which nothing tells what they held.
     gone: Vec<(u64, WalError)>,
 }
 
@@ -117,7 +119,7 @@ impl Scan<'_> {
         let (mut sequence, mut previous) = (header.sequence, header.previous);
         loop {
             let here = Frame::parse(&bytes, self.at, self.seal).map(|frame| (self.at, frame));
-            let behind = || match is_planted(PlantedBug::DamagedFrameEnds) {
+            let behind = || match is_planted(PlantedBug::CorruptFrameEnds) {
                 true => None,
                 false => Frame::search(&bytes, self.at, self.seal),
             };
@@ -134,7 +136,7 @@ impl Scan<'_> {
             if found > sequence {
                 self.lose(position, sequence..found);
             } else if frame.summary.previous != previous {
-                return Err(self.damaged("a frame does not follow the previous one"));
+                return Err(self.corrupted("a frame does not follow the previous one"));
             }
             self.found.floor = self.found.floor.max(frame.summary.floor);
             for (line, batches) in frame.entries() {
@@ -150,7 +152,7 @@ impl Scan<'_> {
                 Ok(())
             }
             Some(next) if (next.sequence, next.previous) != (sequence, previous) => {
-                Err(self.damaged("the next file does not follow this one"))
+                Err(self.corrupted("the next file does not follow this one"))
             }
             Some(_) => Ok(()),
             None => self.refuse_if_cut(sequence),
@@ -167,7 +169,7 @@ impl Scan<'_> {
         }
     }
 
-    /// Finds out what the damaged frames of these numbers held, which lie before `upto`.
+    /// Finds out what the corrupt frames of these numbers held, which lie before `upto`.
     fn lose(&mut self, upto: usize, sequences: Range<u64>) {
         let range = self.at.min(upto)..upto;
         let found: BTreeMap<u64, Summary> = Summary::search(&self.file.bytes, range, self.seal)
@@ -175,7 +177,7 @@ impl Scan<'_> {
             .collect();
         for sequence in sequences {
             let Some(summary) = found.get(&sequence) else {
-                let error = self.damaged("a frame is missing before an intact one");
+                let error = self.corrupted("a frame is missing before an intact one");
                 self.found.gone.push((sequence, error));
                 continue;
             };
@@ -196,17 +198,17 @@ impl Scan<'_> {
         let torn = Summary::in_front(&self.file.bytes, self.at, self.seal);
         match torn.filter(|torn| torn.sequence == sequence) {
             Some(torn) if torn.end(self.at) > self.file.bytes.len() => {
-                Err(self.damaged("the file is truncated"))
+                Err(self.corrupted("the file is truncated"))
             }
             _ => Ok(()),
         }
     }
 
-    fn damaged(&self, reason: &'static str) -> WalError {
-        damaged(self.file, self.at, reason)
+    fn corrupted(&self, reason: &'static str) -> WalError {
+        corrupted(self.file, self.at, reason)
     }
 }
 
-fn damaged(file: &Content, position: usize, reason: &'static str) -> WalError {
+fn corrupted(file: &Content, position: usize, reason: &'static str) -> WalError {
     WalError::Damaged { path: file.path.clone(), position: position as u64, reason }
 }

@@ -159,10 +159,10 @@ fn any_flipped_bit_is_named_or_refused() {
         let last = file.iter().rposition(|byte| *byte != 0).expect("frames");
         let (mut lost, mut refused, mut dropped) = (0, 0, 0);
         for position in 0..file.len() {
-            let mut damaged = file.clone();
-            damaged[position] ^= 1 << (position % 8);
+            let mut corrupted = file.clone();
+            corrupted[position] ^= 1 << (position % 8);
             let what = format!("byte {position} of {last}, {copies} copies");
-            match read(&[&damaged]) {
+            match read(&[&corrupted]) {
                 Ok(found) if copies == 1 && ends(&found, 0).len() == 3 => {
                     check(&found, &without_last, &what);
                     assert!(position + 500 > last, "{what} is vouched for");
@@ -186,9 +186,9 @@ fn a_lost_sector_is_named_or_refused() {
     let (mut lost, mut refused, mut whole) = (0, 0, 0);
     for start in (0..file.len()).step_by(SECTOR_SIZE) {
         for from in (0..file.len() - SECTOR_SIZE).step_by(SECTOR_SIZE) {
-            let mut damaged = file.clone();
-            damaged.copy_within(from..from + SECTOR_SIZE.min(file.len() - start), start);
-            match read(&[&damaged]) {
+            let mut corrupted = file.clone();
+            corrupted.copy_within(from..from + SECTOR_SIZE.min(file.len() - start), start);
+            match read(&[&corrupted]) {
                 Ok(found) => match check(&found, &expected, &format!("{start} from {from}")) {
                     true => whole += 1,
                     false => lost += 1,
@@ -214,10 +214,10 @@ fn what_lies_below_the_floor_is_no_loss() {
     assert_eq!((ends(&sound, 0), ends(&sound, 1)), (vec![7, 8], vec![]));
     let (mut harmless, mut refused) = (0, 0);
     for sector in (FRAMES_START as usize..file.len()).step_by(SECTOR_SIZE) {
-        let mut damaged = file.clone();
+        let mut corrupted = file.clone();
         let end = file.len().min(sector + SECTOR_SIZE);
-        damaged[sector..end].fill(0);
-        match read(&[&damaged]) {
+        corrupted[sector..end].fill(0);
+        match read(&[&corrupted]) {
             Ok(found) => {
                 assert_eq!(ends(&found, 0), [7, 8], "sector at {sector}");
                 harmless += 1;
@@ -248,7 +248,7 @@ fn the_next_file_vouches_for_the_last_frame() {
     let last = first.bytes.len() - 100;
     file[last] ^= 1;
     let found = read(&[&file, &second]).expect("named");
-    assert!(!check(&found, &expected, "the last frame is damaged"));
+    assert!(!check(&found, &expected, "the last frame is corrupt"));
     file[last - 500..last + 100].fill(0);
     assert!(matches!(read(&[&file, &second]), Err(WalError::Damaged { .. })));
     // Half a use is as good as none.

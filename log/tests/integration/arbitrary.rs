@@ -44,23 +44,23 @@ fn recovery_keeps_its_promises_on_arbitrary_bytes() {
     inputs::recover(&[]);
     let mut random = Random::new(5);
     for round in 0..4000 {
-        let mut damaged = files.clone();
+        let mut corrupted = files.clone();
         if random.chance(20) {
-            let at = random.below(damaged.len() as u64) as usize;
-            damaged.remove(at);
+            let at = random.below(corrupted.len() as u64) as usize;
+            corrupted.remove(at);
         }
         for _ in 0..random.below(4) {
-            let at = random.below(damaged.len() as u64) as usize;
-            damage(&mut damaged[at].1, &mut random);
+            let at = random.below(corrupted.len() as u64) as usize;
+            corrupt(&mut corrupted[at].1, &mut random);
         }
-        let input = inputs::join(random.below(20) as u8, &damaged);
+        let input = inputs::join(random.below(20) as u8, &corrupted);
         let result = std::panic::catch_unwind(|| inputs::recover(&input));
         assert!(result.is_ok(), "round {round}: input {}", hex(&input));
     }
 }
 
 /// Changes one thing; positions near the beginning are likelier, for that is where the batches are.
-fn damage(content: &mut Vec<u8>, random: &mut Random) {
+fn corrupt(content: &mut Vec<u8>, random: &mut Random) {
     let near = random.below(content.len() as u64);
     let at = (if random.chance(60) { near % 1100 } else { near }) as usize;
     let at = at.min(content.len().saturating_sub(1));

@@ -379,7 +379,7 @@ fn producer_states_survive_a_restart() {
     assert!(matches!(check, ProducerCheck::Duplicate(b) if b.base_offset == 99), "{check:?}");
     drop(log);
     for name in bench.names().iter().filter(|n| n.ends_with(".snapshot")) {
-        std::fs::write(bench.path.join(name), b"damaged").expect("written");
+        std::fs::write(bench.path.join(name), b"garbage").expect("written");
     }
     let (log, _) = open(&bench.storage, &bench.path, &bench.config, 100);
     assert_eq!(log.producers(), &before, "found again from the batches");
@@ -450,16 +450,16 @@ fn rolled() -> (MemoryStorage, Log) {
     (memory, log)
 }
 
-/// Damages the sixth batch.
-fn damage(memory: &MemoryStorage) {
+/// Corrupts the sixth batch.
+fn corrupt(memory: &MemoryStorage) {
     let path = PathBuf::from("/log/00000000000000000000.log");
     memory.flip_bit(&path, 5 * 1061 + 200, 3).expect("flipped");
 }
 
 #[test]
-fn reads_never_serve_damage_and_the_log_hears_of_it() {
+fn reads_never_serve_corruption_and_the_log_hears_of_it() {
     let (memory, mut log) = rolled();
-    damage(&memory);
+    corrupt(&memory);
     let view = log.view();
     assert_eq!(view.read(40, 10_000, true, 200).expect("the one before").next_offset, 50);
     let read = view.read(50, 10_000, true, 200);
@@ -482,7 +482,7 @@ fn sealing_reads_what_was_found_on_the_disk() {
     let opened = Log::open(Arc::new(memory.clone()), "/log".as_ref(), small_config(), mark);
     let (mut log, _) = opened.expect("opened");
     assert!(log.corrupt().is_empty());
-    damage(&memory);
+    corrupt(&memory);
     run_background(&mut log);
     assert_eq!(log.corrupt().len(), 1);
     assert_eq!(log.corrupt()[0].start, 50);

@@ -1,4 +1,5 @@
-//! Directories that no single fault leaves: several files damaged at once, or files of two copies.
+//! Directories that no single fault leaves: several files corrupted at once, or files of two
+//! copies.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -38,7 +39,7 @@ fn epochs(storage: &Arc<dyn Storage>, config: &LogConfig) {
     log.close().expect("closed");
 }
 
-/// Damages the epoch of the batch at `offset` and the history from entry `entry` on, and returns
+/// Corrupts the epoch of the batch at `offset` and the history from entry `entry` on, and returns
 /// what the log takes for corrupt when it opens.
 fn corrupt(segment_size: u32, offset: u64, flip: u8, entry: u64) -> (u64, u64) {
     let (memory, storage) = disk();
@@ -49,7 +50,7 @@ fn corrupt(segment_size: u32, offset: u64, flip: u8, entry: u64) -> (u64, u64) {
     let content = memory.content(&first).expect("read");
     let at = offset * BATCH_SIZE + EPOCH_AT;
     memory.overwrite(&first, at, &[content[at as usize] ^ flip]).expect("flipped");
-    memory.overwrite(&path("leader-epochs"), entry * 16 + 12, &[0xff; 4]).expect("damaged");
+    memory.overwrite(&path("leader-epochs"), entry * 16 + 12, &[0xff; 4]).expect("corrupt");
     let (mut log, report) = open(&storage, DIR.as_ref(), &config, 30);
     assert!(report.epochs_rebuilt);
     assert_eq!(log.corrupt(), report.faulty);
@@ -65,14 +66,14 @@ fn corrupt(segment_size: u32, offset: u64, flip: u8, entry: u64) -> (u64, u64) {
 }
 
 #[test]
-fn a_damaged_leader_epoch_is_found_though_the_history_is_damaged_too() {
+fn a_corrupt_leader_epoch_is_found_though_the_history_is_corrupt_too() {
     let (one_segment, sealed) = (16_384, 4000);
     // The batch that begins the last known epoch, in a segment that is walked and in one that is
     // not.
     assert_eq!(corrupt(one_segment, 10, 4, 2), (10, 30));
     assert_eq!(corrupt(sealed, 10, 4, 2), (10, 11));
     assert_eq!(corrupt(sealed, 10, 3, 2), (10, 11));
-    // Behind it, nobody can tell whether the higher epoch is damaged or the lower one.
+    // Behind it, nobody can tell whether the higher epoch is corrupt or the lower one.
     assert_eq!(corrupt(sealed, 15, 4, 2), (15, 17));
     assert_eq!(corrupt(sealed, 15, 3, 2), (15, 16));
     assert_eq!(corrupt(sealed, 15, 3, 1), (10, 16));

@@ -308,14 +308,14 @@ fn retention_works_on_a_full_disk() {
 
 /// The mark may be a little behind what was acknowledged when the process ends.
 #[test]
-fn what_is_sound_behind_damage_tells_how_far_the_log_went() {
-    for (damaged, bit) in [(1, 16), (1, 2), (2, 9)] {
+fn what_is_sound_behind_corruption_tells_how_far_the_log_went() {
+    for (corrupted, bit) in [(1, 16), (1, 2), (2, 9)] {
         let memory = prepared(5);
         let storage: Arc<dyn Storage> = Arc::new(memory.clone());
         let path = Path::new(DIR).join("00000000000000000000.log");
-        memory.flip_bit(&path, damaged * 961 + bit, 0).expect("flipped");
+        memory.flip_bit(&path, corrupted * 961 + bit, 0).expect("flipped");
         let (log, _) = open(&storage, DIR.as_ref(), &config(), 3);
-        assert_eq!((log.faulty(), log.end()), (Some(damaged..5), damaged));
+        assert_eq!((log.faulty(), log.end()), (Some(corrupted..5), corrupted));
     }
 }
 

@@ -1,4 +1,4 @@
-//! Data directories that are checked in: the format on disk does not change unnoticed, and damaged
+//! Data directories that are checked in: the format on disk does not change unnoticed, and corrupt
 //! directories are handled as they always were.
 //!
 //! `SYNOD_LOG_REWRITE_FIXTURES=1 cargo test -p synod-log --test integration fixtures` writes them
@@ -107,8 +107,8 @@ fn files(memory: &MemoryStorage) -> Files {
     entries.into_iter().map(|e| (e.name.clone(), content(&e.name))).collect()
 }
 
-/// The damaged directories, by name.
-fn damaged() -> BTreeMap<&'static str, Files> {
+/// The corrupt directories, by name.
+fn corrupted() -> BTreeMap<&'static str, Files> {
     let with = |change: &dyn Fn(&mut Files)| {
         let mut files = golden();
         change(&mut files);
@@ -200,7 +200,7 @@ fn the_format_on_disk_is_as_checked_in() {
         for (name, files) in &whole {
             store(name, files);
         }
-        for (name, files) in damaged() {
+        for (name, files) in corrupted() {
             store(name, &files);
         }
     }
@@ -211,7 +211,7 @@ fn the_format_on_disk_is_as_checked_in() {
             assert!(stored[file] == *content, "{name}/{file} is written differently than it was");
         }
     }
-    for (name, files) in damaged() {
+    for (name, files) in corrupted() {
         assert!(load(name) == files, "{name} is not what the golden directory makes of it");
     }
 }
@@ -274,7 +274,7 @@ fn a_directory_with_transactions_opens() {
 }
 
 #[test]
-fn damaged_directories_are_handled_as_always() {
+fn corrupt_directories_are_handled_as_always() {
     let expected = BTreeMap::from([
         ("damaged-hints", "7..60 faulty [] epochs rebuilt"),
         ("damaged-start", "DIR/log-start is corrupt: the log start offset is unknown"),
@@ -287,7 +287,7 @@ fn damaged_directories_are_handled_as_always() {
         ("missing-sealed", "45..60 faulty [7..45]"),
         ("torn-tail", "7..60 faulty [55..60]"),
     ]);
-    let found: BTreeMap<_, _> = damaged()
+    let found: BTreeMap<_, _> = corrupted()
         .into_keys()
         .map(|name| {
             let (_dir, opened) = open(&load(name));
@@ -315,7 +315,7 @@ fn damaged_directories_are_handled_as_always() {
 }
 
 #[test]
-fn check_finds_the_damage_and_changes_nothing() {
+fn check_finds_the_corruption_and_changes_nothing() {
     let (dir, storage) = copied(&load("golden"));
     let report = check_dir(&storage, dir.path(), Some(MARK)).expect("checked");
     assert!(report.problems.is_empty(), "{report:?}");
@@ -323,7 +323,7 @@ fn check_finds_the_damage_and_changes_nothing() {
     let sealed = &report.segments[0];
     assert!(sealed.is_sealed);
     assert_eq!((sealed.batch_count, sealed.record_count, sealed.end_offset), (9, 45, 45));
-    for name in damaged().into_keys().filter(|n| *n != "half-deleted") {
+    for name in corrupted().into_keys().filter(|n| *n != "half-deleted") {
         let files = load(name);
         let (dir, storage) = copied(&files);
         // Without the mark an end that is torn or missing tells nothing of what was acknowledged.
@@ -348,16 +348,16 @@ fn check_finds_the_damage_and_changes_nothing() {
 fn a_dump_shows_every_batch_and_the_rest() {
     let (dir, storage) = copied(&load("flipped-record"));
     let mut dump = SegmentDump::open(&*storage, &dir.path().join(ACTIVE)).expect("opened");
-    let mut damages = Vec::new();
+    let mut corruptions = Vec::new();
     let mut unused = None;
     while let Some(found) = dump.step().expect("read") {
         match found {
-            Found::Batch { damage, .. } => damages.push(damage.is_some()),
+            Found::Batch { corruption, .. } => corruptions.push(corruption.is_some()),
             Found::Unused { position, .. } => unused = Some(position),
             Found::Bad { .. } => panic!("{found:?}"),
         }
     }
-    assert_eq!(damages, [true, false, false]);
+    assert_eq!(corruptions, [true, false, false]);
     assert_eq!(unused, Some(3 * 411));
     assert!(SegmentDump::open(&*storage, &dir.path().join("leader-epochs")).is_err());
 }

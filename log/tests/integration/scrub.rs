@@ -25,7 +25,7 @@ fn filled() -> (Arc<MemoryStorage>, Log) {
 }
 
 #[test]
-fn damage_in_a_sealed_segment_is_found_by_one_round() {
+fn corruption_in_a_sealed_segment_is_found_by_one_round() {
     let (simulated, mut log) = filled();
     let segment_count = log.view().segment_count();
     assert!(segment_count > 3, "{segment_count}");
@@ -33,7 +33,7 @@ fn damage_in_a_sealed_segment_is_found_by_one_round() {
         assert!(log.scrub_next());
         run_background(&mut log);
     }
-    assert!(log.corrupt().is_empty(), "nothing is damaged");
+    assert!(log.corrupt().is_empty(), "nothing is corrupt");
 
     let names = simulated.list(Path::new("/p")).expect("listed");
     let second = names.iter().filter(|e| e.name.ends_with(".log")).nth(1).expect("a second");
@@ -83,7 +83,7 @@ fn an_empty_log_has_nothing_to_scrub() {
 
 /// A partition that nobody writes to keeps its last segment for long.
 #[test]
-fn damage_in_the_active_segment_is_found() {
+fn corruption_in_the_active_segment_is_found() {
     let simulated = Arc::new(MemoryStorage::new(7));
     simulated.create_dir(Path::new("/p")).expect("a healthy disk");
     let mut log = Log::create(simulated.clone(), Path::new("/p"), small_config()).expect("created");
@@ -95,15 +95,15 @@ fn damage_in_the_active_segment_is_found() {
     run_background(&mut log);
     assert!(log.scrub_next());
     run_background(&mut log);
-    assert!(log.corrupt().is_empty(), "nothing is damaged");
+    assert!(log.corrupt().is_empty(), "nothing is corrupt");
     simulated.flip_bit(Path::new("/p/00000000000000000000.log"), 1500, 3).expect("flipped");
     log.scrub_next();
     run_background(&mut log);
-    assert_eq!(found_range(&log), &(10..30), "from the damaged batch on");
+    assert_eq!(found_range(&log), &(10..30), "from the corrupt batch on");
 }
 
 #[test]
-fn damage_that_a_reader_finds_is_known_to_the_owner_with_the_next_tick() {
+fn corruption_that_a_reader_finds_is_known_to_the_owner_with_the_next_tick() {
     let (simulated, mut log) = filled();
     let names = simulated.list(Path::new("/p")).expect("listed");
     let second = names.iter().filter(|e| e.name.ends_with(".log")).nth(1).expect("a second");
@@ -123,11 +123,11 @@ fn damage_that_a_reader_finds_is_known_to_the_owner_with_the_next_tick() {
     log.tick(1000);
     log.tick(2000);
     let [found] = log.corrupt() else { panic!("once, not {:?}", log.corrupt()) };
-    assert_eq!(*found, base..base + 10, "the damaged batch");
+    assert_eq!(*found, base..base + 10, "the corrupt batch");
     assert!(matches!(read(base), Err(LogError::Corrupt { .. })));
     log.truncate(base).expect("truncated");
     log.tick(3000);
-    assert!(log.corrupt().is_empty(), "what was damaged is cut");
+    assert!(log.corrupt().is_empty(), "what was corrupted is cut");
 }
 
 /// A log that nobody reads is checked while it is written, and its page cache given back.
@@ -168,7 +168,7 @@ fn what_nobody_reads_is_sealed_like_any_other() {
 }
 
 #[test]
-fn damage_in_what_nobody_reads_is_found_and_keeps_nothing_busy() {
+fn corruption_in_what_nobody_reads_is_found_and_keeps_nothing_busy() {
     let simulated = Arc::new(MemoryStorage::new(7));
     simulated.create_dir(Path::new("/p")).expect("a healthy disk");
     let mut log = Log::create(simulated.clone(), Path::new("/p"), small_config()).expect("created");
@@ -193,7 +193,7 @@ fn damage_in_what_nobody_reads_is_found_and_keeps_nothing_busy() {
 }
 
 #[test]
-fn what_the_device_cannot_read_is_damage_to_readers() {
+fn what_the_device_cannot_read_is_corruption_to_readers() {
     let (simulated, mut log) = filled();
     // The third batch: the ones before it are read without an error, and those behind it.
     simulated.set_unreadable(Path::new("/p/00000000000000000000.log"), 2700..2701).expect("set");
@@ -201,7 +201,7 @@ fn what_the_device_cannot_read_is_damage_to_readers() {
     view.load(0, 1 << 20);
     let read = |from| view.read(from, 1 << 20, true, view.end());
     assert_eq!(read(0).expect("sound").next_offset, 20);
-    let error = read(20).expect_err("damaged");
+    let error = read(20).expect_err("corrupt");
     assert!(matches!(&error, LogError::Corrupt { offsets, .. } if offsets.start == 20), "{error}");
     assert!(read(40).is_ok());
     log.tick(0);
@@ -210,7 +210,7 @@ fn what_the_device_cannot_read_is_damage_to_readers() {
 
 /// The leader stamps it after the producer has computed the checksum.
 #[test]
-fn a_changed_leader_epoch_is_damage_although_no_checksum_covers_it() {
+fn a_changed_leader_epoch_is_corruption_although_no_checksum_covers_it() {
     let (simulated, mut log) = filled();
     let first = Path::new("/p/00000000000000000000.log");
     let position = BatchSpec::new(0, 10).body(vec![3; 1000]).batch().size() as u64;

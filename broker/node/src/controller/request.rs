@@ -182,7 +182,7 @@ pub enum ResignReason {
         /// That round.
         promised_round: u32,
     },
-    /// Its own log is damaged.
+    /// Its own log is corrupt.
     Faulty,
 }
 

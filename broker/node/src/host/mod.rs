@@ -53,7 +53,7 @@ pub struct Host<S: Service> {
     round: Option<u32>,
     load: LoadState,
     saving: Saving<S::State>,
-    /// Whether a replay may begin with a checkpoint: not once one was found damaged.
+    /// Whether a replay may begin with a checkpoint: not once one was found corrupt.
     may_restore: bool,
 }
 
@@ -96,7 +96,7 @@ impl<S: Service> Host<S> {
             // Before anything of the next leader is applied.
             self.end_round();
         }
-        self.drop_if_damaged(partition);
+        self.drop_if_corrupt(partition);
         self.apply_decided(partition)?;
         // What an interrupted time of leading left in the log is decided before more is proposed.
         let is_applied = self.service.log().end() == partition.replica().log_end()
@@ -125,10 +125,10 @@ impl<S: Service> Host<S> {
     }
 
     /// A state whose checkpoint cannot be read is rebuilt from the log.
-    fn drop_if_damaged(&mut self, partition: &Partition) {
+    fn drop_if_corrupt(&mut self, partition: &Partition) {
         let Some(checkpointing) = S::State::CHECKPOINTING else { return };
-        let is_damaged = (checkpointing.status)(self.service.log().state()).is_damaged;
-        if is_damaged && self.load != LoadState::UnderWay {
+        let is_corrupt = (checkpointing.status)(self.service.log().state()).is_corrupt;
+        if is_corrupt && self.load != LoadState::UnderWay {
             tracing::warn!(
                 partition = %named(partition.key()),
                 "the checkpoint is corrupt; replaying the whole log"

@@ -45,6 +45,6 @@ fn status(Store { tree, totals, .. }: &Store) -> CheckpointStatus {
         saved_end: tree.saved_number(),
         unsaved_size: tree.unsaved_size(),
         live_size: totals.present_size.saturating_sub(totals.key_count * ENTRY_SIZE),
-        is_damaged: tree.is_damaged(),
+        is_corrupt: tree.is_corrupt(),
     }
 }

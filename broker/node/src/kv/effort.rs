@@ -89,7 +89,7 @@ impl Effort {
         runs.find_map(|run| run.records.get(offset.checked_sub(run.base)? as usize))
     }
 
-    /// Damage that this meets is repaired from peers, as for any reader of the log.
+    /// Corruption that this meets is repaired from peers, as for any reader of the log.
     fn read_batch(&mut self, log: &LogView, version: &Version) -> Result<(), Error> {
         let (offset, size) = (version.offset, PROPOSAL_SIZE + version.value_size);
         if !log.is_resident(offset, size) {

@@ -84,7 +84,7 @@ impl Store {
 
     /// What was made of reads of this store, unless one of them has failed.
     pub(super) fn vouch<T>(&self, made: Result<T, Error>) -> Result<T, Error> {
-        if self.tree.is_damaged() { Err(Error::UNREADABLE) } else { made }
+        if self.tree.is_corrupt() { Err(Error::UNREADABLE) } else { made }
     }
 
     pub(super) fn key(&self, key: &[u8]) -> Option<Version> {
@@ -194,7 +194,7 @@ impl Store {
                 ended
             }
             None if version.is_deletion() => deletion_freed_by(place),
-            None if self.tree.is_damaged() => return,
+            None if self.tree.is_corrupt() => return,
             None => {
                 self.tree.remove(keys::present(&version.key));
                 return self.discharge(&version);
@@ -281,7 +281,7 @@ impl StateMachine for Store {
     fn apply(&mut self, offset: u64, record: &Record) -> Result<(), StateError> {
         match record {
             // It only waits to be rebuilt from the log.
-            _ if self.tree.is_damaged() => {}
+            _ if self.tree.is_corrupt() => {}
             Record::Version(place, Some(version)) => {
                 let is_late = place.revision < self.totals.last_revision && !place.is_restored();
                 if is_late || place.revision != version.mod_revision {

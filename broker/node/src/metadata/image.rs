@@ -124,7 +124,7 @@ pub struct PartitionImage {
     pub absent: Option<BrokerId>,
 }
 
-/// A record that does not follow from the records before it: a bug or a damaged log.
+/// A record that does not follow from the records before it: a bug or a corrupt log.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("metadata record at offset {offset} contradicts the log before it: {reason}")]
 pub struct ApplyError {

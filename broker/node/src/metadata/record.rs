@@ -346,7 +346,7 @@ pub enum MetadataDecodeError {
     Malformed(#[from] serde_json::Error),
 }
 
-/// Names of all kinds, to tell a newer kind from a damaged record.
+/// Names of all kinds, to tell a newer kind from a corrupt record.
 const KINDS: [&str; 23] = [
     "cluster_formed",
     "controller_elected",

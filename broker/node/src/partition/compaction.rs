@@ -54,7 +54,7 @@ impl Partition {
     /// # Errors
     /// [`LogError::Io`] is a failure of the device; all others harm nothing.
     pub fn begin_compaction(&mut self, goal: Goal, now_ms: i64) -> Result<Option<Pass>, LogError> {
-        if self.ended.is_some() || self.durability.writes.has_cut() || self.is_damaged_anew() {
+        if self.ended.is_some() || self.durability.writes.has_cut() || self.has_new_corruption() {
             return Ok(None);
         }
         let stable_end = self.compactable_end();

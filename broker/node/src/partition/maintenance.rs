@@ -29,7 +29,7 @@ impl Partition {
     }
 
     /// Whether something cannot be read that this incarnation did not give up when it began.
-    pub(super) fn is_damaged_anew(&self) -> bool {
+    pub(super) fn has_new_corruption(&self) -> bool {
         let kept_end = self.unreadable_from.unwrap_or(u64::MAX);
         self.log.corrupt().iter().any(|offsets| offsets.start < kept_end)
     }
@@ -65,8 +65,8 @@ impl Partition {
         let expiration_ms = u64::try_from(expiration).unwrap_or(u64::MAX);
         self.view.rejections().expire(self.ticks * TICK_MS, expiration_ms, self.log.end());
         self.charge_producers();
-        self.view.set_damaged_count(self.log.corrupt().len());
-        if self.is_damaged_anew() && self.has_peers() {
+        self.view.set_corrupt_count(self.log.corrupt().len());
+        if self.has_new_corruption() && self.has_peers() {
             self.end(EndReason::Corrupt);
         }
         if retain && self.is_ready() {

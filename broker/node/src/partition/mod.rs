@@ -235,7 +235,7 @@ impl Partition {
     }
 
     /// Up to where the log holds what the core knows of it. Until the first write gives it up, what
-    /// this incarnation lost is still there, damaged or overruled.
+    /// this incarnation lost is still there, corrupt or overruled.
     fn readable_end(&self) -> u64 {
         self.unreadable_from.unwrap_or(u64::MAX).min(self.log.end())
     }

@@ -232,7 +232,7 @@ fn is_head_lost(log: &Log) -> bool {
 }
 
 /// From the first unreadable offset to the end of what may have been accepted. What lies behind the
-/// first damage is withheld until that is repaired: the core's log has to be unbroken.
+/// first corruption is withheld until that is repaired: the core's log has to be unbroken.
 fn faulty_from(log: &Log, past: &Past) -> Option<Range<u64>> {
     let first = first_corrupt(log)?;
     let corrupt_end = log.corrupt().iter().map(|range| range.end).max().unwrap_or(first.end);

@@ -29,7 +29,7 @@ impl ProducerSnapshots {
     /// Takes in what comes beside a message.
     ///
     /// # Errors
-    /// It is damaged: the message is to be dropped, and will be repeated.
+    /// It is corrupt: the message is to be dropped, and will be repeated.
     pub(super) fn note(&mut self, message: &Message, producers: Bytes) -> Result<(), &'static str> {
         if let Message::Prepare(prepare) = message {
             self.candidate = Some((prepare.ballot, prepare.decided_end));

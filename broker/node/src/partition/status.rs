@@ -112,9 +112,9 @@ impl Partition {
         match self.ended {
             Some(EndReason::Left) => None,
             Some(EndReason::ResourceExhausted) => Some(Trouble::ResourceExhausted),
-            Some(EndReason::Corrupt | EndReason::Misled) => Some(Trouble::Damaged),
+            Some(EndReason::Corrupt | EndReason::Misled) => Some(Trouble::Corrupt),
             None if self.replica.faulty_end().is_some() || !self.log.corrupt().is_empty() => {
-                Some(Trouble::Damaged)
+                Some(Trouble::Corrupt)
             }
             None => self.is_short.then_some(Trouble::ResourceExhausted),
         }

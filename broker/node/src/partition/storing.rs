@@ -180,7 +180,7 @@ impl Partition {
     ) -> Result<(), PartitionError> {
         self.jobs_out -= 1;
         self.log.handle_background(done)?;
-        if self.is_damaged_anew() && self.has_peers() {
+        if self.has_new_corruption() && self.has_peers() {
             self.end(EndReason::Corrupt);
         }
         self.step(effects)

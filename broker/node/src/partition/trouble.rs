@@ -11,19 +11,20 @@ pub enum Trouble {
     #[serde(rename = "shortage")]
     ResourceExhausted,
     /// Records that it should hold cannot be read.
-    Damaged,
+    #[serde(rename = "damaged")]
+    Corrupt,
     /// Its leader has more than it.
     Behind,
 }
 
 impl Trouble {
-    pub const ALL: [Trouble; 3] = [Trouble::ResourceExhausted, Trouble::Damaged, Trouble::Behind];
+    pub const ALL: [Trouble; 3] = [Trouble::ResourceExhausted, Trouble::Corrupt, Trouble::Behind];
 
     /// Its name in metrics.
     pub fn name(self) -> &'static str {
         match self {
             Trouble::ResourceExhausted => "shortage",
-            Trouble::Damaged => "damaged",
+            Trouble::Corrupt => "damaged",
             Trouble::Behind => "behind",
         }
     }
@@ -32,7 +33,7 @@ impl Trouble {
     pub fn text(self) -> &'static str {
         match self {
             Trouble::ResourceExhausted => "out of disk space or file descriptors",
-            Trouble::Damaged => "corrupt",
+            Trouble::Corrupt => "corrupt",
             Trouble::Behind => "lagging",
         }
     }

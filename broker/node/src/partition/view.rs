@@ -39,7 +39,7 @@ pub struct PartitionView {
     /// This replica is in service and lacks nothing that it may have accepted.
     is_sound: AtomicBool,
     /// How many ranges of offsets cannot be read.
-    damaged_count: AtomicU64,
+    corrupt_count: AtomicU64,
     fence: ArcSwapOption<Fence>,
     /// Connections also write here: they reject batches that never reach the shard.
     rejections: Mutex<Rejections>,
@@ -68,7 +68,7 @@ impl PartitionView {
             in_sync_count: AtomicUsize::new(0),
             lagging: ArcSwap::default(),
             is_sound: AtomicBool::new(false),
-            damaged_count: AtomicU64::new(0),
+            corrupt_count: AtomicU64::new(0),
             fence: ArcSwapOption::empty(),
             rejections: Mutex::default(),
             waiters: Arc::default(),
@@ -183,12 +183,12 @@ impl PartitionView {
     }
 
     /// How many ranges of offsets this broker cannot read, as of a second ago.
-    pub fn damaged_count(&self) -> u64 {
-        self.damaged_count.load(Ordering::Relaxed)
+    pub fn corrupt_count(&self) -> u64 {
+        self.corrupt_count.load(Ordering::Relaxed)
     }
 
-    pub(super) fn set_damaged_count(&self, count: usize) {
-        self.damaged_count.store(count as u64, Ordering::Relaxed);
+    pub(super) fn set_corrupt_count(&self, count: usize) {
+        self.corrupt_count.store(count as u64, Ordering::Relaxed);
     }
 
     /// The long polls of this partition.

@@ -160,7 +160,7 @@ fn has_copied(partition: &Partition, entry: &PartitionImage) -> bool {
     2 * count > target.len() && entry.adding().iter().all(keeps_up)
 }
 
-/// Whether the one of two replicas that was to go on alone is damaged, and the other is back. With
+/// Whether the one of two replicas that was to go on alone is corrupt, and the other is back. With
 /// a vote that one repairs it, if it has all that is missing.
 fn needs_absent(partition: &Partition, entry: &PartitionImage) -> bool {
     let replica = partition.replica();

@@ -122,11 +122,11 @@ impl Reconciler {
 
     /// What is wrong with partitions that should be served here and are not open.
     pub(super) fn troubles(&self) -> impl Iterator<Item = (PartitionKey, Trouble)> + '_ {
-        let is_damaged =
+        let is_corrupt =
             |key: &&PartitionKey| self.pasts.get(*key).is_some_and(|past| !past.corrupt.is_empty());
-        let repaired = self.opening.iter().filter(is_damaged);
-        let damaged = self.refused.iter().chain(repaired).map(|key| (*key, Trouble::Damaged));
-        self.waiting.iter().map(|key| (*key, Trouble::ResourceExhausted)).chain(damaged)
+        let repaired = self.opening.iter().filter(is_corrupt);
+        let corrupted = self.refused.iter().chain(repaired).map(|key| (*key, Trouble::Corrupt));
+        self.waiting.iter().map(|key| (*key, Trouble::ResourceExhausted)).chain(corrupted)
     }
 
     /// The mark of a partition that was served before and is closed.

@@ -88,5 +88,5 @@ pub struct CheckpointStatus {
     /// Bytes that any compaction leaves of its log, at least.
     pub live_size: u64,
     /// A checkpoint could not be read. The state is wrong from then on, and answers nothing.
-    pub is_damaged: bool,
+    pub is_corrupt: bool,
 }

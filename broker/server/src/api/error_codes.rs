@@ -124,7 +124,7 @@ pub(crate) fn of_log_error(error: &LogError) -> ErrorCode {
     match error {
         LogError::OutOfRange { .. } => ErrorCode::OFFSET_OUT_OF_RANGE,
         // Not a retriable code: where no other broker can help, a consumer that is told decides
-        // itself whether to step over the damage.
+        // itself whether to step over the corruption.
         LogError::Corrupt { .. } => ErrorCode::CORRUPT_MESSAGE,
         _ => ErrorCode::KAFKA_STORAGE_ERROR,
     }

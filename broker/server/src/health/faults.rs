@@ -56,7 +56,7 @@ mod tests {
         assert!(condition.is_well());
         condition.troubles =
             (0..9).map(|partition| (key(partition), Trouble::ResourceExhausted)).collect();
-        condition.troubles.push((key(12), Trouble::Damaged));
+        condition.troubles.push((key(12), Trouble::Corrupt));
         condition.majority_lost = MajorityLost::of(&[2, 3], 3);
         let text = condition.to_string().replace(&"09".repeat(16), "orders");
         assert_eq!(

@@ -290,7 +290,7 @@ fn partitions(out: &mut Encoder, partitions: &[PartitionSnapshot]) {
         (
             "synod_partition_damaged_ranges",
             "Corrupt offset ranges that this broker cannot read.",
-            |log| log.damaged_count,
+            |log| log.corrupt_count,
         ),
     ];
     for (name, help, pick) in families {

@@ -69,7 +69,7 @@ fn partition_rank(partition: &PartitionSnapshot) -> u8 {
         partition.leader.is_none() || partition.in_sync_count < partition.replica_count;
     match partition.log {
         _ if is_degraded && partition.is_told_here => 0,
-        Some(log) if log.damaged_count > 0 || log.open_transactions > 0 => 0,
+        Some(log) if log.corrupt_count > 0 || log.open_transactions > 0 => 0,
         Some(log) if log.end_offset > 0 => 1,
         _ => 2,
     }

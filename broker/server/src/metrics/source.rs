@@ -88,5 +88,5 @@ pub struct LogSnapshot {
     /// Bytes of its segments' batches.
     pub size: u64,
     /// Ranges of offsets that cannot be read.
-    pub damaged_count: u64,
+    pub corrupt_count: u64,
 }

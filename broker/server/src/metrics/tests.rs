@@ -97,7 +97,7 @@ fn snapshot() -> Snapshot {
             last_stable_offset: 15,
             open_transactions: 1,
             size: 4096,
-            damaged_count: number.into(),
+            corrupt_count: number.into(),
         }),
     };
     Snapshot {

@@ -2,7 +2,7 @@
 //!
 //! Each broker dials every other: one connection for control (heartbeats, the metadata group,
 //! requests to the controller, lag of groups) and one for each of its shards. Connections are
-//! one-directional; answers travel on the other side's own. Messages may be lost, never damaged,
+//! one-directional; answers travel on the other side's own. Messages may be lost, never corrupted,
 //! and within one connection never repeated or reordered; Paxos needs no more.
 //!
 //! | file | owns |

@@ -267,7 +267,7 @@ mod tests {
     use super::*;
 
     /// A message with two batches, the second of which has a value of this size.
-    fn message(size: usize, is_damaged: bool) -> ControlMessage {
+    fn message(size: usize, is_corrupt: bool) -> ControlMessage {
         let batch = |size| {
             let mut builder = BatchBuilder::new();
             let value = vec![7; size];
@@ -276,7 +276,7 @@ mod tests {
             builder.build(Compression::None, ProducerStamp::NONE).expect("a batch")
         };
         let mut payload = [batch(1), batch(size)].concat();
-        *payload.last_mut().expect("a batch") ^= u8::from(is_damaged);
+        *payload.last_mut().expect("a batch") ^= u8::from(is_corrupt);
         ControlMessage::Partition(PartitionMessage {
             key: PartitionKey { topic: [1; 16], partition: 0 },
             message: Message::Decide(Decide {

@@ -57,7 +57,7 @@ impl Observer {
                 size: view.log().size(),
                 last_stable_offset: view.last_stable_offset(),
                 open_transactions: view.log().open_transaction_count() as u64,
-                damaged_count: view.damaged_count(),
+                corrupt_count: view.corrupt_count(),
             }),
         }
     }

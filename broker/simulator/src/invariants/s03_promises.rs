@@ -95,7 +95,7 @@ impl PersistedPromises {
         node: NodeId,
         key: PartitionKey,
         durable: &Durable,
-        damaged: bool,
+        corrupted: bool,
     ) -> Checked {
         let ordered = durable.promised >= durable.accepted_ballot;
         demand(NAME, ordered, || format!("{node} accepted beyond its promise: {durable:?}"))?;
@@ -112,7 +112,7 @@ impl PersistedPromises {
         // was chosen is looked at whenever something is decided, and at the end.
         let cut = durable.promised > accepted;
         let holds = durable.accepted_ballot > accepted
-            || durable.accepted_ballot == accepted && (held >= end || damaged || cut);
+            || durable.accepted_ballot == accepted && (held >= end || corrupted || cut);
         demand(NAME, holds, || {
             format!("{node} lost what it accepted of {key}: said {said:?}, found {durable:?}")
         })

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use synod_log::key::PartitionKey;
 use synod_paxos::{Ballot, Durable, NodeId};
 
-use crate::damage::Target;
+use crate::corruption::Target;
 use crate::violation::{Checked, demand};
 
 pub(crate) const NAME: &str = "S17 faulty never denies";
@@ -15,18 +15,18 @@ const NAME_SOUND: &str = "S17 sound is not faulty";
 const NAME_CUT: &str = "S17 cut stays cut";
 
 #[derive(Clone, Copy, Debug)]
-struct Damaged {
-    /// First damaged offset.
+struct CorruptRange {
+    /// First corrupt offset.
     from: u64,
-    /// The durability mark when the damage was done, less what was overruled since.
+    /// The durability mark when the corruption happened, less what was overruled since.
     mark: u64,
     accepted: Ballot,
 }
 
-/// What was damaged on whose disk, and when.
+/// What was corrupted on whose disk, and when.
 #[derive(Debug, Default)]
 pub(crate) struct Corruption {
-    damaged: BTreeMap<(NodeId, PartitionKey), Damaged>,
+    corrupted: BTreeMap<(NodeId, PartitionKey), CorruptRange>,
     /// Where each replica's log ended when it was last looked at.
     ends: BTreeMap<(NodeId, PartitionKey), u64>,
     /// Whose device refused a read that it could have answered.
@@ -46,29 +46,29 @@ impl Corruption {
         mark: u64,
         accepted: Ballot,
     ) {
-        let known = self.damaged.get(&(node, key)).copied();
+        let known = self.corrupted.get(&(node, key)).copied();
         let from = known.map_or(from, |known| known.from.min(from));
-        self.damaged.insert((node, key), Damaged { from, mark, accepted });
+        self.corrupted.insert((node, key), CorruptRange { from, mark, accepted });
     }
 
     /// A replica's data was removed by decision.
     pub(crate) fn forget(&mut self, node: NodeId, key: PartitionKey) {
-        self.damaged.remove(&(node, key));
+        self.corrupted.remove(&(node, key));
         self.unfinished.remove(&(node, key));
     }
 
     /// A broker has another disk, under another id.
     pub(crate) fn forget_all(&mut self, node: NodeId) {
-        self.damaged.retain(|it, _| it.0 != node);
+        self.corrupted.retain(|it, _| it.0 != node);
     }
 
-    pub(crate) fn is_damaged(&self, node: NodeId, key: PartitionKey) -> bool {
-        self.damaged.contains_key(&(node, key))
+    pub(crate) fn is_corrupt(&self, node: NodeId, key: PartitionKey) -> bool {
+        self.corrupted.contains_key(&(node, key))
     }
 
-    /// How many replicas of a partition are damaged.
+    /// How many replicas of a partition are corrupt.
     pub(crate) fn count(&self, key: PartitionKey) -> usize {
-        self.damaged.keys().filter(|(_, other)| *other == key).count()
+        self.corrupted.keys().filter(|(_, other)| *other == key).count()
     }
 
     /// A replica's log ends at `end`. Nobody knows how much is written after a turn that failed.
@@ -85,13 +85,13 @@ impl Corruption {
         promised: Ballot,
         mark: u64,
     ) {
-        let Some(damaged) = self.damaged.get_mut(&(node, key)) else { return };
-        if promised > damaged.accepted {
-            damaged.mark = damaged.mark.min(mark);
+        let Some(corrupted) = self.corrupted.get_mut(&(node, key)) else { return };
+        if promised > corrupted.accepted {
+            corrupted.mark = corrupted.mark.min(mark);
         }
     }
 
-    /// A read of a node's device fails although nothing is damaged.
+    /// A read of a node's device fails although nothing is corrupt.
     pub(crate) fn note_refused(&mut self, node: NodeId) {
         self.refused.insert(node);
     }
@@ -108,18 +108,18 @@ impl Corruption {
         demand(NAME_CUT, durable.log_end <= end, || {
             format!("{node} had {key} up to {end}, and comes back with {durable:?}")
         })?;
-        let excused = self.is_damaged(node, key)
+        let excused = self.is_corrupt(node, key)
             || self.refused.contains(&node)
             || self.unfinished.contains(&(node, key));
         demand(NAME_SOUND, durable.faulty_end.is_none() || excused, || {
-            format!("{node} takes a sound {key} for damaged: {durable:?}")
+            format!("{node} takes an intact {key} for corrupt: {durable:?}")
         })?;
-        let Some(damaged) = self.damaged.get(&(node, key)) else { return Ok(()) };
-        let same = durable.accepted_ballot == damaged.accepted;
-        let owned = durable.log_end >= damaged.mark
-            || durable.faulty_end.is_some_and(|end| end >= damaged.mark);
+        let Some(corrupted) = self.corrupted.get(&(node, key)) else { return Ok(()) };
+        let same = durable.accepted_ballot == corrupted.accepted;
+        let owned = durable.log_end >= corrupted.mark
+            || durable.faulty_end.is_some_and(|end| end >= corrupted.mark);
         demand(NAME, !same || owned, || {
-            format!("{node} denies what it held of {key}: {damaged:?}, found {durable:?}")
+            format!("{node} denies what it held of {key}: {corrupted:?}, found {durable:?}")
         })
     }
 }

@@ -149,10 +149,10 @@ pub(super) fn partition_directories(directory: &Path) -> Result<Vec<PathBuf>, Ch
 
 impl Checked {
     /// Partitions with lost, wrong or unreadable records.
-    pub(super) fn damaged_count(&self) -> usize {
-        let is_damaged =
+    pub(super) fn corrupt_count(&self) -> usize {
+        let is_corrupt =
             |report: &Result<DirReport, String>| !report.as_ref().is_ok_and(DirReport::is_sound);
-        self.partitions.iter().filter(|(_, report)| is_damaged(report)).count()
+        self.partitions.iter().filter(|(_, report)| is_corrupt(report)).count()
     }
 
     /// What is wrong with the data directory's own files.
@@ -209,7 +209,7 @@ impl Checked {
                 Ok(report) => json_report(path, report),
             })
             .collect();
-        let count = self.damaged_count();
+        let count = self.corrupt_count();
         json!({ "damaged_count": count, "partitions": partitions, "problems": self.problems })
     }
 }
@@ -317,7 +317,7 @@ mod tests {
         let (directory, partition) = data_directory();
         for path in [directory.path(), &partition] {
             let checked = check(path).expect("checked");
-            assert_eq!((checked.partition_count(), checked.damaged_count()), (1, 0));
+            assert_eq!((checked.partition_count(), checked.corrupt_count()), (1, 0));
             let text = checked.to_text();
             assert!(text.contains(": intact offsets=0..2 segments=1 batches=2 "), "{text}");
             let json = checked.to_json();
@@ -327,23 +327,23 @@ mod tests {
     }
 
     #[test]
-    fn a_flipped_byte_before_sound_batches_is_damage() {
+    fn a_flipped_byte_before_sound_batches_is_corruption() {
         let (directory, partition) = data_directory();
         flip(&partition, BATCH_SIZE - 3);
         let checked = check(directory.path()).expect("checked");
-        assert_eq!(checked.damaged_count(), 1, "{}", checked.to_text());
+        assert_eq!(checked.corrupt_count(), 1, "{}", checked.to_text());
         assert!(checked.to_text().contains(":0: corruption: "), "{}", checked.to_text());
         assert_eq!(checked.to_json()["damaged_count"], 1);
     }
 
     #[test]
-    fn sound_batches_behind_a_damaged_header_make_it_damage() {
+    fn sound_batches_behind_a_corrupt_header_make_it_corruption() {
         for position in [0, 7, 8, 11, 16, 57] {
             let (directory, partition) = data_directory();
             flip(&partition, position);
             let checked = check(directory.path()).expect("checked");
             let text = checked.to_text();
-            assert_eq!(checked.damaged_count(), 1, "byte {position}: {text}");
+            assert_eq!(checked.corrupt_count(), 1, "byte {position}: {text}");
             assert!(text.contains(":0: corruption: "), "byte {position}: {text}");
             assert!(text.contains("offsets=0..2 "), "byte {position}: {text}");
         }
@@ -360,19 +360,19 @@ mod tests {
         JournalStore::create(&OsStorage, &journal, identity).expect("created");
         let opened = JournalStore::open(Arc::new(OsStorage), &journal, identity);
         let (mut journal, _) = opened.expect("opened");
-        let mut damaged_at = |durable_end| {
+        let mut corrupted_at = |durable_end| {
             journal.write(&[JournalRecord::Mark { key, durable_end }]).expect("written");
             let checked = check(directory.path()).expect("checked");
-            (checked.damaged_count(), checked.to_text())
+            (checked.corrupt_count(), checked.to_text())
         };
-        assert_eq!(damaged_at(2).0, 0);
-        let (count, text) = damaged_at(3);
+        assert_eq!(corrupted_at(2).0, 0);
+        let (count, text) = corrupted_at(3);
         assert!(
             count == 1 && text.contains("corruption: ends at 2, acknowledged up to 3"),
             "{text}"
         );
         flip(&named, 2 * BATCH_SIZE - 3);
-        assert_eq!([damaged_at(1).0, damaged_at(2).0], [0, 1]);
+        assert_eq!([corrupted_at(1).0, corrupted_at(2).0], [0, 1]);
     }
 
     #[test]
@@ -380,7 +380,7 @@ mod tests {
         let (directory, partition) = data_directory();
         flip(&partition, 2 * BATCH_SIZE - 3);
         let checked = check(directory.path()).expect("checked");
-        assert_eq!(checked.damaged_count(), 0, "{}", checked.to_text());
+        assert_eq!(checked.corrupt_count(), 0, "{}", checked.to_text());
         let expected =
             format!(":{BATCH_SIZE}: corruption at the end, possibly never acknowledged: ");
         assert!(checked.to_text().contains(&expected), "{}", checked.to_text());

@@ -11,7 +11,7 @@ pub(super) struct Outcome {
     /// Batches whose header could be read.
     pub(super) batch_count: u64,
     /// Places that cannot be right.
-    pub(super) damage_count: u64,
+    pub(super) corruption_count: u64,
     /// Where the batches end, in bytes from the start of the file.
     pub(super) end_position: u64,
 }
@@ -35,8 +35,8 @@ pub(super) fn dump(mut file: impl Read, style: Style, out: &mut dyn Write) -> io
         let header = match BatchHeader::parse(&head) {
             Ok(header) => header,
             Err(error) => {
-                outcome.damage_count += 1;
-                show::damage(out, style, position, &format!("invalid batch: {error}"))?;
+                outcome.corruption_count += 1;
+                show::corruption(out, style, position, &format!("invalid batch: {error}"))?;
                 return Ok(outcome);
             }
         };
@@ -44,35 +44,35 @@ pub(super) fn dump(mut file: impl Read, style: Style, out: &mut dyn Write) -> io
         let mut bytes = head;
         bytes.append(&mut read_up_to(&mut file, body_size)?);
         if bytes.len() < header.size() {
-            outcome.damage_count += 1;
+            outcome.corruption_count += 1;
             let reason = format!(
                 "truncated batch: its header declares {} bytes, but the file has only {}",
                 header.size(),
                 bytes.len()
             );
-            show::damage(out, style, position, &reason)?;
+            show::corruption(out, style, position, &reason)?;
             return Ok(outcome);
         }
         outcome.batch_count += 1;
         outcome.end_position += header.size() as u64;
-        outcome.damage_count += show_batch(Bytes::from(bytes), position, style, out)?;
+        outcome.corruption_count += show_batch(Bytes::from(bytes), position, style, out)?;
         if expected_offset.is_some_and(|expected| expected != header.base_offset) {
-            outcome.damage_count += 1;
+            outcome.corruption_count += 1;
             let reason =
                 format!("base offset {} does not follow the previous batch", header.base_offset);
-            show::damage(out, style, position, &reason)?;
+            show::corruption(out, style, position, &reason)?;
         }
         expected_offset = Some(header.end_offset());
     }
 }
 
-/// Prints one batch and returns how many damages it has: 0 or 1.
+/// Prints one batch and returns how many corruptions it has: 0 or 1.
 fn show_batch(bytes: Bytes, position: u64, style: Style, out: &mut dyn Write) -> io::Result<u64> {
     let mut rest = bytes;
     let batch = match Batch::split_from(&mut rest) {
         Ok(batch) => batch,
         Err(error) => {
-            show::damage(out, style, position, &error.to_string())?;
+            show::corruption(out, style, position, &error.to_string())?;
             return Ok(1);
         }
     };
@@ -81,7 +81,7 @@ fn show_batch(bytes: Bytes, position: u64, style: Style, out: &mut dyn Write) ->
     match checked {
         Ok(()) => Ok(0),
         Err(error) => {
-            show::damage(out, style, position, &error.to_string())?;
+            show::corruption(out, style, position, &error.to_string())?;
             Ok(1)
         }
     }
@@ -107,9 +107,9 @@ fn finish(
             break;
         }
         if let Some(index) = buffer[..size].iter().position(|byte| *byte != 0) {
-            outcome.damage_count += 1;
+            outcome.corruption_count += 1;
             let position = outcome.end_position + zero_size + index as u64;
-            show::damage(out, style, position, "non-zero bytes after the last batch")?;
+            show::corruption(out, style, position, "non-zero bytes after the last batch")?;
             return Ok(outcome);
         }
         zero_size += size as u64;
@@ -167,7 +167,7 @@ mod tests {
         let end_position = bytes.len() as u64;
         bytes.resize(bytes.len() + 100_000, 0);
         let (outcome, text) = run(&bytes, Style { records: true, json: false });
-        assert_eq!(outcome, Outcome { batch_count: 2, damage_count: 0, end_position });
+        assert_eq!(outcome, Outcome { batch_count: 2, corruption_count: 0, end_position });
         let lines: Vec<&str> = text.lines().collect();
         assert!(lines[0].starts_with("position=0 offsets=42..44 records=2 "), "{text}");
         assert!(lines[0].contains(" leader_epoch=3 ") && lines[0].contains("codec=none"), "{text}");
@@ -203,7 +203,7 @@ mod tests {
             let mut flipped = bytes.clone();
             flipped[index] ^= 0x41;
             let (outcome, text) = run(&flipped, Style { records: true, json: false });
-            assert!(outcome.damage_count > 0 || text != intact, "byte {index}");
+            assert!(outcome.corruption_count > 0 || text != intact, "byte {index}");
         }
     }
 
@@ -216,21 +216,21 @@ mod tests {
             // Zeros look like prepared space, whoever wrote them.
             let boundary = if size < second { 0 } else { second };
             let is_whole = bytes[boundary..size].iter().all(|byte| *byte == 0);
-            assert_eq!(outcome.damage_count == 0, is_whole, "{size}: {text}");
+            assert_eq!(outcome.corruption_count == 0, is_whole, "{size}: {text}");
         }
     }
 
     #[test]
-    fn gaps_and_stale_bytes_are_damage() {
+    fn gaps_and_stale_bytes_are_corruption() {
         let gap =
             [batch(0, Compression::None, &["a"]), batch(5, Compression::None, &["b"])].concat();
         let (outcome, text) = run(&gap, PLAIN);
-        assert_eq!((outcome.batch_count, outcome.damage_count), (2, 1), "{text}");
+        assert_eq!((outcome.batch_count, outcome.corruption_count), (2, 1), "{text}");
         let mut stale = segment();
         stale.resize(stale.len() + 70_000, 0);
         stale.push(7);
         let (outcome, text) = run(&stale, PLAIN);
-        assert_eq!(outcome.damage_count, 1);
+        assert_eq!(outcome.corruption_count, 1);
         assert!(text.contains("non-zero bytes after the last batch"), "{text}");
     }
 }

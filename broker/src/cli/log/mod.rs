@@ -127,10 +127,10 @@ impl DumpArgs {
         let dumped = dump::dump(BufReader::with_capacity(1 << 20, file), style, &mut out);
         let outcome = dumped.and_then(|outcome| out.flush().map(|()| outcome));
         match outcome {
-            Ok(dump::Outcome { damage_count: 0, .. }) => ExitCode::SUCCESS,
-            Ok(dump::Outcome { damage_count, .. }) => {
-                output::fail(format_args!("{name}: {damage_count} corrupt ranges, listed above"))
-            }
+            Ok(dump::Outcome { corruption_count: 0, .. }) => ExitCode::SUCCESS,
+            Ok(dump::Outcome { corruption_count, .. }) => output::fail(format_args!(
+                "{name}: {corruption_count} corrupt ranges, listed above"
+            )),
             Err(error) if error.kind() == ErrorKind::BrokenPipe => ExitCode::SUCCESS,
             Err(error) => output::fail(format_args!("{name}: {error}")),
         }
@@ -145,13 +145,13 @@ impl CheckArgs {
         };
         let text = if self.json { format!("{:#}\n", checked.to_json()) } else { checked.to_text() };
         let printed = output::print(text.as_bytes());
-        match checked.damaged_count() {
+        match checked.corrupt_count() {
             0 => {
                 checked.problems().first().map_or(printed, |it| output::fail(format_args!("{it}")))
             }
-            damaged => {
+            corrupted => {
                 let count = checked.partition_count();
-                output::fail(format_args!("{damaged} of {count} partitions are corrupt"))
+                output::fail(format_args!("{corrupted} of {count} partitions are corrupt"))
             }
         }
     }

@@ -1,4 +1,4 @@
-//! How a batch, a record and a damage look, as text and as JSON.
+//! How a batch, a record and corruption look, as text and as JSON.
 
 use super::dump::Outcome;
 use bytes::Bytes;
@@ -44,13 +44,13 @@ pub(super) fn batch(
         }
     }
     match problem {
-        Some(problem) => damage(out, style, position, &problem),
+        Some(problem) => corruption(out, style, position, &problem),
         None => Ok(()),
     }
 }
 
 /// Prints a place that cannot be right.
-pub(super) fn damage(
+pub(super) fn corruption(
     out: &mut dyn Write,
     style: Style,
     position: u64,

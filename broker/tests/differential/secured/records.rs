@@ -49,8 +49,8 @@ fn writing(trial: &mut Trial) {
     trial.under("unknown id", 13, &by_id, &["", "write topic *"]);
     let beyond = produce_request("t", 7, -1, Batch::of(&["a"]).encode());
     trial.under("unknown partition", 9, &beyond, &["", "write topic t"]);
-    let damaged = Batch { crc: Some(1), ..Batch::of(&["a"]) };
-    trial.under("damaged", 9, &produce_request("t", 0, -1, damaged.encode()), &[""]);
+    let corrupted = Batch { crc: Some(1), ..Batch::of(&["a"]) };
+    trial.under("damaged", 9, &produce_request("t", 0, -1, corrupted.encode()), &[""]);
     trial.under("acks 2", 9, &produce(&["t"]).with_acks(2), &[""]);
     trial.under("internal", 9, &produce(&["__consumer_offsets"]), &[""]);
 

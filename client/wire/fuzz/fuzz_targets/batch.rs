@@ -10,7 +10,7 @@ const MAX_SIZE: usize = 1 << 20;
 fuzz_target!(|data: &[u8]| {
     for batch in Batches::new(Bytes::copy_from_slice(data)) {
         let Ok(batch) = batch else { return };
-        // The checksum is looked at but not demanded: damage has to reach the parser.
+        // The checksum is looked at but not demanded: corruption has to reach the parser.
         let _ = batch.verify_crc();
         let Ok(records) = batch.records(MAX_SIZE) else { return };
         for record in records {

@@ -72,7 +72,7 @@ pub enum BatchError {
         /// How many.
         size: usize,
     },
-    /// The compressed section is damaged.
+    /// The compressed section is corrupt.
     #[error("{codec} data is corrupt: {reason}")]
     Compressed {
         /// The codec named by the attributes.

@@ -170,10 +170,10 @@ mod tests {
     }
 
     #[test]
-    fn damaged_records_are_an_error() {
+    fn corrupt_records_are_an_error() {
         let mut bytes = BytesMut::from(&batch(Compression::None, BatchBuilder::new()).bytes()[..]);
         bytes[HEADER_SIZE] = 0xff;
-        let damaged = Batches::new(bytes.freeze()).next().unwrap().unwrap();
-        assert!(damaged.retain(1 << 20, |_| true).is_err());
+        let corrupted = Batches::new(bytes.freeze()).next().unwrap().unwrap();
+        assert!(corrupted.retain(1 << 20, |_| true).is_err());
     }
 }

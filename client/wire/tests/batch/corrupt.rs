@@ -1,4 +1,4 @@
-//! Damaged batches: whatever the bytes, reading ends in records or a typed error, within the size
+//! Corrupt batches: whatever the bytes, reading ends in records or a typed error, within the size
 //! cap.
 
 // A helper that fails fails its test.
@@ -59,7 +59,7 @@ fn read_all(bytes: Bytes) -> (usize, Option<BatchError>) {
     (count, None)
 }
 
-/// Both ways of reading a record say the same, of damaged ones too.
+/// Both ways of reading a record say the same, of corrupt ones too.
 fn assert_same(
     in_place: Option<Result<RecordRef<'_>, BatchError>>,
     owned: &Result<Record, BatchError>,
@@ -76,7 +76,7 @@ fn assert_same(
     );
 }
 
-/// Gives the batch a right checksum again, so that damage reaches the parser.
+/// Gives the batch a right checksum again, so that corruption reaches the parser.
 fn reseal(batch: &mut BytesMut) {
     let crc = crc_fast::crc32_iscsi(&batch[CRC_START..]);
     batch[17..21].copy_from_slice(&crc.to_be_bytes());
@@ -103,9 +103,9 @@ fn every_flipped_bit_under_the_checksum_is_noticed() {
     for codec in Compression::ALL {
         let whole = sample(codec);
         for position in CRC_START * 8..whole.len() * 8 {
-            let mut damaged = BytesMut::from(&whole[..]);
-            damaged[position / 8] ^= 1 << (position % 8);
-            let batch = Batches::new(damaged.freeze()).next().unwrap();
+            let mut corrupted = BytesMut::from(&whole[..]);
+            corrupted[position / 8] ^= 1 << (position % 8);
+            let batch = Batches::new(corrupted.freeze()).next().unwrap();
             let checked = batch.and_then(|batch| batch.verify_crc());
             assert!(matches!(
                 checked,
@@ -120,10 +120,10 @@ fn every_flipped_bit_with_a_right_checksum_is_survived() {
     for codec in Compression::ALL {
         let whole = sample(codec);
         for position in 0..whole.len() * 8 {
-            let mut damaged = BytesMut::from(&whole[..]);
-            damaged[position / 8] ^= 1 << (position % 8);
-            reseal(&mut damaged);
-            let (count, _) = read_all(damaged.freeze());
+            let mut corrupted = BytesMut::from(&whole[..]);
+            corrupted[position / 8] ^= 1 << (position % 8);
+            reseal(&mut corrupted);
+            let (count, _) = read_all(corrupted.freeze());
             assert!(count <= 8, "{codec}: records out of nothing at bit {position}");
         }
     }

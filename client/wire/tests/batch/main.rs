@@ -1,4 +1,4 @@
-//! Record batches, sound and damaged.
+//! Record batches, sound and corrupt.
 
 mod corrupt;
 mod oracle;

@@ -255,7 +255,7 @@ fn a_directory_from_before_incarnation_histories_gets_one_and_keeps_it() {
 }
 
 #[test]
-fn lost_and_damaged_node_identities_are_refused() {
+fn lost_and_corrupt_node_identities_are_refused() {
     let broken = |break_it: &dyn Fn(&MemoryStorage)| {
         let disk = MemoryStorage::new(0);
         drop(start(&disk).expect("healthy"));
@@ -267,14 +267,14 @@ fn lost_and_damaged_node_identities_are_refused() {
     // A node identity file alone is no empty directory: what it promised is gone.
     let lost = broken(&|disk| disk.remove_file(&root().join(META)).expect("healthy"));
     assert!(lost.starts_with("/var/data has lost its meta; restore it"), "{lost}");
-    let damaged = broken(&|disk| {
+    let corrupted = broken(&|disk| {
         let path = root().join(NODE_IDENTITY);
         let mut content = disk.content(&path).expect("there");
         content[60] ^= 1;
         disk.install(&path, &content).expect("healthy");
     });
-    assert!(damaged.starts_with("/var/data/enrolment: "), "{damaged}");
-    assert!(damaged.ends_with("restore the file"), "{damaged}");
+    assert!(corrupted.starts_with("/var/data/enrolment: "), "{corrupted}");
+    assert!(corrupted.ends_with("restore the file"), "{corrupted}");
 }
 
 #[test]

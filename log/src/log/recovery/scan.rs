@@ -12,7 +12,7 @@ use crate::epochs::EpochHistory;
 use crate::epochs_file::EpochsFile;
 use crate::file_names::{INDEX_SUFFIX, LOG_SUFFIX, file_name};
 use crate::jobs::DELETED_EXTENSION;
-use crate::log_error::{Damage, LogError, LogResult};
+use crate::log_error::{Corruption, LogError, LogResult};
 use crate::segment::{PREPARE_UNIT, Segment, SegmentExtent};
 use crate::start::StartFile;
 use crate::storage::{File, Storage, find_nonzero, remove_if_there};
@@ -222,7 +222,7 @@ impl Recovery<'_> {
             let header = match self.step(&mut walker, next_base).map_err(io)? {
                 Frame::Batch(header) => header,
                 Frame::End => break None,
-                Frame::Bad(damage) => break Some(damage),
+                Frame::Bad(corruption) => break Some(corruption),
             };
             let at = walker.position();
             if header.end_offset() <= self.mark {
@@ -292,18 +292,18 @@ impl Recovery<'_> {
     fn step(&self, walker: &mut Walker<'_>, next_base: Option<u64>) -> io::Result<Frame> {
         let frame = walker.peek()?;
         let Frame::Batch(header) = frame else { return Ok(frame) };
-        if let Err(damage) = self.epochs.check(&header) {
-            return Ok(Frame::Bad(damage));
+        if let Err(corruption) = self.epochs.check(&header) {
+            return Ok(Frame::Bad(corruption));
         }
         if let Some(expected) = next_base.filter(|next| header.end_offset() > *next) {
             // It would reach into the next segment.
             let found = header.end_offset();
-            return Ok(Frame::Bad(Damage::BaseOffset { found, expected }));
+            return Ok(Frame::Bad(Corruption::BaseOffset { found, expected }));
         }
         if (header.end_offset() > self.mark || self.hides_acked(walker, &header)?)
-            && let Err(damage) = walker.check(&header)
+            && let Err(corruption) = walker.check(&header)
         {
-            return Ok(Frame::Bad(damage));
+            return Ok(Frame::Bad(corruption));
         }
         Ok(frame)
     }
@@ -318,18 +318,18 @@ impl Recovery<'_> {
         walker.advance(header);
         let next = walker.peek()?;
         walker.seek(position, header.base_offset());
-        Ok(matches!(next, Frame::Bad(Damage::BaseOffset { found, .. }) if found < self.mark))
+        Ok(matches!(next, Frame::Bad(Corruption::BaseOffset { found, .. }) if found < self.mark))
     }
 
-    /// Checks the batches just below the mark in full. Their headers are in order, so a damaged one
+    /// Checks the batches just below the mark in full. Their headers are in order, so a corrupt one
     /// hides nothing but itself.
     fn check_tail(&mut self, walker: &mut Walker<'_>, tail: &VecDeque<(u64, BatchHeader)>) {
         for (position, header) in tail {
             walker.seek(*position, header.base_offset());
-            if let Err(damage) = walker.check(header) {
+            if let Err(corruption) = walker.check(header) {
                 let faulty = header.base_offset()..header.end_offset();
                 tracing::error!(
-                    dir = %self.dir.display(), ?faulty, %damage,
+                    dir = %self.dir.display(), ?faulty, %corruption,
                     "found corruption in acknowledged records; they must be repaired before they \
                      can be read"
                 );
@@ -339,7 +339,12 @@ impl Recovery<'_> {
     }
 
     /// Wipes what lies close behind the end of the last segment.
-    fn wipe(&mut self, segment: &Segment, rest: Range<u64>, bad: Option<Damage>) -> LogResult<()> {
+    fn wipe(
+        &mut self,
+        segment: &Segment,
+        rest: Range<u64>,
+        bad: Option<Corruption>,
+    ) -> LogResult<()> {
         let io = |error| LogError::io(segment.path())(error);
         let file = segment.file().map_err(io)?;
         let size = if bad.is_some() { WIPE_SIZE } else { LOOK_SIZE };
@@ -349,9 +354,9 @@ impl Recovery<'_> {
         if !dirty {
             return Ok(());
         }
-        if let Some(damage) = bad {
+        if let Some(corruption) = bad {
             tracing::warn!(
-                path = %segment.path().display(), position = rest.start, %damage,
+                path = %segment.path().display(), position = rest.start, %corruption,
                 "discarding an incomplete, unacknowledged write at the end of the log"
             );
             self.report.cut_size += near.end - near.start;
@@ -439,7 +444,7 @@ impl Recovery<'_> {
         Ok(())
     }
 
-    /// Finds the history again from the batches if its file is damaged, before anything goes by it.
+    /// Finds the history again from the batches if its file is corrupt, before anything goes by it.
     /// Notes which batches contradict it or one another.
     fn rebuild_epochs(&mut self, found: &[(u64, u64)]) -> LogResult<()> {
         // A history that tells of nothing has lost its content where something was acknowledged.
@@ -463,7 +468,7 @@ impl Recovery<'_> {
             loop {
                 let Frame::Batch(header) = walker.peek().map_err(LogError::io(segment.path()))?
                 else {
-                    // What is readable behind damage tells of epochs, too.
+                    // What is readable behind corruption tells of epochs, too.
                     if walker.offset() < next_base.unwrap_or(self.mark) && walker.find_sound() {
                         continue;
                     }
@@ -492,7 +497,7 @@ fn note_epoch(
     header: &BatchHeader,
 ) -> Option<Range<u64>> {
     let (epoch, mut faulty) = (header.leader_epoch(), header.base_offset()..header.end_offset());
-    // Epochs never fall. Either this one is damaged or a higher one before it, and nobody can tell
+    // Epochs never fall. Either this one is corrupt or a higher one before it, and nobody can tell
     // which: so the batches of both are given up.
     let mut is_sound = true;
     while let Some(last) = epochs.entries()[known_count..].last().copied()
@@ -512,8 +517,8 @@ fn note_epoch(
     (!is_next || !is_sound).then_some(faulty)
 }
 
-/// Where the sound batches end that lie behind the damage which ends a segment. The mark may be a
-/// little behind what was acknowledged, and what is there tells of it. At least the mark.
+/// Where the sound batches end that lie behind the corruption which ends a segment. The mark may be
+/// a little behind what was acknowledged, and what is there tells of it. At least the mark.
 fn last_sound_end(segment: &Segment, mark: u64) -> io::Result<u64> {
     let file = segment.file()?;
     let mut walker = Walker::new(&*file, segment.size(), segment.end(), file.size());

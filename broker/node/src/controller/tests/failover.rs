@@ -450,7 +450,7 @@ fn a_resignation_moves_leadership_according_to_its_reason() {
 }
 
 #[test]
-fn a_sole_replica_that_resigns_is_assigned_again_unless_its_log_is_damaged() {
+fn a_sole_replica_that_resigns_is_assigned_again_unless_its_log_is_corrupt() {
     for (reason, assignments) in [(ResignReason::QuorumLost, 1), (ResignReason::Faulty, 0)] {
         let mut net = Net::of(2).with_partition(&[2]);
         net.resign(reason);

@@ -182,7 +182,7 @@ fn without_a_quorum_whoever_fetches_offsets_is_to_ask_again() {
 }
 
 #[test]
-fn a_damaged_record_is_an_error_and_an_unknown_one_is_not() {
+fn a_corrupt_record_is_an_error_and_an_unknown_one_is_not() {
     let mut lab = Lab::new();
     let record = |key: &'static [u8]| EncodedRecord {
         key: Some(Bytes::from_static(key)),

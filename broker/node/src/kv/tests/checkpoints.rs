@@ -150,7 +150,7 @@ fn startup_replays_only_what_came_after_the_checkpoint() {
 }
 
 #[test]
-fn a_damaged_checkpoint_answers_nothing_and_the_log_is_replayed() {
+fn a_corrupt_checkpoint_answers_nothing_and_the_log_is_replayed() {
     let mut hosted = Hosted::new();
     let all = hosted.fill();
     let (dir, storage) = (hosted.dir(), hosted.cluster.node(1).storage.clone());

@@ -4,8 +4,8 @@
 //! freezes that map and, on another thread, merges it with the newest tables into one new table.
 //! Each table is more than twice as large as the next newer one, so there are few.
 //!
-//! A read that fails finds nothing, and marks the tree and all its clones as damaged. Whoever makes
-//! anything of reads asks [`Tree::is_damaged`] afterwards.
+//! A read that fails finds nothing, and marks the tree and all its clones as corrupt. Whoever makes
+//! anything of reads asks [`Tree::is_corrupt`] afterwards.
 
 mod filter;
 mod table;
@@ -42,7 +42,7 @@ pub(super) struct Tree {
     frozen: Option<Arc<Frozen>>,
     /// The newest first.
     tables: Arc<[Arc<Table>]>,
-    is_damaged: Arc<AtomicBool>,
+    is_corrupt: Arc<AtomicBool>,
 }
 
 #[derive(Clone, Default)]
@@ -79,8 +79,8 @@ impl Tree {
         Ok((Tree { tables: tables.into(), ..Tree::default() }, note))
     }
 
-    pub(super) fn is_damaged(&self) -> bool {
-        self.is_damaged.load(Ordering::Acquire)
+    pub(super) fn is_corrupt(&self) -> bool {
+        self.is_corrupt.load(Ordering::Acquire)
     }
 
     /// Bytes that are in no table.
@@ -134,7 +134,7 @@ impl Tree {
 
     fn checked(&self, read: io::Result<Entry>) -> Option<Entry> {
         read.inspect_err(|error| {
-            if !self.is_damaged.swap(true, Ordering::AcqRel) {
+            if !self.is_corrupt.swap(true, Ordering::AcqRel) {
                 tracing::warn!(
                     %error,
                     "cannot read the KV store's checkpoint; rebuilding it from the log"
@@ -181,7 +181,8 @@ impl Tree {
             Ok((key, value))
         });
         // What was made of failed reads, here or before, must not be found at the next start.
-        let verdict = iter::from_fn(|| self.is_damaged().then(|| Err(io::Error::other("damage"))));
+        let verdict =
+            iter::from_fn(|| self.is_corrupt().then(|| Err(io::Error::other("corrupt table"))));
         let footer = Footer {
             number: frozen.number,
             entry_count,

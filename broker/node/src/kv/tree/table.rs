@@ -64,19 +64,19 @@ pub(super) struct Table {
 impl Table {
     pub(super) fn open(dir: &CheckpointDir, name: &str) -> io::Result<Table> {
         let file = dir.storage.open_file(&dir.path.join(name), Access::ReadOnly)?;
-        let end = file.size().checked_sub(8).ok_or_else(|| damaged(name))?;
+        let end = file.size().checked_sub(8).ok_or_else(|| corrupted(name))?;
         let size = read(&*file, end, 8)?.get_u64();
-        let position = end.checked_sub(size).ok_or_else(|| damaged(name))?;
-        // A damaged size must not say how much memory is taken.
+        let position = end.checked_sub(size).ok_or_else(|| corrupted(name))?;
+        // A corrupt size must not say how much memory is taken.
         let mut checksum = crc32fast::Hasher::new();
         for from in (position..end).step_by(WRITE_SIZE) {
             checksum.update(&read(&*file, from, (end - from).min(WRITE_SIZE as u64))?);
         }
         if !name.ends_with(&ending(checksum.finalize())) {
-            return Err(damaged(name));
+            return Err(corrupted(name));
         }
         let footer = Footer::decode(&read(&*file, position, size)?, Budget::ANSWER).ok();
-        let footer = footer.filter(|it| it.format == FORMAT).ok_or_else(|| damaged(name))?;
+        let footer = footer.filter(|it| it.format == FORMAT).ok_or_else(|| corrupted(name))?;
         Ok(Table { name: name.to_owned(), footer, file })
     }
 
@@ -136,7 +136,7 @@ impl Table {
         let Some(block) = self.footer.blocks.get(number) else { return Ok(Bytes::new()) };
         let bytes = read(&*self.file, block.position, block.size)?;
         if u64::from(crc32fast::hash(&bytes)) != block.checksum {
-            return Err(damaged(&self.name));
+            return Err(corrupted(&self.name));
         }
         let mut rest = &bytes[..];
         while let Some((_, _, after)) = split_entry(rest).filter(|(key, ..)| *key < from) {
@@ -218,6 +218,6 @@ fn ending(checksum: u32) -> String {
     format!("-{checksum:08x}{SUFFIX}")
 }
 
-fn damaged(name: &str) -> io::Error {
+fn corrupted(name: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("{name} is corrupt"))
 }

@@ -67,7 +67,7 @@ fn it_is_a_map_and_opens_as_it_was_last_flushed() {
             let key = self::key(&mut random);
             assert_eq!(tree.get(&key).as_ref(), model.get(&key));
         }
-        assert!(!tree.is_damaged() && (1..8).contains(&tree.tables.len()));
+        assert!(!tree.is_corrupt() && (1..8).contains(&tree.tables.len()));
     });
 }
 
@@ -84,7 +84,7 @@ fn every_changed_byte_is_found_and_is_not_passed_on() {
             (b'k'..b'z').for_each(|key| tree.insert(vec![key].into(), Bytes::new()));
             tree.freeze(2, Bytes::new());
             assert!(tree.flush(&dir, |_, value| value).is_err(), "byte {position}");
-            assert!(tree.is_damaged() && storage.list(&dir.path).unwrap().len() == 1);
+            assert!(tree.is_corrupt() && storage.list(&dir.path).unwrap().len() == 1);
         }
         storage.flip_bit(&path, position, 3).unwrap();
     }

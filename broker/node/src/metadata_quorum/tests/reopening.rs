@@ -57,32 +57,32 @@ fn a_controller_without_space_is_replaced_by_one_that_has_some() {
 }
 
 #[test]
-fn damage_that_a_leader_finds_is_repaired_by_the_others() {
+fn corruption_that_a_leader_finds_is_repaired_by_the_others() {
     let mut world = World::running(3);
-    let damaged = world.controller().unwrap();
-    let behind = 1 + damaged % 3;
+    let corrupted = world.controller().unwrap();
+    let behind = 1 + corrupted % 3;
     world.isolate(behind);
     world.create("victim", 1, 2);
     world.create("t", 1, 2);
-    let content = world.storage(damaged).content(Path::new(SEGMENT)).unwrap();
+    let content = world.storage(corrupted).content(Path::new(SEGMENT)).unwrap();
     let at = content.windows(6).position(|bytes| bytes == b"victim").unwrap();
-    world.storage(damaged).flip_bit(Path::new(SEGMENT), at as u64, 1).unwrap();
+    world.storage(corrupted).flip_bit(Path::new(SEGMENT), at as u64, 1).unwrap();
     // It has to read its log for the one that is behind, and cannot.
     world.heal();
     world.pass(60);
     let next = world.controller().expect("another controller");
-    assert_ne!(next, damaged);
+    assert_ne!(next, corrupted);
     assert!(
         world.image(behind).topic("victim").is_some() && world.image(next).topic("t").is_some()
     );
     // Once to withhold the corrupt batch, and once after its repair.
     for _ in 0..2 {
-        assert_eq!(world.reopen(damaged), Some(EndReason::Corrupt));
+        assert_eq!(world.reopen(corrupted), Some(EndReason::Corrupt));
         world.pass(40);
     }
     world.check_agreement();
-    let repaired = world.storage(damaged).content(Path::new(SEGMENT)).unwrap();
+    let repaired = world.storage(corrupted).content(Path::new(SEGMENT)).unwrap();
     let used = 1 + content.iter().rposition(|byte| *byte != 0).unwrap();
     assert!(repaired[..used] == content[..used], "byte for byte");
-    assert_eq!(world.reopen(damaged), None);
+    assert_eq!(world.reopen(corrupted), None);
 }

@@ -112,12 +112,12 @@ impl Disk {
             round: u32::try_from(entry.leader_epoch).unwrap(),
             base: entry.start,
         };
-        let damaged = log.corrupt().iter().chain(corrupt).map(|range| range.start).min();
+        let corrupted = log.corrupt().iter().chain(corrupt).map(|range| range.start).min();
         let durable = Durable {
             promised: ballot(promise.promised),
             accepted_ballot: ballot(promise.accepted),
-            log_end: damaged.unwrap_or(log.durable_end()),
-            faulty_end: damaged.map(|_| log.durable_end().max(mark)),
+            log_end: corrupted.unwrap_or(log.durable_end()),
+            faulty_end: corrupted.map(|_| log.durable_end().max(mark)),
             rounds: log.epochs().entries().iter().map(round).collect(),
             ..Durable::default()
         };

@@ -161,9 +161,9 @@ fn faulty_claims_under_an_older_ballot_are_answered_by_a_newer_log() {
     assert!(reads, "the newer log holds all that was chosen before it: {all:?}");
 }
 
-/// What was accepted by a damaged replica alone cannot have been chosen.
+/// What was accepted by a corrupt replica alone cannot have been chosen.
 #[test]
-fn a_damaged_replica_that_alone_accepted_the_latest_ballot_is_passed_over() {
+fn a_corrupt_replica_that_alone_accepted_the_latest_ballot_is_passed_over() {
     let mut replica = candidate(8);
     take(&mut replica, B, faulty(ballot(2, B.0), 3, 8));
     assert_eq!(replica.role(), Role::Candidate, "C may have accepted under ballot 2, too");
@@ -188,7 +188,7 @@ fn one_that_accepted_the_latest_ballot_and_is_whole_tells_how_far_it_was_accepte
 }
 
 #[test]
-fn an_older_ballot_is_not_passed_over_where_its_log_is_damaged_as_well() {
+fn an_older_ballot_is_not_passed_over_where_its_log_is_corrupt_as_well() {
     let mut replica = candidate(5);
     take(&mut replica, B, faulty(ballot(2, B.0), 3, 8));
     take(&mut replica, C, faulty(ballot(1, 9), 3, 8));
@@ -212,8 +212,8 @@ fn new_voters_deny_nothing_of_the_old_ones() {
     replica.handle_leader_assigned(Ballot::new(6, ME), joint).unwrap();
     settle(&mut replica);
     let under_6 = |promise| Promise { ballot: Ballot::new(6, ME), ..promise };
-    let damaged = Promise { faulty_end: Some(8), ..promise(ballot(1, 9), 3) };
-    take(&mut replica, B, Message::Promise(under_6(damaged)));
+    let corrupted = Promise { faulty_end: Some(8), ..promise(ballot(1, 9), 3) };
+    take(&mut replica, B, Message::Promise(under_6(corrupted)));
     for node in [4, 5] {
         take(&mut replica, NodeId(node), Message::Promise(under_6(promise(Ballot::ZERO, 0))));
     }
@@ -272,13 +272,13 @@ fn a_candidate_gives_up_on_a_source_that_died() {
 #[test]
 fn a_silent_source_is_replaced_by_any_log_that_holds_everything_chosen() {
     let old = ballot(1, 9);
-    let damaged = Promise { faulty_end: Some(4), ..promise(old, 2) };
+    let corrupted = Promise { faulty_end: Some(4), ..promise(old, 2) };
     let leader = Role::Leader { ready: false, quorum: true };
     for (third, role, asked) in [
         (Some(promise(old, 3)), leader, None),
         (Some(promise(Ballot::ZERO, 0)), leader, None),
         (Some(promise(old, 5)), Role::Candidate, Some(C)),
-        (Some(damaged), Role::Candidate, Some(B)),
+        (Some(corrupted), Role::Candidate, Some(B)),
         (None, Role::Candidate, Some(B)),
     ] {
         let mut replica = candidate(3);

@@ -207,16 +207,16 @@ proptest! {
     /// Whatever happens to any byte, decoding ends: with the same messages (a byte of the payload
     /// changed, which has checksums of its own) or with an error, never with a panic.
     #[test]
-    fn damage_is_an_error_or_in_the_payload(
+    fn corruption_is_an_error_or_in_the_payload(
         messages in prop::collection::vec(control_message(), 1..4),
         flip in 1..=255u8,
     ) {
         let whole = encode(messages);
         let head = 14 + u32::from_be_bytes(*whole[10..].first_chunk().expect("a prefix")) as usize;
         for position in 0..whole.len() {
-            let mut damaged = whole.clone();
-            damaged[position] ^= flip;
-            prop_assert_eq!(decode(&damaged).is_err(), position < head, "byte {}", position);
+            let mut corrupted = whole.clone();
+            corrupted[position] ^= flip;
+            prop_assert_eq!(decode(&corrupted).is_err(), position < head, "byte {}", position);
             let is_cut = decode(&whole[..position]).is_err();
             prop_assert_eq!(is_cut, position > 0, "cut at {}", position);
         }

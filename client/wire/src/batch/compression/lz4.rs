@@ -20,7 +20,7 @@ pub(super) fn compress(data: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
 
 pub(super) fn decompress(data: &[u8], out: &mut Output) -> Result<(), Failure> {
     if data.is_empty() {
-        return Err(Failure::damaged("no frame"));
+        return Err(Failure::corrupted("no frame"));
     }
     let mut decoder = FrameDecoder::new(data);
     // The decoder pauses at each end mark; every turn takes at least a frame's magic from the

@@ -94,7 +94,7 @@ impl Compression {
         match done {
             Ok(()) => Ok(out.bytes.into()),
             Err(Failure::TooLarge) => Err(BatchError::TooLarge { limit: max_size }),
-            Err(Failure::Damaged(reason)) => Err(BatchError::Compressed { codec: self, reason }),
+            Err(Failure::Corrupt(reason)) => Err(BatchError::Compressed { codec: self, reason }),
         }
     }
 }
@@ -126,18 +126,18 @@ enum Failure {
     /// The output would pass the cap.
     TooLarge,
     /// The input is not what the codec writes.
-    Damaged(Box<str>),
+    Corrupt(Box<str>),
 }
 
 impl Failure {
-    fn damaged(reason: impl fmt::Display) -> Self {
-        Self::Damaged(reason.to_string().into())
+    fn corrupted(reason: impl fmt::Display) -> Self {
+        Self::Corrupt(reason.to_string().into())
     }
 }
 
 impl From<io::Error> for Failure {
     fn from(error: io::Error) -> Self {
-        Self::damaged(error)
+        Self::corrupted(error)
     }
 }
 

@@ -58,23 +58,24 @@ pub(super) fn decompress(data: &[u8], out: &mut Output) -> Result<(), Failure> {
 
 /// Decompresses one raw block.
 fn block(compressed: &[u8], out: &mut Output) -> Result<(), Failure> {
-    let size = decompress_len(compressed).map_err(Failure::damaged)?;
+    let size = decompress_len(compressed).map_err(Failure::corrupted)?;
     if size > compressed.len().saturating_mul(MAX_RATIO) {
-        return Err(Failure::damaged("block claims an impossible size"));
+        return Err(Failure::corrupted("block claims an impossible size"));
     }
     if size > out.room() {
         return Err(Failure::TooLarge);
     }
     let start = out.bytes.len();
     out.bytes.resize(start + size, 0);
-    let written =
-        Decoder::new().decompress(compressed, &mut out.bytes[start..]).map_err(Failure::damaged)?;
+    let written = Decoder::new()
+        .decompress(compressed, &mut out.bytes[start..])
+        .map_err(Failure::corrupted)?;
     out.bytes.truncate(start + written);
     Ok(())
 }
 
 fn cut(part: &str) -> Failure {
-    Failure::damaged(format_args!("{part} is truncated"))
+    Failure::corrupted(format_args!("{part} is truncated"))
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ pub(super) fn compress(data: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
 /// only what the output really fills becomes memory, and that is capped.
 pub(super) fn decompress(data: &[u8], out: &mut Output) -> Result<(), Failure> {
     if data.is_empty() {
-        return Err(Failure::damaged("no frame"));
+        return Err(Failure::corrupted("no frame"));
     }
     out.fill_from(Decoder::with_buffer(data)?)
 }

@@ -16,13 +16,13 @@ use synod_log::wal::inspect;
 use super::agenda::Micros;
 use super::compaction::is_compacted;
 use super::controller::Assignment;
-use super::fault::Damage;
+use super::fault::Corruption;
 use super::invariants::s03_promises::ballot;
 use super::process::{machine_of, node};
 use super::world::World;
 use synod_node::metadata_quorum::METADATA_KEY;
 
-/// What a device damages at once.
+/// What a device corrupts at once.
 const SECTOR_SIZE: u64 = 512;
 
 /// What a fault corrupts.
@@ -53,7 +53,7 @@ struct Stored {
     header: BatchHeader,
 }
 
-/// A WAL file as it was before it was damaged, and its disk.
+/// A WAL file as it was before it was corrupted, and its disk.
 #[derive(Debug)]
 pub(crate) struct Whole {
     disk: Arc<MemoryStorage>,
@@ -68,39 +68,39 @@ impl Whole {
 }
 
 impl World {
-    /// Damages something below a durability mark on the disk of a broker that is down. One good
-    /// copy of everything chosen stays: at most a minority of a partition's replicas is damaged.
-    pub(crate) fn damage(&mut self, broker: usize, damage: Damage, place: u64) {
+    /// Corrupts something below a durability mark on the disk of a broker that is down. One good
+    /// copy of everything chosen stays: at most a minority of a partition's replicas is corrupt.
+    pub(crate) fn corrupt(&mut self, broker: usize, corruption: Corruption, place: u64) {
         let machine = &self.machines[broker];
         if machine.is_up() || machine.put_aside.is_some() {
             return;
         }
         if self.options.wal && place.is_multiple_of(4) {
-            return self.damage_wal(broker, damage, place / 4);
+            return self.corrupt_wal(broker, corruption, place / 4);
         }
         let id = node(broker);
         let hosted = self.controller.hosted(machine.id);
         let Some(key) = hosted.get(place as usize % hosted.len().max(1)).copied() else { return };
-        if !self.may_damage(broker, key) {
+        if !self.may_corrupt(broker, key) {
             return;
         }
         let Some((mark, accepted)) = machine.journaled(key) else { return };
         let Some(stored) = pick_stored(&machine.storage, key, mark, place >> 8) else { return };
         let at = stored.position + (place >> 24) % stored.size;
         let all = stored.position..stored.position + stored.size;
-        let done = strike(&machine.storage, &stored.path, at, all, damage, place);
+        let done = strike(&machine.storage, &stored.path, at, all, corruption, place);
         if done.is_ok() {
-            self.trace.say(self.now, format_args!("{id} damaged {key}: {stored:?} at {at}"));
+            self.trace.say(self.now, format_args!("{id} corrupted {key}: {stored:?} at {at}"));
             self.invariants.corruption.note(id, key, stored.base, mark, accepted);
         }
     }
 
     /// Corrupts another batch on every replica of one of the broker's partitions, so that only
     /// repair by range brings it back. Their machines lose power. False if none is suitable.
-    pub(crate) fn damage_all_replicas(
+    pub(crate) fn corrupt_all_replicas(
         &mut self,
         broker: usize,
-        damage: Damage,
+        corruption: Corruption,
         place: u64,
         down: Micros,
     ) -> bool {
@@ -140,17 +140,17 @@ impl World {
             let Some(stored) = stored.into_iter().find(|it| it.base == base) else { continue };
             // One of them may lose more than a repair in place can bring back: the others' batches
             // behind a corrupt header are still there. An unreadable sector hides its neighbours.
-            let (damage, skipped) = match (index, damage) {
-                (0, Damage::BitFlip | Damage::Zeros | Damage::Stale) => (damage, 0),
-                _ => (Damage::BitFlip, HEADER_SIZE as u64),
+            let (corruption, skipped) = match (index, corruption) {
+                (0, Corruption::BitFlip | Corruption::Zeros | Corruption::Stale) => (corruption, 0),
+                _ => (Corruption::BitFlip, HEADER_SIZE as u64),
             };
             let range = stored.position + skipped..stored.position + stored.size;
             let at = range.start + self.random.below(range.end - range.start);
             let disk = &self.machines[broker].storage;
-            if strike(disk, &stored.path, at, range, damage, place).is_ok() {
+            if strike(disk, &stored.path, at, range, corruption, place).is_ok() {
                 let id = node(broker);
                 self.trace
-                    .say(self.now, format_args!("{id} damaged {key} too: {stored:?} at {at}"));
+                    .say(self.now, format_args!("{id} corrupted {key} too: {stored:?} at {at}"));
                 self.invariants.corruption.note(id, key, base, mark, accepted);
             }
         }
@@ -160,7 +160,7 @@ impl World {
 
     /// Corrupts the metadata log of a broker that is down, once in a run. Any broker survives a
     /// flipped bit; anything else needs a majority of intact voters that stay voters.
-    pub(crate) fn damage_metadata(&mut self, broker: usize, damage: Damage, place: u64) {
+    pub(crate) fn corrupt_metadata(&mut self, broker: usize, corruption: Corruption, place: u64) {
         let (machine, id) = (&self.machines[broker], node(broker));
         let is_first = self.invariants.corruption.count(METADATA_KEY) == 0;
         if machine.is_up() || machine.put_aside.is_some() || !is_first {
@@ -171,24 +171,25 @@ impl World {
             return;
         };
         let has_peers = !self.options.moves && self.machines.len() >= 3;
-        let damage = if has_peers { damage } else { Damage::BitFlip };
+        let corruption = if has_peers { corruption } else { Corruption::BitFlip };
         let within = (place >> 24) % stored.size;
         // The leader epoch of the last batch is corrected only by `synod log repair`.
         if !has_peers && (12..16).contains(&within) && stored.header.end_offset() >= mark {
             return;
         }
         let (at, all) = (stored.position + within, stored.position..stored.position + stored.size);
-        if strike(&machine.storage, &stored.path, at, all, damage, place).is_ok() {
-            self.trace.say(self.now, format_args!("{id} damaged its metadata: {stored:?} at {at}"));
+        if strike(&machine.storage, &stored.path, at, all, corruption, place).is_ok() {
+            self.trace
+                .say(self.now, format_args!("{id} corrupted its metadata: {stored:?} at {at}"));
             self.invariants.corruption.note(id, METADATA_KEY, stored.base, mark, accepted);
             self.invariants.corruption.struck.push(Target::Metadata);
         }
     }
 
-    /// Damages a sector of the WAL, or a bit. What stands there twice survives that; of all else a
-    /// minority of the replicas is damaged at most, as in segments. Nothing vouches for the last
+    /// Corrupts a sector of the WAL, or a bit. What stands there twice survives that; of all else a
+    /// minority of the replicas is corrupt at most, as in segments. Nothing vouches for the last
     /// frame, if it stands there once: it is left alone.
-    fn damage_wal(&mut self, broker: usize, damage: Damage, place: u64) {
+    fn corrupt_wal(&mut self, broker: usize, corruption: Corruption, place: u64) {
         let machine = &self.machines[broker];
         if machine.intact_wal.is_some() {
             return;
@@ -199,8 +200,8 @@ impl World {
         let Some(frame) = frames.get(chosen).filter(|it| !it.copies.is_empty()) else { return };
         let copy = &frame.copies[(place >> 16) as usize % frame.copies.len()];
         let at = copy.start + (place >> 24) % (copy.end - copy.start);
-        let struck = match damage {
-            Damage::BitFlip => at..at + 1,
+        let struck = match corruption {
+            Corruption::BitFlip => at..at + 1,
             _ => at / SECTOR_SIZE * SECTOR_SIZE..(at / SECTOR_SIZE + 1) * SECTOR_SIZE,
         };
         let is_hit = |copy: &Range<u64>| copy.start < struck.end && struck.start < copy.end;
@@ -220,7 +221,7 @@ impl World {
             let ends = frames.iter().flat_map(|it| &it.batches).filter(|(of, _)| *of == key);
             let end = ends.map(|(_, batches)| batches.end).max().unwrap_or(0);
             if end > mark {
-                if key == METADATA_KEY || !self.may_damage(broker, key) {
+                if key == METADATA_KEY || !self.may_corrupt(broker, key) {
                     return;
                 }
                 owed.push((key, from, end, accepted));
@@ -228,10 +229,10 @@ impl World {
         }
         let disk = machine.storage.clone();
         let Ok(content) = disk.content(&frame.path) else { return };
-        if strike(&disk, &frame.path, at, struck.clone(), damage, place).is_ok() {
+        if strike(&disk, &frame.path, at, struck.clone(), corruption, place).is_ok() {
             let id = node(broker);
             self.trace
-                .say(self.now, format_args!("{id} damaged {frame:?} at {struck:?}: {owed:?}"));
+                .say(self.now, format_args!("{id} corrupted {frame:?} at {struck:?}: {owed:?}"));
             for (key, from, end, accepted) in owed {
                 self.invariants.corruption.note(id, key, from, end, accepted);
             }
@@ -240,12 +241,12 @@ impl World {
         }
     }
 
-    /// Whether another replica of a partition may be damaged.
-    fn may_damage(&self, broker: usize, key: PartitionKey) -> bool {
+    /// Whether another replica of a partition may be corrupted.
+    fn may_corrupt(&self, broker: usize, key: PartitionKey) -> bool {
         let corruption = &self.invariants.corruption;
         let voters = self.controller.get(key).map(|assignment| assignment.least);
         let most = (voters.unwrap_or(self.options.replica_count) - 1) / 2;
-        let others = corruption.count(key) - usize::from(corruption.is_damaged(node(broker), key));
+        let others = corruption.count(key) - usize::from(corruption.is_corrupt(node(broker), key));
         others < most
     }
 
@@ -257,27 +258,27 @@ impl World {
     }
 }
 
-/// Damages the byte at a position, or what of its sector lies in `range`.
+/// Corrupts the byte at a position, or what of its sector lies in `range`.
 fn strike(
     storage: &MemoryStorage,
     path: &Path,
     at: u64,
     range: Range<u64>,
-    damage: Damage,
+    corruption: Corruption,
     place: u64,
 ) -> io::Result<()> {
     let sector = at / SECTOR_SIZE * SECTOR_SIZE;
     let range = sector.max(range.start)..(sector + SECTOR_SIZE).min(range.end);
-    match damage {
-        Damage::BitFlip => storage.flip_bit(path, at, (place & 7) as u8),
-        Damage::Zeros => {
+    match corruption {
+        Corruption::BitFlip => storage.flip_bit(path, at, (place & 7) as u8),
+        Corruption::Zeros => {
             storage.overwrite(path, range.start, &vec![0; (range.end - range.start) as usize])
         }
-        Damage::Stale => {
+        Corruption::Stale => {
             let bytes = neighbour(storage, path, range.clone());
             storage.overwrite(path, range.start, &bytes)
         }
-        Damage::Unreadable => storage.set_unreadable(path, at..at + 1),
+        Corruption::Unreadable => storage.set_unreadable(path, at..at + 1),
     }
 }
 
@@ -309,7 +310,7 @@ fn stored(storage: &Arc<MemoryStorage>, key: PartitionKey, mark: u64) -> Vec<Sto
     for entry in storage.list(&dir).unwrap_or_default() {
         let path = dir.join(&entry.name);
         let Ok(mut dump) = SegmentDump::open(&**storage, &path) else { continue };
-        while let Ok(Some(Found::Batch { position, header, damage: None })) = dump.step() {
+        while let Ok(Some(Found::Batch { position, header, corruption: None })) = dump.step() {
             if header.end_offset() > mark {
                 break;
             }

@@ -94,7 +94,7 @@ impl Victim {
     }
 
     /// The sound prefix stays, and nothing else.
-    fn check_beyond_the_mark(&self, damaged_at: usize, what: &str) {
+    fn check_beyond_the_mark(&self, corrupted_at: usize, what: &str) {
         let (log, report) = self.open(0);
         assert!(report.faulty.is_empty(), "{what}: {report:?}");
         let mut position = 0;
@@ -103,7 +103,7 @@ impl Victim {
             .iter()
             .take_while(|b| {
                 position += b.size();
-                position <= damaged_at
+                position <= corrupted_at
             })
             .map(Batch::to_bytes)
             .collect();
