@@ -37,7 +37,7 @@ use synod_node::memory::Budgets;
 use synod_node::metadata::{BrokerId, IncarnationId, Membership, MetadataImage, TopicImage};
 use synod_node::metadata_quorum::METADATA_KEY;
 use synod_node::partition::ReplicaStatus;
-use synod_node::partition::{Trouble, Troubles};
+use synod_node::partition::{ReplicaFault, ReplicaFaults};
 use synod_node::security::Quota;
 use synod_node::shard::{ShardRequest, shard_of};
 use synod_node::transactions::Ended;
@@ -62,7 +62,7 @@ pub(crate) struct Broker {
     /// How many connections there were.
     connections: AtomicU64,
     /// What each shard last told to be wrong.
-    troubles: Box<[Mutex<Troubles>]>,
+    faults: Box<[Mutex<ReplicaFaults>]>,
     behind: Behind,
     stopping: watch::Sender<bool>,
 }
@@ -93,7 +93,7 @@ impl Broker {
     pub(crate) fn new(parts: BrokerParts) -> Broker {
         let limits = &parts.config.limits;
         let budget = Arc::new(Budget::new(limits.in_flight_size.bytes()));
-        let troubles = parts.shards.iter().map(|_| Mutex::default()).collect();
+        let faults = parts.shards.iter().map(|_| Mutex::default()).collect();
         Broker {
             strangers: Strangers::new(
                 crate::limits::CLIENT_STRANGERS,
@@ -112,7 +112,7 @@ impl Broker {
             absences: Absences::default(),
             internal_topics: tokio::sync::Mutex::default(),
             connections: AtomicU64::new(0),
-            troubles,
+            faults,
             behind: Behind::default(),
             stopping: watch::Sender::new(false),
         }
@@ -307,8 +307,8 @@ impl Broker {
     }
 
     /// A shard tells what is wrong with its replicas now.
-    pub(crate) fn note_troubles(&self, shard: usize, now: Troubles) {
-        *self.troubles[shard].lock().unwrap_or_else(PoisonError::into_inner) = now;
+    pub(crate) fn note_faults(&self, shard: usize, now: ReplicaFaults) {
+        *self.faults[shard].lock().unwrap_or_else(PoisonError::into_inner) = now;
     }
 
     /// The cluster's brokers.
@@ -324,21 +324,21 @@ impl Broker {
     /// What is wrong with this broker and its cluster, as of the last second. Looks at every
     /// partition.
     pub(crate) fn condition(&self) -> Condition {
-        let told = self.troubles.iter().map(|it| it.lock().unwrap_or_else(PoisonError::into_inner));
-        let mut troubles: Troubles = told.flat_map(|troubles| troubles.clone()).collect();
+        let told = self.faults.iter().map(|it| it.lock().unwrap_or_else(PoisonError::into_inner));
+        let mut faults: ReplicaFaults = told.flat_map(|faults| faults.clone()).collect();
         let majority_lost = self.majority_lost();
         let image = self.image();
         // Without a majority nobody knows, and before it is registered it has not begun.
         if majority_lost.is_none() && self.is_registered(&image) {
-            let ailing: BTreeSet<PartitionKey> = troubles.iter().map(|(key, _)| *key).collect();
+            let ailing: BTreeSet<PartitionKey> = faults.iter().map(|(key, _)| *key).collect();
             let out_of_sync = self.out_of_sync(&image).filter(|key| !ailing.contains(key));
             let behind = self.behind.look(Instant::now(), out_of_sync);
-            troubles.extend(behind.into_iter().map(|key| (key, Trouble::Behind)));
+            faults.extend(behind.into_iter().map(|key| (key, ReplicaFault::Behind)));
         }
         // A metadata log that is stopped or corrupt is the cause, and is reported already.
-        let is_impaired = troubles.iter().any(|(key, _)| *key == METADATA_KEY);
+        let is_impaired = faults.iter().any(|(key, _)| *key == METADATA_KEY);
         let metadata_fault = self.metadata_fault().filter(|_| !is_impaired);
-        Condition { majority_lost, metadata_fault, troubles }
+        Condition { majority_lost, metadata_fault, faults }
     }
 
     /// Why this broker does not take its part in the metadata, although it hears a majority.

@@ -328,7 +328,7 @@ impl Server {
     ) -> Result<(), ServeError> {
         let waiting = "waiting for a majority of the cluster's brokers";
         self.health.set(Readiness::Starting(waiting.into()));
-        let mut trouble = self.peers.trouble();
+        let mut fatal_error = self.peers.fatal_error();
         let mut warning = tokio::time::interval(WAITING_WARNING);
         warning.reset();
         let mut registered = std::pin::pin!(registered);
@@ -336,7 +336,7 @@ impl Server {
             tokio::select! {
                 end = &mut registered => break end,
                 _ = warning.tick() => tracing::warn!("not ready: {waiting}"),
-                Ok(text) = trouble.wait_for(Option::is_some) => {
+                Ok(text) = fatal_error.wait_for(Option::is_some) => {
                     return Err(ServeError::Cluster(text.clone().unwrap_or_default()));
                 }
             }

@@ -55,7 +55,7 @@ impl Incident {
     }
 }
 
-/// A topic under probes whose brokers get into trouble one after the other.
+/// A topic under probes whose brokers fail one after the other.
 struct Trial {
     cluster: TestCluster,
     admin: Admin,

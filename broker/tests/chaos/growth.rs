@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use synod_broker::demo::clients::{Load, Partitions};
 use synod_broker::demo::workload::Workload;
-use synod_client::admin::{ClusterOperation, ConfigChange, ConfigResource, ReplicaTrouble};
+use synod_client::admin::{ClusterOperation, ConfigChange, ConfigResource, ReplicaFault};
 use synod_client::history::Guarantee;
 use synod_client::producer::ProducerConfig;
 
@@ -160,7 +160,7 @@ async fn a_broker_is_not_replaced_while_the_other_copies_are_corrupt() {
     let admin = cluster.admin().await;
     let is_corrupt = async |node| {
         let replicas = admin.replicas(node).await.unwrap_or_default();
-        replicas.iter().any(|(_, it)| it.trouble == Some(ReplicaTrouble::Damaged))
+        replicas.iter().any(|(_, it)| it.trouble == Some(ReplicaFault::Damaged))
     };
     let noticed = async { while !(is_corrupt(1).await && is_corrupt(2).await) {} };
     tokio::time::timeout(WAIT_TIMEOUT, noticed).await.expect("both know of their corruption");

@@ -3,8 +3,8 @@
 
 mod admin;
 mod groups;
+mod transaction_faults;
 pub(crate) mod transactions;
-mod transactions_in_trouble;
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};

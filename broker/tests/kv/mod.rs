@@ -3,6 +3,7 @@
 mod clients;
 mod commands;
 mod differential;
+mod faults;
 mod fencing;
 mod gateway;
 mod kubernetes;
@@ -11,7 +12,6 @@ mod limits;
 mod probes;
 mod security;
 mod snapshots;
-mod trouble;
 
 use std::time::{Duration, Instant};
 

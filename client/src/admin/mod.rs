@@ -44,9 +44,11 @@ pub use groups::{GroupDescription, GroupMember, ListedGroup, ReachableGroups};
 pub use hanging::HangingTransaction;
 #[cfg(feature = "cli")]
 pub(crate) use quorum::BrokerStatus;
+/// The former name of [`ReplicaFault`].
+pub use quorum::ReplicaFault as ReplicaTrouble;
 /// The former name of [`ReplicaStatus`].
 pub use quorum::ReplicaStatus as ReplicaStanding;
-pub use quorum::{Ballot, RegisteredBroker, ReplicaRole, ReplicaStatus, ReplicaTrouble};
+pub use quorum::{Ballot, RegisteredBroker, ReplicaFault, ReplicaRole, ReplicaStatus};
 pub use quotas::QuotaEntity;
 pub use reassignments::Reassignment;
 pub use synod_wire::health::{MajorityLost, MetadataFault};

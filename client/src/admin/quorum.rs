@@ -122,10 +122,10 @@ impl fmt::Display for ReplicaRole {
 /// What keeps a replica from doing its part.
 ///
 /// ```no_run
-/// use synod_client::admin::ReplicaTrouble;
+/// use synod_client::admin::ReplicaFault;
 /// # async fn example(admin: synod_client::admin::Admin) -> Result<(), synod_client::Error> {
 /// for (partition, replica) in admin.replicas(1).await? {
-///     if replica.trouble == Some(ReplicaTrouble::Shortage) {
+///     if replica.trouble == Some(ReplicaFault::Shortage) {
 ///         println!("{partition} needs space or files");
 ///     }
 /// }
@@ -134,7 +134,7 @@ impl fmt::Display for ReplicaRole {
 /// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum ReplicaTrouble {
+pub enum ReplicaFault {
     /// It takes no records for want of space or of open files.
     Shortage,
     /// Records that it should hold cannot be read.
@@ -178,7 +178,7 @@ pub struct ReplicaStatus {
     pub unreadable: Vec<Range<u64>>,
     /// What keeps it from doing its part, if anything.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub trouble: Option<ReplicaTrouble>,
+    pub trouble: Option<ReplicaFault>,
 }
 
 impl Admin {

@@ -13,7 +13,7 @@ use super::connect::{AdminArgs, parse_timeout};
 use super::copying::{self, ids};
 use super::deadline::Deadline;
 use super::output::{Failure, print, print_table, shown};
-use crate::admin::{Admin, ClusterOperation as Operation, Outlook, ReplicaTrouble};
+use crate::admin::{Admin, ClusterOperation as Operation, Outlook, ReplicaFault};
 
 /// How long `remove` waits unless it is told.
 const DAY: Duration = Duration::from_secs(86_400);
@@ -227,7 +227,7 @@ async fn check_copies(admin: &Admin, lost: i32) -> Result<(), Failure> {
     let topics = admin.topics().await?;
     for broker in admin.describe_cluster().await?.brokers.iter().filter(|it| it.id != lost) {
         let replicas = admin.replicas(broker.id).await?.into_iter();
-        for (at, _) in replicas.filter(|(_, it)| it.trouble == Some(ReplicaTrouble::Damaged)) {
+        for (at, _) in replicas.filter(|(_, it)| it.trouble == Some(ReplicaFault::Damaged)) {
             let mut partitions =
                 topics.iter().filter(|it| *it.name == *at.topic).flat_map(|it| &it.partitions);
             if partitions.any(|it| it.index == at.partition && it.replicas.contains(&lost)) {

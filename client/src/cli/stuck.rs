@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::time::timeout;
 
-use crate::admin::{Admin, Outlook, PlannedMove, ReplicaStatus, ReplicaTrouble};
+use crate::admin::{Admin, Outlook, PlannedMove, ReplicaFault, ReplicaStatus};
 use crate::cluster::TopicPartition;
 
 /// A broker that takes longer to respond counts as healthy.
@@ -49,7 +49,7 @@ async fn report(admin: &Admin, broker: i32) -> Report {
 fn reason(it: &PlannedMove, reports: &BTreeMap<i32, Report>) -> Option<String> {
     let partition = TopicPartition::new(&*it.topic, it.partition);
     let replica = |id: &i32| reports.get(id)?.replicas.get(&partition);
-    let has = |id: &i32, trouble| replica(id).is_some_and(|it| it.trouble == Some(trouble));
+    let has = |id: &i32, fault| replica(id).is_some_and(|it| it.trouble == Some(fault));
     if let [only] = it.from[..]
         && let Some(offsets) = replica(&only).and_then(|it| it.unreadable.first())
     {
@@ -60,15 +60,14 @@ fn reason(it: &PlannedMove, reports: &BTreeMap<i32, Report>) -> Option<String> {
         ));
     }
     let is_majority = |ids: &[&i32]| !ids.is_empty() && 2 * ids.len() >= it.from.len();
-    let corrupt: Vec<_> = it.from.iter().filter(|id| has(id, ReplicaTrouble::Damaged)).collect();
+    let corrupt: Vec<_> = it.from.iter().filter(|id| has(id, ReplicaFault::Damaged)).collect();
     if is_majority(&corrupt) {
         return Some(
             "its replicas are corrupt and waiting for repair; see synod cluster health".into(),
         );
     }
-    let lacks_space = |id: &&i32| {
-        has(id, ReplicaTrouble::Shortage) || reports.get(id).is_some_and(|it| it.is_full)
-    };
+    let lacks_space =
+        |id: &&i32| has(id, ReplicaFault::Shortage) || reports.get(id).is_some_and(|it| it.is_full);
     let full: Vec<_> = it.from.iter().filter(lacks_space).collect();
     let needed = it.adding.iter().find(lacks_space).or_else(|| is_majority(&full).then(|| full[0]));
     needed.map(|id| format!("broker {id} is out of disk space or file descriptors"))
@@ -78,11 +77,11 @@ fn reason(it: &PlannedMove, reports: &BTreeMap<i32, Report>) -> Option<String> {
 mod tests {
     use super::*;
 
-    fn troubled(trouble: &str, unreadable: &str) -> Report {
+    fn faulty(fault: &str, unreadable: &str) -> Report {
         let text = format!(
             r#"{{"role":"follower","promised":{{"round":1,"node":1}},"log_start":0,"decided_end":0,
             "accepted":{{"round":1,"node":1}},"durable_end":9,"log_end":9,
-            "trouble":"{trouble}","unreadable":[{unreadable}]}}"#
+            "trouble":"{fault}","unreadable":[{unreadable}]}}"#
         );
         let replica = serde_json::from_str(&text).expect("a replica");
         Report { is_full: false, replicas: [(TopicPartition::new("t", 0), replica)].into() }
@@ -98,7 +97,7 @@ mod tests {
         let full = || Report { is_full: true, ..Report::default() };
         let expected = |id| Some(format!("broker {id} is out of disk space or file descriptors"));
         assert_eq!(reason_of(&[1, 2, 3], [(4, full())]), expected(4));
-        assert_eq!(reason_of(&[1, 2, 3], [(4, troubled("shortage", ""))]), expected(4));
+        assert_eq!(reason_of(&[1, 2, 3], [(4, faulty("shortage", ""))]), expected(4));
         assert_eq!(reason_of(&[1, 2, 3], [(2, full())]), None);
         assert_eq!(reason_of(&[1, 2, 3], [(2, full()), (3, full())]), expected(2));
         assert_eq!(reason_of(&[1], [(1, full())]), expected(1));
@@ -106,7 +105,7 @@ mod tests {
 
     #[test]
     fn corruption_is_the_reason_unless_a_majority_is_intact() {
-        let corrupt = || troubled("damaged", r#"{"start":5,"end":7}"#);
+        let corrupt = || faulty("damaged", r#"{"start":5,"end":7}"#);
         let only = reason_of(&[1], [(1, corrupt())]).expect("stuck");
         assert!(only.contains("at offset 5") && only.contains("synod log repair"), "{only}");
         assert_eq!(reason_of(&[1, 2, 3], [(1, corrupt())]), None);

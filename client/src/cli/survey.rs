@@ -12,7 +12,7 @@ use super::deadline::Deadline;
 use crate::Error;
 use crate::admin::{
     Admin, BrokerStatus, ClusterDescription, ClusterOperation, MajorityLost, MetadataFault,
-    RegisteredBroker, ReplicaRole, ReplicaStatus, ReplicaTrouble,
+    RegisteredBroker, ReplicaFault, ReplicaRole, ReplicaStatus,
 };
 use crate::cluster::{Topic, TopicPartition};
 
@@ -272,7 +272,7 @@ impl Survey {
                 let in_sync =
                     !has_majority || partition.leader.is_none() || partition.in_sync.contains(id);
                 let status = statuses.as_ref().map(|statuses| statuses.get(&at));
-                if let Some((check, what)) = trouble(status, in_sync) {
+                if let Some((check, what)) = fault(status, in_sync) {
                     found.entry((check, what, *id)).or_default().insert(at.clone());
                 }
             }
@@ -281,7 +281,7 @@ impl Survey {
         for (id, broker) in &self.brokers {
             let own = broker.answer.as_ref().ok().and_then(|statuses| statuses.as_ref());
             let own = own.and_then(|statuses| statuses.get(&metadata));
-            if let Some((check, what)) = own.and_then(|own| trouble(Some(Some(own)), true)) {
+            if let Some((check, what)) = own.and_then(|own| fault(Some(Some(own)), true)) {
                 found.entry((check, what, *id)).or_default().insert(metadata.clone());
             }
         }
@@ -336,7 +336,7 @@ async fn growing(
 }
 
 /// What is wrong with a replica, if anything: the kind of problem, and the words for it.
-fn trouble(
+fn fault(
     status: Option<Option<&ReplicaStatus>>,
     in_sync: bool,
 ) -> Option<(&'static str, &'static str)> {
@@ -346,8 +346,8 @@ fn trouble(
         None => return (!in_sync).then_some(("replicas", "out of sync")),
     };
     match known.trouble {
-        Some(ReplicaTrouble::Shortage) => Some(("disk", "out of disk space or file descriptors")),
-        Some(ReplicaTrouble::Damaged) => Some(("damage", "corrupt")),
+        Some(ReplicaFault::Shortage) => Some(("disk", "out of disk space or file descriptors")),
+        Some(ReplicaFault::Damaged) => Some(("damage", "corrupt")),
         _ if known.faulty_end.is_some() => Some(("damage", "corrupt")),
         _ if known.role == ReplicaRole::Stopped => Some(("replicas", "stopped")),
         _ => (!in_sync).then_some(("replicas", "out of sync")),

@@ -175,7 +175,7 @@ impl Consumer {
             let known = known.and_then(|topic| topic.partition(partition.partition));
             let Some((known, leader)) = known.and_then(|known| Some((known, known.leader?))) else {
                 let code = ErrorCode::LEADER_NOT_AVAILABLE;
-                position.trouble.note(now, &Error::broker(code, partition.to_string(), None));
+                position.failures.note(now, &Error::broker(code, partition.to_string(), None));
                 self.wants_refresh = true;
                 continue;
             };
@@ -481,7 +481,7 @@ impl Consumer {
             Err(error) => {
                 // The next fetch finds the offset gone again.
                 position.is_resetting = false;
-                position.trouble.note(asked.at, &error);
+                position.failures.note(asked.at, &error);
                 position.postpone(Instant::now());
                 self.tolerate(error)
             }
@@ -494,7 +494,7 @@ impl Consumer {
         let group = self.membership.as_ref();
         let of_group = group.and_then(|membership| membership.shared.outlived(retry_timeout, now));
         let mut read = self.partitions.values_mut().filter(|position| !position.is_held());
-        let error = of_group.or_else(|| read.find_map(|p| p.trouble.outlived(retry_timeout, now)));
+        let error = of_group.or_else(|| read.find_map(|p| p.failures.outlived(retry_timeout, now)));
         error.map_or(Ok(()), Err)
     }
 
@@ -520,7 +520,7 @@ impl Consumer {
 
     fn postpone(&mut self, asked: &Asked, now: Instant, error: &Error) {
         if let Some(position) = self.current(asked) {
-            position.trouble.note(asked.at, error);
+            position.failures.note(asked.at, error);
             position.postpone(now);
         }
     }

@@ -476,7 +476,7 @@ impl Consumer {
                     new.into_iter().filter(|partition| is_open(self, partition)).collect();
                 for partition in &open {
                     if let Some(position) = self.partitions.get_mut(partition) {
-                        position.trouble.note(Instant::now(), &error);
+                        position.failures.note(Instant::now(), &error);
                     }
                 }
                 if !open.is_empty() {

@@ -19,6 +19,7 @@ mod commits;
 mod committer;
 mod config;
 mod divergence;
+mod failures;
 mod fetch;
 mod fetched;
 mod fetching;
@@ -30,7 +31,6 @@ mod position;
 mod progress;
 mod session;
 mod stream;
-mod trouble;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::Pin;

@@ -6,9 +6,9 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::OffsetReset;
+use super::failures::FailureStreak;
 use super::fetch::Content;
 use super::group::offsets::{self, CommittedOffset};
-use super::trouble::Trouble;
 use crate::Error;
 use crate::backoff::Backoff;
 use crate::cluster::{Cluster, FoundOffset, Isolation, OffsetSpec, PerPartition, TopicPartition};
@@ -74,7 +74,7 @@ pub(super) struct Position {
     /// The follower that the leader sent us to, and until when.
     follower: Option<(i32, Instant)>,
     /// Why nothing comes.
-    pub(super) trouble: Trouble,
+    pub(super) failures: FailureStreak,
     backoff: Backoff,
 }
 
@@ -94,7 +94,7 @@ impl Position {
             is_resetting: false,
             retry_at: None,
             follower: None,
-            trouble: Trouble::default(),
+            failures: FailureStreak::default(),
             backoff,
         }
     }
@@ -126,7 +126,7 @@ impl Position {
         }
         self.high_watermark = Some(content.high_watermark);
         self.retry_at = None;
-        self.trouble = Trouble::default();
+        self.failures = FailureStreak::default();
         self.backoff.reset();
     }
 
@@ -160,7 +160,7 @@ impl Position {
         self.last_epoch = committed.leader_epoch.unwrap_or(-1);
         self.read_epoch = self.last_epoch;
         self.is_starting = false;
-        self.trouble = Trouble::default();
+        self.failures = FailureStreak::default();
     }
 
     /// This place, to be committed.

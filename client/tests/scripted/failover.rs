@@ -46,11 +46,11 @@ fn check(world: &World, count: usize, seed: u64) {
 
 /// Something happens to the cluster between two bursts of records: a leader moves, or a broker
 /// stops, is noticed to be gone, and goes on later with all it was sent in the meantime.
-struct Trouble {
+struct Outage {
     stopped: Option<i32>,
 }
 
-impl Trouble {
+impl Outage {
     fn happen(&mut self, world: &World) {
         let (what, broker) = {
             let random = &mut world.state().random;
@@ -84,12 +84,12 @@ async fn records_are_written_once_and_in_order_whoever_leads() {
         let world = World::start(3, 3, seed).await;
         let settings = ProducerConfig::default().batch_size(60);
         let producer = Producer::new(world.cluster().await, settings).unwrap();
-        let mut trouble = Trouble { stopped: None };
+        let mut outage = Outage { stopped: None };
         let mut deliveries = Vec::new();
         for burst in 0..40 {
             deliveries.extend(produce(&producer, burst * BURST..(burst + 1) * BURST).await);
             tokio::task::yield_now().await;
-            trouble.happen(&world);
+            outage.happen(&world);
         }
         for (number, delivery) in deliveries.into_iter().enumerate() {
             let receipt = in_time(delivery).await.unwrap_or_else(|e| panic!("seed {seed}: {e}"));
@@ -113,7 +113,7 @@ async fn records_are_read_once_and_in_order_whoever_leads() {
             ConsumerConfig::default().max_poll_records(10).max_fetch_wait(Duration::ZERO);
         let mut consumer = Consumer::new(world.cluster().await, settings).unwrap();
         in_time(consumer.assign_topic("t", Start::Beginning)).await.unwrap();
-        let mut trouble = Trouble { stopped: None };
+        let mut outage = Outage { stopped: None };
         let mut read = BTreeMap::from([(0, 0), (1, 0), (2, 0)]);
         for turn in 0..COUNT {
             let record = in_time(consumer.next()).await.unwrap();
@@ -123,7 +123,7 @@ async fn records_are_read_once_and_in_order_whoever_leads() {
             assert_eq!(record.value.unwrap(), value(number), "seed {seed}");
             *next += 1;
             if turn % 20 == 0 {
-                trouble.happen(&world);
+                outage.happen(&world);
             }
         }
         assert_eq!(read.values().sum::<i64>(), COUNT as i64);

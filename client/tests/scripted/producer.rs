@@ -96,7 +96,7 @@ async fn faults_neither_duplicate_nor_reorder(seed: u64) {
                     call.answer(&response)
                 }
                 4 => {
-                    // One partition of several has trouble.
+                    // One partition of several has a fault.
                     let unlucky = random.below(3) as i32;
                     let response = answer(call, |index, bytes| match index == unlucky {
                         true => Err(ErrorCode::NOT_ENOUGH_REPLICAS),

@@ -5,7 +5,7 @@ use std::ops::Range;
 use serde::Serialize;
 use synod_paxos::{Ballot, Role};
 
-use super::{EndReason, Partition, Trouble};
+use super::{EndReason, Partition, ReplicaFault};
 
 /// One replica at a glance.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -24,7 +24,8 @@ pub struct ReplicaStatus {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     unreadable: Vec<Range<u64>>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    trouble: Option<Trouble>,
+    #[serde(rename = "trouble")]
+    fault: Option<ReplicaFault>,
     /// Where the topic is compacted.
     #[serde(skip_serializing_if = "Option::is_none")]
     compaction: Option<CompactionStatus>,
@@ -42,8 +43,8 @@ pub(super) struct CompactionStatus {
 }
 
 impl ReplicaStatus {
-    pub fn trouble(&self) -> Option<Trouble> {
-        self.trouble
+    pub fn fault(&self) -> Option<ReplicaFault> {
+        self.fault
     }
 
     /// Whether nobody needs this replica to take over from it: another leads, and this one has
@@ -102,21 +103,21 @@ impl Partition {
             log_end: self.replica.log_end(),
             faulty_end: self.replica.faulty_end(),
             unreadable: self.unreadable(),
-            trouble: self.trouble(),
+            fault: self.fault(),
             compaction: self.compaction_status(),
         }
     }
 
     /// What keeps this replica from doing its part, if anything.
-    pub fn trouble(&self) -> Option<Trouble> {
+    pub fn fault(&self) -> Option<ReplicaFault> {
         match self.ended {
             Some(EndReason::Left) => None,
-            Some(EndReason::ResourceExhausted) => Some(Trouble::ResourceExhausted),
-            Some(EndReason::Corrupt | EndReason::Misled) => Some(Trouble::Corrupt),
+            Some(EndReason::ResourceExhausted) => Some(ReplicaFault::ResourceExhausted),
+            Some(EndReason::Corrupt | EndReason::Misled) => Some(ReplicaFault::Corrupt),
             None if self.replica.faulty_end().is_some() || !self.log.corrupt().is_empty() => {
-                Some(Trouble::Corrupt)
+                Some(ReplicaFault::Corrupt)
             }
-            None => self.is_short.then_some(Trouble::ResourceExhausted),
+            None => self.is_short.then_some(ReplicaFault::ResourceExhausted),
         }
     }
 }

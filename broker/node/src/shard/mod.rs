@@ -25,6 +25,7 @@
 
 mod compaction;
 mod copying;
+mod faults;
 mod leadership;
 mod outputs;
 mod reconcile;
@@ -34,7 +35,6 @@ mod sizes;
 #[cfg(test)]
 mod tests;
 mod ticks;
-mod troubles;
 mod unwritten;
 mod wal;
 mod work;

@@ -7,7 +7,7 @@ use synod_paxos::NodeId;
 use super::{Shard, Sync, Work};
 use crate::controller::ControllerRequest;
 use crate::messages::{ControlMessage, PartitionMessage};
-use crate::partition::Troubles;
+use crate::partition::ReplicaFaults;
 use crate::partition::{Outgoing, PartitionError};
 use crate::state_log::Now;
 
@@ -30,7 +30,7 @@ pub struct Outputs {
     /// To the controller, wherever it is. One that is dropped is made again.
     pub requests: Vec<ControllerRequest>,
     /// All that is wrong with the replicas of this shard, each second or so.
-    pub troubles: Option<Troubles>,
+    pub faults: Option<ReplicaFaults>,
 }
 
 impl Shard {

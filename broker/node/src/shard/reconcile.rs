@@ -21,7 +21,7 @@ use crate::metadata::{
     BrokerId, MetadataImage, PartitionImage, ReplicaChange, TopicId, TopicImage, named,
 };
 use crate::metadata_quorum::METADATA_KEY;
-use crate::partition::Trouble;
+use crate::partition::ReplicaFault;
 use crate::partition::open::{Copies, Opened, Past, ToOpen};
 use crate::partition::{Marks, Partition, PartitionError, PartitionView, log_config};
 use crate::planted::{PlantedBug, is_planted};
@@ -121,12 +121,13 @@ impl Reconciler {
     }
 
     /// What is wrong with partitions that should be served here and are not open.
-    pub(super) fn troubles(&self) -> impl Iterator<Item = (PartitionKey, Trouble)> + '_ {
+    pub(super) fn faults(&self) -> impl Iterator<Item = (PartitionKey, ReplicaFault)> + '_ {
         let is_corrupt =
             |key: &&PartitionKey| self.pasts.get(*key).is_some_and(|past| !past.corrupt.is_empty());
         let repaired = self.opening.iter().filter(is_corrupt);
-        let corrupted = self.refused.iter().chain(repaired).map(|key| (*key, Trouble::Corrupt));
-        self.waiting.iter().map(|key| (*key, Trouble::ResourceExhausted)).chain(corrupted)
+        let corrupted =
+            self.refused.iter().chain(repaired).map(|key| (*key, ReplicaFault::Corrupt));
+        self.waiting.iter().map(|key| (*key, ReplicaFault::ResourceExhausted)).chain(corrupted)
     }
 
     /// The mark of a partition that was served before and is closed.

@@ -104,7 +104,7 @@ fn a_partition_that_was_deleted_before_it_could_be_opened_leaves_nothing() {
         let opened = Opened { key: KEY, result: Err(error) };
         shard.handle_done(Done::Opened(vec![opened])).expect("no failure of the device");
         assert!(matches!(shard.outputs().work[..], [Work::Delete(KEY)]));
-        assert_eq!(shard.reconciler.troubles().count(), 0, "nobody can do anything about it");
+        assert_eq!(shard.reconciler.faults().count(), 0, "nobody can do anything about it");
     }
 }
 

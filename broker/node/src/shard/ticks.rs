@@ -101,7 +101,7 @@ impl Shard {
         self.compact(now)?;
         self.nominate();
         self.tell_sizes(now);
-        self.outputs.troubles = Some(self.troubles());
+        self.outputs.faults = Some(self.faults());
         Ok(())
     }
 

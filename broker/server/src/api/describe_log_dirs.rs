@@ -35,7 +35,7 @@ pub(crate) async fn handle(
         if request.synod { context.broker().replica_statuses().await } else { HashMap::new() };
     let told = |key: &PartitionKey| {
         let status = statuses.get(key)?;
-        let is_metadata = *key == METADATA_KEY && status.trouble().is_none();
+        let is_metadata = *key == METADATA_KEY && status.fault().is_none();
         let metadata_fault = is_metadata.then(|| context.broker().metadata_fault()).flatten();
         serde_json::to_string(&Reported { status, metadata_fault }).ok().map(Str::from)
     };

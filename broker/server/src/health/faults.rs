@@ -7,41 +7,41 @@ use synod_log::key::PartitionKey;
 use synod_wire::health::{MajorityLost, MetadataFault};
 
 use synod_node::metadata::named_all;
-use synod_node::partition::{Trouble, Troubles};
+use synod_node::partition::{ReplicaFault, ReplicaFaults};
 
 /// All that is wrong here, if anything.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Condition {
     pub(crate) majority_lost: Option<MajorityLost>,
     pub(crate) metadata_fault: Option<MetadataFault>,
-    pub(crate) troubles: Troubles,
+    pub(crate) faults: ReplicaFaults,
 }
 
 impl Condition {
-    /// How many replicas have this trouble.
-    pub(crate) fn count(&self, trouble: Trouble) -> usize {
-        self.troubles.iter().filter(|(_, it)| *it == trouble).count()
+    /// How many replicas have this fault.
+    pub(crate) fn count(&self, fault: ReplicaFault) -> usize {
+        self.faults.iter().filter(|(_, it)| *it == fault).count()
     }
 
     pub(crate) fn is_well(&self) -> bool {
-        self.majority_lost.is_none() && self.metadata_fault.is_none() && self.troubles.is_empty()
+        self.majority_lost.is_none() && self.metadata_fault.is_none() && self.faults.is_empty()
     }
 }
 
 /// One clause for each cause, the gravest first.
 impl fmt::Display for Condition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut by_trouble: BTreeMap<Trouble, Vec<PartitionKey>> = BTreeMap::new();
-        for (key, trouble) in &self.troubles {
-            by_trouble.entry(*trouble).or_default().push(*key);
+        let mut by_fault: BTreeMap<ReplicaFault, Vec<PartitionKey>> = BTreeMap::new();
+        for (key, fault) in &self.faults {
+            by_fault.entry(*fault).or_default().push(*key);
         }
-        let troubles = by_trouble.into_iter().map(|(trouble, keys)| {
+        let faults = by_fault.into_iter().map(|(fault, keys)| {
             let are = if keys.len() == 1 { "replica is" } else { "replicas are" };
-            format!("{} {are} {} ({})", keys.len(), trouble.text(), named_all(keys))
+            format!("{} {are} {} ({})", keys.len(), fault.text(), named_all(keys))
         });
         let lost = self.majority_lost.iter().map(MajorityLost::to_string);
         let fault = self.metadata_fault.iter().map(MetadataFault::to_string);
-        f.write_str(&lost.chain(fault).chain(troubles).collect::<Vec<_>>().join("; "))
+        f.write_str(&lost.chain(fault).chain(faults).collect::<Vec<_>>().join("; "))
     }
 }
 
@@ -54,9 +54,9 @@ mod tests {
         let key = |partition| PartitionKey { topic: [9; 16], partition };
         let mut condition = Condition::default();
         assert!(condition.is_well());
-        condition.troubles =
-            (0..9).map(|partition| (key(partition), Trouble::ResourceExhausted)).collect();
-        condition.troubles.push((key(12), Trouble::Corrupt));
+        condition.faults =
+            (0..9).map(|partition| (key(partition), ReplicaFault::ResourceExhausted)).collect();
+        condition.faults.push((key(12), ReplicaFault::Corrupt));
         condition.majority_lost = MajorityLost::of(&[2, 3], 3);
         let text = condition.to_string().replace(&"09".repeat(16), "orders");
         assert_eq!(

@@ -20,7 +20,7 @@ pub enum Readiness {
 /// Called on the HTTP thread: it must read shared views only and never wait for a shard.
 pub trait Probe: Send + Sync + std::fmt::Debug {
     /// What keeps the broker from doing its part, if anything.
-    fn trouble(&self) -> Option<String>;
+    fn fault(&self) -> Option<String>;
 }
 
 /// The shared readiness; clones speak of the same broker.
@@ -53,8 +53,8 @@ impl Health {
     /// The present readiness.
     pub fn readiness(&self) -> Readiness {
         let told = self.told.read().unwrap_or_else(|poisoned| poisoned.into_inner()).clone();
-        match self.probe.get().and_then(|probe| probe.trouble()) {
-            Some(trouble) if told == Readiness::Ready => Readiness::Impaired(trouble),
+        match self.probe.get().and_then(|probe| probe.fault()) {
+            Some(fault) if told == Readiness::Ready => Readiness::Impaired(fault),
             _ => told,
         }
     }

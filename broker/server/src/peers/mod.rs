@@ -248,8 +248,8 @@ impl Peers {
 
     /// Becomes the reason as soon as something keeps this broker from taking part that only its
     /// operator can fix.
-    pub(crate) fn trouble(&self) -> watch::Receiver<Option<String>> {
-        self.registry.trouble()
+    pub(crate) fn fatal_error(&self) -> watch::Receiver<Option<String>> {
+        self.registry.fatal_error()
     }
 
     /// A start of this broker that was made from a newer copy of its data directory, if a peer

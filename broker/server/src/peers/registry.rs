@@ -43,7 +43,7 @@ pub(super) struct PeerRegistry {
     verifying: Mutex<BTreeMap<Option<u32>, Arc<Verifying>>>,
     /// Peers that do not fit together with this broker.
     misfits: Mutex<BTreeMap<u32, String>>,
-    trouble: watch::Sender<Option<String>>,
+    fatal_error: watch::Sender<Option<String>>,
     /// A start of this broker that was made from a newer copy of its data directory.
     newer_copy: watch::Sender<Option<u64>>,
     released: watch::Sender<bool>,
@@ -86,7 +86,7 @@ impl PeerRegistry {
             found: Mutex::default(),
             verifying: Mutex::default(),
             misfits: Mutex::default(),
-            trouble: watch::Sender::new(None),
+            fatal_error: watch::Sender::new(None),
             newer_copy: watch::Sender::new(None),
             released: watch::Sender::default(),
             presences: Presences::default(),
@@ -359,12 +359,12 @@ impl PeerRegistry {
         if self.log_limiter.is_due("this broker", &text) {
             tracing::error!("this broker cannot participate in the cluster: {text}");
         }
-        self.trouble.send_replace(Some(text));
+        self.fatal_error.send_replace(Some(text));
     }
 
     /// What keeps this broker from taking part, as soon as something does.
-    pub(super) fn trouble(&self) -> watch::Receiver<Option<String>> {
-        self.trouble.subscribe()
+    pub(super) fn fatal_error(&self) -> watch::Receiver<Option<String>> {
+        self.fatal_error.subscribe()
     }
 }
 

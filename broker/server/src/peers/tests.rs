@@ -191,8 +191,8 @@ async fn two_processes_of_one_node_are_told_apart_by_its_address() {
     let (_a, _b, addresses) = pair().await;
     let second = second_of_1(&addresses);
     let _links = second.control_links();
-    let mut trouble = second.trouble();
-    let text = timeout(TIMEOUT, trouble.wait_for(Option::is_some)).await.expect("in time");
+    let mut fatal_error = second.fatal_error();
+    let text = timeout(TIMEOUT, fatal_error.wait_for(Option::is_some)).await.expect("in time");
     let text = text.expect("open").clone().unwrap_or_default();
     assert!(text.contains("another process responds at this broker's address"), "{text}");
 }

@@ -13,7 +13,7 @@ use crate::metrics::{
 };
 use synod_node::metadata::record::Listener;
 use synod_node::metadata::{BrokerId, MetadataImage, PartitionImage, TopicImage};
-use synod_node::partition::Trouble;
+use synod_node::partition::ReplicaFault;
 
 /// Reads the broker's shared views; never waits for a shard.
 #[derive(Debug)]
@@ -106,7 +106,7 @@ impl Source for Observer {
         };
         Snapshot {
             majority_lost: condition.majority_lost.is_some(),
-            impaired_replicas: Trouble::ALL.map(|it| (it.name(), condition.count(it))).into(),
+            impaired_replicas: ReplicaFault::ALL.map(|it| (it.name(), condition.count(it))).into(),
             brokers: live
                 .iter()
                 .map(|id| BrokerSnapshot { id: id.as_wire(), address: address(*id) })

@@ -13,7 +13,7 @@ use crate::http::Probe;
 const INTERVAL: Duration = Duration::from_millis(500);
 
 impl Probe for Broker {
-    fn trouble(&self) -> Option<String> {
+    fn fault(&self) -> Option<String> {
         let condition = self.condition();
         (!condition.is_well()).then(|| condition.to_string())
     }
@@ -27,7 +27,7 @@ pub(super) async fn report(broker: Arc<Broker>) {
         let looking = broker.clone();
         // It fails only if it panics, which then has been told.
         let Ok(condition) = spawn_blocking(move || looking.condition()).await else { return };
-        let kinds = condition.troubles.iter().map(|(_, trouble)| *trouble).collect();
+        let kinds = condition.faults.iter().map(|(_, fault)| *fault).collect();
         let now = (condition.majority_lost.clone(), condition.metadata_fault, kinds);
         if now == told {
             continue;

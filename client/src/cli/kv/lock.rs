@@ -155,7 +155,7 @@ async fn deleted(holder: &LeaderKey, store: &mut Store) {
         if watched.await.is_ok() {
             return;
         }
-        // As long as the lease is renewed, no trouble here is a reason to give the lock up.
+        // As long as the lease is renewed, no error here is a reason to give the lock up.
         let _ = store.fail_over(Error::NO_LEADER).await;
     }
 }

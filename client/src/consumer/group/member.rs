@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep_until};
 use super::config::GroupConfig;
 use super::joining::Joining;
 use crate::cluster::TopicPartition;
-use crate::consumer::trouble::Trouble;
+use crate::consumer::failures::FailureStreak;
 use crate::coordinator::Coordinator;
 use crate::{Connection, Error};
 
@@ -71,7 +71,7 @@ pub(crate) struct Shared {
     identity: Mutex<Identity>,
     last_poll: Mutex<Instant>,
     /// Why the coordinator does not answer.
-    trouble: Mutex<Trouble>,
+    failures: Mutex<FailureStreak>,
 }
 
 impl Shared {
@@ -80,7 +80,7 @@ impl Shared {
         Self {
             identity: Mutex::new(identity),
             last_poll: Mutex::new(Instant::now()),
-            trouble: Mutex::default(),
+            failures: Mutex::default(),
         }
     }
 
@@ -103,18 +103,18 @@ impl Shared {
 
     /// The coordinator has answered, or an attempt that began at this time has failed.
     pub(super) fn heard(&self, began: Instant, answer: Result<(), &Error>) {
-        let mut trouble = self.trouble.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
         match answer {
-            Err(error) if error.is_retriable() => trouble.note(began, error),
+            Err(error) if error.is_retriable() => failures.note(began, error),
             // A refusal is an answer too.
-            Ok(()) | Err(_) => trouble.end(Instant::now()),
+            Ok(()) | Err(_) => failures.end(Instant::now()),
         }
     }
 
     /// Why the coordinator has not answered for as long as `retry_timeout`.
     pub(crate) fn outlived(&self, retry_timeout: Duration, now: Instant) -> Option<Error> {
-        let mut trouble = self.trouble.lock().unwrap_or_else(PoisonError::into_inner);
-        trouble.outlived(retry_timeout, now)
+        let mut failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
+        failures.outlived(retry_timeout, now)
     }
 }
 

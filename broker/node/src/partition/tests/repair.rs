@@ -51,7 +51,7 @@ fn run_led(cluster: &mut Cluster, mut leader: u32) {
 fn assert_repaired(cluster: &mut Cluster, producer: &Producer) {
     let all = [1, 2, 3].map(|id| cluster.partition(id).status());
     assert!((1..=3).any(|id| cluster.partition(id).is_ready()), "{all:?}");
-    assert!((1..=3).all(|id| cluster.partition(id).trouble().is_none()), "{all:?}");
+    assert!((1..=3).all(|id| cluster.partition(id).fault().is_none()), "{all:?}");
     cluster.nodes.iter().for_each(|node| producer.check(node));
 }
 

@@ -233,8 +233,8 @@ impl EventLoop {
         if !outputs.lazy_marks.is_empty() {
             self.storage.journal.submit_lazy(outputs.lazy_marks.drain(..));
         }
-        if let Some(troubles) = outputs.troubles.take() {
-            self.broker.note_troubles(self.index, troubles);
+        if let Some(faults) = outputs.faults.take() {
+            self.broker.note_faults(self.index, faults);
         }
         let work = std::mem::take(&mut outputs.work);
         work.into_iter().for_each(|work| self.start_work(work));

@@ -6,7 +6,7 @@ use synod_log::key::PartitionKey;
 /// What is wrong with one replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Trouble {
+pub enum ReplicaFault {
     /// It takes no records for want of space or of open files.
     #[serde(rename = "shortage")]
     ResourceExhausted,
@@ -17,27 +17,28 @@ pub enum Trouble {
     Behind,
 }
 
-impl Trouble {
-    pub const ALL: [Trouble; 3] = [Trouble::ResourceExhausted, Trouble::Corrupt, Trouble::Behind];
+impl ReplicaFault {
+    pub const ALL: [ReplicaFault; 3] =
+        [ReplicaFault::ResourceExhausted, ReplicaFault::Corrupt, ReplicaFault::Behind];
 
     /// Its name in metrics.
     pub fn name(self) -> &'static str {
         match self {
-            Trouble::ResourceExhausted => "shortage",
-            Trouble::Corrupt => "damaged",
-            Trouble::Behind => "behind",
+            ReplicaFault::ResourceExhausted => "shortage",
+            ReplicaFault::Corrupt => "damaged",
+            ReplicaFault::Behind => "behind",
         }
     }
 
     /// Its name for people.
     pub fn text(self) -> &'static str {
         match self {
-            Trouble::ResourceExhausted => "out of disk space or file descriptors",
-            Trouble::Corrupt => "corrupt",
-            Trouble::Behind => "lagging",
+            ReplicaFault::ResourceExhausted => "out of disk space or file descriptors",
+            ReplicaFault::Corrupt => "corrupt",
+            ReplicaFault::Behind => "lagging",
         }
     }
 }
 
 /// Replicas that do not do their part.
-pub type Troubles = Vec<(PartitionKey, Trouble)>;
+pub type ReplicaFaults = Vec<(PartitionKey, ReplicaFault)>;

@@ -3,11 +3,11 @@
 use super::Shard;
 use crate::metadata_quorum::Control;
 use crate::partition::Partition;
-use crate::partition::Troubles;
+use crate::partition::ReplicaFaults;
 
 impl Shard {
     /// The replicas of this shard that do not do their part.
-    pub(super) fn troubles(&mut self) -> Troubles {
+    pub(super) fn faults(&mut self) -> ReplicaFaults {
         // Producers, or the controller, may not have tried again since there is space.
         let metadata = self.control.as_mut().filter(|it| it.partition().is_short());
         let short = self.partitions.values_mut().filter(|it| it.is_short());
@@ -16,7 +16,7 @@ impl Shard {
             short.for_each(Partition::note_space);
         }
         let open = self.replicas();
-        let open = open.filter_map(|partition| Some((partition.key(), partition.trouble()?)));
-        open.chain(self.reconciler.troubles()).collect()
+        let open = open.filter_map(|partition| Some((partition.key(), partition.fault()?)));
+        open.chain(self.reconciler.faults()).collect()
     }
 }

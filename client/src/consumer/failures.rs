@@ -8,14 +8,14 @@ use crate::Error;
 
 /// Failures of one kind in a row.
 #[derive(Debug, Default)]
-pub(super) struct Trouble {
+pub(super) struct FailureStreak {
     /// When an answer came last, if that is noted.
     heard: Option<Instant>,
     /// Beginning of the first failed attempt, or when it was told last; and the last error.
     open: Option<(Instant, Error)>,
 }
 
-impl Trouble {
+impl FailureStreak {
     /// It works.
     pub(super) fn end(&mut self, now: Instant) {
         *self = Self { heard: Some(now), open: None };
@@ -49,22 +49,22 @@ mod tests {
     #[test]
     fn only_what_lasts_is_told_and_not_all_the_time() {
         let (start, second) = (Instant::now(), Duration::from_secs(1));
-        let mut trouble = Trouble::default();
-        let is_told = |trouble: &mut Trouble, after| {
-            trouble.outlived(second * 10, start + second * after).is_some()
+        let mut failures = FailureStreak::default();
+        let is_told = |failures: &mut FailureStreak, after| {
+            failures.outlived(second * 10, start + second * after).is_some()
         };
-        assert!(!is_told(&mut trouble, 100));
-        trouble.note(start, &Error::Closed);
-        trouble.note(start + second * 9, &Error::Closed);
-        assert!(!is_told(&mut trouble, 9));
-        assert!(is_told(&mut trouble, 10), "counted from the first attempt");
-        assert!(!is_told(&mut trouble, 19));
-        assert!(is_told(&mut trouble, 20));
-        trouble.end(start + second * 25);
-        assert!(!is_told(&mut trouble, 40));
+        assert!(!is_told(&mut failures, 100));
+        failures.note(start, &Error::Closed);
+        failures.note(start + second * 9, &Error::Closed);
+        assert!(!is_told(&mut failures, 9));
+        assert!(is_told(&mut failures, 10), "counted from the first attempt");
+        assert!(!is_told(&mut failures, 19));
+        assert!(is_told(&mut failures, 20));
+        failures.end(start + second * 25);
+        assert!(!is_told(&mut failures, 40));
         // The attempt had been answered in part.
-        trouble.note(start, &Error::Closed);
-        assert!(!is_told(&mut trouble, 34));
-        assert!(is_told(&mut trouble, 35));
+        failures.note(start, &Error::Closed);
+        assert!(!is_told(&mut failures, 34));
+        assert!(is_told(&mut failures, 35));
     }
 }
