@@ -24,7 +24,7 @@ use crate::health::lost_brokers::Absences;
 use crate::health::under_replicated::Behind;
 use crate::memory::request_budget::Budget;
 use crate::metrics::Metrics;
-use crate::net::Strangers;
+use crate::net::UnauthenticatedConnections;
 use crate::peers::calls::Calls;
 use crate::peers::{Contacts, PresenceReader};
 use crate::security::throttles::Throttles;
@@ -50,7 +50,7 @@ pub(crate) struct Broker {
     state_budgets: Budgets,
     directory: Arc<Directory>,
     sessions: Sessions,
-    strangers: Strangers,
+    unauthenticated: UnauthenticatedConnections,
     throttles: Throttles,
     producer_ids: ProducerIds,
     group_counters: Arc<GroupCounters>,
@@ -95,8 +95,8 @@ impl Broker {
         let budget = Arc::new(Budget::new(limits.in_flight_size.bytes()));
         let faults = parts.shards.iter().map(|_| Mutex::default()).collect();
         Broker {
-            strangers: Strangers::new(
-                crate::limits::CLIENT_STRANGERS,
+            unauthenticated: UnauthenticatedConnections::new(
+                crate::limits::UNAUTHENTICATED_CLIENTS,
                 limits.authentication_timeout,
             ),
             throttles: Throttles::new(),
@@ -153,8 +153,8 @@ impl Broker {
     }
 
     /// The clients that are in their handshakes.
-    pub(crate) fn strangers(&self) -> &Strangers {
-        &self.strangers
+    pub(crate) fn unauthenticated(&self) -> &UnauthenticatedConnections {
+        &self.unauthenticated
     }
 
     pub(crate) fn throttles(&self) -> &Throttles {

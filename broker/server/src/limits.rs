@@ -175,7 +175,7 @@ pub(crate) const PEER_KEEPALIVE: Duration = Duration::from_secs(1);
 pub(crate) const PEER_KEEPALIVE_PROBES: u32 = 4;
 
 /// Connections to the peer port that may be without introduction at once.
-pub(crate) const PEER_STRANGERS: usize = 64;
+pub(crate) const UNAUTHENTICATED_PEERS: usize = 64;
 
 /// The same warning about the same peer is logged this often.
 pub(crate) const REPEATED_LOG_INTERVAL: Duration = Duration::from_secs(10);
@@ -244,7 +244,7 @@ pub(crate) const WAITING_WARNING: Duration = Duration::from_secs(10);
 pub(crate) const TLS_TRANSFER_SIZE: usize = 256 << 10;
 
 /// Clients that may be in their handshakes of TLS and SASL at once.
-pub(crate) const CLIENT_STRANGERS: usize = 1024;
+pub(crate) const UNAUTHENTICATED_CLIENTS: usize = 1024;
 
 /// Largest request of a client that has not logged in: it holds none of the budget as it arrives.
 pub(crate) const LOGIN_FRAME_SIZE: usize = FREE_FRAME_SIZE;

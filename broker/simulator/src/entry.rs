@@ -92,7 +92,7 @@ impl World {
         let own = entry.introduction.clone();
         let founders = self.options.founder_count;
         let was_founder =
-            self.invariants.strangers.has_other_directory(node(broker), own.directory);
+            self.invariants.known_voters.has_other_directory(node(broker), own.directory);
         if self.options.moves
             && (broker >= founders
                 || founders == 1
@@ -185,7 +185,7 @@ impl World {
         }
         let pid = entry.pid;
         self.trace.say(self.now, format_args!("{} joins {initial_membership:?}", node(broker)));
-        self.invariants.strangers.formed(node(broker), &initial_membership)?;
+        self.invariants.known_voters.formed(node(broker), &initial_membership)?;
         match entry.claimed.join(initial_membership) {
             Ok(()) => self.enter(broker, pid),
             Err(error) => {

@@ -445,7 +445,7 @@ impl World {
         self.trace.note(u64::from(message.ballot().round) << 8 | broker as u64);
         self.trace.note(message.batches().last().map_or(0, |batch| batch.end));
         if let Some(from) = process.introduction() {
-            self.invariants.strangers.sent(node(broker), from, is_copy, message)?;
+            self.invariants.known_voters.sent(node(broker), from, is_copy, message)?;
         }
         self.invariants.persisted_promises.sent(node(broker), key, message, journaled)
     }

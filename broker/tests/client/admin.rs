@@ -304,7 +304,7 @@ fn the_doctor_names_the_bad_address_and_why() {
         assert_eq!(of(address).expect("told")["status"], "problem", "{diagnosis}");
     }
 
-    // Two brokers that are strangers: the one advertises the other.
+    // Two brokers of different clusters: the one advertises the other.
     let other = Broker::start();
     let lost = Broker::start_with(&["--advertise", other.kafka()]);
     let (code, diagnosis) = doctor(&lost, &[]);

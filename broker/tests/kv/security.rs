@@ -94,14 +94,14 @@ fn each_method_needs_its_right_and_a_token_ends_with_its_password() {
     let script = "for user in bob eve; do synod user create $user --new-password-file password; done
         synod acl allow bob -o read --topic __synod_kv; synod acl allow eve -o all --topic __synod_kv";
     shell(&site, &broker, script);
-    let stranger = Gateway::ready(broker.kv());
-    let [bob, eve] = ["bob", "eve"].map(|user| log_in(&stranger, user));
+    let anonymous = Gateway::ready(broker.kv());
+    let [bob, eve] = ["bob", "eve"].map(|user| log_in(&anonymous, user));
     let reads = "kv/range watch lease/timetolive lease/leases election/leader election/observe \
         cluster/member/list maintenance/status synod/quota synod/snapshot";
     let writes = "kv/put kv/deleterange kv/txn kv/compaction lease/grant lease/revoke lease/keepalive \
         lock/lock lock/unlock election/campaign election/proclaim election/resign synod/restore";
     for path in reads.split(' ').chain(writes.split(' ')) {
-        assert_eq!(stranger.refusal(path, "{}"), "etcdserver: user name is empty");
+        assert_eq!(anonymous.refusal(path, "{}"), "etcdserver: user name is empty");
     }
     let hidden = "{failure:[{request_txn:{failure:[{request_put:{key:'a'}}]}}]}";
     for path in writes.split(' ') {
@@ -123,20 +123,20 @@ fn each_method_needs_its_right_and_a_token_ends_with_its_password() {
 }
 
 #[test]
-fn a_stranger_has_little_room_and_gives_way_to_others() {
+fn an_unauthenticated_connection_has_little_memory_and_is_evicted_first() {
     let site = Site::new();
     let settings = "kv.protocol=SASL_PLAINTEXT limits.authentication_timeout=1h";
     let broker = site.start(&format!("kv_listen=127.0.0.1:0 {settings}"));
     shell(&site, &broker, "synod user create bob --new-password-file password");
-    let (stranger, large) = (Gateway::ready(broker.kv()), "x".repeat(1 << 20));
-    let refusal = stranger.refusal("auth/authenticate", &format!("{{name:\"{large}\"}}"));
+    let (anonymous, large) = (Gateway::ready(broker.kv()), "x".repeat(1 << 20));
+    let refusal = anonymous.refusal("auth/authenticate", &format!("{{name:\"{large}\"}}"));
     assert_eq!(refusal, "etcdserver: too many requests");
 
     raise_file_limit();
     let connect = |_| TcpStream::connect(broker.kv()).expect("a connection");
     let silent: Vec<TcpStream> = (0..1025).map(connect).collect();
     (&silent[0]).read_to_end(&mut Vec::new()).expect("the oldest has made room");
-    log_in(&stranger, "bob").call("kv/put", &format!("{{key:'a',value:'{large}'}}"));
+    log_in(&anonymous, "bob").call("kv/put", &format!("{{key:'a',value:'{large}'}}"));
 }
 
 #[test]

@@ -62,7 +62,7 @@ async fn ten_thousand_half_open_handshakes_take_little_memory_and_keep_nobody_ou
 }
 
 #[tokio::test]
-async fn a_stranger_has_little_time_and_small_requests() {
+async fn an_unauthenticated_connection_has_a_short_timeout_and_small_requests() {
     let site = Site::new();
     let broker = start(&site, "limits.authentication_timeout=3s");
     let [mut silent, mut silent_tls, mut large] =

@@ -288,7 +288,7 @@ impl fmt::Debug for ScramCredential {
     }
 }
 
-/// Shows a stranger's text so that it cannot begin a line, steer a terminal or turn text around.
+/// Shows untrusted text so that it cannot begin a line, steer a terminal or turn text around.
 #[derive(Clone, Copy, Debug)]
 pub struct Escaped<'a>(pub &'a str);
 

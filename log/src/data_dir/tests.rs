@@ -160,8 +160,8 @@ fn partitions_come_and_go_whole() {
         assert_eq!(dir.partitions().expect("healthy"), [key(0), key(1), key(2)]);
         dir.delete_partition(key(1)).expect("healthy");
         dir.delete_partition(key(1)).expect("deleting it again changes nothing");
-        let stranger = root().join(PARTITIONS).join("lost-and-found");
-        disk.create_dir(&stranger).expect("healthy");
+        let unknown = root().join(PARTITIONS).join("lost-and-found");
+        disk.create_dir(&unknown).expect("healthy");
         disk.sync_dir(&root().join(PARTITIONS)).expect("healthy");
         if seed % 2 == 0 {
             // The power may go anywhere on the way.
@@ -176,7 +176,7 @@ fn partitions_come_and_go_whole() {
         assert_eq!(dir.partitions().expect("healthy"), [key(0), key(2)]);
         dir.purge_deleted().expect("healthy");
         assert_eq!(disk.list(&root().join(PARTITIONS)).expect("healthy").len(), 3);
-        assert!(disk.exists(&stranger).expect("healthy"), "what is not understood stays");
+        assert!(disk.exists(&unknown).expect("healthy"), "what is not understood stays");
         for partition in [0, 2] {
             let segment = dir.partition_path(key(partition)).join("segment");
             assert_eq!(disk.content(&segment).expect("there"), b"records");

@@ -260,8 +260,8 @@ fn a_new_producer_fences_the_old_one_and_aborts_what_it_left() {
     let answer = lab.init("a", None);
     let new = lab.now(answer).expect("begun");
     assert!(new > ended[0].producer);
-    let stranger = Producer { id: 7, epoch: 0 };
-    let answer = lab.add("a", stranger, &[1]);
+    let unknown = Producer { id: 7, epoch: 0 };
+    let answer = lab.add("a", unknown, &[1]);
     assert_eq!(lab.now(answer), Err(TransactionError::UnknownProducer));
 }
 

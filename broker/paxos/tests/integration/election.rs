@@ -341,7 +341,7 @@ fn without_a_majority_nobody_campaigns() {
 }
 
 #[test]
-fn heartbeats_of_strangers_do_not_count() {
+fn heartbeats_of_non_members_do_not_count() {
     let set = ReplicaSet::new(&[NodeId(1), NodeId(2), NodeId(3)]);
     let mut election = Election::new(ElectionConfig::new(NodeId(1), set, 1), Ballot::ZERO);
     let beat = Heartbeat { round: 9, quorum: true, leads: None, follows: None };

@@ -42,7 +42,7 @@ pub(crate) async fn serve(accepted: Accepted, broker: Arc<Broker>) {
         let open = Box::pin(Connection::open(TcpStream::from_std(socket)?, &context, &listener));
         let connection = match listener.config.protocol {
             Protocol::Plaintext => open.await?,
-            _ => broker.strangers().meet(peer.ip(), open).await??,
+            _ => broker.unauthenticated().meet(peer.ip(), open).await??,
         };
         connection.run(broker.stopping()).await
     };

@@ -1,6 +1,6 @@
 //! Accepts HTTP connections and bounds what each may cost.
 
-use crate::net::{Strangers, Stream, plain};
+use crate::net::{Stream, UnauthenticatedConnections, plain};
 use crate::security::HttpSecurity;
 use axum::Router;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -55,7 +55,7 @@ pub(super) async fn serve(
             return;
         }
     };
-    let places = Arc::new(Strangers::new(CONNECTIONS, 2 * CONNECTION_AGE));
+    let places = Arc::new(UnauthenticatedConnections::new(CONNECTIONS, 2 * CONNECTION_AGE));
     let mut connections = JoinSet::new();
     loop {
         let accepted = tokio::select! {

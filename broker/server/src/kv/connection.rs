@@ -103,7 +103,7 @@ async fn greet(port: Arc<Port>, socket: TcpStream, peer: SocketAddr) -> Option<(
     let (local, protocol) = (plain(socket.local_addr().ok()?), port.listener.config.protocol);
     socket.set_nodelay(true).ok()?;
     let handshake = Stream::accept(socket, port.listener.tls());
-    let stream = match port.broker.strangers().meet(peer.ip(), handshake).await.ok()? {
+    let stream = match port.broker.unauthenticated().meet(peer.ip(), handshake).await.ok()? {
         Err(error) if error.kind() == ErrorKind::InvalidData => {
             note_login(&port, peer, "TLS", Err(Failure::new("", error)));
             return None;
@@ -159,7 +159,9 @@ async fn serve(Stream(stream): Stream, client: Arc<Client>) {
 /// Waits until a client that has not logged in is sent away, or one has asked nothing for too long.
 async fn idle(client: &Arc<Client>) {
     let (broker, login) = (&client.port.broker, client.introduced.notified());
-    if client.user.is_none() && broker.strangers().meet(client.peer.ip(), login).await.is_err() {
+    if client.user.is_none()
+        && broker.unauthenticated().meet(client.peer.ip(), login).await.is_err()
+    {
         return;
     }
     let limits = &broker.config().limits;

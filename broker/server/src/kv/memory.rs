@@ -148,11 +148,11 @@ mod tests {
     }
 
     #[test]
-    fn a_stranger_holds_no_more_than_a_login_takes() {
-        let stranger = Memory::default().of_new_connection();
-        let waiting: Vec<Held> = (0..1000).filter_map(|_| stranger.hold_waiting()).collect();
-        assert!(waiting.len() == 16 && stranger.hold(1).is_none());
-        stranger.note_known();
-        assert!(stranger.hold(OWN_SIZE).is_some());
+    fn an_unauthenticated_connection_holds_only_what_authentication_needs() {
+        let anonymous = Memory::default().of_new_connection();
+        let waiting: Vec<Held> = (0..1000).filter_map(|_| anonymous.hold_waiting()).collect();
+        assert!(waiting.len() == 16 && anonymous.hold(1).is_none());
+        anonymous.note_known();
+        assert!(anonymous.hold(OWN_SIZE).is_some());
     }
 }

@@ -5,15 +5,15 @@ mod frame;
 mod pace;
 mod resolver;
 mod segments;
-mod strangers;
 mod stream;
 mod tls_errors;
+mod unauthenticated;
 
 pub(crate) use address::plain;
 pub(crate) use frame::{FrameError, FrameReader, InboundFrame};
 pub(crate) use pace::Pace;
 pub(crate) use resolver::resolve;
 pub(crate) use segments::Segments;
-pub(crate) use strangers::{Dismissed, Strangers};
 pub(crate) use stream::{Detached, ReadHalf, Stream, WriteHalf};
 pub(crate) use tls_errors::explain_tls_error;
+pub(crate) use unauthenticated::{Dismissed, UnauthenticatedConnections};

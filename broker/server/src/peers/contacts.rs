@@ -72,7 +72,7 @@ impl Contacts {
         self.peers.load().membership.clone()
     }
 
-    /// Notes that a heartbeat of `node` arrived now. Strangers are not noted.
+    /// Notes that a heartbeat of `node` arrived now. Nodes that are not peers are not noted.
     pub(crate) fn note(&self, node: NodeId) {
         if let Some(contact) = self.of(node) {
             contact.heard.fetch_max(self.stamp(Instant::now()), Relaxed);
@@ -127,17 +127,17 @@ mod tests {
 
     #[test]
     fn a_peer_is_heard_from_the_note_on() {
-        let (a, b, stranger) = (NodeId(2), NodeId(3), NodeId(4));
+        let (a, b, unknown) = (NodeId(2), NodeId(3), NodeId(4));
         let contacts = Contacts::among(3);
         let before = Instant::now();
         assert!(!contacts.heard_since(a, before));
         contacts.note(a);
-        contacts.note(stranger);
+        contacts.note(unknown);
         assert!(contacts.heard_since(a, before));
         let later = Instant::now() + Duration::from_millis(1);
         assert!(!contacts.heard_since(a, later));
         assert!(!contacts.heard_since(b, before), "another one's note");
-        assert!(!contacts.heard_since(stranger, before), "not a peer");
+        assert!(!contacts.heard_since(unknown, before), "not a peer");
     }
 
     #[test]

@@ -22,10 +22,10 @@ use super::registry::PeerRegistry;
 use super::socket;
 use crate::handles::controller::ControllerHandle;
 use crate::limits::{
-    CALLS_RECEIVED, CONTROL_RECEIVED, HELLO_TIMEOUT, LAGS_RECEIVED, PEER_STRANGERS,
+    CALLS_RECEIVED, CONTROL_RECEIVED, HELLO_TIMEOUT, LAGS_RECEIVED, UNAUTHENTICATED_PEERS,
 };
 use crate::memory::peer_budget::InboundShare;
-use crate::net::{Strangers, Stream, plain};
+use crate::net::{Stream, UnauthenticatedConnections, plain};
 use crate::random::random_id;
 use crate::security::PeerSecurity;
 use synod_node::messages::ControlMessage;
@@ -73,15 +73,15 @@ pub(super) struct Door {
     pub(super) registry: Arc<PeerRegistry>,
     pub(super) inbound: OnceLock<Inbound>,
     pub(super) stop: CancellationToken,
-    strangers: Strangers,
+    unauthenticated: UnauthenticatedConnections,
     /// The connection of each peer and channel that is read.
     open: Mutex<BTreeMap<(NodeId, Channel), CancellationToken>>,
 }
 
 impl Door {
     pub(super) fn new(registry: Arc<PeerRegistry>, stop: CancellationToken) -> Door {
-        let strangers = Strangers::new(PEER_STRANGERS, HELLO_TIMEOUT);
-        Door { registry, inbound: OnceLock::new(), stop, strangers, open: Mutex::default() }
+        let unauthenticated = UnauthenticatedConnections::new(UNAUTHENTICATED_PEERS, HELLO_TIMEOUT);
+        Door { registry, inbound: OnceLock::new(), stop, unauthenticated, open: Mutex::default() }
     }
 
     /// Accepts until the broker stops.
@@ -106,7 +106,7 @@ impl Door {
 
     /// Takes the introduction of whoever has connected, answers, and leads the connection on.
     async fn meet(self: Arc<Self>, socket: TcpStream, address: SocketAddr) {
-        match self.strangers.meet(address.ip(), self.take(socket, address.ip())).await {
+        match self.unauthenticated.meet(address.ip(), self.take(socket, address.ip())).await {
             Ok(Ok(())) => {}
             Ok(Err(FrameError::Io(error))) if error.kind() != ErrorKind::InvalidData => {}
             Ok(Err(error)) => {

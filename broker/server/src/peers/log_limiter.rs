@@ -51,8 +51,8 @@ mod tests {
         assert!(log_limiter.is_due("node 2", "another thing"));
         log_limiter.clear("node 2");
         assert!(log_limiter.is_due("node 2", "another thing"));
-        for stranger in 0..10 * SUBJECTS {
-            log_limiter.is_due(&stranger.to_string(), "garbage");
+        for unknown in 0..10 * SUBJECTS {
+            log_limiter.is_due(&unknown.to_string(), "garbage");
         }
         assert!(log_limiter.0.lock().expect("sound").len() <= SUBJECTS);
     }

@@ -47,7 +47,7 @@ pub(super) mod s16_definite;
 pub(super) mod s17_corruption;
 pub(super) mod s18_quorums;
 pub(super) mod s19_deletion;
-pub(super) mod s20_strangers;
+pub(super) mod s20_known_voters;
 pub(super) mod s21_bounds;
 pub(super) mod s22_deleted;
 pub(super) mod s23_compaction;
@@ -72,7 +72,7 @@ use self::s15_state::ExpectedState;
 use self::s17_corruption::Corruption;
 use self::s18_quorums::Quorums;
 use self::s19_deletion::Deletion;
-use self::s20_strangers::Strangers;
+use self::s20_known_voters::KnownVoters;
 use self::s22_deleted::Deleted;
 use self::s23_compaction::Compacted;
 use self::s25_deliveries::Deliveries;
@@ -97,7 +97,7 @@ pub(crate) struct Invariants {
     pub(crate) state: ExpectedState,
     pub(crate) producers: Producers,
     pub(crate) quorums: Quorums,
-    pub(crate) strangers: Strangers,
+    pub(crate) known_voters: KnownVoters,
     pub(crate) deleted: Deleted,
     pub(crate) deliveries: Deliveries,
     pub(crate) compaction: BTreeMap<PartitionKey, Compacted>,

@@ -137,7 +137,7 @@ fn a_broker_that_is_not_there_resets() {
 }
 
 #[test]
-fn strangers_are_passed_on_and_the_silent_ones_are_not() {
+fn unknown_dialers_are_passed_on_and_silent_ones_are_not() {
     let (links, listener) = start();
     dial(&links, &listener, b'?');
     let mut dialer = Socket::connect(links.address(2)).expect("the proxy listens");

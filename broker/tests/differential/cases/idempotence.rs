@@ -13,7 +13,7 @@ use crate::support::wire::{READ_TIMEOUT, text};
 pub(crate) fn run(run: &mut Run) {
     sequences(run);
     epochs(run);
-    strangers(run);
+    unknown_producers(run);
     identities(run);
 }
 
@@ -54,7 +54,7 @@ fn epochs(run: &mut Run) {
     send("epoch 5, repeat", 5, 0);
 }
 
-fn strangers(run: &mut Run) {
+fn unknown_producers(run: &mut Run) {
     let topic = run.create("strangers", 1, &[]);
     let mut send = |case, values, producer| send(run, &topic, case, values, producer);
     send("unknown producer, sequence 17", 1, (902, 3, 17));

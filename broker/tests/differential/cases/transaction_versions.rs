@@ -37,8 +37,8 @@ pub(crate) fn run(run: &mut Run) {
         let begun = begun.map(|code| format!("{code}, {} later", who.1 - older.1));
         run.note(&format!("transaction v{version}, begin"), begun);
         let step = |run: &mut Run, case: &str, step: Step| {
-            let stranger = Who(who.0 + 1_000_000, who.1);
-            for (whose, who) in [(", superseded", older), (", a stranger", stranger), ("", who)] {
+            let unknown = Who(who.0 + 1_000_000, who.1);
+            for (whose, who) in [(", superseded", older), (", a stranger", unknown), ("", who)] {
                 let answer = insist(|| step(run, version, &name, who));
                 run.note(&format!("transaction v{version}, {case}{whose}"), answer);
             }

@@ -311,8 +311,8 @@ fn time_outs_and_names_are_checked() {
     }
     let nameless = Join { group: "".into(), ..join("") };
     assert_eq!(lab.send_join(nameless).now().error, Some(GroupError::InvalidGroup));
-    let stranger = Join { group: "new".into(), ..join("stranger") };
-    assert_eq!(lab.send_join(stranger).now().error, Some(GroupError::UnknownMember));
+    let unknown = Join { group: "new".into(), ..join("unknown") };
+    assert_eq!(lab.send_join(unknown).now().error, Some(GroupError::UnknownMember));
 }
 
 #[test]

@@ -83,7 +83,7 @@ fn an_observer_neither_votes_nor_serves() {
 }
 
 #[test]
-fn strangers_do_not_vote() {
+fn non_members_do_not_vote() {
     let mut replica = candidate(0);
     take(&mut replica, NodeId(9), Message::Promise(promise(Ballot::ZERO, 0)));
     assert_eq!(replica.role(), Role::Candidate);

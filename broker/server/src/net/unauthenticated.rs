@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 /// Bounds their number, and so their memory. One more is not refused, since silent ones would then
 /// keep everybody out: the oldest of the address that has most makes room.
 #[derive(Debug)]
-pub(crate) struct Strangers {
+pub(crate) struct UnauthenticatedConnections {
     limit: usize,
     timeout: Duration,
     waiting: Mutex<Waiting>,
@@ -24,7 +24,7 @@ struct Waiting {
     last_number: u64,
 }
 
-/// Why a stranger is sent away.
+/// Why an unauthenticated connection is closed.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Dismissed {
     #[error("the handshake or authentication timed out")]
@@ -33,9 +33,9 @@ pub(crate) enum Dismissed {
     Crowded,
 }
 
-impl Strangers {
-    pub(crate) fn new(limit: usize, timeout: Duration) -> Strangers {
-        Strangers { limit, timeout, waiting: Mutex::default() }
+impl UnauthenticatedConnections {
+    pub(crate) fn new(limit: usize, timeout: Duration) -> UnauthenticatedConnections {
+        UnauthenticatedConnections { limit, timeout, waiting: Mutex::default() }
     }
 
     /// Runs the handshakes of a connection from `address`.
@@ -82,7 +82,7 @@ impl Waiting {
     }
 }
 
-struct Place<'a>(&'a Strangers, IpAddr, u64);
+struct Place<'a>(&'a UnauthenticatedConnections, IpAddr, u64);
 
 impl Drop for Place<'_> {
     fn drop(&mut self) {
@@ -99,10 +99,11 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_address_with_most_makes_room() {
-        let strangers = Strangers::new(3, Duration::from_secs(1));
-        let silent = |host| strangers.meet([127, 0, 0, host].into(), std::future::pending::<()>());
+        let unauthenticated = UnauthenticatedConnections::new(3, Duration::from_secs(1));
+        let silent =
+            |host| unauthenticated.meet([127, 0, 0, host].into(), std::future::pending::<()>());
         let ends = join_all([1, 2, 2, 2, 3].map(silent)).await;
         assert_eq!(ends, [Late, Crowded, Crowded, Late, Late].map(Err));
-        assert!(strangers.waiting().by_address.is_empty());
+        assert!(unauthenticated.waiting().by_address.is_empty());
     }
 }

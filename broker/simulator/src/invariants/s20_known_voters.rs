@@ -14,12 +14,12 @@ pub(crate) const NAME: &str = "S20 no unknown incarnation votes";
 
 /// The cluster as it formed.
 #[derive(Debug, Default)]
-pub(crate) struct Strangers {
+pub(crate) struct KnownVoters {
     formed: Option<InitialMembership>,
     directories: BTreeMap<u32, [u8; 16]>,
 }
 
-impl Strangers {
+impl KnownVoters {
     /// A broker joins a cluster.
     pub(crate) fn formed(
         &mut self,
