@@ -190,7 +190,7 @@ impl LoadArgs {
             .compression(self.compression)
             .linger(self.linger)
             .batch_size(self.batch_size as usize)
-            // A single record and a batch must fit, with room for their headers.
+            // A single record and a batch must fit, with space for their headers.
             .max_request_size(self.max_request_size.max(self.size + 1024) as usize)
             .buffer_size(self.buffer_size.max(self.max_request_size).max(self.size + 1024) as usize)
             .max_in_flight(self.in_flight.into())

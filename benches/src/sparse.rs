@@ -1,4 +1,4 @@
-//! Much data that takes hardly any room: batches of zeros, written into the segment files of a
+//! Much data that takes hardly any space: batches of zeros, written into the segment files of a
 //! broker that is down. Only a batch's head is written; the zeros are a hole in the file.
 
 use std::fs::{self, File, OpenOptions};

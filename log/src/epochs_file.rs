@@ -70,8 +70,8 @@ impl EpochsFile {
         }
     }
 
-    /// Makes room for `entry_count` entries, so that [`extend`](Self::extend) cannot meet a full
-    /// disk. Returns whether the file was created; the next sync then covers the directory.
+    /// Preallocates space for `entry_count` entries, so that [`extend`](Self::extend) cannot meet a
+    /// full disk. Returns whether the file was created; the next sync then covers the directory.
     pub(crate) fn reserve(&self, entry_count: usize) -> io::Result<bool> {
         let _writing = lock(&self.generation);
         let exists = self.storage.exists(&self.path)?;

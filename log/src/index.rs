@@ -190,8 +190,8 @@ impl Index {
         !inner.corrupted && inner.tail.len() >= BLOCK_ENTRY_COUNT as usize
     }
 
-    /// Writes the full blocks to the file, which makes room in memory. With `partial` also the last
-    /// one, so that a restart after a clean end need not walk. Nothing is synced: it is a hint.
+    /// Writes the full blocks to the file, which frees memory. With `partial` also the last one, so
+    /// that a restart after a clean end need not walk. Nothing is synced: it is a hint.
     pub(crate) fn store(&self, partial: bool) -> io::Result<()> {
         let (stored_count, tail, file) = {
             let inner = self.read();

@@ -306,9 +306,9 @@ fn store_index(segment: &Segment, fence: &Fence, generation: u64) -> LogResult<(
 /// known without them: the start, so that a crash midway leaves no gap that would be taken for a
 /// loss, and the producers.
 ///
-/// On a full disk there may be no room to write that down. Then the last of the files stays
-/// under another name, as the sign that it and all before it are gone on purpose, until there is
-/// room again.
+/// On a full disk there may be no space to write that down. Then the last of the files stays under
+/// another name, as the sign that it and all before it are gone on purpose, until there is space
+/// again.
 fn remove(
     storage: &dyn Storage,
     note: impl Fn() -> LogResult<()>,

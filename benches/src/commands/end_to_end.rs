@@ -144,7 +144,7 @@ async fn send(
     let mut lateness = Latencies::new();
     let mut arena = BytesMut::new();
     let (queue, mut deliveries) = tokio::sync::mpsc::unbounded_channel();
-    // Unbounded in name only: what is in it takes room in the producer's buffer.
+    // Unbounded in name only: what is in it takes space in the producer's buffer.
     let acks = tokio::spawn(async move {
         let mut acks = Latencies::new();
         while let Some((sequence, delivery)) = deliveries.recv().await {

@@ -157,7 +157,7 @@ pub enum NotDone {
     /// The records were proposed and may or may not be decided later.
     #[error("leadership was lost before the outcome was known")]
     Unknown,
-    /// There is no room for the records; nothing was proposed.
+    /// There is no space for the records; nothing was proposed.
     #[error("the disk that stores this state is full: free some space, then retry")]
     DiskFull,
 }

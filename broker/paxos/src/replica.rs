@@ -104,7 +104,7 @@ impl Replica {
     }
 
     /// Whether [`handle_propose`](Replica::handle_propose) would take `count` batches now, and in
-    /// which ballot: for a caller that has to make room for their payload first.
+    /// which ballot: for a caller that has to reserve space for their payload first.
     ///
     /// # Errors
     /// The refusal that it would return.

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use synod_node::metadata::{MetadataImage, TopicId, TopicImage};
 use synod_wire::{Str, Uuid};
 
-/// A session that was not used for this long may make room for a new one (Kafka's default).
+/// A session that was not used for this long may be evicted for a new one (Kafka's default).
 const EVICTION_AGE: Duration = Duration::from_secs(120);
 
 /// Session epoch of a request that ends its session, or wants none.

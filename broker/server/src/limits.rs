@@ -7,7 +7,7 @@ use std::time::Duration;
 
 pub(crate) use synod_node::limits::*;
 
-/// Bytes of a request that may arrive before the global budget is asked for room.
+/// Bytes of a request that may arrive before the global budget is asked for memory.
 ///
 /// A request that is not larger than this never waits for the budget while it arrives, so a client
 /// must really send this much before it can hold a share of the budget.

@@ -102,7 +102,7 @@ impl World {
             let awaits_more = self.options.tuning.min_in_sync > enough;
             let limit = if corrupted || awaits_more { REPAIR_LIMIT } else { PROBE_LIMIT };
             demand(NAME_PROBE, since <= limit, || self.describe())?;
-            // Who lags catches up only where the load leaves room, and a majority that keeps up
+            // Who lags catches up only where the load leaves capacity, and a majority that keeps up
             // lets it go on.
             self.clients.quiet |= since > PROBE_LIMIT;
             self.agenda.add(self.now + 100 * MS, Event::CheckLiveness);

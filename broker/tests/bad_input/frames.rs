@@ -82,7 +82,7 @@ fn claimed_sizes_are_not_believed() {
     watched.check_memory();
 }
 
-/// Requests that are really sent, far more of them at once than the broker has room for, are all
+/// Requests that are really sent, far more of them at once than the broker has memory for, are all
 /// answered, a few at a time.
 #[test]
 fn more_bytes_than_the_budget_wait_their_turn() {

@@ -135,7 +135,7 @@ fn an_unauthenticated_connection_has_little_memory_and_is_evicted_first() {
     raise_file_limit();
     let connect = |_| TcpStream::connect(broker.kv()).expect("a connection");
     let silent: Vec<TcpStream> = (0..1025).map(connect).collect();
-    (&silent[0]).read_to_end(&mut Vec::new()).expect("the oldest has made room");
+    (&silent[0]).read_to_end(&mut Vec::new()).expect("the oldest was closed");
     log_in(&anonymous, "bob").call("kv/put", &format!("{{key:'a',value:'{large}'}}"));
 }
 

@@ -132,7 +132,7 @@ fn recovery_starts_and_kills_a_broker_of_its_own() {
 }
 
 #[test]
-fn recovery_goes_on_from_batches_that_take_no_room() {
+fn recovery_goes_on_from_batches_that_take_no_space() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let data = dir.path().join("data");
     let args = ["recovery", "-p", "3", "-n", "300", "--restarts", "1", "--json"];

@@ -90,7 +90,7 @@ async fn write(config: ClientConfig, mut next: u64) -> (oneshot::Sender<()>, Joi
     let writing = tokio::spawn(async move {
         while stopped.try_recv().is_err() {
             let record = ProducerRecord::new("orders").value(next.to_string());
-            producer.send(record).await.expect("room").await.expect("it is written");
+            producer.send(record).await.expect("space").await.expect("it is written");
             next += 1;
         }
         next

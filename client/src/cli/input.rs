@@ -141,10 +141,10 @@ fn read_until(
     let last = end[end.len() - 1];
     let limit = max_size + end.len();
     loop {
-        let room = limit.saturating_sub(bytes.len());
-        let read = reader.by_ref().take(room as u64).read_until(last, &mut bytes)?;
+        let remaining = limit.saturating_sub(bytes.len());
+        let read = reader.by_ref().take(remaining as u64).read_until(last, &mut bytes)?;
         let is_whole = bytes.ends_with(end) && bytes.len().is_multiple_of(step);
-        if is_whole || (read == 0 && room > 0) {
+        if is_whole || (read == 0 && remaining > 0) {
             return Ok(bytes);
         }
         if bytes.len() >= limit {

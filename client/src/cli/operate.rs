@@ -150,7 +150,7 @@ async fn drain(
         let report = Report::of(admin, true, Some(id), stuck, planned).await?;
         return args.admin.show(&report, |report| tell(operation, report)).and(match stuck {
             0 => Ok(()),
-            _ => Err(Failure::failed(format!("{}; nothing was changed", no_room(stuck)))),
+            _ => Err(Failure::failed(format!("{}; nothing was changed", no_capacity(stuck)))),
         });
     }
     let was_drained =
@@ -164,7 +164,7 @@ async fn drain(
     let completed = match stranded_on(&outlook, id) {
         0 if removes => remove(admin, id).await.map_err(|error| drain_goes_on(error.into(), id))?,
         0 => Ok(outlook),
-        stuck => Err(no_room(stuck)),
+        stuck => Err(no_capacity(stuck)),
     };
     match completed {
         Ok(outlook) => {
@@ -203,7 +203,7 @@ fn stranded_on(outlook: &Outlook, id: i32) -> usize {
     outlook.moves.iter().filter(|it| it.stuck.is_some() && it.to.contains(&id)).count()
 }
 
-fn no_room(stuck: usize) -> String {
+fn no_capacity(stuck: usize) -> String {
     format!(
         "no other broker can take {stuck} of the replicas: add a broker, or lower the replication \
          factor of the topics"

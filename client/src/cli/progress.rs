@@ -54,7 +54,7 @@ impl Progress {
         }
     }
 
-    /// Makes room for other text.
+    /// Clears the line for other text.
     pub(super) fn clear(&mut self) {
         if self.shown.take().is_some() {
             let _ = write!(io::stderr(), "\r\x1b[K");

@@ -106,13 +106,13 @@ impl Driver {
             {
                 sleep.as_mut().reset(at);
             }
-            let has_room = self.held.is_none() && self.in_flight.len() < MAX_IN_FLIGHT;
+            let has_capacity = self.held.is_none() && self.in_flight.len() < MAX_IN_FLIGHT;
             tokio::select! {
                 frame = self.socket.reader.next() => self.handle_frame(frame)?,
                 written = self.socket.writer.write(), if !is_written => {
                     written.map_err(|error| self.socket.broken(&error))?;
                 }
-                outgoing = self.queue.recv(), if handles_left && has_room => match outgoing {
+                outgoing = self.queue.recv(), if handles_left && has_capacity => match outgoing {
                     Some(outgoing) => self.handle_outgoing(outgoing),
                     None => handles_left = false,
                 },

@@ -76,7 +76,7 @@ impl Connection {
     /// [`Error::Timeout`] or [`Error::Disconnected`] when the other side is no Kafka broker,
     /// [`Error::Tls`] or [`Error::Authentication`] when one side does not accept the other.
     pub async fn open(address: &str, config: &ClientConfig) -> Result<Self, Error> {
-        // Boxed, or every future that may have to connect would have room for a TLS handshake.
+        // Boxed, or every future that may have to connect would have space for a TLS handshake.
         let mut socket = Box::pin(Socket::open(address, config)).await?;
         let versions = versions::negotiate(&mut socket).await?;
         let login = Box::pin(Login::first(&mut socket, &versions)).await?;

@@ -68,7 +68,7 @@ impl Consumer {
                 return Ok(records);
             }
             self.check_retry_timeout(now)?;
-            // There may be room now that something was read.
+            // There may be space now that something was read.
             let wake_at = self.start_fetches(now);
             if deadline.is_some_and(|deadline| deadline <= now) {
                 return Ok(records);

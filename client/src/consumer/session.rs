@@ -64,7 +64,7 @@ impl Session {
                 self.id = id;
                 self.next = self.next.checked_add(1).unwrap_or(OPENING + 1);
             }
-            // The leader has no room for a session, has dropped it, or mixes things up.
+            // The leader has no space for a session, has dropped it, or mixes things up.
             Some((ErrorCode::NONE | ErrorCode::FETCH_SESSION_ID_NOT_FOUND, _)) => {
                 *self = Self::default();
             }

@@ -167,7 +167,7 @@ impl Shared {
         self.accumulator.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether someone waits for room in the buffer, so that batches must not wait for company.
+    /// Whether someone waits for space in the buffer, so that batches must not wait for company.
     fn is_full(&self) -> bool {
         self.waiting.load(Ordering::Relaxed) > 0
     }
@@ -354,10 +354,10 @@ impl Producer {
         }
         let _waiting = Waiting::begin(shared);
         let after = shared.config.delivery_timeout;
-        let mut room = std::pin::pin!(shared.buffer.acquire_many(permits));
-        let mut waited = timeout(after, &mut room).await;
+        let mut acquire = std::pin::pin!(shared.buffer.acquire_many(permits));
+        let mut waited = timeout(after, &mut acquire).await;
         while waited.is_err() && shared.accumulator().spared_until > Some(Instant::now()) {
-            waited = timeout(after, &mut room).await;
+            waited = timeout(after, &mut acquire).await;
         }
         match waited {
             Ok(Ok(permit)) => {
@@ -446,7 +446,7 @@ impl Drop for Flushing<'_> {
     }
 }
 
-/// While it lives, someone waits for room in the buffer.
+/// While it lives, someone waits for space in the buffer.
 struct Waiting<'a>(&'a Shared);
 
 impl<'a> Waiting<'a> {

@@ -142,17 +142,17 @@ impl PartitionQueue {
     }
 
     /// Takes the next batch to send, its stamp assigned. `producer`: id and epoch for partitions
-    /// that have none yet; `None` for a producer that is not idempotent. Batches larger than `room`
-    /// stay.
+    /// that have none yet; `None` for a producer that is not idempotent. Batches larger than
+    /// `remaining` stay.
     pub(super) fn take(
         &mut self,
         producer: Option<(i64, i16)>,
-        room: usize,
+        remaining: usize,
     ) -> Option<SealedBatch> {
         if self.waiting.is_empty() {
             self.seal();
         }
-        if self.waiting.front()?.size() > room {
+        if self.waiting.front()?.size() > remaining {
             return None;
         }
         let mut batch = self.waiting.pop_front()?;

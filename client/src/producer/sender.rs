@@ -462,7 +462,7 @@ fn collect(
 ) -> Vec<(Key, SealedBatch)> {
     let mut accumulator: std::sync::MutexGuard<'_, Accumulator> = shared.accumulator();
     let flush = accumulator.flushes > 0 || accumulator.is_closed || shared.is_full();
-    let mut room = shared.config.max_request_size;
+    let mut remaining = shared.config.max_request_size;
     let mut batches = Vec::new();
     for key in keys {
         let Some(queue) = accumulator.queue(key) else { continue };
@@ -470,9 +470,9 @@ fn collect(
             continue;
         }
         // A batch that alone is larger than a request goes alone.
-        let limit = if batches.is_empty() { usize::MAX } else { room };
+        let limit = if batches.is_empty() { usize::MAX } else { remaining };
         if let Some(batch) = queue.take(producer, limit) {
-            room = room.saturating_sub(batch.size());
+            remaining = remaining.saturating_sub(batch.size());
             batches.push((key.clone(), batch));
         }
     }

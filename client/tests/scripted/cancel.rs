@@ -117,7 +117,7 @@ async fn records_survive_readers_that_give_up() {
 async fn a_send_that_is_given_up_has_sent_nothing_and_its_delivery_may_be_dropped() {
     const RECORDS: usize = 60;
     let world = World::start(1, 1, 1).await;
-    // Room for one record, so that most wait.
+    // Space for one record, so that most wait.
     let settings = ProducerConfig::default().max_request_size(1024).buffer_size(1024);
     let producer = Producer::new(world.cluster().await, settings).unwrap();
     let value = |number: usize| Bytes::from(format!("{number:0900}"));

@@ -236,7 +236,7 @@ async fn a_full_buffer_makes_senders_wait_and_tells_them_in_the_end() {
     let error = producer.send(record()).await.unwrap_err();
     assert!(matches!(error, Error::Expired { sent: false, .. }), "{error}");
     assert!(first.await.is_err() && second.await.is_err());
-    // Their room is free again.
+    // Their buffer space is free again.
     let _third = producer.send(record()).await.unwrap();
     let error = producer.send(ProducerRecord::new("t").value(vec![0; 3000])).await.unwrap_err();
     assert!(matches!(error, Error::RecordTooLarge { limit: 2000, .. }), "{error}");

@@ -67,8 +67,8 @@ struct Shared {
     state: Mutex<State>,
     /// Wakes the journal's thread.
     work: Condvar,
-    /// Wakes submitters that wait for room.
-    room: Condvar,
+    /// Wakes submitters that wait for space.
+    space_freed: Condvar,
     /// How far the journal has come.
     progress: AtomicU64,
 }
@@ -115,7 +115,7 @@ impl Journal {
                 ended: None,
             }),
             work: Condvar::new(),
-            room: Condvar::new(),
+            space_freed: Condvar::new(),
             progress: AtomicU64::new(store.progress().0),
         });
         let worker = Worker { store, shared: Arc::clone(&shared), config };
@@ -139,7 +139,7 @@ impl Journal {
         let mut state = self.0.shared.lock();
         let may_wait = thread::current().id() != self.0.thread_id;
         while state.queue.is_full() && state.ended.is_none() && may_wait {
-            state = self.0.shared.room.wait(state).unwrap_or_else(PoisonError::into_inner);
+            state = self.0.shared.space_freed.wait(state).unwrap_or_else(PoisonError::into_inner);
         }
         let refused = match state.refusal() {
             Some(error) => Err((error, done)),
@@ -300,7 +300,7 @@ impl Worker {
             }
             if let Some(group) = state.queue.poll_group(now) {
                 drop(state);
-                self.shared.room.notify_all();
+                self.shared.space_freed.notify_all();
                 return Some(group);
             }
             if state.closing.is_some() {
@@ -359,7 +359,7 @@ impl Drop for AnswerAll {
             .clone();
         let left = state.queue.take_all();
         drop(state);
-        self.0.room.notify_all();
+        self.0.space_freed.notify_all();
         for done in left.filter_map(|submission| submission.done) {
             done(Err(error.clone()));
         }

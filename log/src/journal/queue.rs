@@ -132,7 +132,7 @@ impl<D> JournalQueue<D> {
     }
 
     /// The submissions to be written next, as many as fit one frame. Lazy marks ride along where
-    /// there is room, and go alone when they are due.
+    /// there is space, and go alone when they are due.
     pub fn poll_group(&mut self, now: Duration) -> Option<Vec<Submission<D>>> {
         let overdue = self.lazy_due().is_some_and(|due| now >= due);
         let company = !self.submissions.is_empty() && self.size < MAX_PAYLOAD_SIZE / 2;
@@ -140,11 +140,11 @@ impl<D> JournalQueue<D> {
             self.queue_lazy();
         }
         let mut group = Vec::new();
-        let mut room = MAX_PAYLOAD_SIZE;
+        let mut remaining = MAX_PAYLOAD_SIZE;
         while let Some(next) = self.submissions.front()
-            && next.size <= room
+            && next.size <= remaining
         {
-            room -= next.size;
+            remaining -= next.size;
             self.size -= next.size;
             group.extend(self.submissions.pop_front());
         }

@@ -43,7 +43,7 @@ impl MemoryFile {
             return Err(io::ErrorKind::StorageFull.into());
         }
         file.write(write, faults::fate(fault, random));
-        assert!(file.current.size() >= end, "there was room for all of it");
+        assert!(file.current.size() >= end, "there was space for all of it");
         match fault {
             Some(Fault::WriteError) => Err(io::Error::other("injected: write failed")),
             Some(Fault::PowerOff) => Err(io::Error::other("the power went off")),

@@ -36,7 +36,7 @@ impl WalRound {
     }
 }
 
-/// Makes room in a WAL file. Blocks, for longer than a sync; the result goes back to
+/// Preallocates space in a WAL file. Blocks, for longer than a sync; the result goes back to
 /// [`Wal::handle_prepared`](super::Wal::handle_prepared).
 #[derive(Debug)]
 #[must_use]

@@ -30,7 +30,7 @@ pub const MIN_FILE_SIZE: u64 = 16 << 10;
 const _: () =
     assert!(MIN_FILE_SIZE / 8 >= most_size(1, 0, 2), "what is kept for invalidations takes one");
 
-/// Ticks after which the WAL's entries are synced to their segments although there is room.
+/// Ticks after which the WAL's entries are synced to their segments although there is space.
 const QUIET_TICKS: u64 = 5;
 
 /// What is durable now.
@@ -96,7 +96,7 @@ struct Place {
 /// 2. polls [`Wal::poll_round`], runs it, hands the result to [`Wal::handle_done`] and what that
 ///    gives to the logs; one round is out at a time, and what comes meanwhile waits for the next
 ///    one;
-/// 3. runs the jobs of [`Wal::take_refused`], for which there is no room, as ever;
+/// 3. runs the jobs of [`Wal::take_refused`], for which there is no space, as ever;
 /// 4. does the same with [`Wal::poll_preparation`] in the background;
 /// 5. syncs the segments of the logs of [`Wal::poll_segment_sync`], and tells of it with
 ///    [`Wal::handle_segments_synced`]; then gives the marks of [`Wal::poll_marks`] to the journal,
@@ -215,7 +215,7 @@ impl Wal {
         self.waiting.len()
     }
 
-    /// The next round, unless one is out or nothing waits that has room. A frame without anything
+    /// The next round, unless one is out or nothing waits that has space. A frame without anything
     /// in it follows once nothing before is needed, or nothing in the other file, and says so: what
     /// is corrupted or overwritten there afterwards is no loss.
     pub fn poll_round(&mut self) -> Option<WalRound> {
@@ -225,21 +225,21 @@ impl Wal {
         if self.under_way.is_some() || self.waiting.is_empty() && !tells {
             return None;
         }
-        let room = match self.find_room() {
-            Some(room) => room,
+        let space = match self.find_space() {
+            Some(space) => space,
             None => {
                 self.refuse_appends();
-                self.find_room().filter(|_| tells || !self.waiting.is_empty())?
+                self.find_space().filter(|_| tells || !self.waiting.is_empty())?
             }
         };
-        let (items, lines, batches_size) = self.take_items(room);
-        assert!(tells || !items.is_empty(), "there is room for one");
+        let (items, lines, batches_size) = self.take_items(space);
+        assert!(tells || !items.is_empty(), "there is space for one");
         let round = self.encode(items, &lines, batches_size);
         self.check();
         Some(round)
     }
 
-    /// Jobs that found no room; they are to be run as if there were no WAL.
+    /// Jobs that found no space; they are to be run as if there were no WAL.
     pub fn take_refused(&mut self) -> Vec<(PartitionKey, SyncJob)> {
         std::mem::take(&mut self.refused)
     }
@@ -309,7 +309,7 @@ impl Wal {
         }
     }
 
-    // ---- room --------------------------------------------------------------------------------
+    // ---- space ----------------------------------------------------------------------------------
 
     /// Bytes of each file that only invalidations may use: cuts must not wait for what they hinder.
     fn invalidation_reserve(&self) -> u64 {
@@ -317,7 +317,7 @@ impl Wal {
     }
 
     /// Turns to the other file if this one is full. Bytes that the next frame may take.
-    fn find_room(&mut self) -> Option<u64> {
+    fn find_space(&mut self) -> Option<u64> {
         let invalidations_only =
             self.waiting.iter().all(|item| matches!(item, Item::Invalidation(_)));
         let reserve = match invalidations_only {
@@ -334,9 +334,9 @@ impl Wal {
         if self.place.position + need > self.file_size && self.may_turn(need) {
             self.turn();
         }
-        let room = self.slots[self.current].prepared_end.saturating_sub(self.place.position);
-        self.wanted |= room < need;
-        (room >= need).then(|| room - reserve)
+        let space = self.slots[self.current].prepared_end.saturating_sub(self.place.position);
+        self.wanted |= space < need;
+        (space >= need).then(|| space - reserve)
     }
 
     /// Whether nothing in the other file is needed any more, and a start would know it although the
@@ -373,8 +373,8 @@ impl Wal {
         }
     }
 
-    /// What waits, in order, as much as fits one frame and the room.
-    fn take_items(&mut self, room: u64) -> (Vec<Item>, Vec<Line>, usize) {
+    /// What waits, in order, as much as fits one frame and the free space.
+    fn take_items(&mut self, space: u64) -> (Vec<Item>, Vec<Line>, usize) {
         let (mut items, mut lines, mut size) = (Vec::new(), Vec::new(), 0);
         while let Some(item) = self.waiting.front() {
             let (key, kind) = match item {
@@ -384,7 +384,7 @@ impl Wal {
             let more = if let Kind::Batches { size, .. } = kind { size as usize } else { 0 };
             let fits = lines.len() < MAX_ENTRY_COUNT
                 && size + more <= MAX_BATCHES_SIZE
-                && most_size(lines.len() + 1, size + more, 2) <= room;
+                && most_size(lines.len() + 1, size + more, 2) <= space;
             if !fits {
                 break;
             }
@@ -471,7 +471,7 @@ impl Wal {
         })
     }
 
-    /// Takes in what a preparation did. A full disk is no error: jobs that find no room bypass the
+    /// Takes in what a preparation did. A full disk is no error: jobs that find no space bypass the
     /// WAL.
     ///
     /// # Errors

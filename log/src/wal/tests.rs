@@ -394,7 +394,7 @@ fn what_follows_a_full_disk_counts() {
     wal.handle_prepared(preparation.run()).expect("prepared");
     let mut append_to_wal = |wal: &mut Wal| {
         wal.add(key(0), append(&mut log));
-        let round = wal.poll_round().expect("there is room");
+        let round = wal.poll_round().expect("there is space");
         let outcomes = wal.handle_done(round.run()).expect("written");
         for done in outcomes {
             if let WalOutcome::Synced(_, done) = done {

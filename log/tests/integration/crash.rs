@@ -298,7 +298,7 @@ fn retention_works_on_a_full_disk() {
     run_background(&mut log);
     log.tick(0);
     run_background(&mut log);
-    log.append(&batches(30..32, 1)).expect("there is room again");
+    log.append(&batches(30..32, 1)).expect("there is space again");
     sync(&mut log);
     drop(log);
     let (log, report) = open(&storage, DIR.as_ref(), &limited, 32);

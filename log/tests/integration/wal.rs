@@ -353,7 +353,7 @@ impl Run {
         if process.wal.invalidate(key) {
             let before = self.seen.invalidated;
             for tries in 0.. {
-                assert!(tries < 50, "an invalidation finds room");
+                assert!(tries < 50, "an invalidation finds space");
                 self.round()?;
                 self.sync_segments()?;
                 if self.seen.invalidated > before {

@@ -84,8 +84,8 @@ impl Written {
     /// What the file system says.
     pub(crate) fn write(&mut self, mut bytes: &[u8]) -> io::Result<()> {
         while !bytes.is_empty() {
-            let room = self.round.map_or(u64::MAX, |size| size - self.position);
-            let (now, later) = bytes.split_at(room.min(bytes.len() as u64) as usize);
+            let remaining = self.round.map_or(u64::MAX, |size| size - self.position);
+            let (now, later) = bytes.split_at(remaining.min(bytes.len() as u64) as usize);
             self.file.write_all_at(now, self.position)?;
             self.position += now.len() as u64;
             if Some(self.position) == self.round {

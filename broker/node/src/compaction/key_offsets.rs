@@ -21,7 +21,7 @@ pub struct KeyOffsets {
 }
 
 impl KeyOffsets {
-    /// Room for the keys of `offset_count` records from `base` on, in at most `max_size` bytes.
+    /// Space for the keys of `offset_count` records from `base` on, in at most `max_size` bytes.
     #[must_use]
     pub fn new(base: u64, offset_count: u64, max_size: usize) -> KeyOffsets {
         let wanted = usize::try_from(offset_count.saturating_add(offset_count / 3 + 1));
@@ -46,7 +46,7 @@ impl KeyOffsets {
         self.slots.len() * SLOT_SIZE
     }
 
-    /// Notes a record of the key. `false`: there is no room for it.
+    /// Notes a record of the key. `false`: there is no space for it.
     pub fn insert(&mut self, key: &[u8], offset: u64) -> bool {
         let distance = offset.checked_sub(self.base).and_then(|it| u32::try_from(it + 1).ok());
         let Some(distance) = distance else { return false };

@@ -133,7 +133,7 @@ impl Pass {
         log.handle_compacted(&mut self.compaction);
     }
 
-    /// Learns the keys of some batches. Returns whether that was all there is, or room for.
+    /// Learns the keys of some batches. Returns whether that was all there is, or all that fits.
     fn map_some(&mut self) -> Result<bool, LogError> {
         if self.mapped_end >= self.goal.end {
             return Ok(true);
@@ -161,7 +161,7 @@ impl Pass {
         self.keys.base()
     }
 
-    /// Learns the keys of a batch; `false` if there is no room for all.
+    /// Learns the keys of a batch; `false` if there is no space for all.
     fn map(&mut self, batch: &Batch) -> bool {
         let header = batch.header();
         let offset = header.base_offset.cast_unsigned();

@@ -2,7 +2,7 @@
 
 use super::{
     ControllerContext, PARTITIONS_PER_REQUEST,
-    create_topics::{check_replica_set, check_room, partition_records, place},
+    create_topics::{check_partition_limits, check_replica_set, partition_records, place},
     delete_topics::unknown_topic,
     draft::Draft,
 };
@@ -25,7 +25,7 @@ pub fn create_partitions(
 ) -> (Vec<MetadataRecord>, Outcomes<()>) {
     let mut draft = Draft::new(image);
     let mut placement = Placement::of(image);
-    let mut room = PARTITIONS_PER_REQUEST;
+    let mut remaining = PARTITIONS_PER_REQUEST;
     let outcomes = request
         .topics
         .iter()
@@ -40,7 +40,7 @@ pub fn create_partitions(
             let sets = match &more.assignments {
                 Some(sets) => manual_assignment(draft.image(), topic, sets, added)?,
                 None => {
-                    check_room(draft.image(), context, added, room)?;
+                    check_partition_limits(draft.image(), context, added, remaining)?;
                     // A topic grows with as many replicas as its first partition has.
                     let replicas = topic.partition(0).map_or(1, |first| first.replicas.len());
                     let leaders: Vec<_> =
@@ -48,9 +48,9 @@ pub fn create_partitions(
                     place(&mut placement, topic_id, &leaders, added, replicas)?
                 }
             };
-            check_room(draft.image(), context, added, room)?;
+            check_partition_limits(draft.image(), context, added, remaining)?;
             draft.add(partition_records(image, topic_id, first, sets).collect())?;
-            room -= added;
+            remaining -= added;
             Ok(())
         })
         .collect();

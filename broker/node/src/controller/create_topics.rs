@@ -30,15 +30,15 @@ pub fn create_topics(
 ) -> (Vec<MetadataRecord>, Outcomes<CreatedTopic>) {
     let mut draft = Draft::new(image);
     let mut placement = Placement::of(image);
-    let mut room = PARTITIONS_PER_REQUEST;
+    let mut remaining = PARTITIONS_PER_REQUEST;
     let outcomes = request
         .topics
         .iter()
         .map(|topic| {
             let (records, partition_count) =
-                topic_records(draft.image(), topic, context, &mut placement, room)?;
+                topic_records(draft.image(), topic, context, &mut placement, remaining)?;
             draft.add(records)?;
-            room -= partition_count;
+            remaining -= partition_count;
             let created = draft.image().topic_by_id(topic.id);
             let missing = || AdminError::new(Kind::InvalidRequest, "the topic was not created");
             created.map(|topic| CreatedTopic::clone(topic)).ok_or_else(missing)
@@ -53,7 +53,7 @@ fn topic_records(
     topic: &NewTopic,
     context: &ControllerContext,
     placement: &mut Placement,
-    room: usize,
+    remaining: usize,
 ) -> Result<(Vec<MetadataRecord>, usize), AdminError> {
     check_name(image, &topic.name)?;
     let mut records =
@@ -62,10 +62,10 @@ fn topic_records(
     let replica_sets = if topic.assignments.is_empty() {
         let count = partition_count(topic, context)?;
         let replicas = replication_factor(topic, context, placement.broker_count())?;
-        check_room(image, context, count, room)?;
+        check_partition_limits(image, context, count, remaining)?;
         place(placement, topic.id, &[], count, replicas)?
     } else {
-        check_room(image, context, topic.assignments.len(), room)?;
+        check_partition_limits(image, context, topic.assignments.len(), remaining)?;
         let sets = manual_assignment(image, topic)?;
         sets.iter().for_each(|set| placement.count(set));
         sets
@@ -166,13 +166,13 @@ fn replication_factor(
 }
 
 /// Checks that `count` more partitions fit into the request and into the cluster.
-pub(super) fn check_room(
+pub(super) fn check_partition_limits(
     image: &MetadataImage,
     context: &ControllerContext,
     count: usize,
-    room: usize,
+    remaining: usize,
 ) -> Result<(), AdminError> {
-    if count > room {
+    if count > remaining {
         let message = format!(
             "Excessively large number of partitions per request: at most {PARTITIONS_PER_REQUEST}."
         );

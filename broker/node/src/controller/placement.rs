@@ -129,12 +129,12 @@ impl Placement {
         if 2 * walk.len() <= replica_count {
             return None;
         }
-        let has_room = self.has_room(replica_count);
+        let has_capacity = self.has_capacity(replica_count);
         let leader_bound = self.bound(self.leader_total, 1);
         let may_lead = |broker: &BrokerId| self.candidates[broker].leader_count < leader_bound;
 
         let open: Vec<_> = walk.iter().copied().filter(|it| spread.may_lead(*it)).collect();
-        let leader = (open.iter().find(|broker| has_room(broker) && may_lead(broker)))
+        let leader = (open.iter().find(|broker| has_capacity(broker) && may_lead(broker)))
             .or_else(|| open.iter().find(|broker| may_lead(broker)))
             .or_else(|| open.iter().min_by_key(|broker| self.candidates[*broker].leader_count))?;
         let mut replicas = vec![*leader];
@@ -142,25 +142,26 @@ impl Placement {
         Some(replicas)
     }
 
-    /// Whether a broker has room for one of so many more replicas.
-    fn has_room(&self, more: usize) -> impl Fn(&BrokerId) -> bool + '_ {
+    /// Whether a broker has capacity for one of so many more replicas.
+    fn has_capacity(&self, more: usize) -> impl Fn(&BrokerId) -> bool + '_ {
         let bound = self.bound(self.replica_total, more as u64);
         move |broker| self.candidates[broker].replica_count < bound
     }
 
     /// Adds brokers to a replica set until it has so many, those of the first list first.
     fn fill(&self, replicas: &mut Vec<BrokerId>, replica_count: usize, lists: &[&Vec<BrokerId>]) {
-        let has_room = self.has_room(replica_count);
-        // A rack without a replica comes before room on a broker: a lost rack costs more than load.
+        let has_capacity = self.has_capacity(replica_count);
+        // A rack without a replica comes before capacity on a broker: a lost rack costs more than
+        // load.
         let passes = [(true, true), (true, false), (false, true), (false, false)];
-        for (brokers, (new_rack, room)) in
+        for (brokers, (new_rack, needs_capacity)) in
             lists.iter().flat_map(|brokers| passes.map(|pass| (brokers, pass)))
         {
             for broker in *brokers {
                 let fits = replicas.len() < replica_count
                     && !replicas.contains(broker)
                     && (!new_rack || !self.shares_rack(*broker, replicas))
-                    && (!room || has_room(broker));
+                    && (!needs_capacity || has_capacity(broker));
                 if fits {
                     replicas.push(*broker);
                 }

@@ -100,8 +100,8 @@ pub(super) fn aim(
     step(leadership, key, known, replicas, change)
 }
 
-/// Begins planned moves as far as their brokers have room, and takes them out of the plan together
-/// with those that are outdated.
+/// Begins planned moves as far as their brokers have capacity, and takes them out of the plan
+/// together with those that are outdated.
 pub fn begin_moves(
     image: &MetadataImage,
     connectivity: &Connectivity,

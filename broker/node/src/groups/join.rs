@@ -28,7 +28,7 @@ impl Coordinator {
         }
         let Some(group) = self.groups.get_mut(&id) else { return };
         let context = &mut self.context;
-        if !group.has_room_for(&join.member, context.config.max_size) {
+        if !group.has_capacity_for(&join.member, context.config.max_size) {
             context.stop_session(&id, &join.member);
             group.remove(&join.member);
             group.complete_if_ready(context);
@@ -115,7 +115,7 @@ impl Coordinator {
 
 impl Group {
     /// Whether a member may join, or join again, in a group of bounded size.
-    fn has_room_for(&self, member: &Str, max_size: usize) -> bool {
+    fn has_capacity_for(&self, member: &Str, max_size: usize) -> bool {
         match self.phase {
             Phase::Empty => true,
             // Who waits already counts; who is slow to join again may find its place taken.

@@ -60,7 +60,7 @@ pub const CHECKPOINT_MS: u64 = 60_000;
 /// Leases in one part of a snapshot.
 pub const SNAPSHOT_LEASES: usize = 4_096;
 
-/// Highest revision that a restore accepts. It leaves room for any number of writes.
+/// Highest revision that a restore accepts. It leaves space for any number of writes.
 pub const MAX_REVISION: i64 = 1 << 62;
 
 /// Largest request of a restore: the largest key and value that could be put, with their numbers.

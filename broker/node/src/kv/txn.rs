@@ -82,9 +82,9 @@ impl<'a> Draft<'a> {
     pub(super) fn finish(self, store_size: u64) -> Result<Vec<Record>, Error> {
         let has_puts = self.versions.iter().any(|(_, version)| !version.is_deletion());
         if has_puts {
-            self.check_room(&[], self.base.size(), store_size)?;
+            self.check_size(&[], self.base.size(), store_size)?;
             for quota in self.base.quotas.iter() {
-                self.check_room(&quota.prefix, quota.used, quota.limit)?;
+                self.check_size(&quota.prefix, quota.used, quota.limit)?;
             }
             self.check_leases()?;
         }
@@ -156,7 +156,7 @@ impl<'a> Draft<'a> {
     }
 
     /// What does not grow passes, however full it is.
-    fn check_room(&self, prefix: &[u8], used: u64, limit: u64) -> Result<(), Error> {
+    fn check_size(&self, prefix: &[u8], used: u64, limit: u64) -> Result<(), Error> {
         if used + self.size <= limit {
             return Ok(());
         }

@@ -93,6 +93,6 @@ pub enum AdminErrorKind {
     OutcomeUnknown,
     /// Too many requests wait; nothing was done.
     Busy,
-    /// The controller has no room to write it down; nothing was done.
+    /// The controller has no space to write it down; nothing was done.
     DiskFull,
 }

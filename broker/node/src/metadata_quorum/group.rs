@@ -323,8 +323,8 @@ impl Group {
     }
 
     /// Whether [`Group::handle_request`] would take another request rather than refuse it as busy.
-    pub fn has_room(&self) -> bool {
-        self.host.service().requests.has_room()
+    pub fn has_capacity(&self) -> bool {
+        self.host.service().requests.has_capacity()
     }
 
     /// Goes on with a replica whose files were opened anew, after the last one had to stop. What is

@@ -47,7 +47,7 @@ impl Memberships {
         Memberships { stood_with: kept.version, encoded: kept.encode().into(), kept, keep }
     }
 
-    /// Keeps a decided membership if it is newer and the disk has room. Tells whether it did.
+    /// Keeps a decided membership if it is newer and the disk has space. Tells whether it did.
     pub(super) fn keep(&mut self, membership: &Arc<Membership>) -> Result<bool, PartitionError> {
         let is_kept =
             membership.version > self.kept.version && is_noted((self.keep.0)(membership))?;

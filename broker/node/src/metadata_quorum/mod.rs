@@ -77,8 +77,8 @@ impl Control {
 
     /// Whether [`Control::handle_request`] would take another request rather than refuse it as
     /// busy.
-    pub fn has_room(&self) -> bool {
-        self.group.has_room()
+    pub fn has_capacity(&self) -> bool {
+        self.group.has_capacity()
     }
 
     /// Takes a request of this broker.

@@ -81,13 +81,13 @@ impl Requests {
         Requests { tick: 0, next_id: first_id, pending: BTreeMap::new() }
     }
 
-    pub(super) fn has_room(&self) -> bool {
+    pub(super) fn has_capacity(&self) -> bool {
         self.pending.len() < PENDING_REQUESTS
     }
 
     pub(super) fn add(&mut self, request: ControllerRequest) {
         let ControllerRequest { ask, reply } = request;
-        if !self.has_room() {
+        if !self.has_capacity() {
             return reply.send(Err(NotDone::Busy));
         }
         let deadline_tick = self.tick + TIMEOUT_TICKS;

@@ -30,7 +30,7 @@ pub(super) enum Known {
     InProgress,
     /// It was; this was the answer, if it is known still.
     Answered(Option<Bytes>),
-    /// There is no room.
+    /// There is no space.
     Full,
 }
 
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_are_forgotten_in_time_and_there_is_only_so_much_room() {
+    fn answers_expire_and_their_number_is_bounded() {
         let mut served = Served::default();
         for id in 0..SERVED_REQUESTS as u64 {
             assert_eq!(served.begin(PEER, id), Known::New);

@@ -65,7 +65,7 @@ impl Pace<'_> {
         self.at_us.load(Relaxed) + self.owed.load(Relaxed).saturating_mul(1_000_000) / self.rate
     }
 
-    /// When there is room again, if there is none now.
+    /// When the throttle allows more, if it allows nothing now.
     fn wait_ms(&self, now: Now) -> Option<u64> {
         Some(self.free_us() / 1_000).filter(|at| *at > now.mono_ms)
     }

@@ -28,7 +28,7 @@ pub enum Sync {
 pub enum Work {
     /// Maintenance of a partition's log.
     Maintenance(PartitionKey, BackgroundJob),
-    /// Preparing room in the WAL.
+    /// Preparing space in the WAL.
     Prepare(WalPreparation),
     /// Replaying the log of a replicated state.
     Load(PartitionKey, Load),

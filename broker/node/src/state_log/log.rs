@@ -137,7 +137,7 @@ impl<S: StateMachine> StateLog<S> {
 
     /// Whether [`StateLog::submit`] would take another request rather than refuse it as busy.
     #[must_use]
-    pub fn has_room(&self) -> bool {
+    pub fn has_capacity(&self) -> bool {
         self.waiting.len() + self.reads.fresh.0.len() < WAITING_REQUESTS
     }
 
@@ -150,7 +150,7 @@ impl<S: StateMachine> StateLog<S> {
     ) {
         if !self.leading {
             reply(Err(NotDone::NotLeading));
-        } else if !self.has_room() {
+        } else if !self.has_capacity() {
             reply(Err(NotDone::Busy));
         } else {
             self.waiting.push_back(Box::new(Request { handler, reply }));
@@ -162,7 +162,7 @@ impl<S: StateMachine> StateLog<S> {
     pub fn read(&mut self, reply: impl FnOnce(Result<(), NotDone>) + Send + 'static) {
         if !self.leading {
             reply(Err(NotDone::NotLeading));
-        } else if !self.has_room() {
+        } else if !self.has_capacity() {
             reply(Err(NotDone::Busy));
         } else {
             self.reads.fresh.0.push(Box::new(reply));
@@ -285,7 +285,7 @@ impl<S: StateMachine> StateLog<S> {
             return None;
         }
         let mut gathered = Gathered::new(&self.applied);
-        while gathered.has_room()
+        while gathered.has_capacity()
             && let Some(request) = self.waiting.pop_front()
         {
             gathered.add(request);
@@ -362,7 +362,7 @@ impl<'a, S: StateMachine> Gathered<'a, S> {
         }
     }
 
-    fn has_room(&self) -> bool {
+    fn has_capacity(&self) -> bool {
         self.records.len() < PROPOSAL_RECORDS && self.size < PROPOSAL_SIZE
     }
 

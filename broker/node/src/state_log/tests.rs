@@ -235,14 +235,14 @@ fn beyond_the_bound_requests_are_refused_as_busy() {
     for _ in 0..WAITING_REQUESTS {
         subject.read("a");
     }
-    assert!(!subject.log.has_room());
+    assert!(!subject.log.has_capacity());
     subject.read("b");
     assert_eq!(subject.answers(), ["b:Busy"]);
     assert_eq!(subject.log.poll_proposal(), None);
-    assert!(!subject.log.has_room(), "they wait for a quorum");
+    assert!(!subject.log.has_capacity(), "they wait for a quorum");
     subject.log.reads_mut().confirm_now();
     assert_eq!(subject.answers().len(), WAITING_REQUESTS);
-    assert!(subject.log.has_room());
+    assert!(subject.log.has_capacity());
 }
 
 #[test]

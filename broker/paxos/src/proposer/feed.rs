@@ -47,8 +47,8 @@ impl Phase2 {
     pub(super) fn pump(&mut self, core: &mut Core, node: NodeId) {
         let adopted_end = self.adoption_end(core);
         while let Some(progress) = self.followers.get_mut(&node) {
-            let room = progress.room(&core.config).min(core.config.message_size);
-            if progress.reading.is_some() || room == 0 {
+            let window_left = progress.window_left(&core.config).min(core.config.message_size);
+            if progress.reading.is_some() || window_left == 0 {
                 return;
             }
             if progress.next < core.log.start() && progress.stage != Stage::Preparing {
@@ -60,16 +60,16 @@ impl Phase2 {
                 Stage::Preparing => return,
                 Stage::Adopting { .. } if next < adopted_end => {
                     let reader = Reader::Follower { node };
-                    progress.reading = Some(core.read(reader, next, adopted_end, room));
+                    progress.reading = Some(core.read(reader, next, adopted_end, window_left));
                 }
                 Stage::Adopting { .. } => self.send_batches(core, node, Vec::new()),
                 Stage::Accepting if next >= core.log.end() => break,
                 Stage::Accepting if next < self.tail.base() => {
                     let reader = Reader::Follower { node };
-                    progress.reading = Some(core.read(reader, next, self.tail.base(), room));
+                    progress.reading = Some(core.read(reader, next, self.tail.base(), window_left));
                 }
                 Stage::Accepting => {
-                    let batches = self.next_remembered(&core.config, node, room);
+                    let batches = self.next_remembered(&core.config, node, window_left);
                     if batches.first().is_none_or(|batch| batch.base != next) {
                         // It says that it ends inside a batch: nothing follows that.
                         return;
@@ -82,14 +82,19 @@ impl Phase2 {
     }
 
     /// The next remembered batches for a follower: as many as fit, and at least one.
-    fn next_remembered(&self, config: &ReplicaConfig, node: NodeId, room: u64) -> Vec<Batch> {
+    fn next_remembered(
+        &self,
+        config: &ReplicaConfig,
+        node: NodeId,
+        window_left: u64,
+    ) -> Vec<Batch> {
         let progress = &self.followers[&node];
         let count = progress.window_count(config);
         let mut size = 0;
         let mut batches = Vec::new();
         for batch in self.tail.from(progress.next).take(count) {
             size += u64::from(batch.size);
-            if size > room && !batches.is_empty() {
+            if size > window_left && !batches.is_empty() {
                 break;
             }
             batches.push(*batch);

@@ -61,7 +61,7 @@ impl Progress {
     }
 
     /// How many bytes the window still takes; 0 = wait. An empty window takes any batch.
-    pub(crate) fn room(&self, config: &ReplicaConfig) -> u64 {
+    pub(crate) fn window_left(&self, config: &ReplicaConfig) -> u64 {
         if self.inflight.len() >= config.window_batch_count as usize {
             return 0;
         }
@@ -187,11 +187,11 @@ mod tests {
         let mut progress = accepting();
         progress.sent(&batches(0, 3));
         assert_eq!(progress.next, 3);
-        assert_eq!(progress.room(&config(3, 1000)), 0, "full by count");
-        assert_eq!(progress.room(&config(4, 30)), 0, "full by size");
-        assert_eq!(progress.room(&config(4, 45)), 15);
+        assert_eq!(progress.window_left(&config(3, 1000)), 0, "full by count");
+        assert_eq!(progress.window_left(&config(4, 30)), 0, "full by size");
+        assert_eq!(progress.window_left(&config(4, 45)), 15);
         progress.accepted(2);
-        assert_eq!(progress.room(&config(3, 30)), 20);
+        assert_eq!(progress.window_left(&config(3, 30)), 20);
         assert!(!progress.is_idle());
         progress.accepted(3);
         assert!(progress.is_idle());

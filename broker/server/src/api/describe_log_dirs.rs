@@ -1,5 +1,5 @@
-//! DescribeLogDirs: how much room partitions take in the data directory, and how much there is; for
-//! Synod's own tools also where each replica stands.
+//! DescribeLogDirs: how much space partitions take in the data directory, and how much there is;
+//! for Synod's own tools also where each replica stands.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::Path;

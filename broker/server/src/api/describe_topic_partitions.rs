@@ -44,7 +44,7 @@ pub(super) async fn handle(context: &Context, _: &RequestHeader, request: Reques
         .cursor
         .as_ref()
         .map_or(("", 0), |it| (&*it.topic_name, it.partition_index as usize));
-    let (seen, mut room) =
+    let (seen, mut remaining) =
         (Seen { image: &image, context }, request.response_partition_limit.clamp(1, PAGE) as usize);
     let mut denied = Vec::new();
     for name in names.split_off(first) {
@@ -54,7 +54,7 @@ pub(super) async fn handle(context: &Context, _: &RequestHeader, request: Reques
             denied.push(refused(name, code));
             continue;
         }
-        if room == 0 {
+        if remaining == 0 {
             response.next_cursor = response.next_cursor.or_else(|| next(0));
             continue;
         }
@@ -69,14 +69,14 @@ pub(super) async fn handle(context: &Context, _: &RequestHeader, request: Reques
             None => answer.error_code = ErrorCode::INVALID_TOPIC_EXCEPTION,
             Some(topic) => {
                 let from = if name == first { skipped } else { 0 };
-                let page = (0..).zip(&topic.partitions).skip(from).take(room);
+                let page = (0..).zip(&topic.partitions).skip(from).take(remaining);
                 answer.partitions = page
                     .map(|(index, it)| partition(seen.partition(topic.id, it, index)))
                     .collect();
                 (answer.topic_id, answer.is_internal) = (Uuid(topic.id.bytes()), is_internal(name));
                 response.next_cursor =
-                    next(from + room).filter(|_| from + room < topic.partitions.len());
-                room -= answer.partitions.len();
+                    next(from + remaining).filter(|_| from + remaining < topic.partitions.len());
+                remaining -= answer.partitions.len();
             }
         }
         response.topics.push(answer);

@@ -58,7 +58,7 @@ pub(super) async fn handle(
     }
     let Coordinator { node_id, host, port, error_code, error_message, .. } =
         found.into_iter().next().unwrap_or_default();
-    // Kafka's word for "no error", where an answer has room for one coordinator.
+    // Kafka's word for "no error", where an answer holds only one coordinator.
     let no_error = error_code.is_none().then_some(Str::from_static("NONE"));
     FindCoordinatorResponse {
         error_code,

@@ -149,7 +149,7 @@ impl<'a> Connection<'a> {
             // What holds memory that others may need is read to its end.
             let muted = self.context.muted_until().filter(|_| !self.reader.holds_budget());
             let unmuted = async { sleep_until(muted.unwrap_or_else(Instant::now)).await };
-            let room =
+            let has_capacity =
                 self.pipeline.len() < PIPELINE_DEPTH && muted.is_none() && self.held.is_none();
             tokio::select! {
                 biased;
@@ -166,7 +166,7 @@ impl<'a> Connection<'a> {
                     }
                     self.reader.renew_deadline();
                 }
-                frame = self.reader.next(), if end.is_none() && room => match frame {
+                frame = self.reader.next(), if end.is_none() && has_capacity => match frame {
                     Ok(Some(frame)) => end = self.start(frame).await.err().map(Err),
                     // Without its client nobody waits for the answers that are still due.
                     Ok(None) => return Ok(()),

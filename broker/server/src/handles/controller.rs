@@ -26,7 +26,7 @@ use crate::random::random_id;
 ///
 /// Any broker may be asked: one that does not lead the metadata group passes requests on to the one
 /// that does, and answers when its own image shows what the answer tells of. Each method waits for
-/// room in the inbox, so a busy controller slows its callers rather than grow. A method whose
+/// space in the inbox, so a busy controller slows its callers rather than grow. A method whose
 /// future is dropped may still take effect.
 #[derive(Clone, Debug)]
 pub(crate) struct ControllerHandle {
@@ -166,7 +166,7 @@ impl ControllerHandle {
         }
     }
 
-    /// Hands a request over if there is room for it now, else drops it.
+    /// Hands a request over if there is space for it now, else drops it.
     pub(crate) fn offer(&self, request: ControllerRequest) {
         drop(self.inbox.try_send(request));
     }

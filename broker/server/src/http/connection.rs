@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn silent_connections_make_room_for_a_probe() {
+    async fn silent_connections_are_evicted_for_a_probe() {
         let (address, _stop) = start();
         let mut silent = Vec::new();
         for _ in 0..CONNECTIONS {

@@ -74,7 +74,7 @@ impl Memory {
         fits.then(|| Held(self.clone(), size))
     }
 
-    /// Waits until the connection holds much and gets nowhere with it, while others find no room.
+    /// Waits until the connection holds much and gets nowhere with it, while others find no space.
     pub(super) async fn stalled(&self) {
         loop {
             self.own.grown.notified().await;
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_does_not_read_is_stalled_only_while_others_find_no_room() {
+    async fn who_does_not_read_is_stalled_only_while_others_find_no_space() {
         let port = Memory::default();
         let known = || Some(port.of_new_connection()).inspect(Memory::note_known).unwrap();
         let stalls = async |it: &Memory| {

@@ -28,8 +28,8 @@ const LAST_WORD: Duration = Duration::from_millis(200);
 /// An answer of this size is encoded and decoded on a thread where nobody waits.
 const LARGE_SIZE: usize = 512 << 10;
 
-/// Requests that are with the service at once. Others queue here, in order, and the service keeps
-/// room for its own.
+/// Requests that are with the service at once. Others queue here, in order, and the service
+/// reserves capacity for its own.
 static TURNS: Semaphore = Semaphore::const_new(WAITING_REQUESTS - 16);
 
 /// Long reads at once: each takes a core, and keeps a snapshot alive.

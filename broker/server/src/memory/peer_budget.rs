@@ -1,4 +1,4 @@
-//! Room for what was received and not processed yet.
+//! The memory budget for what was received and not processed yet.
 
 use std::sync::Arc;
 
@@ -8,21 +8,22 @@ use crate::limits::PEER_RECEIVED_SIZE;
 
 /// How much of one connection may be in memory at once; beyond it the socket is not read.
 #[derive(Clone, Debug)]
-pub(crate) struct InboundRoom(Arc<Semaphore>);
+pub(crate) struct InboundBudget(Arc<Semaphore>);
 
-/// The room that received messages take; it is given back with the last clone, once they are
+/// The memory that received messages take; it is given back with the last clone, once they are
 /// processed.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct InboundShare {
     _permit: Option<Arc<OwnedSemaphorePermit>>,
 }
 
-impl InboundRoom {
-    pub(crate) fn new() -> InboundRoom {
-        InboundRoom(Arc::new(Semaphore::new(PEER_RECEIVED_SIZE as usize)))
+impl InboundBudget {
+    pub(crate) fn new() -> InboundBudget {
+        InboundBudget(Arc::new(Semaphore::new(PEER_RECEIVED_SIZE as usize)))
     }
 
-    /// Waits for room for `size` bytes. What is larger than all there is takes all of it.
+    /// Waits until the budget has `size` bytes free. What is larger than all there is takes all of
+    /// it.
     pub(crate) async fn take(&self, size: usize) -> InboundShare {
         let size = u32::try_from(size).unwrap_or(u32::MAX).min(PEER_RECEIVED_SIZE);
         let permit = self.0.clone().acquire_many_owned(size).await.ok();
@@ -36,15 +37,15 @@ mod tests {
     use futures_util::FutureExt;
 
     #[tokio::test]
-    async fn room_is_bounded_and_comes_back() {
-        let room = InboundRoom::new();
-        let all = room.take(usize::MAX).await;
-        assert!(room.take(1).now_or_never().is_none());
+    async fn the_budget_is_bounded_and_is_given_back() {
+        let budget = InboundBudget::new();
+        let all = budget.take(usize::MAX).await;
+        assert!(budget.take(1).now_or_never().is_none());
         drop(all);
-        let some = room.take(PEER_RECEIVED_SIZE as usize - 1).await;
-        assert!(room.take(2).now_or_never().is_none());
-        assert!(room.take(1).now_or_never().is_some());
+        let some = budget.take(PEER_RECEIVED_SIZE as usize - 1).await;
+        assert!(budget.take(2).now_or_never().is_none());
+        assert!(budget.take(1).now_or_never().is_some());
         drop(some);
-        assert!(room.take(2).now_or_never().is_some());
+        assert!(budget.take(2).now_or_never().is_some());
     }
 }

@@ -15,7 +15,7 @@ const RESERVE_DIVISOR: usize = 8;
 #[derive(Debug)]
 pub struct Budget {
     free: Arc<Semaphore>,
-    /// Where small requests find room while large ones hold all the rest, or wait for it.
+    /// Where small requests find space while large ones hold all the rest, or wait for it.
     reserve: Arc<Semaphore>,
     free_size: usize,
     reserve_size: usize,
@@ -110,12 +110,12 @@ mod tests {
     }
 
     #[test]
-    fn small_requests_find_room_beside_large_ones_and_before_those_that_wait() {
+    fn small_requests_find_space_beside_large_ones_and_before_those_that_wait() {
         let budget = Budget::new(100);
         let _all = budget.take(88).now_or_never().expect("free");
         let mut large = Box::pin(budget.take(50));
         assert!(large.as_mut().now_or_never().is_none());
-        let small = [(); 3].map(|()| budget.take(4).now_or_never().expect("room in the reserve"));
+        let small = [(); 3].map(|()| budget.take(4).now_or_never().expect("space in the reserve"));
         assert_eq!(budget.used(), 100);
         assert!(budget.take(1).now_or_never().is_none(), "the reserve has an end, too");
         drop(small);

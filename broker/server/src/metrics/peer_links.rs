@@ -17,7 +17,7 @@ pub struct LinkMetrics {
     pub frames: Counter,
     /// Bytes that wait to be sent.
     pub queued_size: Gauge,
-    /// Messages dropped for want of a connection or of room.
+    /// Messages dropped for want of a connection or of space.
     pub dropped: Counter,
 }
 

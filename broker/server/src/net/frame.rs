@@ -193,11 +193,11 @@ impl FrameReader {
             if let ReadHalf::Left(plain) = &self.socket {
                 plain.readable().await?;
             }
-            // Room is made only when bytes wait, so that idle connections hold no buffer.
+            // Memory is reserved only when bytes wait, so that idle connections hold no buffer.
             if self.buffer.capacity() == self.buffer.len() {
                 self.buffer.reserve(READ_SIZE);
             }
-            // A read that fills less than the room has taken all there is: it is not asked again.
+            // A read that does not fill the buffer has taken all there is: it is not asked again.
             self.socket.read_buf(&mut (&mut self.buffer).limit(TRANSFER_TURN_SIZE)).await
         };
         // Memory that others wait for is not for a request that makes no progress.
@@ -252,7 +252,7 @@ impl Drop for Large {
     }
 }
 
-/// Makes room for so many bytes more. Where there is no memory for a large request, that is an
+/// Reserves memory for so many more bytes. Where there is no memory for a large request, that is an
 /// error and not the end of the process.
 fn reserve(buffer: &mut BytesMut, size: usize) -> Result<(), TryReserveError> {
     if size <= FREE_FRAME_SIZE || buffer.try_reclaim(size) {
@@ -326,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn room_for_a_large_request_is_made_in_one_piece_or_refused() {
+    fn memory_for_a_large_request_is_reserved_in_one_piece_or_refused() {
         let mut buffer = BytesMut::from(&b"begun"[..]);
         reserve(&mut buffer, 1 << 60).expect_err("no machine has that");
         assert_eq!(buffer, b"begun"[..]);

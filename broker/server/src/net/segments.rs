@@ -55,12 +55,12 @@ impl<'a> Segments<'a> {
     /// What the next write may take.
     fn slices(&self) -> Vec<IoSlice<'_>> {
         let mut slices = Vec::with_capacity(WRITE_SLICES.min(self.rest.len()));
-        let (mut skip, mut room) = (self.skip, SOCKET_WRITE_SIZE);
+        let (mut skip, mut remaining) = (self.skip, SOCKET_WRITE_SIZE);
         for piece in self.rest.iter().take(WRITE_SLICES) {
             let piece = &piece[std::mem::take(&mut skip)..];
-            slices.push(IoSlice::new(&piece[..piece.len().min(room)]));
-            room -= piece.len().min(room);
-            if room == 0 {
+            slices.push(IoSlice::new(&piece[..piece.len().min(remaining)]));
+            remaining -= piece.len().min(remaining);
+            if remaining == 0 {
                 break;
             }
         }

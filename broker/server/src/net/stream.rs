@@ -134,11 +134,11 @@ impl AsyncRead for Socket {
     ) -> Poll<io::Result<()>> {
         let Socket { tcp, ahead, received } = self.get_mut();
         if ahead.is_empty() {
-            let (tcp, mut room) = (tcp.as_mut().expect(ATTACHED), std::mem::take(ahead));
+            let (tcp, mut spare) = (tcp.as_mut().expect(ATTACHED), std::mem::take(ahead));
             ready!(tcp.poll_read_ready(cx))?;
-            room.reserve(buffer.remaining().max(*received));
-            let size = ready!(pin!(tcp.read_buf(&mut room)).poll(cx))?;
-            (*ahead, *received) = (room, TLS_TRANSFER_SIZE.min(*received + size));
+            spare.reserve(buffer.remaining().max(*received));
+            let size = ready!(pin!(tcp.read_buf(&mut spare)).poll(cx))?;
+            (*ahead, *received) = (spare, TLS_TRANSFER_SIZE.min(*received + size));
         }
         let size = ahead.len().min(buffer.remaining());
         buffer.put_slice(&ahead[..size]);

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 /// Bounds their number, and so their memory. One more is not refused, since silent ones would then
-/// keep everybody out: the oldest of the address that has most makes room.
+/// keep everybody out: the oldest of the address that has most is closed.
 #[derive(Debug)]
 pub(crate) struct UnauthenticatedConnections {
     limit: usize,
@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn the_address_with_most_makes_room() {
+    async fn the_address_with_most_connections_is_evicted_first() {
         let unauthenticated = UnauthenticatedConnections::new(3, Duration::from_secs(1));
         let silent =
             |host| unauthenticated.meet([127, 0, 0, host].into(), std::future::pending::<()>());

@@ -32,7 +32,7 @@ pub(super) const PREFIX_SIZE: usize = 14;
 /// Bytes of the length field itself.
 const LENGTH_SIZE: usize = 4;
 
-/// Room asked for at a time, however much is announced…
+/// Memory reserved at a time, however much is announced…
 const RESERVE_SIZE: usize = 1 << 20;
 
 /// … or so many times what has come: a buffer that grows is copied, so it should not grow often.
@@ -161,8 +161,8 @@ impl Decoder for FrameDecoder {
         }
         let size = LENGTH_SIZE + length;
         if buffer.len() < size {
-            let room = RESERVE_SIZE.max(RESERVE_FACTOR * buffer.len());
-            buffer.reserve((size - buffer.len()).min(room));
+            let step = RESERVE_SIZE.max(RESERVE_FACTOR * buffer.len());
+            buffer.reserve((size - buffer.len()).min(step));
             return Ok(None);
         }
         self.is_checked = false;
@@ -319,7 +319,7 @@ mod tests {
             let mut buffer = BytesMut::from(&bytes[..]);
             assert!(FrameDecoder::for_messages().decode(&mut buffer).expect("fine").is_some());
         }
-        // A large frame is announced: room is made piece by piece.
+        // A large frame is announced: memory is reserved piece by piece.
         let whole = frame(b"h", &vec![0; 8 << 20]);
         let mut buffer = BytesMut::from(&whole[..100]);
         assert!(FrameDecoder::for_messages().decode(&mut buffer).expect("fine").is_none());

@@ -63,7 +63,7 @@ impl ControlLinks {
     }
 
     /// Queues a message for a peer; heartbeats pass all else. Never waits: what finds no connection
-    /// or no room is dropped, as the network may drop anything.
+    /// or no space is dropped, as the network may drop anything.
     pub(crate) fn send(&self, to: NodeId, message: ControlMessage) {
         if let Some(link) = self.links.load().get(&to) {
             link.send(message);

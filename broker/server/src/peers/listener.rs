@@ -47,7 +47,7 @@ pub(crate) struct Inbound {
     pub(crate) join_needs_mtls: bool,
 }
 
-/// A control message, who sent it, and the room that it takes until it is handled.
+/// A control message, who sent it, and the memory that it takes until it is handled.
 pub(crate) type Received = (NodeId, ControlMessage, InboundShare);
 
 impl Inbound {

@@ -78,7 +78,7 @@ mod tests {
     async fn a_reader_that_is_gone_or_talks_nonsense_is_lost() {
         assert_eq!(lost_when(async |_| {}).await, ErrorKind::ConnectionReset);
         let nonsense = async |mut reader: TcpStream| {
-            reader.write_all(&[BEAT, BEAT + 1]).await.expect("room");
+            reader.write_all(&[BEAT, BEAT + 1]).await.expect("space");
             std::mem::forget(reader);
         };
         assert_eq!(lost_when(nonsense).await, ErrorKind::InvalidData);

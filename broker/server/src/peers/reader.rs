@@ -21,7 +21,7 @@ use super::ping;
 use super::registry::PeerRegistry;
 use crate::handles::shard::ShardHandle;
 use crate::limits::{BRIEF_CHECK_SIZE, TRANSFER_TURN_SIZE};
-use crate::memory::peer_budget::{InboundRoom, InboundShare};
+use crate::memory::peer_budget::{InboundBudget, InboundShare};
 use crate::net::{Detached, Pace, ReadHalf};
 use synod_node::messages::{ControlMessage, PartitionMessage};
 use synod_node::shard::shard_of;
@@ -131,8 +131,8 @@ impl Frames {
                 return Ok(Some(frame));
             }
             self.buffer.reserve(1);
-            let mut room = (&mut self.buffer).limit(TRANSFER_TURN_SIZE);
-            let size = self.socket.read_buf(&mut room).await?;
+            let mut spare = (&mut self.buffer).limit(TRANSFER_TURN_SIZE);
+            let size = self.socket.read_buf(&mut spare).await?;
             if size == 0 {
                 return self.decoder.decode_eof(&mut self.buffer);
             }
@@ -153,12 +153,12 @@ impl Messages {
         let Messages { registry, from, receiver } = self;
         let mut frames = Frames::new(socket);
         let mut sequence = Sequence::new(session.0);
-        let room = InboundRoom::new();
+        let budget = InboundBudget::new();
         while let Some(frame) = frames.next().await? {
             let mut messages = unpack(&mut sequence, frame)?;
             check_large(&mut messages).await;
             let size = messages.iter().map(ControlMessage::cost).sum();
-            let share = room.take(size).await;
+            let share = budget.take(size).await;
             match &receiver {
                 Receiver::Shards(shards) => {
                     to_shards(from, messages, share, shards).await?;
@@ -173,7 +173,7 @@ impl Messages {
                 Receiver::Control { control, lags } => {
                     for message in messages {
                         if message.is_about_lag() {
-                            // A question that finds no room is asked again.
+                            // A question that finds no space is asked again.
                             let _ = lags.try_send((from, message, share.clone()));
                             continue;
                         }
@@ -272,7 +272,7 @@ mod tests {
             let mut builder = BatchBuilder::new();
             let value = vec![7; size];
             let record = NewRecord { value: Some(&value), ..NewRecord::default() };
-            builder.append(&record).expect("room");
+            builder.append(&record).expect("space");
             builder.build(Compression::None, ProducerStamp::NONE).expect("a batch")
         };
         let mut payload = [batch(1), batch(size)].concat();

@@ -47,7 +47,7 @@ impl Throttles {
             all.retain(|_, bucket| !bucket.is_full(now));
             *swept = now;
         }
-        let has_room = all.len() < BUCKETS || all.contains_key(&own);
-        all.entry(if has_room { own } else { (key, 0) }).or_default().take(amount, *quota, now)
+        let has_capacity = all.len() < BUCKETS || all.contains_key(&own);
+        all.entry(if has_capacity { own } else { (key, 0) }).or_default().take(amount, *quota, now)
     }
 }

@@ -296,7 +296,7 @@ mod tests {
         for offset in 0..2 {
             let mut builder = BatchBuilder::new();
             let record = NewRecord { value: Some(b"value"), ..NewRecord::default() };
-            builder.append(&record).expect("room");
+            builder.append(&record).expect("space");
             let bytes = builder.build(Compression::None, ProducerStamp::NONE).expect("built");
             let (mut batch, _) = Batch::parse(Bytes::from(bytes.to_vec())).expect("a batch");
             batch.stamp(offset, 1);

@@ -140,7 +140,7 @@ mod tests {
                 value: Some(value.as_bytes()),
                 ..NewRecord::default()
             };
-            builder.append(&record).expect("room");
+            builder.append(&record).expect("space");
         }
         let mut bytes = builder.build(codec, ProducerStamp::NONE).expect("built").to_vec();
         bytes[..8].copy_from_slice(&offset.to_be_bytes());

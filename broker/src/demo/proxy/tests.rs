@@ -51,7 +51,7 @@ fn bytes_pass_both_ways_and_ends_do() {
     let expected = large.clone();
     let mut writing = dialer.try_clone().expect("a socket");
     let writer = thread::spawn(move || {
-        writing.write_all(&large).expect("room");
+        writing.write_all(&large).expect("space");
         writing.shutdown(Shutdown::Write).expect("an end");
     });
     assert!(receive(&mut dialed, 3_000_000) == expected);
@@ -74,7 +74,7 @@ fn a_cut_resets_what_stands_and_what_comes_until_it_heals() {
     again.write_all(&[1]).expect("a hello");
     assert!(is_reset(&mut again));
     // The link of another dialer to the same broker is not concerned.
-    other.write_all(b"x").expect("room");
+    other.write_all(b"x").expect("space");
     assert_eq!(receive(&mut other_dialed, 1), b"x");
     links.heal();
     dial(&links, &listener, 1);
@@ -85,7 +85,7 @@ fn a_silent_link_keeps_bytes_back_until_it_heals() {
     let (links, listener) = start();
     let (mut dialer, mut dialed) = dial(&links, &listener, 1);
     links.set_around(2, Link::Silent);
-    dialer.write_all(b"late").expect("room");
+    dialer.write_all(b"late").expect("space");
     dialed.set_read_timeout(Some(Duration::from_millis(50))).expect("a time-out");
     let nothing = dialed.read(&mut [0; 1]).expect_err("silence");
     assert!(matches!(nothing.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut), "{nothing}");
@@ -104,7 +104,7 @@ fn a_half_open_connection_keeps_its_dialer_in_the_dark() {
         dialer.write_all(&[0; 10_000]).expect("it goes nowhere, and that without an error");
     }
     let (mut again, mut again_dialed) = dial(&links, &listener, 1);
-    again.write_all(b"x").expect("room");
+    again.write_all(b"x").expect("space");
     assert_eq!(receive(&mut again_dialed, 1), b"x", "new connections pass");
     links.heal();
     dialer.write_all(b"y").expect("for ever in the dark");
@@ -119,7 +119,7 @@ fn a_slow_link_is_late() {
     let delay = Duration::from_millis(60);
     links.set_both(1, 2, Link::Slow(delay));
     let started = Instant::now();
-    dialer.write_all(b"x").expect("room");
+    dialer.write_all(b"x").expect("space");
     assert_eq!(receive(&mut dialed, 1), b"x");
     assert!(started.elapsed() >= delay);
 }

@@ -109,8 +109,8 @@ fn batches(run: &mut Run) {
 /// The same records, packed.
 fn gzipped(batch: &Batch) -> Batch {
     let mut packed = GzEncoder::new(Vec::new(), Compression::default());
-    packed.write_all(&batch.encode()[HEADER_SIZE..]).expect("room in memory");
-    let body = Some(packed.finish().expect("room in memory"));
+    packed.write_all(&batch.encode()[HEADER_SIZE..]).expect("space in memory");
+    let body = Some(packed.finish().expect("space in memory"));
     Batch { attributes: 1, body, ..batch.clone() }
 }
 

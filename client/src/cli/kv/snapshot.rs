@@ -242,17 +242,17 @@ fn is_lock(KeyValue { key, lease, .. }: &KeyValue, fenced_locks: &[Text]) -> boo
 }
 
 fn batches(kvs: Vec<KeyValue>) -> Vec<Vec<KeyValue>> {
-    let (mut batches, mut room) = (Vec::<Vec<_>>::new(), 0);
+    let (mut batches, mut remaining) = (Vec::<Vec<_>>::new(), 0);
     for kv in kvs {
         let size = NUMBERS_SIZE + kv.key.len() + kv.value.len();
         match batches.last_mut() {
-            Some(batch) if size <= room => batch.push(kv),
+            Some(batch) if size <= remaining => batch.push(kv),
             _ => {
                 batches.push(vec![kv]);
-                room = BATCH_SIZE;
+                remaining = BATCH_SIZE;
             }
         }
-        room = room.saturating_sub(size);
+        remaining = remaining.saturating_sub(size);
     }
     batches
 }

@@ -54,7 +54,7 @@ fn a_batch_is_sent_when_it_is_full_or_has_waited() {
     assert_eq!(full.count, 2);
     queue.handle_written(&full);
     assert_eq!(queue.due(now, SECOND, false), Due::At(now + SECOND), "the next one waits again");
-    assert!(queue.take(PRODUCER, 10).is_none(), "larger than the request has room for");
+    assert!(queue.take(PRODUCER, 10).is_none(), "larger than the request has space for");
     assert_eq!(take(&mut queue).count, 1);
     assert!(!queue.is_idle());
 }

@@ -67,7 +67,7 @@ impl Default for ProducerStamp {
 /// [`build`](Self::build).
 #[derive(Debug, Clone)]
 pub struct BatchBuilder {
-    /// Room for the header, then the records so far.
+    /// Space for the header, then the records so far.
     buffer: BytesMut,
     count: i32,
     base_timestamp: i64,
@@ -88,7 +88,7 @@ impl BatchBuilder {
         Self::with_capacity(0)
     }
 
-    /// An empty batch with room for `size` bytes of records.
+    /// An empty batch with space for `size` bytes of records.
     pub fn with_capacity(size: usize) -> Self {
         let mut buffer = BytesMut::with_capacity(HEADER_SIZE + size);
         buffer.resize(HEADER_SIZE, 0);
@@ -216,7 +216,7 @@ pub(super) fn seal(batch: &mut BytesMut, header: &mut BatchHeader) {
     batch[HEADER].copy_from_slice(&header.to_bytes());
 }
 
-/// A copy of the batch with its records compressed, header room kept.
+/// A copy of the batch with its records compressed, with space for the header.
 pub(super) fn compressed(codec: Compression, batch: &[u8]) -> Result<BytesMut, BatchError> {
     let mut out = Vec::with_capacity(HEADER_SIZE + batch.len() / 2);
     out.resize(HEADER_SIZE, 0);

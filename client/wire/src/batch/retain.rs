@@ -50,7 +50,7 @@ impl Batch {
                     left.extend_from_slice(&data[from..records.position()]);
                 }
             } else if left.is_none() {
-                left = Some(with_header_room(&data[..from]));
+                left = Some(with_header_space(&data[..from]));
             }
         }
         let is_whole = left.is_none();
@@ -80,13 +80,13 @@ impl Batch {
         header.record_count = 0;
         (header.base_timestamp, header.max_timestamp) = (-1, -1);
         header.batch_length = (HEADER_SIZE - LENGTH_PREFIX_SIZE) as i32;
-        let mut batch = with_header_room(&[]);
+        let mut batch = with_header_space(&[]);
         seal(&mut batch, &mut header);
         batch.freeze()
     }
 }
 
-fn with_header_room(records: &[u8]) -> BytesMut {
+fn with_header_space(records: &[u8]) -> BytesMut {
     let mut batch = BytesMut::with_capacity(HEADER_SIZE + records.len());
     batch.resize(HEADER_SIZE, 0);
     batch.extend_from_slice(records);

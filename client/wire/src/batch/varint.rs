@@ -39,7 +39,7 @@ pub(super) fn take_i64(input: &mut &[u8]) -> Option<i64> {
 fn take_long(input: &mut &[u8]) -> Option<i64> {
     let mut value = 0u64;
     for (index, &byte) in input.iter().take(10).enumerate() {
-        // The tenth byte has room for one bit only.
+        // The tenth byte has space for one bit only.
         if index == 9 && byte > 1 {
             return None;
         }

@@ -80,7 +80,7 @@ impl Recovery<'_> {
     ) -> LogResult<u64> {
         let mut start = start_file.get();
         // A renamed segment is the sign that the log starts behind it, for as long as there is no
-        // room to write the start down.
+        // space to write the start down.
         if let Some(deleted) = found.deleted.last() {
             let next = found.segments.iter().find(|(base, _)| base > deleted);
             start = start.max(next.map_or(*deleted, |(base, _)| *base));

@@ -335,7 +335,7 @@ fn a_full_group_takes_nobody() {
 
 /// Members that died without a word hold their places until their sessions end, and no longer.
 #[test]
-fn a_group_full_of_the_dead_has_room_once_their_sessions_end() {
+fn a_group_full_of_dead_members_has_capacity_once_their_sessions_end() {
     let mut lab = Lab::with(GroupConfig { max_size: 3, ..GroupConfig::default() });
     let dead = lab.stable(3);
     let still_full = lab.send_join(join("")).now();

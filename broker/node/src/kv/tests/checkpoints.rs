@@ -164,7 +164,7 @@ fn a_corrupt_checkpoint_answers_nothing_and_the_log_is_replayed() {
 }
 
 #[test]
-fn without_room_for_a_checkpoint_all_stays_in_memory() {
+fn without_space_for_a_checkpoint_all_stays_in_memory() {
     let mut hosted = Hosted::new();
     let (dir, storage) = (hosted.dir(), hosted.cluster.node(1).storage.clone());
     storage.create_file(&dir.path).unwrap();
@@ -179,7 +179,7 @@ fn without_room_for_a_checkpoint_all_stays_in_memory() {
 }
 
 #[test]
-fn without_room_for_a_checkpoint_a_long_replay_waits() {
+fn without_space_for_a_checkpoint_a_long_replay_waits() {
     let mut hosted = Hosted::new();
     let all = (0..5).map(|_| hosted.fill()).last().unwrap();
     let (dir, storage) = (hosted.dir(), hosted.cluster.node(1).storage.clone());

@@ -165,12 +165,12 @@ impl Tree {
         let (mut entry_count, mut below) = (frozen.memtable.entries.size() as u64, &*self.tables);
         let mut sources = vec![frozen.memtable.scan(Key::new())];
         // A merge that filled the disk would stop all logs, and be tried again and again.
-        let mut room = dir.storage.free_size(&dir.path)? / 2;
+        let mut remaining = dir.storage.free_size(&dir.path)? / 2;
         while let [table, rest @ ..] = below
             && table.footer.entry_count <= 2 * entry_count
-            && table.size() <= room
+            && table.size() <= remaining
         {
-            (below, room) = (rest, room - table.size());
+            (below, remaining) = (rest, remaining - table.size());
             entry_count += table.footer.entry_count;
             sources.push(self.scan_table(table, Key::new()));
         }

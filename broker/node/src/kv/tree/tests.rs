@@ -108,7 +108,7 @@ fn what_is_removed_leaves_the_files_and_most_absent_keys_need_no_read() {
 }
 
 #[test]
-fn tables_are_not_merged_where_the_disk_has_little_room() {
+fn tables_are_not_merged_where_the_disk_has_little_space() {
     let ((storage, dir), mut tree) = (disk(1), Tree::default());
     let key = |number: u32| Key::from_slice(&number.to_be_bytes());
     (0..1000).for_each(|number| tree.insert(key(number), vec![0; 1000].into()));

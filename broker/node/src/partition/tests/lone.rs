@@ -33,12 +33,12 @@ fn wal_append_is_acked_before_its_durability_mark() {
     let (key, job) = harness.effects.syncs.pop().expect("one");
     assert!(job.is_wal_eligible() && job.is_sole_copy());
     wal.add(key, job);
-    assert!(wal.poll_round().is_none(), "there is no room as yet");
+    assert!(wal.poll_round().is_none(), "there is no space as yet");
     let (key, job) = wal.take_refused().pop().expect("one");
     let preparation = wal.poll_preparation().expect("wanted");
     wal.handle_prepared(preparation.run()).expect("a healthy disk");
     wal.add(key, job);
-    let round = wal.poll_round().expect("room");
+    let round = wal.poll_round().expect("space");
     for outcome in wal.handle_done(round.run()).expect("a healthy disk") {
         let WalOutcome::Synced(_, done) = outcome else { panic!("{outcome:?}") };
         harness.partition.handle_synced(done, &mut harness.effects).expect("log");

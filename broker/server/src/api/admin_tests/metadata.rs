@@ -267,7 +267,7 @@ async fn reassignments_are_none() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn log_dirs_tell_the_room_there_is() {
+async fn log_dirs_report_free_space() {
     let directory = tempfile::tempdir().unwrap();
     let config = Config { data_dir: directory.path().into(), ..quiet() };
     with_broker(config, async |context| {

@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 use synod_wire::ErrorCode;
 use synod_wire::messages::fetch::PartitionData;
 
-use super::{Limits, Room, read};
+use super::{Limits, ResponseBudget, read};
 use crate::api::produce::wire_offset;
 use crate::context::Context;
 use crate::fetch_sessions::Wanted;
@@ -50,12 +50,12 @@ pub(super) async fn read_here(
     view: &PartitionView,
     wanted: &Wanted,
     limits: &Limits<'_>,
-    room: Room,
+    budget: ResponseBudget,
 ) -> Result<PartitionData, ErrorCode> {
     if wanted.fetch_offset > wire_offset(view.high_watermark()) {
         return Err(ErrorCode::OFFSET_NOT_AVAILABLE);
     }
-    match read(view, wanted, limits, room).await {
+    match read(view, wanted, limits, budget).await {
         Ok(answer) if answer.diverging_epoch.end_offset < 0 => Ok(answer),
         _ => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
     }

@@ -171,10 +171,10 @@ struct Limits<'a> {
     rack: Option<&'a str>,
 }
 
-/// The room that a response has left. `first`: a batch may be larger than every limit, so that a
-/// client always gets on.
+/// What is left of a response's size limit. `first`: a batch may be larger than every limit, so
+/// that a client always gets on.
 #[derive(Clone, Copy, Debug)]
-struct Room {
+struct ResponseBudget {
     size: usize,
     first: bool,
 }
@@ -245,8 +245,8 @@ async fn look(context: &Context, turn: &Turn, limits: &Limits<'_>) -> Look {
         Look { partitions, size: 0, urgent: false, unknown_count: 0, leaders: Vec::new() };
     for wanted in &turn.wanted {
         let size = limits.response_size.saturating_sub(found.size);
-        let room = Room { size, first: found.size == 0 && !limits.is_over_quota };
-        let answer = answer(context, &lookup, wanted, limits, room).await;
+        let budget = ResponseBudget { size, first: found.size == 0 && !limits.is_over_quota };
+        let answer = answer(context, &lookup, wanted, limits, budget).await;
         let mut answer = answer.unwrap_or_else(|code| refused(wanted.partition, limits.code(code)));
         match answer.error_code {
             // It may be in a moment. If it is not when the client's time is over, the leader knows.
@@ -282,7 +282,7 @@ async fn answer(
     lookup: &Lookup<'_>,
     wanted: &Wanted,
     limits: &Limits<'_>,
-    room: Room,
+    budget: ResponseBudget,
 ) -> Result<PartitionData, ErrorCode> {
     if let Some(code) = limits.denied.get(&wanted.topic) {
         return Err(*code);
@@ -292,7 +292,7 @@ async fn answer(
     if limits.rack.is_some()
         && let Some(view) = lookup.followed(topic, index, epoch)?
     {
-        return followers::read_here(&view, wanted, limits, room).await;
+        return followers::read_here(&view, wanted, limits, budget).await;
     }
     let (view, round) = lookup.led(topic, index, epoch).await?;
     if i64::from(wanted.last_fetched_epoch) > i64::from(round) {
@@ -306,8 +306,8 @@ async fn answer(
         Some(rack) => followers::preferred(context, &view, wanted.fetch_offset, rack).await,
         None => None,
     };
-    let Some(preferred) = preferred else { return read(&view, wanted, limits, room).await };
-    let mut answer = read(&view, wanted, limits, Room { size: 0, first: false }).await?;
+    let Some(preferred) = preferred else { return read(&view, wanted, limits, budget).await };
+    let mut answer = read(&view, wanted, limits, ResponseBudget { size: 0, first: false }).await?;
     if !is_directed(&answer) {
         answer.preferred_read_replica = preferred.as_wire();
     }
@@ -319,7 +319,7 @@ async fn read(
     view: &PartitionView,
     wanted: &Wanted,
     limits: &Limits<'_>,
-    Room { size: left, first }: Room,
+    ResponseBudget { size: left, first }: ResponseBudget,
 ) -> Result<PartitionData, ErrorCode> {
     let log = view.log();
     let last_stable_offset = view.last_stable_offset();

@@ -307,7 +307,7 @@ mod tests {
         let mut builder = BatchBuilder::new();
         let record =
             NewRecord { timestamp: unix_time_ms(), value: Some(&value), ..NewRecord::default() };
-        builder.append(&record).expect("room");
+        builder.append(&record).expect("space");
         let batch = builder.build(codec, ProducerStamp::NONE).expect("a batch");
         let mut received = parse(batch).expect("a batch");
         let mut look =

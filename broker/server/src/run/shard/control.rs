@@ -46,13 +46,13 @@ impl ControlQueues {
         ControlQueues { requests, incoming, links, presences, presence_changed: false }
     }
 
-    /// Waits until there is a message, or a request where there is room for one; for ever on shards
-    /// without the metadata group.
-    pub(super) async fn ready(queues: &mut Option<ControlQueues>, has_room: bool) {
+    /// Waits until there is a message, or a request where there is space for one; for ever on
+    /// shards without the metadata group.
+    pub(super) async fn ready(queues: &mut Option<ControlQueues>, has_capacity: bool) {
         let Some(queues) = queues else { return pending().await };
         let ControlQueues { requests, incoming, presences, presence_changed, .. } = queues;
         tokio::select! {
-            () = requests.fill(), if has_room => {}
+            () = requests.fill(), if has_capacity => {}
             () = incoming.fill() => {}
             // It fails once the broker's links have ended for good.
             Ok(()) = presences.changed() => *presence_changed = true,

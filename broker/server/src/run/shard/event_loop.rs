@@ -140,12 +140,12 @@ impl EventLoop {
                 continue;
             }
             let (mut image, mut ticked, mut timer) = (None, false, false);
-            let has_room = self.shard.control().is_some_and(|control| control.has_room());
+            let has_capacity = self.shard.control().is_some_and(|control| control.has_capacity());
             tokio::select! {
                 () = self.events.ready() => {}
                 _ = self.inbox.recv_many(&mut messages, SHARD_TURN) => {}
                 changed = self.image.changed() => image = changed,
-                () = ControlQueues::ready(&mut self.control, has_room) => {}
+                () = ControlQueues::ready(&mut self.control, has_capacity) => {}
                 _ = tick.tick() => ticked = true,
                 () = until(self.started, self.shard.next_timer_ms()) => timer = true,
                 () = yield_now(), if self.shard.has_more() => {}

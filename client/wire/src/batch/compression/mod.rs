@@ -149,14 +149,14 @@ struct Output {
 
 impl Output {
     /// Bytes that may still come.
-    fn room(&self) -> usize {
+    fn remaining(&self) -> usize {
         self.max_size - self.bytes.len()
     }
 
-    /// Appends all that `reader` gives, as far as there is room.
+    /// Appends all that `reader` gives, as far as there is space.
     fn fill_from(&mut self, reader: impl Read) -> Result<(), Failure> {
         // One byte more than allowed tells "exactly full" from "too large".
-        let allowed = self.room();
+        let allowed = self.remaining();
         let taken = reader.take(allowed as u64 + 1).read_to_end(&mut self.bytes)?;
         if taken > allowed { Err(Failure::TooLarge) } else { Ok(()) }
     }

@@ -62,7 +62,7 @@ fn block(compressed: &[u8], out: &mut Output) -> Result<(), Failure> {
     if size > compressed.len().saturating_mul(MAX_RATIO) {
         return Err(Failure::corrupted("block claims an impossible size"));
     }
-    if size > out.room() {
+    if size > out.remaining() {
         return Err(Failure::TooLarge);
     }
     let start = out.bytes.len();
