@@ -13,7 +13,7 @@ pub struct Reached {
     pub processes: u32,
     /// Bytes in one batch.
     pub batch_size: u64,
-    /// 10^6 bytes a second, many batches under way.
+    /// 10^6 bytes a second, many batches in flight.
     pub megabytes_per_second: f64,
     /// One batch at a time, in microseconds.
     pub commit_p50_us: f64,

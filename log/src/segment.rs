@@ -32,7 +32,7 @@ const WRITE_BATCH_COUNT: usize = 500;
 
 const _: () = assert!(2 * WRITE_BATCH_COUNT <= 1024, "the system takes them all at once");
 
-/// Counts truncations, and keeps index files still while one is under way.
+/// Counts truncations, and keeps index files still while one is in progress.
 pub(crate) type Fence = Mutex<u64>;
 
 /// A segment. Positions and sizes are bytes, ends are exclusive.

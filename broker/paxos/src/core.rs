@@ -247,7 +247,7 @@ impl Core {
         self.reads.remove(&read)
     }
 
-    /// Whether this read is under way for `reader`.
+    /// Whether this read is in flight for `reader`.
     pub(crate) fn is_reading(&self, read: ReadId, reader: Reader) -> bool {
         self.reads.get(&read) == Some(&reader)
     }

@@ -477,7 +477,7 @@ impl Replica {
         self.core.log.start()
     }
 
-    /// First offset not in the log; it counts writes under way.
+    /// First offset not in the log; it counts writes in flight.
     pub fn log_end(&self) -> u64 {
         self.core.log.end()
     }

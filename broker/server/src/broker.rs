@@ -400,7 +400,7 @@ impl Broker {
         self.stopping.subscribe()
     }
 
-    /// Makes connections finish what is under way and close.
+    /// Makes connections finish what is in flight and close.
     pub(crate) fn stop(&self) {
         self.stopping.send_replace(true);
     }

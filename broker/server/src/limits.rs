@@ -25,7 +25,7 @@ pub(crate) const STALL_GRACE: Duration = Duration::from_millis(500);
 const _: () = assert!(STALL_TIMEOUT.as_millis() < FRAME_READ_TIMEOUT.as_millis());
 const _: () = assert!(STALL_GRACE.as_millis() < STALL_TIMEOUT.as_millis());
 
-/// Requests of one connection that may be under way at once.
+/// Requests of one connection that may be in flight at once.
 ///
 /// Clients keep five in flight by default; a connection beyond this bound is simply not read
 /// until an answer has left.
@@ -116,7 +116,7 @@ pub(crate) const HELLO_FRAME_SIZE: usize = 24 << 10;
 pub(crate) const LINK_QUEUE_COUNT: usize = 16 << 10;
 
 /// Bytes that wait for one connection to a peer, exceeded by at most one message. What a leader has
-/// under way to one follower is bounded by the core's window, so this holds for several leaders.
+/// in flight to one follower is bounded by the core's window, so this holds for several leaders.
 pub(crate) const LINK_QUEUE_SIZE: usize = 128 << 20;
 
 /// Bytes received on one connection and not processed yet; beyond it the socket is not read.

@@ -388,7 +388,7 @@ impl Server {
         tracing::info!("{}", line.trim_end());
     }
 
-    /// Stops in order: no new connections, answers to what is under way, logs closed.
+    /// Stops in order: no new connections, answers to what is in flight, logs closed.
     async fn stop(self) {
         self.health.set(Readiness::Stopping);
         hand_over::hand_over(&self.broker).await;

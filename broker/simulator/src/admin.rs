@@ -29,7 +29,7 @@ const PASSING: [&str; 2] = ["passing a", "passing b"];
 /// Creates and deletes topics.
 #[derive(Debug, Default)]
 pub(crate) struct Admin {
-    under_way: Option<mpsc::Receiver<Result<Answer, NotDone>>>,
+    in_flight: Option<mpsc::Receiver<Result<Answer, NotDone>>>,
     /// When a passing topic is created or deleted next.
     due: Micros,
     created: u64,
@@ -46,11 +46,11 @@ impl World {
         if self.options.moves {
             self.operate();
         }
-        if let Some(answer) = &mut self.admin.under_way {
+        if let Some(answer) = &mut self.admin.in_flight {
             if matches!(answer.try_recv(), Err(TryRecvError::Empty)) {
                 return;
             }
-            self.admin.under_way = None;
+            self.admin.in_flight = None;
         }
         if self.controller.get(key_of(0)).is_none() {
             let count = self.options.partition_count as i32;
@@ -135,7 +135,7 @@ impl World {
 
     fn ask(&mut self, ask: Ask) {
         let (request, answer) = ControllerRequest::new(ask);
-        self.admin.under_way = Some(answer);
+        self.admin.in_flight = Some(answer);
         self.hand_in(request);
     }
 

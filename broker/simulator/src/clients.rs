@@ -97,7 +97,7 @@ struct Open {
     /// How many batches its producer sent before it.
     place: usize,
     attempt: u32,
-    /// An attempt is under way.
+    /// An attempt is in flight.
     waits: bool,
     since: Micros,
 }

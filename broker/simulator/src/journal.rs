@@ -23,7 +23,7 @@ pub(crate) struct Journal {
     store: JournalStore,
     queue: JournalQueue<()>,
     told_due: Option<Micros>,
-    under_way: Option<Vec<Submission<()>>>,
+    in_flight: Option<Vec<Submission<()>>>,
 }
 
 impl Journal {
@@ -34,10 +34,10 @@ impl Journal {
     ) -> Result<Journal, JournalOpenError> {
         let (store, _) = JournalStore::open(storage, path, identity)?;
         let queue = JournalQueue::new(LAZY_DELAY);
-        Ok(Journal { store, queue, told_due: None, under_way: None })
+        Ok(Journal { store, queue, told_due: None, in_flight: None })
     }
 
-    /// What the journal holds of a partition; submissions under way do not count.
+    /// What the journal holds of a partition; submissions in flight do not count.
     pub(crate) fn partition(&self, key: PartitionKey) -> PartitionDurable {
         self.store.partitions().get(&key).copied().unwrap_or_default()
     }
@@ -70,13 +70,13 @@ impl Journal {
         self.store.write(records)
     }
 
-    /// Begins a write if there is something to write and none is under way; true if it began.
+    /// Begins a write if there is something to write and none is in flight; true if it began.
     pub(crate) fn begin(&mut self, now: Micros) -> bool {
-        if self.under_way.is_some() {
+        if self.in_flight.is_some() {
             return false;
         }
-        self.under_way = self.queue.poll_group(Duration::from_micros(now));
-        self.under_way.is_some()
+        self.in_flight = self.queue.poll_group(Duration::from_micros(now));
+        self.in_flight.is_some()
     }
 
     /// When the waiting marks are overdue, if any wait; told once.
@@ -87,15 +87,15 @@ impl Journal {
     }
 
     pub(crate) fn is_busy(&self) -> bool {
-        self.under_way.is_some()
+        self.in_flight.is_some()
     }
 
-    /// Ends the write that is under way, as the journal's thread does.
+    /// Ends the write that is in flight, as the journal's thread does.
     ///
     /// # Errors
     /// The journal failed for good.
     pub(crate) fn finish(&mut self) -> Result<Vec<Journaled>, JournalError> {
-        let group = self.under_way.take().unwrap_or_default();
+        let group = self.in_flight.take().unwrap_or_default();
         let results = self.store.write_group(group);
         if let Some(failure) = self.store.failure() {
             return Err(failure.clone());

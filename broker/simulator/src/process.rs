@@ -439,7 +439,7 @@ impl Process {
         self.unanswered.into_iter().map(|unanswered| unanswered.produce).collect()
     }
 
-    /// The process is about to end. Some of what is under way at the device goes on until
+    /// The process is about to end. Some of what is in flight at the device goes on until
     /// `operation` fails: run in some order, and nobody hears of it.
     pub(crate) fn abandon_jobs(&mut self, first: u64) {
         if first.is_multiple_of(2) && self.journal.is_busy() {

@@ -238,7 +238,7 @@ impl World {
             drop(process.data_dir.mark_suspect(reason));
         }
         let down = RESTART + self.random.below(RESTART);
-        // The failed process does nothing more, not even with what was under way.
+        // The failed process does nothing more, not even with what was in flight.
         let power_off = machine.power_off;
         self.end(broker, power_off, Some(down));
     }

@@ -116,7 +116,7 @@ pub(crate) struct Told {
     pub(crate) acked: u32,
 }
 
-/// All producers and markers under way.
+/// All producers and markers in flight.
 #[derive(Debug)]
 pub(crate) struct Transactions {
     writers: Vec<Writer>,
@@ -291,7 +291,7 @@ impl World {
         }
     }
 
-    /// Aborts while a batch is under way that may come yet. Only a newer epoch keeps it out of the
+    /// Aborts while a batch is in flight that may come yet. Only a newer epoch keeps it out of the
     /// next transaction.
     fn give_up(&mut self, index: usize) -> Doing {
         self.doubt(index);

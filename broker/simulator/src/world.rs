@@ -49,7 +49,7 @@ const CONTROL: Micros = 100 * MS;
 /// What a turn of a broker costs, when it is slow enough for that to matter.
 const TURN_COST: Micros = 20;
 
-/// A run under way.
+/// A run in progress.
 #[derive(Debug)]
 pub(crate) struct World {
     pub(crate) now: Micros,

@@ -28,7 +28,7 @@ const PARTITIONS: i32 = 3;
 /// Size of a record's value in bytes.
 const VALUE_SIZE: usize = 256;
 
-/// Records of one producer under way at once; there is one for each partition.
+/// Records of one producer in flight at once; there is one for each partition.
 const IN_FLIGHT: usize = 200;
 
 /// Time from one record of a producer to its next, so that the whole can be checked in time.

@@ -30,7 +30,7 @@ impl TestCluster {
         workload
     }
 
-    /// Waits until more is acknowledged than was under way.
+    /// Waits until more is acknowledged than was in flight.
     pub(crate) fn goes_on(&mut self, workload: &Workload) {
         let written = workload.counters().written();
         self.until("writes go on", |_| workload.counters().written() > written + 200);

@@ -495,7 +495,7 @@ fn a_producer_outlives_kill_9_without_loss_repetition_or_reordering() {
             let record = ProducerRecord::new("t").value(number.to_string());
             deliveries.push(producer.send(record).await.expect("sent"));
             if number % (RECORDS / KILLS) == RECORDS / KILLS / 2 {
-                // Some of what was sent is under way at this moment, whatever that catches.
+                // Some of what was sent is in flight at this moment, whatever that catches.
                 tokio::task::yield_now().await;
                 let restart = tokio::task::spawn_blocking(move || {
                     broker.restart();

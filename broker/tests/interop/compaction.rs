@@ -54,7 +54,7 @@ fn write(world: &World, generation: usize, values: &mut Values) {
 }
 
 /// All come to these values. Returns the most records that one of them saw: some read while the
-/// next compaction is under way.
+/// next compaction is in progress.
 fn read(world: &World, readers: &[Client], expected: &Values) -> usize {
     let start = |&reader: &Client| {
         let job = json!({ "do": "consume", "topics": [TOPIC], "partitions": 1 });

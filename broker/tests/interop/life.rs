@@ -137,7 +137,7 @@ async fn grow_and_heal(cluster: &mut TestCluster, workload: &Workload) {
     cluster.until("others vote", |it| !it.voters().contains(&1));
     cluster.run("topic move orders -p 0 --to 3,4,2 --wait=60");
 
-    // So slow that the copy is sure to be under way when its brokers die.
+    // So slow that the copy is sure to be in progress when its brokers die.
     let admin = cluster.admin().await;
     let limit = async |change| {
         admin.alter_config(&ConfigResource::Broker(2), &[change], false).await.expect("set")

@@ -189,7 +189,7 @@ impl Broker {
         self.wait()
     }
 
-    /// Waits for an end that is already under way, as [`Broker::terminate`] does.
+    /// Waits for an end that is already in progress, as [`Broker::terminate`] does.
     pub(crate) fn wait(&mut self) -> (ExitStatus, Duration, String) {
         let started = Instant::now();
         let mut process = self.process.take().expect("a running broker");

@@ -131,7 +131,7 @@ impl Admin {
         let mut pause = self.cluster.config().suspect_after;
         loop {
             sleep(pause).await;
-            // If nobody answers now, the request under way is all there is.
+            // If nobody answers now, the request in flight is all there is.
             let known = self.cluster.refresh_metadata().await;
             if let (Ok(known), Some(id)) = (known, controller)
                 && known.broker(id).is_none()

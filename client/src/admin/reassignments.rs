@@ -38,7 +38,7 @@ pub struct Reassignment {
 
 impl Admin {
     /// Has these partitions come to other replicas: the brokers of `replicas`, the preferred leader
-    /// first. `None` takes back what is under way. The answer says that it was decided; copying
+    /// first. `None` takes back what is in progress. The answer says that it was decided; copying
     /// goes on after that, and [`Admin::reassignments`] tells of it.
     ///
     /// ```no_run

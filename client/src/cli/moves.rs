@@ -70,7 +70,7 @@ pub struct MovesArgs {
 struct Moved {
     topic: String,
     partitions: Vec<i32>,
-    /// Absent: what was under way is taken back.
+    /// Absent: what was in progress is taken back.
     replicas: Option<Vec<i32>>,
 }
 

@@ -14,7 +14,7 @@ use super::login::Login;
 use super::socket::Socket;
 use crate::Error;
 
-/// Requests under way on one connection; more wait in the queue.
+/// Requests in flight on one connection; more wait in the queue.
 const MAX_IN_FLIGHT: usize = 64;
 
 /// A sleep that is not needed now is set this far ahead.

@@ -31,7 +31,7 @@ const QUEUE_LENGTH: usize = 32;
 /// A connection to one broker. Cheap to clone; the socket closes when the last clone is gone and
 /// the last answer has come.
 ///
-/// Requests may be sent while others are under way; the broker answers them in order. Dropping the
+/// Requests may be sent while others are in flight; the broker answers them in order. Dropping the
 /// future of a request gives up its answer and harms nothing else.
 ///
 /// ```no_run

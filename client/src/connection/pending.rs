@@ -1,4 +1,4 @@
-//! The answer to a request that is under way.
+//! The answer to a request that is in flight.
 
 use std::fmt;
 use std::marker::PhantomData;

@@ -18,7 +18,7 @@ use crate::coordinator::Coordinator;
 pub(super) struct Commits {
     next: Option<Instant>,
     /// One of the consumer's own is; nothing else is committed meanwhile.
-    pub(super) is_under_way: bool,
+    pub(super) is_in_flight: bool,
     /// What is known to be committed.
     done: BTreeMap<TopicPartition, i64>,
     /// Commits for a consumer that became a stream, and knows what is processed and committed.
@@ -132,7 +132,7 @@ impl Consumer {
             return Some(next);
         }
         self.commits.next = Some(now + interval);
-        if !self.commits.is_under_way {
+        if !self.commits.is_in_flight {
             let offsets = self.uncommitted(None);
             if !offsets.is_empty() {
                 self.start_commit(offsets, false);
@@ -148,9 +148,9 @@ impl Consumer {
     ) {
         let Some(coordinator) = self.coordinator.clone() else { return };
         let (identity, instance_id) = (self.identity(), self.instance_id());
-        self.commits.is_under_way = true;
+        self.commits.is_in_flight = true;
         let committer = self.commits.committer.clone();
-        self.under_way.push(Box::pin(async move {
+        self.in_flight.push(Box::pin(async move {
             let done = match committer {
                 Some(committer) => committer.commit_all().await,
                 None => commit_all(coordinator, identity, instance_id, offsets.clone()).await,
@@ -166,7 +166,7 @@ impl Consumer {
         last: bool,
         done: Result<(), Error>,
     ) {
-        self.commits.is_under_way = false;
+        self.commits.is_in_flight = false;
         match done {
             Ok(()) => self.commits.note(offsets),
             Err(error) => tracing::warn!(%error, "cannot commit offsets"),

@@ -83,7 +83,7 @@ impl Consumer {
                 }
             };
             tokio::select! {
-                Some(outcome) = self.under_way.next(), if !self.under_way.is_empty() => {
+                Some(outcome) = self.in_flight.next(), if !self.in_flight.is_empty() => {
                     self.handle(outcome)?;
                 }
                 Some((number, news)) = Membership::news(&mut self.membership) => {
@@ -97,8 +97,8 @@ impl Consumer {
     /// Waits until nothing is being committed: an older commit that is sent again must not come
     /// after a newer one.
     pub(super) async fn finish_commit(&mut self) -> Result<(), Error> {
-        while self.commits.is_under_way
-            && let Some(outcome) = self.under_way.next().await
+        while self.commits.is_in_flight
+            && let Some(outcome) = self.in_flight.next().await
         {
             self.handle(outcome)?;
         }
@@ -153,7 +153,7 @@ impl Consumer {
         result.map(|()| records)
     }
 
-    /// Sends a fetch to every leader, or follower in its place, that has none under way. Returns
+    /// Sends a fetch to every leader, or follower in its place, that has none in flight. Returns
     /// when to look again.
     fn start_fetches(&mut self, now: Instant) -> Option<Instant> {
         let mut wake_at = self.refresh(now);
@@ -235,7 +235,7 @@ impl Consumer {
             Outcome::Fetched(leader, asked, answer)
         });
         // Nothing is sent before the first poll, and the caller may have records for a while.
-        self.under_way.push(match (&mut fetch).now_or_never() {
+        self.in_flight.push(match (&mut fetch).now_or_never() {
             Some(outcome) => Box::pin(ready(outcome)),
             None => fetch,
         });
@@ -296,7 +296,7 @@ impl Consumer {
         self.is_refreshing = true;
         self.wants_refresh = false;
         let cluster = self.cluster.clone();
-        self.under_way.push(Box::pin(async move {
+        self.in_flight.push(Box::pin(async move {
             Outcome::Refreshed(cluster.refresh_metadata().await.map(drop))
         }));
         None
@@ -462,7 +462,7 @@ impl Consumer {
         }
         let (cluster, isolation) = (self.cluster.clone(), self.config.isolation);
         let asked = asked.clone();
-        self.under_way.push(Box::pin(async move {
+        self.in_flight.push(Box::pin(async move {
             let wanted = BTreeMap::from([(asked.partition.clone(), start)]);
             let found = position::resolve(&cluster, &wanted, isolation).await;
             let offset = found.map(|offsets| offsets.into_values().next().unwrap_or(0));

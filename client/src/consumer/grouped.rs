@@ -280,7 +280,7 @@ impl Consumer {
         }
         if let State::LettingGo(gone) = &membership.state
             && membership.events.is_empty()
-            && !self.commits.is_under_way
+            && !self.commits.is_in_flight
         {
             let gone = gone.clone();
             membership.state = State::Committing(gone.clone());
@@ -442,7 +442,7 @@ impl Consumer {
         let Some(coordinator) = self.coordinator.clone() else { return };
         let (cluster, isolation) = (self.cluster.clone(), self.config.isolation);
         let reset = self.config.offset_reset;
-        self.under_way.push(Box::pin(async move {
+        self.in_flight.push(Box::pin(async move {
             tokio::time::sleep(pause).await;
             let found = position::committed(&coordinator, &cluster, &new, reset, isolation).await;
             Outcome::Started(new, generation, found)

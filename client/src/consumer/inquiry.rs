@@ -1,4 +1,4 @@
-//! A fetch under way, and how long its leader has kept silent.
+//! A fetch in flight, and how long its leader has kept silent.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use tokio_util::sync::CancellationToken;
 use super::fetch::Asked;
 use crate::cluster::Metadata;
 
-/// What is under way to one leader.
+/// What is in flight to one leader.
 #[derive(Debug)]
 pub(super) struct Inquiry {
     asked: Vec<Asked>,

@@ -132,9 +132,9 @@ pub struct Consumer {
     /// Fetched and not read, in the order in which it came.
     ready: VecDeque<Fetched>,
     buffered_size: usize,
-    under_way: FuturesUnordered<Answer>,
+    in_flight: FuturesUnordered<Answer>,
     channel: Channel,
-    /// Brokers with a fetch under way.
+    /// Brokers with a fetch in flight.
     inquiries: BTreeMap<i32, Inquiry>,
     /// What each leader remembers of what was asked.
     sessions: BTreeMap<i32, Session>,
@@ -185,7 +185,7 @@ impl Consumer {
             partitions: BTreeMap::new(),
             ready: VecDeque::new(),
             buffered_size: 0,
-            under_way: FuturesUnordered::new(),
+            in_flight: FuturesUnordered::new(),
             inquiries: BTreeMap::new(),
             sessions: BTreeMap::new(),
             pattern: None,

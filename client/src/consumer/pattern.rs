@@ -64,7 +64,7 @@ impl Consumer {
         }
         pattern.look_at = None;
         let cluster = self.cluster.clone();
-        self.under_way.push(Box::pin(async move { Outcome::Listed(cluster.all_topics().await) }));
+        self.in_flight.push(Box::pin(async move { Outcome::Listed(cluster.all_topics().await) }));
         None
     }
 

@@ -16,7 +16,7 @@ const OPENING: i32 = 0;
 pub(super) const ENDING: i32 = -1;
 
 /// What one leader remembers of this consumer, as far as the consumer knows. There is never more
-/// than one request under way, so both count alike.
+/// than one request in flight, so both count alike.
 #[derive(Debug, Default)]
 pub(super) struct Session {
     /// 0: none.

@@ -69,7 +69,7 @@ enum Content {
     Encoded(Batch),
 }
 
-/// A batch that is complete and waits, or is under way.
+/// A batch that is complete and waits, or is in flight.
 #[derive(Debug)]
 pub(super) struct SealedBatch {
     /// Place among the batches of its partition.

@@ -142,7 +142,7 @@ impl State {
 ///     let record = ProducerRecord::new("numbers").value(number.to_string());
 ///     deliveries.push(producer.send(record).await?);
 /// }
-/// // All of them are under way by now.
+/// // All of them are in flight by now.
 /// for delivery in deliveries {
 ///     delivery.await?;
 /// }

@@ -96,14 +96,14 @@ impl ProducerConfig {
     }
 
     /// How long a record may wait for company when the broker is idle. Under load batches fill
-    /// while earlier ones are under way, so waiting buys little. Default 0.
+    /// while earlier ones are in flight, so waiting buys little. Default 0.
     pub fn linger(mut self, linger: Duration) -> Self {
         self.linger = linger;
         self
     }
 
     /// Bytes at which a batch is full, before compression; a larger record gets a batch of its own.
-    /// Batches grow only while earlier ones are under way. Default 1,000,000.
+    /// Batches grow only while earlier ones are in flight. Default 1,000,000.
     pub fn batch_size(mut self, size: usize) -> Self {
         self.batch_size = size;
         self
@@ -115,8 +115,8 @@ impl ProducerConfig {
         self
     }
 
-    /// Most bytes of records that wait or are under way; senders wait beyond it. At most
-    /// 512 MiB. Default 32 MiB.
+    /// Most bytes of records that wait or are in flight; senders wait beyond it. At most 512 MiB.
+    /// Default 32 MiB.
     pub fn buffer_size(mut self, size: usize) -> Self {
         self.buffer_size = size;
         self
@@ -135,7 +135,7 @@ impl ProducerConfig {
         self
     }
 
-    /// Requests under way to one broker, 1 to 5. Default 5.
+    /// Requests in flight to one broker, 1 to 5. Default 5.
     pub fn max_in_flight(mut self, count: usize) -> Self {
         self.max_in_flight = count;
         self

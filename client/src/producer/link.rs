@@ -1,4 +1,4 @@
-//! The way to one broker: its connection, and what is under way on it.
+//! The way to one broker: its connection, and what is in flight on it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,7 +18,7 @@ pub(super) enum Suspicion {
     No(Option<Instant>),
     /// Ask the cluster who leads the partitions now, and look again at this time.
     Ask(Instant),
-    /// What is under way will not be answered by a leader: others lead now.
+    /// What is in flight will not be answered by a leader: others lead now.
     Abandon,
 }
 
@@ -26,10 +26,10 @@ pub(super) struct Link {
     pub(super) connection: Option<Connection>,
     /// Since when a connection is being opened.
     connecting_since: Option<Instant>,
-    /// The partitions of each request under way.
+    /// The partitions of each request in flight.
     flights: BTreeMap<u64, Vec<Key>>,
     next_flight: u64,
-    /// Fails all that is under way when it is cancelled.
+    /// Fails all that is in flight when it is cancelled.
     abandoned: CancellationToken,
     /// The cluster is asked again about a silent broker after this time.
     ask_at: Option<Instant>,
@@ -123,7 +123,7 @@ impl Link {
         }
     }
 
-    /// Fails all that is under way. Returns the connection, which must not be used any more.
+    /// Fails all that is in flight. Returns the connection, which must not be used any more.
     pub(super) fn abandon(&mut self) -> Option<Connection> {
         std::mem::take(&mut self.abandoned).cancel();
         self.connection.take()

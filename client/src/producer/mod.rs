@@ -2,7 +2,7 @@
 //!
 //! [`Producer::send`] puts a record into a batch of its partition and returns a [`Delivery`], the
 //! future of its fate. A task behind the producer sends the batches: as soon as there is one while
-//! the broker is idle, and ever fuller ones while earlier requests are under way.
+//! the broker is idle, and ever fuller ones while earlier requests are in flight.
 //!
 //! ```no_run
 //! use synod_client::{ClientConfig, Cluster};

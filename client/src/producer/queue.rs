@@ -1,7 +1,7 @@
-//! The batches of one partition: filling, waiting, under way, coming back.
+//! The batches of one partition: filling, waiting, in flight, coming back.
 //!
 //! Order is kept by three rules. After a batch failed, nothing of the partition is sent until all
-//! of it that is under way has come back; then sending begins again with the oldest. A batch that
+//! of it that is in flight has come back; then sending begins again with the oldest. A batch that
 //! was sent before goes alone: brokers remember only the last five batches of a producer, so a
 //! batch whose first attempt was written unseen must never get five others behind it. And the first
 //! batch under a new id or epoch goes alone too: Apache Kafka takes whatever sequence comes first
@@ -57,15 +57,15 @@ pub(super) enum Failure {
 pub(super) struct PartitionQueue {
     is_transactional: bool,
     open: Option<OpenBatch>,
-    /// Sealed and not under way, oldest first.
+    /// Sealed and not in flight, oldest first.
     waiting: VecDeque<SealedBatch>,
-    /// Positions of what is under way; a handful.
+    /// Positions of what is in flight; a handful.
     in_flight: Vec<(u64, u32)>,
-    /// What is under way is a repetition, and alone.
+    /// What is in flight is a repetition, and alone.
     is_repeating: bool,
     next_order: u64,
     identity: Option<Identity>,
-    /// Something failed: wait until everything under way is back.
+    /// Something failed: wait until everything in flight is back.
     recovering: bool,
     /// Once everything is back, go on under a new epoch with sequence 0.
     wants_new_epoch: bool,
@@ -178,7 +178,7 @@ impl PartitionQueue {
         Some(batch)
     }
 
-    /// A batch under way came back written.
+    /// A batch in flight came back written.
     pub(super) fn handle_written(&mut self, batch: &SealedBatch) {
         self.landed(batch.position());
         if let (Some(identity), Some(stamp)) = (&mut self.identity, batch.stamp) {
@@ -188,7 +188,7 @@ impl PartitionQueue {
         self.try_now();
     }
 
-    /// The batch under way at `position` came back and shall be sent again, perhaps in parts.
+    /// The batch in flight at `position` came back and shall be sent again, perhaps in parts.
     pub(super) fn handle_failed(
         &mut self,
         position: (u64, u32),
@@ -231,7 +231,7 @@ impl PartitionQueue {
         self.failed_leader = None;
     }
 
-    /// A batch under way came back and is given up: it was not written, or nobody knows. What
+    /// A batch in flight came back and is given up: it was not written, or nobody knows. What
     /// follows it under the same sequence cannot be accepted any more.
     pub(super) fn handle_given_up(&mut self, batch: &SealedBatch, idempotent: bool) {
         self.landed(batch.position());
@@ -266,7 +266,7 @@ impl PartitionQueue {
         given_up.into()
     }
 
-    /// Whether no earlier batch is under way or waits: then the broker's complaint about the order
+    /// Whether no earlier batch is in flight or waits: then the broker's complaint about the order
     /// is not the echo of an earlier failure.
     pub(super) fn is_first(&self, batch: &SealedBatch) -> bool {
         let waiting = self.waiting.iter().map(SealedBatch::position);
@@ -274,7 +274,7 @@ impl PartitionQueue {
         !self.recovering && others.all(|other| other >= batch.position())
     }
 
-    /// Takes out what is older than the delivery time-out and not under way.
+    /// Takes out what is older than the delivery time-out and not in flight.
     pub(super) fn expire(&mut self, now: Instant, timeout: Duration) -> Vec<SealedBatch> {
         let is_late = |created: Instant| created + timeout <= now;
         if self.open.as_ref().is_some_and(|open| is_late(open.created)) {
@@ -291,13 +291,13 @@ impl PartitionQueue {
         expired
     }
 
-    /// Takes out everything that is not under way.
+    /// Takes out everything that is not in flight.
     pub(super) fn abandon(&mut self) -> Vec<SealedBatch> {
         self.seal();
         self.waiting.drain(..).collect()
     }
 
-    /// The time at which the oldest batch that is not under way expires.
+    /// The time at which the oldest batch that is not in flight expires.
     pub(super) fn expires_at(&self, timeout: Duration) -> Option<Instant> {
         let oldest = self.waiting.front().map(|batch| batch.created);
         Some(oldest.or(self.open.as_ref().map(|open| open.created))? + timeout)

@@ -22,7 +22,7 @@ use crate::{Connection, Error};
 /// The first version in which zstd is allowed.
 const ZSTD_VERSION: i16 = 7;
 
-/// A request under way with its batches, at most one of each partition.
+/// A request in flight with its batches, at most one of each partition.
 pub(super) struct Flight {
     pub(super) broker: i32,
     pub(super) batches: Vec<(Key, SealedBatch)>,

@@ -242,7 +242,7 @@ impl Sender {
         false
     }
 
-    /// Sends what the partitions of one leader have, in as many requests as may be under way.
+    /// Sends what the partitions of one leader have, in as many requests as may be in flight.
     async fn send_to(
         &mut self,
         broker: i32,

@@ -140,7 +140,7 @@ async fn idempotent_under_any_faults() {
 }
 
 #[tokio::test]
-async fn batches_fill_while_earlier_ones_are_under_way() {
+async fn batches_fill_while_earlier_ones_are_in_flight() {
     let log: Arc<Mutex<(Partition, usize)>> = Arc::default();
     let (open, gate) = watch::channel(false);
     let fake = broker({
@@ -159,7 +159,7 @@ async fn batches_fill_while_earlier_ones_are_under_way() {
     let producer = Producer::new(cluster(fake.address).await, settings).unwrap();
     let mut deliveries =
         vec![producer.send(ProducerRecord::new("t").value(value(0))).await.unwrap()];
-    // The first request is under way before the others are handed over.
+    // The first request is in flight before the others are handed over.
     while log.lock().unwrap().1 == 0 {
         tokio::task::yield_now().await;
     }

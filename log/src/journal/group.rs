@@ -1,4 +1,4 @@
-//! The journal's thread: gathers submissions while a sync is under way, writes them as one.
+//! The journal's thread: gathers submissions while a sync is in flight, writes them as one.
 
 use std::collections::BTreeMap;
 use std::fmt;

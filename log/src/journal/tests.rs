@@ -83,15 +83,15 @@ impl Choices {
     }
 }
 
-/// What may be there after a crash: everything acknowledged, and the one group under way or not.
+/// What may be there after a crash: everything acknowledged, and the one group in flight or not.
 struct Model {
     acked: State,
-    under_way: Option<State>,
+    in_flight: Option<State>,
 }
 
 impl Model {
     fn check(&mut self, found: &BTreeMap<PartitionKey, PartitionDurable>, seed: u64) {
-        let with = self.under_way.take().filter(|state| state.partitions == *found);
+        let with = self.in_flight.take().filter(|state| state.partitions == *found);
         match with {
             Some(state) => self.acked = state,
             None => assert_eq!(*found, self.acked.partitions, "seed {seed}"),
@@ -106,7 +106,7 @@ impl Model {
             Ok(()) => self.acked = after,
             Err(JournalError::DiskFull) => {}
             Err(JournalError::Failed(_)) => {
-                self.under_way = Some(after);
+                self.in_flight = Some(after);
                 return false;
             }
             Err(error) => panic!("{error}"),
@@ -119,7 +119,7 @@ impl Model {
 fn crash_and_reopen(seed: u64) -> u64 {
     let mut choices = Choices(seed);
     let disk = disk(seed);
-    let mut model = Model { acked: State::default(), under_way: None };
+    let mut model = Model { acked: State::default(), in_flight: None };
     let (mut incarnation, mut progress) = (0, JournalProgress::default());
     for _ in 0..12 {
         if choices.below(4) > 0 {

@@ -156,7 +156,7 @@ impl Log {
         self.drop_segments_before(self.start());
     }
 
-    /// Seals the active segment: now if nothing is under way, else with the next append.
+    /// Seals the active segment: now if nothing is in progress, else with the next append.
     fn roll_soon(&mut self) -> LogResult<()> {
         let is_idle = self.segment_synced_end == self.end() && self.sync.is_none();
         if !is_idle {

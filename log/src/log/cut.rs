@@ -115,7 +115,7 @@ impl Log {
         Ok(())
     }
 
-    /// Everything up to the new end is durable, and nothing is under way.
+    /// Everything up to the new end is durable, and nothing is in progress.
     fn note_cut(&mut self, end: u64) {
         self.segment_synced_end = end;
         self.durable_end = end;
@@ -164,7 +164,7 @@ impl Log {
     }
 
     /// Forgets the aborted transactions that no reader can come to any more: those before the
-    /// durable start, for a later one may be forgotten itself. Waits for a removal under way.
+    /// durable start, for a later one may be forgotten itself. Waits for a removal in progress.
     pub(crate) fn trim_transactions(&self) {
         self.shared.transactions_mut().trim(self.start_file.get());
     }

@@ -61,7 +61,7 @@ pub(crate) struct Maintenance {
     /// The last sync was done by the WAL.
     used_wal: bool,
     segment_sync_wanted: bool,
-    /// Up to where the segment sync under way reaches and what it covers, unless a cut came in
+    /// Up to where the segment sync in progress reaches and what it covers, unless a cut came in
     /// between.
     segment_sync: Option<(u64, Covered)>,
 }
@@ -128,7 +128,7 @@ impl Maintenance {
         self.used_wal = used_wal;
     }
 
-    /// A cut changed what the segment sync under way means.
+    /// A cut changed what the segment sync in progress means.
     pub(crate) fn forget_segment_sync(&mut self) {
         self.segment_sync_wanted = false;
         self.segment_sync = None;

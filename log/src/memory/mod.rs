@@ -304,7 +304,7 @@ impl World {
         let fault = self.plan.strike(number, operation, node, &mut self.random);
         if fault == Some(Fault::PowerOff) {
             self.powered = false;
-            // The last write may have been under way.
+            // The last write may have been in flight.
             if operation != Operation::Write {
                 return Err(io::Error::other("the power went off"));
             }

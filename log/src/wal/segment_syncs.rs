@@ -12,13 +12,13 @@ const LIMIT: usize = 2;
 #[derive(Debug, Default)]
 pub(super) struct SegmentSyncs {
     waiting: VecDeque<PartitionKey>,
-    under_way: BTreeSet<PartitionKey>,
+    in_progress: BTreeSet<PartitionKey>,
     synced: Vec<PartitionKey>,
 }
 
 impl SegmentSyncs {
     pub(super) fn is_idle(&self) -> bool {
-        self.waiting.is_empty() && self.under_way.is_empty() && self.synced.is_empty()
+        self.waiting.is_empty() && self.in_progress.is_empty() && self.synced.is_empty()
     }
 
     /// Adds partitions whose segments are to be synced.
@@ -28,25 +28,25 @@ impl SegmentSyncs {
         self.waiting.extend(keys.filter(|key| known.insert(*key)));
     }
 
-    /// The next partition, unless enough are under way.
+    /// The next partition, unless enough are in flight.
     pub(super) fn poll(&mut self) -> Option<PartitionKey> {
-        if self.under_way.len() >= LIMIT {
+        if self.in_progress.len() >= LIMIT {
             return None;
         }
         let key = self.waiting.pop_front()?;
-        self.under_way.insert(key);
+        self.in_progress.insert(key);
         Some(key)
     }
 
     pub(super) fn handle_segments_synced(&mut self, key: PartitionKey) {
-        if self.under_way.remove(&key) {
+        if self.in_progress.remove(&key) {
             self.synced.push(key);
         }
     }
 
     /// The partitions of a run that is over.
     pub(super) fn poll_marks(&mut self) -> Vec<PartitionKey> {
-        if self.waiting.is_empty() && self.under_way.is_empty() {
+        if self.waiting.is_empty() && self.in_progress.is_empty() {
             std::mem::take(&mut self.synced)
         } else {
             Vec::new()

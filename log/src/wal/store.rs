@@ -42,7 +42,7 @@ pub enum WalOutcome {
     Voided(PartitionKey),
 }
 
-/// What waits, or is under way.
+/// What waits, or is in flight.
 #[derive(Debug)]
 enum Item {
     Append(PartitionKey, SyncJob),
@@ -75,7 +75,7 @@ struct Held {
 
 /// A round that has not come back.
 #[derive(Debug)]
-struct UnderWay {
+struct InFlight {
     items: Vec<Item>,
     /// Where its frame goes.
     place: Place,
@@ -115,7 +115,7 @@ pub struct Wal {
     current: usize,
     place: Place,
     waiting: VecDeque<Item>,
-    under_way: Option<UnderWay>,
+    in_flight: Option<InFlight>,
     refused: Vec<(PartitionKey, SyncJob)>,
     segment_syncs: SegmentSyncs,
     /// The slot that is being prepared.
@@ -159,7 +159,7 @@ impl Wal {
             current: 0,
             place: Place { position: FRAMES_START, previous: 0, sequence: 1 },
             waiting: VecDeque::new(),
-            under_way: None,
+            in_flight: None,
             refused: Vec::new(),
             segment_syncs: SegmentSyncs::default(),
             preparing: None,
@@ -206,7 +206,7 @@ impl Wal {
         let is_of = |item: &Item| matches!(item, Item::Append(of, _) if *of == key);
         self.slots.iter().any(|slot| slot.holds(key))
             || self.waiting.iter().any(is_of)
-            || self.under_way.iter().flat_map(|round| &round.items).any(is_of)
+            || self.in_flight.iter().flat_map(|round| &round.items).any(is_of)
     }
 
     /// How many jobs and invalidations wait for a round.
@@ -222,7 +222,7 @@ impl Wal {
         let last_filled = self.last_filled.max(1);
         let is_news = |floor: u64| self.floor >= floor && self.told_floor < floor;
         let tells = is_news(last_filled + 1) || is_news(self.slots[self.current].first);
-        if self.under_way.is_some() || self.waiting.is_empty() && !tells {
+        if self.in_flight.is_some() || self.waiting.is_empty() && !tells {
             return None;
         }
         let space = match self.find_space() {
@@ -252,9 +252,9 @@ impl Wal {
     /// # Panics
     /// If no round is out.
     pub fn handle_done(&mut self, done: WalDone) -> LogResult<Vec<WalOutcome>> {
-        let round = self.under_way.take();
+        let round = self.in_flight.take();
         assert!(round.is_some(), "only the round that is out comes back");
-        let Some(UnderWay { items, place }) = round else { return Ok(Vec::new()) };
+        let Some(InFlight { items, place }) = round else { return Ok(Vec::new()) };
         assert_eq!(place.sequence + 1, self.place.sequence, "one round is out at a time");
         match done.result {
             // Some file systems never overwrite in place. The next frame goes where this one would
@@ -349,7 +349,7 @@ impl Wal {
     }
 
     fn turn(&mut self) {
-        assert!(self.under_way.is_none(), "a file is not left while it is written to");
+        assert!(self.in_flight.is_none(), "a file is not left while it is written to");
         let before = self.slots[self.current].generation;
         self.current = 1 - self.current;
         let slot = &mut self.slots[self.current];
@@ -435,7 +435,7 @@ impl Wal {
         if !lines.is_empty() {
             self.last_filled = sequence;
         }
-        self.under_way = Some(UnderWay { items, place });
+        self.in_flight = Some(InFlight { items, place });
         let path = file_path(&self.dir, self.shard, self.current);
         let file = slot.file.clone();
         let Some(file) = file else { unreachable!("a prepared slot has a file") };

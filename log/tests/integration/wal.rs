@@ -33,7 +33,7 @@ struct Model {
     /// The mark that the journal holds.
     mark: u64,
     leader_epoch: i32,
-    /// A cut to here is under way.
+    /// A cut to here is in progress.
     cut: Option<u64>,
     /// Nobody else has a copy: it is told of only with its mark, or if it is in the WAL.
     is_sole: bool,

@@ -35,7 +35,7 @@ impl Commits {
 }
 
 impl Run {
-    /// Safe bytes a second with `window` batches under way.
+    /// Safe bytes a second with `window` batches in flight.
     ///
     /// # Errors
     /// When the other side fails.
@@ -77,7 +77,7 @@ impl Run {
         measuring.join().unwrap_or_else(|_| Err(io::Error::other("the measuring thread panicked")))
     }
 
-    /// How long it takes until one batch is safe, with no other under way.
+    /// How long it takes until one batch is safe, with no other in flight.
     ///
     /// # Errors
     /// When the other side fails.
@@ -103,7 +103,7 @@ impl Run {
     }
 
     /// How long it takes until a batch is safe when `rate` of them are sent in a second, by the
-    /// clock, however many are under way. Time counts from when a batch was sent.
+    /// clock, however many are in flight. Time counts from when a batch was sent.
     ///
     /// # Errors
     /// When the other side fails.

@@ -23,7 +23,7 @@ pub struct Goal {
     pub removed_end: u64,
 }
 
-/// A pass under way. Runs on any thread, between two steps it is the log's owner's.
+/// A pass in progress. Runs on any thread, between two steps it is the log's owner's.
 #[derive(Debug)]
 pub struct Pass {
     view: LogView,

@@ -36,11 +36,11 @@ pub fn compact(
             continue;
         }
         let last = known.compaction.as_deref();
-        let is_under_way = last.is_some_and(|last| {
+        let is_in_progress = last.is_some_and(|last| {
             let live = known.hosts().filter(|host| image.is_live(*host));
             last.end >= *end || !last.is_done_by(&live.collect::<Vec<_>>())
         });
-        if is_under_way {
+        if is_in_progress {
             continue;
         }
         let retention_ms = retention_ms(image, context, topic);

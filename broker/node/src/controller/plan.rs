@@ -114,7 +114,7 @@ pub fn hindrance(
     })
 }
 
-/// What is under way and what is planned.
+/// What is in progress and what is planned.
 pub fn outlook(image: &MetadataImage, survey: &Survey) -> Outlook {
     let mut planned: BTreeMap<_, _> =
         plan(image, survey).into_iter().map(|it| (it.key, it)).collect();

@@ -252,7 +252,7 @@ pub struct NewReplicas {
     pub topic: String,
     /// The partition's index, unchecked.
     pub partition: i32,
-    /// The brokers, the preferred leader first, unchecked; `None` takes back what is under way.
+    /// The brokers, the preferred leader first, unchecked; `None` takes back what is in progress.
     pub replicas: Option<Vec<i32>>,
 }
 

@@ -91,7 +91,7 @@ impl From<Cause> for Trigger {
     }
 }
 
-/// A rebalance under way.
+/// A rebalance in progress.
 #[derive(Clone, Debug)]
 pub(super) struct Rebalance {
     pub(super) trigger: Trigger,
@@ -110,7 +110,7 @@ pub(super) struct Initial {
 }
 
 impl Group {
-    /// Begins a rebalance, or sees whether the one under way can go on.
+    /// Begins a rebalance, or sees whether the one in progress can go on.
     pub(super) fn rebalance(&mut self, trigger: Trigger, context: &mut GroupContext) {
         match self.phase {
             Phase::Preparing => self.complete_if_ready(context),

@@ -11,7 +11,7 @@ use crate::state_log::{StateLog, StateMachine, small_log_size};
 /// One checkpoint is written at a time.
 pub(super) enum Saving<S> {
     Idle,
-    UnderWay,
+    InProgress,
     Done(io::Result<Saved<S>>),
     /// The next try waits for so many maintenance runs.
     Paused(u32),
@@ -56,7 +56,7 @@ impl<S: StateMachine> Saving<S> {
         let prefix = Prefix::of(partition.view().log(), log.end())?;
         let save = (checkpointing.begin)(log.state_mut(), prefix);
         let dir = CheckpointDir::of(partition.log());
-        *self = Saving::UnderWay;
+        *self = Saving::InProgress;
         Some(Load::of(move || Saving::Done(save(&dir))))
     }
 

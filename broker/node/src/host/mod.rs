@@ -61,7 +61,7 @@ pub struct Host<S: Service> {
 enum LoadState {
     None,
     Wanted,
-    UnderWay,
+    InProgress,
 }
 
 impl<S: Service> Host<S> {
@@ -128,7 +128,7 @@ impl<S: Service> Host<S> {
     fn drop_if_corrupt(&mut self, partition: &Partition) {
         let Some(checkpointing) = S::State::CHECKPOINTING else { return };
         let is_corrupt = (checkpointing.status)(self.service.log().state()).is_corrupt;
-        if is_corrupt && self.load != LoadState::UnderWay {
+        if is_corrupt && self.load != LoadState::InProgress {
             tracing::warn!(
                 partition = %named(partition.key()),
                 "the checkpoint is corrupt; replaying the whole log"
@@ -183,7 +183,7 @@ impl<S: Service> Host<S> {
 
     /// The next that is to be done on another thread.
     pub fn poll_load(&mut self, partition: &Partition) -> Option<Load> {
-        if self.load == LoadState::UnderWay {
+        if self.load == LoadState::InProgress {
             return None;
         }
         let saving = self.saving.poll(self.service.log_mut(), partition);
@@ -191,7 +191,7 @@ impl<S: Service> Host<S> {
         if saving.is_some() || !is_due {
             return saving;
         }
-        self.load = LoadState::UnderWay;
+        self.load = LoadState::InProgress;
         let (applied, start) = (self.service.log().applied(), partition.view().log().start());
         let applied = match applied.end() < start {
             true if is_planted(PlantedBug::GapSkipped) => applied.clone().beyond_gap(start),

@@ -161,7 +161,7 @@ fn a_log_stays_short_and_whoever_was_away_goes_on_from_a_snapshot() {
 /// What was asked of one counter, one at a time added and sometimes only read.
 #[derive(Default)]
 struct History {
-    /// Requests under way, each with the greatest sum that was told before it was made.
+    /// Requests in flight, each with the greatest sum that was told before it was made.
     due: Vec<(u64, u64, Answer)>,
     told: u64,
     added: u64,

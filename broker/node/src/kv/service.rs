@@ -43,7 +43,7 @@ pub struct KvService {
     first_garbage: Garbage,
     /// Versions that were decided since the last look for a chore.
     added: usize,
-    /// The expiry and sweeping that is under way. It tells whether it was decided.
+    /// The expiry and sweeping that is in progress. It tells whether it was decided.
     chore: Option<mpsc::Receiver<bool>>,
 }
 

@@ -152,7 +152,7 @@ impl Control {
         self.group_mut().maintain(now_ms, effects)
     }
 
-    /// If the replica had to stop and nothing of it is under way: what it is to be opened anew
+    /// If the replica had to stop and nothing of it is in flight: what it is to be opened anew
     /// with, told once. One that found the disk full waits for space.
     pub fn poll_reopening(
         &mut self,

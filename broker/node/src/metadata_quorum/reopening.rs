@@ -7,10 +7,10 @@ const PAUSE_TICKS: u32 = 200;
 /// Attempts to open one replica's files.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) enum Reopening {
-    /// None is under way.
+    /// None is in progress.
     #[default]
     Idle,
-    UnderWay,
+    InProgress,
     /// The last one failed; none before so many ticks have passed.
     Paused(u32),
 }
@@ -20,7 +20,7 @@ impl Reopening {
         match self {
             Reopening::Paused(1) => *self = Reopening::Idle,
             Reopening::Paused(ticks) => *ticks -= 1,
-            Reopening::Idle | Reopening::UnderWay => {}
+            Reopening::Idle | Reopening::InProgress => {}
         }
     }
 
@@ -31,13 +31,13 @@ impl Reopening {
 
     pub(super) fn begin(&mut self) {
         assert!(self.is_due(), "one attempt at a time");
-        *self = Reopening::UnderWay;
+        *self = Reopening::InProgress;
     }
 
     /// The attempt is over. One that failed for want of space is followed by another as soon as
     /// there is some.
     pub(super) fn end(&mut self, pauses: bool) {
-        assert!(*self == Reopening::UnderWay, "an attempt was under way");
+        assert!(*self == Reopening::InProgress, "an attempt was in progress");
         *self = if pauses { Reopening::Paused(PAUSE_TICKS) } else { Reopening::Idle };
     }
 }
@@ -53,7 +53,7 @@ mod tests {
             assert!(reopening.is_due());
             reopening.begin();
             (0..2 * PAUSE_TICKS).for_each(|_| reopening.handle_tick());
-            assert!(!reopening.is_due(), "it is under way");
+            assert!(!reopening.is_due(), "it is in progress");
             reopening.end(true);
             (1..PAUSE_TICKS).for_each(|_| reopening.handle_tick());
             assert!(!reopening.is_due());

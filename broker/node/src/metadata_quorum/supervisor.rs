@@ -25,7 +25,7 @@ pub(super) struct Supervisor {
     due: bool,
     pub(super) rebalancer: Rebalancer,
     /// Records of a failover are on their way.
-    under_way: Arc<AtomicBool>,
+    in_flight: Arc<AtomicBool>,
     /// Another broker would be the better controller.
     yielding: bool,
 }
@@ -59,7 +59,7 @@ impl Supervisor {
 
     pub(super) fn handle_lost_leadership(&mut self) {
         self.resignations.clear();
-        self.under_way = Arc::default();
+        self.in_flight = Arc::default();
         self.yielding = false;
     }
 
@@ -105,7 +105,7 @@ impl Supervisor {
         connectivity: &Connectivity,
         context: &ControllerContext,
     ) {
-        if !self.due || self.under_way.load(Relaxed) {
+        if !self.due || self.in_flight.load(Relaxed) {
             return;
         }
         self.due = false;
@@ -131,8 +131,8 @@ impl Supervisor {
             return;
         }
         report(&records);
-        self.under_way.store(true, Relaxed);
-        let under_way = Arc::clone(&self.under_way);
+        self.in_flight.store(true, Relaxed);
+        let in_flight = Arc::clone(&self.in_flight);
         log.submit(
             // Requests before this one may have changed what was planned for.
             move |image: &MetadataImage| {
@@ -148,7 +148,7 @@ impl Supervisor {
                         "cannot write a failover to the metadata log; the controller will retry"
                     );
                 }
-                under_way.store(false, Relaxed);
+                in_flight.store(false, Relaxed);
             },
         );
     }

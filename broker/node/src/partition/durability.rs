@@ -31,6 +31,6 @@ impl Durability {
 
     /// Whether nothing is on its way to the journal that the next incarnation has to know.
     pub(super) fn is_quiet(&self) -> bool {
-        self.cut.is_none() && !self.writes.has_promise_under_way()
+        self.cut.is_none() && !self.writes.has_promise_in_flight()
     }
 }

@@ -432,7 +432,7 @@ impl Partition {
         self.ended.is_some()
     }
 
-    /// If this incarnation ended and nothing of it is under way any more: what the next one begins
+    /// If this incarnation ended and nothing of it is in flight any more: what the next one begins
     /// with. The owner drops this one and opens the log anew.
     pub fn poll_ended(&self) -> Option<Ended> {
         let reason = self.ended.clone()?;

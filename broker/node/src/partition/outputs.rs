@@ -156,8 +156,8 @@ impl Partition {
         }
     }
 
-    /// The readable batches from an offset on. None while a cut is under way, or due: the disk does
-    /// not hold the core's log then, and the request is repeated.
+    /// The readable batches from an offset on. None while a cut is in progress, or due: the disk
+    /// does not hold the core's log then, and the request is repeated.
     pub(super) fn describe(
         &mut self,
         from: u64,

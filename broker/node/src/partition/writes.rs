@@ -46,12 +46,12 @@ enum Started {
 /// Writes that are not durable, in the order in which the core uttered them.
 #[derive(Debug, Default)]
 pub(super) struct WriteStream {
-    /// Writes under way: promises only, appends only, or a single cut.
+    /// Writes in flight: promises only, appends only, or a single cut.
     started: VecDeque<(WriteId, Started)>,
-    /// Writes that wait for those under way. Their payload is bounded by what a leader keeps in
+    /// Writes that wait for those in flight. Their payload is bounded by what a leader keeps in
     /// flight to one follower.
     waiting: VecDeque<(WriteId, Write)>,
-    /// Promise writes under way that became durable and were not completed.
+    /// Promise writes in flight that became durable and were not completed.
     promises_durable: usize,
     cut_done: bool,
 }
@@ -87,7 +87,7 @@ impl WriteStream {
     }
 
     /// Whether the journal has yet to report a promise as durable.
-    pub(super) fn has_promise_under_way(&self) -> bool {
+    pub(super) fn has_promise_in_flight(&self) -> bool {
         let promises = self.started.iter().filter(|(_, started)| *started == Started::Promise);
         promises.count() > self.promises_durable
     }
@@ -104,7 +104,7 @@ impl WriteStream {
         }
     }
 
-    /// The next write whose turn has come; it counts as under way from here on.
+    /// The next write whose turn has come; it counts as in flight from here on.
     pub(super) fn start_next(&mut self) -> Option<Write> {
         let (id, write) = self.waiting.front()?;
         let started = match write {
@@ -125,12 +125,12 @@ impl WriteStream {
         self.waiting.pop_front().map(|(_, write)| write)
     }
 
-    /// The oldest promise write that was under way is durable.
+    /// The oldest promise write that was in flight is durable.
     pub(super) fn promise_durable(&mut self) {
         self.promises_durable += 1;
     }
 
-    /// The cut that was under way is durable.
+    /// The cut that was in flight is durable.
     pub(super) fn cut_done(&mut self) {
         self.cut_done = true;
     }
@@ -187,13 +187,13 @@ mod tests {
         assert_eq!(start(&mut writes), 0, "one is not durable");
         assert_eq!(writes.complete(10), Some(WriteId(2)));
         assert_eq!(start(&mut writes), 2, "promises in a row");
-        assert!(writes.has_promise_under_way() && !writes.takes_appends());
+        assert!(writes.has_promise_in_flight() && !writes.takes_appends());
         writes.promise_durable();
         assert_eq!(writes.complete(10), Some(WriteId(3)));
         assert_eq!(start(&mut writes), 0, "a promise is not durable");
         writes.promise_durable();
         assert_eq!(writes.complete(10), Some(WriteId(4)));
-        assert!(!writes.has_promise_under_way());
+        assert!(!writes.has_promise_in_flight());
         assert_eq!(start(&mut writes), 1);
         assert!(writes.takes_appends());
         writes.push_appended(WriteId(6), 13);

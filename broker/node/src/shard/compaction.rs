@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use synod_log::LogError;
 use synod_log::key::PartitionKey;
 
-use super::leadership::UnderWay;
+use super::leadership::InFlight;
 use super::{Shard, Work};
 use crate::compaction::{Goal, Pass, PassStep};
 use crate::controller::Ask;
@@ -85,7 +85,7 @@ pub(super) struct Compactor {
     turn: CompactionTurn,
     /// One for each of [`LANES`].
     rounds: [Round; LANES.len()],
-    reporting: UnderWay,
+    reporting: InFlight,
 }
 
 /// The passes of one lane, partition after partition.
@@ -144,7 +144,7 @@ impl Pace {
 
 impl Compactor {
     pub(super) fn new(turn: CompactionTurn) -> Compactor {
-        Compactor { turn, rounds: Default::default(), reporting: UnderWay::default() }
+        Compactor { turn, rounds: Default::default(), reporting: InFlight::default() }
     }
 
     /// When the next step is due.

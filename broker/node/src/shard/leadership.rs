@@ -1,7 +1,7 @@
 //! What a shard asks of the controller about leaders.
 //!
 //! Both kinds of request tell what is so *now*, and are told again for as long as it is. So at most
-//! one of each kind is under way, and a lost one needs no memory.
+//! one of each kind is in flight, and a lost one needs no memory.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,12 +20,12 @@ use crate::partition::{Partition, Resignation};
 use crate::reply::Reply;
 use crate::state_log::Now;
 
-/// Requests to the controller that are under way.
+/// Requests to the controller that are in flight.
 #[derive(Debug, Default)]
 pub(super) struct LeadershipRequests {
-    resigning: UnderWay,
-    nominating: UnderWay,
-    advancing: UnderWay,
+    resigning: InFlight,
+    nominating: InFlight,
+    advancing: InFlight,
     /// Before that, nobody resigns again.
     resign_again_ms: u64,
     /// The last round of each partition that the log was told of.
@@ -34,9 +34,9 @@ pub(super) struct LeadershipRequests {
 
 /// A place for one request, which holds it until it is answered or dropped.
 #[derive(Debug, Default)]
-pub(super) struct UnderWay(Arc<()>);
+pub(super) struct InFlight(Arc<()>);
 
-impl UnderWay {
+impl InFlight {
     pub(super) fn is_free(&self) -> bool {
         Arc::strong_count(&self.0) == 1
     }

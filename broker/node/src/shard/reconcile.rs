@@ -466,7 +466,7 @@ impl Shard {
     }
 
     /// Up to which image partitions are opened, changed, led and closed; `None` while something of
-    /// that is under way.
+    /// that is in progress.
     pub fn carried_out(&mut self) -> Option<u64> {
         let partitions = &self.partitions;
         let is_coming = |p: &Partition| !p.is_ready() && p.can_become_ready();

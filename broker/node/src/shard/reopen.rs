@@ -10,7 +10,7 @@ use crate::partition::{Copies, Past};
 use crate::partition::{EndReason, Ended};
 
 impl Shard {
-    /// Closes replicas that had to stop, once nothing of them is under way, and opens them anew.
+    /// Closes replicas that had to stop, once nothing of them is in flight, and opens them anew.
     /// Those that ran out of a resource wait until it is available again.
     pub(super) fn reopen_ended(&mut self) {
         let ended: Vec<(PartitionKey, Ended)> = self

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use synod_log::key::PartitionKey;
 
 use super::Shard;
-use super::leadership::UnderWay;
+use super::leadership::InFlight;
 use crate::controller::Ask;
 use crate::limits::LEADERSHIP_REQUEST_PARTITIONS;
 use crate::metadata::{GROWTH_LEVEL, TopicId};
@@ -23,7 +23,7 @@ pub(super) struct Sizes {
     told: BTreeMap<PartitionKey, u64>,
     /// The controller's round, and the period, in which they were.
     when: (Option<u32>, u64),
-    telling: UnderWay,
+    telling: InFlight,
 }
 
 impl Shard {

@@ -32,7 +32,7 @@ impl fmt::Debug for Responses {
 }
 
 /// Responses that rest on what is decided and need no record, until a quorum has confirmed that
-/// this replica still leads. One question is under way at a time:
+/// this replica still leads. One question is in flight at a time:
 ///
 /// ```text
 /// if reads.needs_confirmation():   ask a quorum, then reads.handle_asked(its number)
@@ -56,7 +56,7 @@ impl Reads {
 
     /// A quorum is being asked from now on, by this number.
     pub fn handle_asked(&mut self, number: u64) {
-        assert!(self.asked.is_none(), "one question is under way at a time");
+        assert!(self.asked.is_none(), "one question is in flight at a time");
         self.asked = Some((number, std::mem::take(&mut self.fresh)));
     }
 

@@ -35,7 +35,7 @@ pub(crate) struct Phase2 {
 }
 
 impl Phase2 {
-    /// Begins to lead: the own log is the adopted log, its acceptance under way to the disk.
+    /// Begins to lead: the own log is the adopted log, its acceptance on the way to the disk.
     pub(crate) fn start(
         core: &mut Core,
         set: ReplicaSet,
@@ -338,7 +338,7 @@ impl Phase2 {
             assert!(progress.confirmed <= self.asked, "what is confirmed was asked");
             assert!(progress.deleted_end <= core.deleted_end, "a follower deletes what it is told");
             let is_known = |read| core.is_reading(read, Reader::Follower { node: *node });
-            assert!(progress.reading.is_none_or(is_known), "a read that is awaited is under way");
+            assert!(progress.reading.is_none_or(is_known), "a read that is awaited is in flight");
         }
     }
 }

@@ -26,7 +26,7 @@ pub(crate) struct Progress {
     pub(crate) match_end: Option<u64>,
     /// Next offset to send.
     pub(crate) next: u64,
-    /// A read of the log is under way for it.
+    /// A read of the log is in flight for it.
     pub(crate) reading: Option<ReadId>,
     /// The greatest decided end it has been told under this ballot.
     pub(crate) told_decided_end: u64,

@@ -106,7 +106,7 @@ fn a_promise_is_sent_after_it_and_every_earlier_append_are_durable() {
 }
 
 #[test]
-fn a_repeated_promise_is_not_written_again_but_waits_for_writes_under_way() {
+fn a_repeated_promise_is_not_written_again_but_waits_for_writes_in_flight() {
     let mut replica = with_log(2);
     replica.handle_message(LEADER, prepare(b5())).unwrap();
     replica.handle_message(LEADER, prepare(b5())).unwrap();

@@ -31,7 +31,7 @@ use crate::transcript_words::{describe_message, describe_node, describe_output};
 #[derive(Default)]
 struct Stage {
     nodes: BTreeMap<u32, Node>,
-    /// Messages under way, in order of sending.
+    /// Messages in flight, in order of sending.
     network: Vec<(u32, u32, Message)>,
     next_value: u32,
     log: Vec<String>,

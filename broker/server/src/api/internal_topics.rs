@@ -67,7 +67,7 @@ pub(crate) async fn create(context: &Context, name: &'static str) -> Result<(), 
         ..NewTopic::with_defaults(random_topic_id()?, name)
     };
     if name == KV_TOPIC {
-        // Each version leaves a tombstone, and only a replay that is under way still needs it.
+        // Each version leaves a tombstone, and only a replay that is in progress still needs it.
         topic.configs.push(config("delete.retention.ms", "3600000"));
         topic.configs.push(config("min.compaction.lag.ms", "0"));
     }

@@ -1,4 +1,4 @@
-//! The topics of one request, each judged once: rules may change while it is under way.
+//! The topics of one request, each judged once: rules may change while it is in flight.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -71,7 +71,7 @@ impl HttpServer {
         self.local_addr
     }
 
-    /// Stops accepting, lets answers that are under way go out for a moment, and ends the thread.
+    /// Stops accepting, lets answers that are in flight go out for a moment, and ends the thread.
     ///
     /// Stop it last: while the broker stops, `/readyz` should still answer.
     pub fn stop(mut self) {

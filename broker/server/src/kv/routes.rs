@@ -22,7 +22,7 @@ use super::probes::Probe;
 use super::{Port, large_range, locks, members, watching};
 use crate::kv_leader::{answer_to, by_size};
 
-/// Renewals of one stream that are under way at once.
+/// Renewals of one stream that are in flight at once.
 const RENEWALS: usize = 256;
 
 pub(super) async fn handle(client: Arc<Client>, request: Request<Incoming>) -> HttpResponse {

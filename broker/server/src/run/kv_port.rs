@@ -47,7 +47,7 @@ impl KvPort {
         }
     }
 
-    /// Sends its clients to other brokers, and answers what is under way.
+    /// Sends its clients to other brokers, and answers what is in flight.
     pub(super) async fn stop(self) {
         self.stop.cancel();
         let _ = self.ended.await;

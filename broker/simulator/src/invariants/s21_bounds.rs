@@ -4,7 +4,7 @@ use crate::violation::{Checked, demand};
 
 pub(crate) const NAME: &str = "S21 bounded queues";
 
-/// More than any run's clients and partitions can have under way at once.
+/// More than any run's clients and partitions can have in flight at once.
 const MOST: usize = 2_000;
 
 /// So much waits in a process.

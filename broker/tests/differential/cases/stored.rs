@@ -1,4 +1,4 @@
-//! What is stored of a batch, and what topics that change do to requests under way.
+//! What is stored of a batch, and what topics that change do to requests in flight.
 
 use std::time::Instant;
 

@@ -23,7 +23,7 @@ pub(super) struct Page {
     pub(super) status: u16,
     pub(super) body: String,
     /// By how many milliseconds the other clock is ahead of ours, at least and at most: the `Date`
-    /// of an answer counts whole seconds, and the answer was some time under way.
+    /// of an answer counts whole seconds, and the answer was in transit for some time.
     pub(super) skew_ms: Option<(i64, i64)>,
 }
 

@@ -155,7 +155,7 @@ fn a_batch_that_is_given_up_leaves_no_hole() {
     let [refused, unknown, echo] = [take(&mut queue), take(&mut queue), take(&mut queue)];
     queue.handle_given_up(&refused, true);
     fail(&mut queue, unknown, Failure::Unknown, now);
-    assert!(queue.recover().is_empty(), "one is still under way");
+    assert!(queue.recover().is_empty(), "one is still in flight");
     fail(&mut queue, echo, Failure::NotWritten, now);
     let given_up = queue.recover();
     assert_eq!(given_up.len(), 1, "under a new epoch it might be written twice");

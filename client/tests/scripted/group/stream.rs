@@ -116,7 +116,7 @@ async fn a_commit_waits_neither_for_the_next_record_nor_for_a_forgotten_commit()
     let mut next = read.stream.next();
     assert!((&mut next).now_or_never().is_none(), "there is no further record");
     let mut forgotten = Box::pin(read.committer.commit(&records[0]));
-    assert!((&mut forgotten).now_or_never().is_none(), "it is under way");
+    assert!((&mut forgotten).now_or_never().is_none(), "it is in flight");
     let second = timeout(TIMEOUT, read.committer.commit(&records[1])).await;
     second.expect("an answer in time").unwrap();
     assert_eq!(read.group.lock().unwrap().committed.last(), Some(&2));

@@ -32,7 +32,7 @@ structs! {
         /// Its index.
         partition_index: i32 => 0..;
         /// The brokers that are to host it, the preferred leader first; null: take back what is
-        /// under way.
+        /// in progress.
         replicas: Option<Vec<i32>> => 0..;
     }
 

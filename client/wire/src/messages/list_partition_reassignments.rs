@@ -1,4 +1,4 @@
-//! ListPartitionReassignments: asks for the replica moves under way.
+//! ListPartitionReassignments: asks for the replica moves in progress.
 
 use crate::schema::{api, structs};
 use crate::{ErrorCode, Str};
@@ -9,7 +9,7 @@ api! {
 }
 
 structs! {
-    /// Asks for the replica moves under way.
+    /// Asks for the replica moves in progress.
     struct ListPartitionReassignmentsRequest {
         /// How long the broker may take, in ms.
         timeout_ms: i32 => 0.., default 60000;

@@ -85,7 +85,7 @@ pub struct Outlook {
     pub stranded_count: usize,
     /// About how many bytes they copy in all.
     pub bytes: u64,
-    /// The first of them: those under way, then those that are stuck.
+    /// The first of them: those in progress, then those that are stuck.
     pub moves: Vec<PlannedMove>,
     /// Partitions that may lose acknowledged records.
     pub losses: Vec<Loss>,

@@ -77,7 +77,7 @@ impl<'a> Layout<'a> {
         Load { count: mean(|it| it.count), size: mean(|it| it.size) }
     }
 
-    /// Whether nothing is wrong with a partition, and nothing is under way.
+    /// Whether nothing is wrong with a partition, and nothing is in progress.
     pub(super) fn is_at_rest(&self, slot: &Slot<'_>) -> bool {
         slot.known.change.is_none() && slot.replicas.iter().all(|it| self.image.is_live(*it))
     }

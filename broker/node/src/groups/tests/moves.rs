@@ -135,7 +135,7 @@ fn a_move_while_a_group_is_deleted() {
 }
 
 #[test]
-fn commits_under_way_are_unknown_and_then_one_or_the_other() {
+fn commits_in_flight_are_unknown_and_then_one_or_the_other() {
     let mut lab = Lab::new();
     let claim = Claim { group: "g".into(), generation: -1, ..Claim::default() };
     lab.deciding = false;

@@ -21,7 +21,7 @@ struct State {
     round: u32,
     leader: usize,
     fences: [Option<Fence>; BROKERS],
-    /// The batch of each token that is under way: its broker, and whether the lock is to be read.
+    /// The batch of each token that is in flight: its broker, and whether the lock is to be read.
     batches: [Option<(usize, Claim, bool)>; TOKENS],
     last_token: i64,
     is_disordered: bool,

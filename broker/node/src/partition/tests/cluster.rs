@@ -67,7 +67,7 @@ impl Node {
         self.past = None;
     }
 
-    /// A power loss; what was under way is gone.
+    /// A power loss; what was in flight is gone.
     pub(crate) fn crash(&mut self) {
         self.storage.crash();
         (self.partition, self.dir, self.journal, self.past) = (None, None, None, None);

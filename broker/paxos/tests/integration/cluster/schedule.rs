@@ -58,7 +58,7 @@ struct Packet {
     message: Message,
 }
 
-/// A change of replicas under way (rule 8).
+/// A change of replicas in progress (rule 8).
 #[derive(Clone, Debug)]
 struct Membership {
     set: ReplicaSet,

@@ -95,7 +95,7 @@ fn the_quorum_need_not_include_the_leaders_own_disk() {
 }
 
 #[test]
-fn the_window_bounds_what_is_under_way_to_a_follower() {
+fn the_window_bounds_what_is_in_flight_to_a_follower() {
     let mut config = config();
     config.window_batch_count = 2;
     let mut replica = leader_with(config);
@@ -241,7 +241,7 @@ fn decided_is_told_once_when_the_pipeline_is_empty() {
     settle(&mut replica);
     take(&mut replica, B, accepted(1));
     let sent = messages(&mut replica);
-    assert_eq!(sent, vec![], "another accept is under way, its answer will do");
+    assert_eq!(sent, vec![], "another accept is in flight, its answer will do");
     take(&mut replica, B, accepted(2));
     let sent = messages(&mut replica);
     assert!(matches!(&sent[..], [(B, Message::Decide(m))] if m.decided_end == 2), "{sent:?}");

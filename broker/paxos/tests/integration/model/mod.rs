@@ -4,7 +4,7 @@
 //!
 //! What keeps the number of states down without leaving anything out:
 //!
-//! * A message under way may be delivered at any later time or never; so loss and reordering need
+//! * A message in flight may be delivered at any later time or never; so loss and reordering need
 //!   no actions of their own. What could only be ignored is taken off the network.
 //! * A crash restarts at once: a replica that is down is one that hears nothing.
 //! * Everything a follower or candidate says waits for its writes. So when they are synced does not

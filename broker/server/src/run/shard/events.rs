@@ -20,7 +20,7 @@ pub(super) enum Event {
 }
 
 /// The queue of reports. It holds at most one report per piece of work that the shard gave away,
-/// so its size is bounded by what the shard has under way.
+/// so its size is bounded by what the shard has in flight.
 #[derive(Debug, Default)]
 pub(super) struct Events {
     queue: Mutex<Vec<Event>>,

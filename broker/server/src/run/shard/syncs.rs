@@ -25,7 +25,7 @@ pub(super) struct Syncs {
     asked: Option<Instant>,
     /// The only one of the turn, which may be done here.
     lone: Option<Sync>,
-    /// How many are under way: the device would have another one wait for them.
+    /// How many are in flight: the device would have another one wait for them.
     out: usize,
 }
 
@@ -42,7 +42,7 @@ impl Syncs {
     }
 
     /// Notes that syncs are asked for. Whether they are asked for so rarely that most of the time
-    /// none is under way.
+    /// none is in flight.
     fn are_rare(&mut self, now: Instant) -> bool {
         let since = self.asked.replace(now).map(|asked| now - asked);
         since.zip(self.recent).is_none_or(|(since, recent)| since > recent * 2)
