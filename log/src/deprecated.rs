@@ -223,3 +223,29 @@ impl crate::planted::PlantedBug {
     #[deprecated(since = "0.2.0", note = "renamed to `CorruptFrameEnds`")]
     pub const DamagedFrameEnds: Self = Self::CorruptFrameEnds;
 }
+
+#[cfg(test)]
+mod tests {
+    use std::any::type_name;
+
+    /// Each former name must stay at every path that it was exported under.
+    #[test]
+    fn former_paths_name_the_renamed_items() {
+        use crate::{carrier, identity, journal, log_error, wal};
+        for (former, current) in [
+            (type_name::<crate::Vow>(), type_name::<crate::PersistedPromise>()),
+            (type_name::<journal::Vow>(), type_name::<crate::PersistedPromise>()),
+            (type_name::<crate::Damage>(), type_name::<crate::Corruption>()),
+            (type_name::<log_error::Damage>(), type_name::<crate::Corruption>()),
+            (type_name::<crate::Carrier>(), type_name::<wal::Wal>()),
+            (type_name::<carrier::Carrier>(), type_name::<wal::Wal>()),
+            (type_name::<carrier::Carried>(), type_name::<wal::WalOutcome>()),
+            (type_name::<identity::Lineage>(), type_name::<identity::IncarnationHistory>()),
+            (type_name::<identity::Membership>(), type_name::<identity::InitialMembership>()),
+        ] {
+            assert_eq!(former, current);
+        }
+        let full = std::io::ErrorKind::StorageFull.into();
+        assert!(crate::is_shortage(&full) && crate::error::is_shortage(&full));
+    }
+}
