@@ -1,6 +1,7 @@
 //! Rules of the tree that no compiler checks: sizes, who may depend on whom, where `unsafe` lives,
 //! words we do not use. All violations are told at once.
 
+use std::collections::HashMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -314,6 +315,100 @@ fn words_and_names_are_ours() {
             for word in line.split(|c: char| !c.is_ascii_alphanumeric() && c != '_') {
                 if ["TODO", "FIXME", "XXX", "leo", "lso", "HW", "LEO", "LSO"].contains(&word) {
                     violations.push(format!("{path}:{at}: {word:?} is no word of ours"));
+                }
+            }
+        }
+    }
+    refuse(violations);
+}
+
+/// Words that the project used to have for common things, and what to write instead.
+const RETIRED_WORDS: [(&str, &str); 21] = [
+    ("appoint appoints appointed appointing appointment appointments", "assign a leader"),
+    ("carrier carriers carriable", "WAL"),
+    ("damage damages damaged rot rots rotten", "corruption"),
+    ("enrol enrolled enrolment", "node identity"),
+    ("fold folds folded folding", "apply, replay or state"),
+    ("lineage lineages", "incarnation history"),
+    ("mend mends mended", "repair"),
+    ("newcomer newcomers", "adding replica"),
+    ("patience patiently", "timeout"),
+    ("room", "space, capacity or budget"),
+    ("roster rosters", "membership"),
+    ("shortage shortages", "resource exhaustion"),
+    ("standings", "ISR"),
+    ("steward", "rebalancer"),
+    ("stranger strangers", "unauthenticated connection"),
+    ("trouble troubles", "fault"),
+    ("twin twins", "simulated disk"),
+    ("underway", "in flight or in progress"),
+    ("upkeep upkeeps", "maintenance"),
+    ("vow vows vowed", "promise"),
+    ("wish wishes", "desired state"),
+];
+
+/// Released names that contain a retired word, as they appear in a line, and `Iterator::fold`.
+const RELEASED_NAMES: [&[&str]; 6] = [
+    // Variants and fields of the libraries, which cannot have aliases.
+    &["Vow", ".vow", "vow:", "Shortage", "Damaged", ".trouble", "trouble:", "mended_count"],
+    // Aliases of the client and of the simulator's command line.
+    &["ReplicaTrouble", "fn patience", "vow-not-synced", "gap-folded-over", "round-appointed"],
+    // A setting, a JSON key and a metric.
+    &["carrier_size", "CARRIER_SIZE", "damaged_count", "synod_partition_damaged_ranges"],
+    // Descriptions of error codes.
+    &["damaged or malformed", "move is under way"],
+    // Files of the data directory, in listings and errors.
+    &["carrier/", "enrolment  ", "its enrolment;"],
+    &[".fold(", ".try_fold("],
+];
+
+/// Names on disk, between brokers, in JSON and in metric labels. They are allowed directly after a
+/// quotation mark, a backtick or a slash.
+const QUOTED_NAMES: [&str; 8] =
+    ["appointed", "carrier", "damage", "enrolment", "lineage", "roster", "shortage", "trouble"];
+
+/// The words of a line in lower case, with identifiers split at underscores and capitals.
+fn words_of(line: &str) -> Vec<String> {
+    let mut words: Vec<String> = Vec::new();
+    let mut previous = ' ';
+    for letter in line.chars() {
+        if letter.is_ascii_alphabetic() {
+            let continues = previous.is_ascii_uppercase()
+                || previous.is_ascii_lowercase() && letter.is_ascii_lowercase();
+            match words.last_mut() {
+                Some(word) if continues => word.push(letter.to_ascii_lowercase()),
+                _ => words.push(letter.to_ascii_lowercase().to_string()),
+            }
+        }
+        previous = letter;
+    }
+    words
+}
+
+#[test]
+fn retired_words_stay_out_of_code_and_docs() {
+    let retired: HashMap<&str, &str> = RETIRED_WORDS
+        .iter()
+        .flat_map(|(forms, instead)| forms.split(' ').map(|form| (form, *instead)))
+        .collect();
+    let quoted = QUOTED_NAMES.map(|name| ['"', '`', '/'].map(|mark| format!("{mark}{name}")));
+    let allowed: Vec<&str> = RELEASED_NAMES
+        .concat()
+        .into_iter()
+        .chain(quoted.iter().flatten().map(|it| &**it))
+        .collect();
+    let mut violations = Vec::new();
+    for File { path, text } in rust_files().into_iter().chain(markdown_files()) {
+        // The differential cases must match the names in what was recorded from Kafka.
+        if ["tests/tidy", "src/deprecated.rs", "/differential/"].iter().any(|it| path.contains(it))
+        {
+            continue;
+        }
+        let text = allowed.iter().fold(text, |text, name| text.replace(name, " "));
+        for (index, line) in text.replace("under way", "underway").lines().enumerate() {
+            for word in words_of(line) {
+                if let Some(instead) = retired.get(word.as_str()) {
+                    violations.push(format!("{path}:{}: for {word:?} write {instead}", index + 1));
                 }
             }
         }
