@@ -77,6 +77,11 @@ enum Command {
     Version(version::VersionArgs),
 }
 
+/// The definition of all commands and flags.
+pub fn command() -> clap::Command {
+    Cli::command()
+}
+
 /// Runs the command line `args`, the program's name first, and says how the process should exit.
 pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     let args: Vec<OsString> = args.into_iter().collect();

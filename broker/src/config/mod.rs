@@ -15,7 +15,7 @@ mod values;
 pub use error::{ConfigError, Problem};
 pub use layers::{Layers, Loaded, Source};
 pub(crate) use memory::available_memory;
-pub use show::{show_default, show_effective, show_json};
+pub use show::{Description, describe_settings, show_default, show_effective, show_json};
 
 pub use synod_node::config::*;
 

@@ -1,43 +1,77 @@
 //! Shows configurations: the commented defaults, and the effective one with its sources.
 
-use super::settings::{ALIASES, SETTINGS, TOPIC_DEFAULTS};
+use super::settings::{ALIASES, KAFKA_KEYS, SETTINGS, Setting, TOPIC_DEFAULTS};
 use super::{ByteSize, Config, ListenerConfig, Loaded, Source, listeners};
 use std::fmt::Write;
+
+/// The documentation of one setting.
+#[derive(Clone, Debug)]
+pub struct Description {
+    /// Its key in the file: `name` or `section.name`.
+    pub key: &'static str,
+    /// Its environment variable.
+    pub variable: String,
+    /// Earlier keys that are still accepted.
+    pub aliases: Vec<&'static str>,
+    /// Kafka's keys that are accepted for it.
+    pub kafka_aliases: Vec<&'static str>,
+    /// What it does.
+    pub doc: &'static str,
+    /// The values that it takes.
+    pub expected: String,
+    /// Its default for a single broker; `None` if it is unset.
+    pub default: Option<toml::Value>,
+    /// Whether the default depends on the machine or on the cluster.
+    pub is_default_derived: bool,
+}
+
+/// Describes every setting, in the order of the default file.
+pub fn describe_settings() -> Vec<Description> {
+    let (config, clustered) = (Config::default(), Config::of_a_cluster());
+    let mut small = Config::default();
+    small.memory.total = Some(ByteSize(64 << 20));
+    small.derive_defaults(|_| false);
+    let describe = |setting: &Setting| {
+        let (key, default) = (setting.key, (setting.show)(&config));
+        let differs = [&clustered, &small].iter().any(|it| (setting.show)(it) != default);
+        Description {
+            key,
+            variable: setting.env_name(),
+            aliases: setting.aliases().collect(),
+            kafka_aliases: KAFKA_KEYS.iter().filter(|it| it.1 == key).map(|it| it.0).collect(),
+            doc: setting.doc,
+            expected: (setting.expected)(),
+            is_default_derived: key == "shards" || (differs && default.is_some()),
+            default,
+        }
+    };
+    SETTINGS.iter().map(describe).collect()
+}
 
 /// A configuration file with every setting at its default, each explained by a comment.
 ///
 /// A default that follows from the machine or from other settings is shown in a comment: a file
 /// that pinned it would give a cluster what is right for one broker.
 pub fn show_default() -> String {
-    let (config, clustered) = (Config::default(), Config::of_a_cluster());
-    let mut small = Config::default();
-    small.memory.total = Some(ByteSize(64 << 20));
-    small.derive_defaults(|_| false);
     let mut text = String::from(
         "# Synod configuration, with every setting at its default.\n# Flags override SYNOD_... \
          environment variables, which override this file.\n",
     );
     let mut section = "";
-    for setting in SETTINGS {
+    for setting in describe_settings() {
         let (this_section, name) = split(setting.key);
         if this_section != section {
             section = this_section;
             let _ = write!(text, "\n[{section}]\n");
         }
-        let _ = write!(text, "\n# {}\n# Expects {}.", setting.doc, (setting.expected)());
-        let _ = writeln!(text, " Variable: {}", setting.env_name());
-        for alias in setting.aliases() {
+        let _ = write!(text, "\n# {}\n# Expects {}.", setting.doc, setting.expected);
+        let _ = writeln!(text, " Variable: {}", setting.variable);
+        for alias in setting.aliases {
             let _ = writeln!(text, "# Also accepted under its earlier name, {alias}.");
         }
-        let _ = match (setting.show)(&config) {
-            Some(value)
-                if ["node_id", "shards", "listen"].contains(&setting.key)
-                    || [&clustered, &small]
-                        .iter()
-                        .any(|it| (setting.show)(it) != Some(value.clone())) =>
-            {
-                writeln!(text, "# {name} = {value}")
-            }
+        let is_comment = setting.is_default_derived || ["node_id", "listen"].contains(&setting.key);
+        let _ = match setting.default {
+            Some(value) if is_comment => writeln!(text, "# {name} = {value}"),
             Some(value) => writeln!(text, "{name} = {value}"),
             None => writeln!(text, "# {name} = \"\""),
         };
