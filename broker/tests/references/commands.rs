@@ -1,0 +1,178 @@
+//! The commands and flags of `synod`, from the definitions that its help is made of.
+
+use std::collections::BTreeMap;
+
+use clap::{Arg, Command};
+
+use crate::markdown::{codes, paragraph, prose, table};
+
+/// An argument's names and its description.
+type Row = [String; 2];
+
+/// Flags that several commands share, by their heading in the help.
+type CommonFlags = BTreeMap<String, Vec<Row>>;
+
+pub(crate) fn without_json() -> String {
+    let program = program();
+    let has_json = |it: &Command| it.get_arguments().any(|arg| arg.get_long() == Some("json"));
+    let names = leaves(&program).into_iter().filter(|it| !has_json(it)).map(short_name);
+    paragraph(&format!("Every command takes `--json`, except {}.", codes(names)))
+}
+
+pub(crate) fn all() -> String {
+    let program = program();
+    let common = common_flags(&leaves(&program));
+    let overview =
+        subcommands(&program).map(|it| [format!("[`{0}`](#synod-{0})", it.get_name()), about(it)]);
+    let mut text = table(["command", "description"], overview);
+    text += "## Common flags\n\n";
+    for (heading, rows) in &common {
+        text += &format!("### {heading} flags\n\n{}", table(["flag", "description"], rows.clone()));
+    }
+    text.extend(subcommands(&program).map(|command| section(command, "##", &common)));
+    text
+}
+
+fn program() -> Command {
+    let mut program = synod_broker::cli::command();
+    // Gives subcommands their full names.
+    program.build();
+    program
+}
+
+fn subcommands(command: &Command) -> impl Iterator<Item = &Command> {
+    command.get_subcommands().filter(|it| !it.is_hide_set() && it.get_name() != "help")
+}
+
+/// The commands that can be run, as opposed to those that group others.
+fn leaves(command: &Command) -> Vec<&Command> {
+    if command.has_subcommands() {
+        subcommands(command).flat_map(leaves).collect()
+    } else {
+        vec![command]
+    }
+}
+
+fn short_name(command: &Command) -> &str {
+    command.get_bin_name().expect("a full name").trim_start_matches("synod ")
+}
+
+fn about(command: &Command) -> String {
+    sentence(&command.get_about().expect("every command has help").to_string())
+}
+
+fn sentence(text: &str) -> String {
+    format!("{}.", prose(text.trim().trim_end_matches('.')))
+}
+
+/// The visible arguments of a command, each with its heading in the help.
+fn rows(command: &Command) -> impl Iterator<Item = (Option<&str>, Row)> {
+    let is_listed =
+        |arg: &&Arg| !arg.is_hide_set() && !["help", "version"].contains(&arg.get_id().as_str());
+    let (positionals, flags): (Vec<_>, Vec<_>) =
+        command.get_arguments().filter(is_listed).partition(|arg| arg.is_positional());
+    let all = positionals.into_iter().chain(flags);
+    all.map(|arg| (arg.get_help_heading(), [names(arg), description(arg)]))
+}
+
+fn names(arg: &Arg) -> String {
+    let short = arg.get_short().map(|short| format!("-{short}"));
+    codes(short.into_iter().chain([arg.to_string()]))
+}
+
+fn description(arg: &Arg) -> String {
+    let help = arg.get_long_help().or(arg.get_help()).expect("every argument has help");
+    let help = help.to_string();
+    // Variables that clap does not read itself are named at the end of the help.
+    let (help, variables) = help.split_once("[env: ").unwrap_or((help.as_str(), ""));
+    let mut variables: Vec<_> =
+        variables.split([',', ' ', ']']).filter(|it| !it.is_empty()).map(String::from).collect();
+    variables.extend(arg.get_env().map(|it| it.to_string_lossy().into_owned()));
+    let mut text = sentence(help);
+    let mut note = |title: &str, items: Vec<String>| {
+        if !items.is_empty() {
+            text += &format!(" {title}: {}.", codes(items));
+        }
+    };
+    if arg.get_action().takes_values() {
+        let values = arg.get_possible_values().into_iter();
+        let values = values.filter(|it| !it.is_hide_set() && !arg.is_hide_possible_values_set());
+        note("Values", values.map(|it| it.get_name().to_owned()).collect());
+        let defaults = arg.get_default_values().iter();
+        note("Default", defaults.map(|it| it.to_string_lossy().into_owned()).collect());
+    }
+    note("Variable", variables);
+    let aliases = arg.get_all_aliases().unwrap_or_default();
+    note("Alias", aliases.iter().map(|alias| format!("--{alias}")).collect());
+    text
+}
+
+/// A flag is common if more than half of the commands with its heading have it, and at least two.
+fn common_flags(commands: &[&Command]) -> CommonFlags {
+    let all: Vec<Vec<_>> = commands.iter().map(|command| rows(command).collect()).collect();
+    let mut common = CommonFlags::new();
+    for flag @ (heading, row) in all.iter().flatten() {
+        let Some(title) = heading else { continue };
+        let with_heading = all.iter().filter(|rows| rows.iter().any(|it| it.0 == *heading)).count();
+        let with_flag = all.iter().filter(|rows| rows.contains(flag)).count();
+        if with_flag >= 2 && 2 * with_flag > with_heading {
+            let group = common.entry((*title).to_owned()).or_default();
+            if !group.contains(row) {
+                group.push(row.clone());
+            }
+        }
+    }
+    common
+}
+
+/// The section of a command, with those of its subcommands.
+fn section(command: &Command, level: &str, common: &CommonFlags) -> String {
+    let mut text = format!("{level} synod {}\n\n", short_name(command));
+    let aliases = codes(command.get_all_aliases());
+    let aliases = if aliases.is_empty() { aliases } else { format!("Alias: {aliases}.") };
+    text += &paragraph(&format!("{} {aliases}", about(command)));
+    if !command.has_subcommands() {
+        text += &arguments(command, common);
+    }
+    text += &notes(command);
+    text.extend(subcommands(command).map(|it| section(it, &format!("{level}#"), common)));
+    text
+}
+
+/// The usage line, the command's own arguments, and links to the common ones.
+fn arguments(command: &Command, common: &CommonFlags) -> String {
+    let usage = command.clone().render_usage().to_string();
+    let usage: Vec<_> = usage.trim_start_matches("Usage:").lines().map(str::trim).collect();
+    let mut own: Vec<Row> = rows(command).map(|(_, row)| row).collect();
+    let mut links = Vec::new();
+    for (heading, group) in common {
+        if group.iter().all(|row| own.contains(row)) {
+            own.retain(|row| !group.contains(row));
+            let title = format!("{heading} flags");
+            links.push(format!("[{title}](#{})", title.to_lowercase().replace(' ', "-")));
+        }
+    }
+    let mut text = format!("```text\n{}\n```\n\n", usage.join("\n"));
+    text += &table(["argument", "description"], own);
+    if !links.is_empty() {
+        text += &paragraph(&format!("Also: {}.", links.join(", ")));
+    }
+    text
+}
+
+/// The rest of the long help. Examples are left out, because no test runs them.
+fn notes(command: &Command) -> String {
+    let about = command.get_long_about().map(ToString::to_string).unwrap_or_default();
+    let after = command.get_after_long_help().or(command.get_after_help());
+    let after = after.map(ToString::to_string).unwrap_or_default();
+    let parts = about.split("\n\n").skip(1).chain(after.split("\n\n"));
+    let parts = parts.filter(|part| !part.trim().is_empty() && !part.starts_with("Example"));
+    let markdown = |part: &str| {
+        if part.lines().any(|line| line.starts_with(' ')) {
+            format!("```text\n{}\n```\n\n", part.trim_end())
+        } else {
+            paragraph(&prose(part))
+        }
+    };
+    parts.map(markdown).collect()
+}

@@ -1,0 +1,88 @@
+//! The broker's settings, and those with Kafka's names.
+
+use synod_broker::config::{Description, describe_settings};
+use synod_node::kafka_config::broker_config_table::BrokerKey;
+use synod_node::kafka_config::config_key::{ConfigKey, Effect, Rule};
+use synod_node::kafka_config::topic_config_table::{FENCE_LOCK, TOPIC_KEYS};
+
+use crate::markdown::{code, codes, prose, table};
+
+/// One table for each section of the configuration file.
+pub(crate) fn broker() -> String {
+    let section = |setting: &Description| setting.key.split_once('.').map(|(section, _)| section);
+    let mut text = String::new();
+    for settings in describe_settings().chunk_by(|a, b| section(a) == section(b)) {
+        text += &match section(&settings[0]) {
+            Some(section) => format!("### `[{section}]`\n\n"),
+            None => "### Top-level settings\n\n".into(),
+        };
+        let titles = ["key and variable", "default", "description", "Kafka's name", "aliases"];
+        text += &table(titles, settings.iter().map(broker_row));
+    }
+    text
+}
+
+fn broker_row(setting: &Description) -> [String; 5] {
+    let Description { key, variable, doc, expected, .. } = setting;
+    let default = match &setting.default {
+        // The page must be the same on every machine.
+        _ if *key == "shards" => "one per core".into(),
+        None => "unset".into(),
+        Some(toml::Value::String(text)) => value(text),
+        Some(other) => code(&other.to_string()),
+    };
+    [
+        format!("`{key}`<br>`{variable}`"),
+        default + if setting.is_default_derived { " †" } else { "" },
+        prose(&format!("{doc} Expects {expected}.")),
+        codes(kafka_names(setting)),
+        codes(setting.kafka_aliases.iter().chain(&setting.aliases)),
+    ]
+}
+
+/// The names that the broker accepts, and those under which DescribeConfigs shows the setting. The
+/// documentation of the latter names the key.
+fn kafka_names(setting: &Description) -> Vec<&'static str> {
+    let mentions = [format!("({})", setting.key), format!("Overrides {}.", setting.key)];
+    let all = BrokerKey::all().into_iter();
+    let shown = all.filter(|key| mentions.iter().any(|mention| key.doc().contains(mention)));
+    let mut names: Vec<_> = shown.map(|key| key.name()).collect();
+    names.extend(&setting.kafka_aliases);
+    names.sort_unstable();
+    names.dedup();
+    names
+}
+
+pub(crate) fn dynamic() -> String {
+    let rows = BrokerKey::all().into_iter().filter_map(|key| match key {
+        BrokerKey::Changeable(key) if key.effect == Effect::Acts => {
+            Some([code(key.name), value(key.default), description(key)])
+        }
+        _ => None,
+    });
+    table(["name", "default", "description"], rows)
+}
+
+pub(crate) fn topic() -> String {
+    let mut keys: Vec<_> = TOPIC_KEYS.iter().chain([&FENCE_LOCK]).collect();
+    keys.sort_by_key(|key| key.name);
+    let rows = keys.into_iter().map(|key| {
+        let broker_names = codes(key.follows.iter().map(|synonym| synonym.name));
+        [code(key.name), value(key.default), description(key), broker_names]
+    });
+    table(["name", "default", "description", "broker-level names"], rows)
+}
+
+fn value(text: &str) -> String {
+    if text.is_empty() { "empty".into() } else { code(text) }
+}
+
+fn description(key: &ConfigKey) -> String {
+    let values = match key.rule {
+        Rule::OneOf(words) => format!(" Values: {}.", codes(words)),
+        Rule::Range(min, max) if max >= i32::MAX.into() => format!(" Minimum: {min}."),
+        Rule::Range(min, max) => format!(" Range: {min} to {max}."),
+        _ => String::new(),
+    };
+    prose(key.doc) + &values
+}
