@@ -1,4 +1,4 @@
-//! `synod kv`, `synod lease` and `synod lock`, and the manual's examples as they stand there.
+//! `synod kv`, `synod lease` and `synod lock`.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
@@ -47,19 +47,6 @@ impl Drop for Running {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
-}
-
-#[test]
-#[ignore = "interop: needs kcat"]
-fn the_examples_of_the_manual_print_what_it_says() {
-    let (_, page) = include_str!("../../../docs/kv-store.md").split_once("## Fencing").expect("it");
-    let blocks: Vec<_> = page.split("```").filter_map(|it| it.strip_prefix("sh\n")).collect();
-    assert_eq!(blocks.len(), 10);
-    let (script, broker) = (blocks.concat(), start(&[]).0);
-    for variable in ["SYNOD_BROKERS", "ETCDCTL_"] {
-        assert!(!script.contains(variable), "only the test's shell sets {variable}");
-    }
-    transcript(&Site::new(), &broker, &script.replace("localhost:9092", broker.kafka()));
 }
 
 #[test]

@@ -1,14 +1,16 @@
 //! Brokers on machines of their own: network namespaces on a private bridge. See `machines.sh`.
 
-use crate::security::site::Site;
+use std::process::Output;
+
+use crate::support::namespaces;
 
 /// Runs a script in new namespaces, which end with it, together with all its processes.
 fn on_machines(script: &str) {
-    let site = Site::new();
-    site.write("script", &format!("{}\n{script}", include_str!("machines.sh")));
-    let user = if rustix::process::geteuid().is_root() { "" } else { "--map-root-user" };
-    let namespaces = "--net --mount --pid --kill-child --mount-proc";
-    site.run(&format!("timeout -s KILL 240 unshare {user} {namespaces} bash script"));
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let mut shell = namespaces::bash(&format!("{}\n{script}", include_str!("machines.sh")));
+    let output = shell.current_dir(&directory).env("HOME", directory.path()).output();
+    let Output { status, stdout, stderr } = output.expect("timeout and unshare are installed");
+    assert!(status.success(), "{script}\n{}", String::from_utf8_lossy(&[stdout, stderr].concat()));
 }
 
 /// Starts the commands of a page that end in `# on MACHINE`.

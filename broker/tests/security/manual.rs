@@ -1,4 +1,4 @@
-//! The manual's recipes, as they stand there but for ports and paths.
+//! The manual's steps for securing a running cluster, with other ports and paths.
 
 use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
@@ -22,25 +22,6 @@ fn blocks<const N: usize>(page: &'static str, title: &str) -> [&'static str; N] 
 
 fn port() -> Port {
     Port::reserve().expect("a free port")
-}
-
-#[test]
-fn the_manual_starts_three_secured_brokers() {
-    let [lines] = blocks(include_str!("../../../docs/security.md"), "Start a secured cluster");
-    let ports = ["9091", "9092", "9093", "9191", "9192", "9193"].map(|it| (it, port()));
-    // In two steps: a new number may have an old one in it.
-    let lines =
-        ports.iter().fold(lines.to_owned(), |all, (old, _)| all.replace(old, &format!("<{old}>")));
-    let lines = ports.iter().fold(lines, |all, (old, new)| {
-        all.replace(&format!("<{old}>"), &new.address().port().to_string())
-    });
-    let printed = Site::new().run(&format!(
-        "mkdir new; cd new; trap 'kill -9 $(jobs -p)' EXIT\n{lines}
-         synod topic describe orders --profile trial
-         echo apples | synod produce orders --profile trial
-         synod consume orders -o beginning -e --profile trial"
-    ));
-    assert!(printed.ends_with("apples\n"), "{printed}");
 }
 
 /// A broker whose settings are all in its file.

@@ -16,6 +16,7 @@ pub(crate) mod figures;
 pub(crate) mod guarded;
 pub(crate) mod issuer;
 pub(crate) mod metrics;
+pub(crate) mod namespaces;
 pub(crate) mod random;
 pub(crate) mod requests;
 pub(crate) mod wire;
