@@ -69,7 +69,7 @@ impl Driver {
             if ends.iter().all(|(at, end)| offsets.get(at).is_some_and(|it| it.offset > *end)) {
                 return;
             }
-            assert!(self.is_running(), "{name} has ended");
+            assert!(self.is_running(), "{name} has exited:\n{}", self.last_errors());
             assert!(started.elapsed() < WAIT_TIMEOUT, "{name} stays at {offsets:?} of {ends:?}");
             tokio::time::sleep(10 * LOOK_PAUSE).await;
         }
@@ -86,12 +86,18 @@ impl Driver {
             thread::sleep(LOOK_PAUSE);
         }
         let status = self.child.wait().expect("a child process");
-        assert!(status.success(), "{}: {status}", self.name());
+        assert!(status.success(), "{}: {status}:\n{}", self.name(), self.last_errors());
         let [observed]: [Observed; 1] = serde_json::from_str(&self.read("stdout")).expect("JSON");
         for failure in &observed.failures {
             println!("a transaction of {} failed: {failure}", self.name());
         }
         observed
+    }
+
+    fn last_errors(&self) -> String {
+        let errors = self.read("stderr");
+        let lines: Vec<&str> = errors.lines().collect();
+        lines[lines.len().saturating_sub(12)..].join("\n")
     }
 
     fn read(&self, name: &str) -> String {

@@ -24,8 +24,8 @@ pub(super) async fn topics(cluster: &Cluster, clients: &[Observed]) -> u64 {
     let reports = reports(clients, &stored);
     for (topic, report) in &reports {
         println!("{topic}: {report}");
+        assert!(report.is_clean() && report.written > 0, "{topic}: {report}");
     }
-    assert!(reports.iter().all(|(_, it)| it.is_clean() && it.written > 0), "anomalies: see above");
     reports.iter().step_by(2).map(|(_, report)| report.written).sum()
 }
 

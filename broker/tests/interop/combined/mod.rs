@@ -51,7 +51,7 @@ fn guarantees_hold_for_real_clients_through_faults_and_membership_changes() {
     CLIENTS.iter().for_each(|client| client.install());
     let (first, runs) = (variable("SYNOD_TEST_SEED", 1), variable("SYNOD_COMBINED_RUNS", 1));
     let is_done = AtomicBool::new(false);
-    let failed: Vec<u64> = thread::scope(|scope| {
+    let failures: Vec<String> = thread::scope(|scope| {
         for _ in 0..variable("SYNOD_COMBINED_BUSY_THREADS", 0) {
             scope.spawn(|| {
                 while !is_done.load(Ordering::Relaxed) {
@@ -59,15 +59,15 @@ fn guarantees_hold_for_real_clients_through_faults_and_membership_changes() {
                 }
             });
         }
-        let failed = (first..first + runs).filter(|seed| !passes(*seed)).collect();
+        let failures = (first..first + runs).filter_map(failure_of).collect();
         is_done.store(true, Ordering::Relaxed);
-        failed
+        failures
     });
-    assert!(failed.is_empty(), "these values of SYNOD_TEST_SEED failed: {failed:?}");
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
 /// Prints one line that begins with `RUN`. A failed run does not end the series.
-fn passes(seed: u64) -> bool {
+fn failure_of(seed: u64) -> Option<String> {
     println!("SYNOD_TEST_SEED={seed}");
     let started = Instant::now();
     let outcome = thread::spawn(move || {
@@ -77,7 +77,9 @@ fn passes(seed: u64) -> bool {
     let outcome = outcome.join();
     let summary = outcome.as_ref().map_or("FAILED", String::as_str);
     println!("RUN seed {seed}, {} s: {summary}", started.elapsed().as_secs());
-    outcome.is_ok()
+    let panic = outcome.err()?;
+    let cause = panic.downcast_ref().map(String::as_str).or(panic.downcast_ref().copied());
+    Some(format!("SYNOD_TEST_SEED={seed} failed: {}", cause.unwrap_or_default()))
 }
 
 async fn run(seed: u64) -> String {

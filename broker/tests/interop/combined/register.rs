@@ -101,7 +101,7 @@ impl Register {
         history.add_reader(reader);
         let report = history.check();
         println!("register: {report}");
-        assert!(report.is_clean(), "anomalies: see above");
+        assert!(report.is_clean(), "register: {report}");
         report.written
     }
 }
