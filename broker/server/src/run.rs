@@ -182,11 +182,17 @@ impl StopSignals {
     }
 }
 
-/// Closes clients' connections to a broker that waits for others, so that they try those; does not
+/// Resets clients' connections to a broker that waits for others, so that they try those; does not
 /// end. A broker of its own is ready in a moment, and its clients wait for that.
 async fn turn_away(waits: bool, listeners: impl Iterator<Item = &Bound>) {
     let sockets = listeners.filter(|_| waits).flat_map(Bound::socket);
-    join_all(sockets.map(async |socket| while socket.accept().await.is_ok() {})).await;
+    let reset_all = async |socket: tokio::net::TcpListener| {
+        while let Ok((client, _)) = socket.accept().await {
+            // franz-go takes an orderly close for missing TLS, and fails its records.
+            let _ = client.set_zero_linger();
+        }
+    };
+    join_all(sockets.map(reset_all)).await;
     std::future::pending().await
 }
 

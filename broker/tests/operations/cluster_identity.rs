@@ -2,7 +2,7 @@
 //! right side, nobody wrong ever votes, and the cluster goes on.
 
 use std::fs;
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -10,6 +10,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
+use synod_broker::demo::brokers::{Brokers, Setup};
 use synod_broker::demo::port::Port;
 use tempfile::TempDir;
 
@@ -374,6 +375,26 @@ fn a_cluster_and_a_broker_of_its_own_do_not_mix() {
 }
 
 #[test]
+fn a_broker_that_waits_for_its_cluster_resets_client_connections() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let (binary, directory) = (env!("CARGO_BIN_EXE_synod").into(), directory.path().into());
+    let setup = Setup { binary, directory, broker_count: 3, args: Vec::new() };
+    let mut brokers = Brokers::prepare(setup).expect("free ports");
+    brokers.start(1).expect("a broker starts");
+    let deadline = Instant::now() + WAIT_TIMEOUT;
+    let end = loop {
+        let read = TcpStream::connect(brokers.kafka(1)).and_then(|mut it| it.read(&mut [0]));
+        match read.map_err(|error| error.kind()) {
+            Err(ErrorKind::ConnectionRefused) if Instant::now() < deadline => {
+                thread::sleep(Duration::from_millis(10));
+            }
+            end => break end,
+        }
+    };
+    assert_eq!(end, Err(ErrorKind::ConnectionReset));
+}
+
+#[test]
 fn senseless_bytes_end_their_connection_and_nothing_else() {
     let place = Place::new();
     let mut brokers = place.start_all();
@@ -403,5 +424,5 @@ fn ends(address: &str, bytes: &[u8]) {
     let _ = socket.write_all(bytes);
     let _ = socket.shutdown(std::net::Shutdown::Write);
     let end = socket.read(&mut [0; 64]);
-    assert!(matches!(end, Ok(0)) || end.is_err_and(|e| e.kind() != std::io::ErrorKind::WouldBlock));
+    assert!(matches!(end, Ok(0)) || end.is_err_and(|e| e.kind() != ErrorKind::WouldBlock));
 }
