@@ -103,6 +103,8 @@ func (c *combined) copy() {
 func (c *combined) session() error {
 	ctx := context.Background()
 	options := []kgo.Opt{kgo.TransactionalID(c.job.ID), kgo.ConsumerGroup(c.job.ID), kgo.ConsumeTopics("input")}
+	// Otherwise a new session waits 45 s for an earlier one that could not leave the group.
+	options = append(options, kgo.InstanceID(c.job.ID))
 	session, err := kgo.NewGroupTransactSession(append(options, c.options...)...)
 	check(err)
 	defer session.Close()
