@@ -78,10 +78,10 @@ def insist(step, *arguments):
                 raise
 
 
-def abort(producer):
-    """Each call purges the queue once. A batch in flight that fails later goes back into the queue
-    and is never sent, so a call without a timeout would wait until the batch expires."""
-    insist(producer.abort_transaction, 1)
+def end(commit_or_abort):
+    """A failure or an abort purges the queue once. A batch in flight that fails later goes back
+    into the queue and is never sent, so a call without a timeout would wait until it expires."""
+    insist(commit_or_abort, 1)
 
 
 def new_producer(bootstrap, name):
@@ -127,7 +127,7 @@ def copy(bootstrap, job):
         except KafkaException as error:
             failures.append(str(error))
             # After a fatal error this raises too.
-            abort(producer)
+            end(producer.abort_transaction)
     consumer.close()
     return {"copied": copied, "commits": commits, "failures": failures}
 
@@ -142,10 +142,7 @@ def transact(producer, consumer, name, pending, turn):
     if turn != 2:
         offsets = [TopicPartition("input", at, last + 1) for at, last in dict(pending).items()]
         send_offsets(producer, offsets, consumer.consumer_group_metadata())
-    if commits:
-        insist(producer.commit_transaction)
-    else:
-        abort(producer)
+    end(producer.commit_transaction if commits else producer.abort_transaction)
     return commits
 
 
