@@ -171,6 +171,9 @@ impl World {
         }
         if news.created.contains(&COMPACTED_KEY) {
             self.begin_compaction();
+            if self.options.third_party {
+                self.begin_third_party_on_compacted();
+            }
         }
         let is_passing = |key: &PartitionKey| {
             key.topic != key_of(0).topic && !is_transacted(*key) && !is_compacted(*key)

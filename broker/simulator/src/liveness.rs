@@ -281,7 +281,7 @@ impl World {
         let (told, to_commit) = (&self.transactions.told, &self.transactions.to_commit);
         let partitions = partitions?;
         s11_transactions::check_epochs(&self.transactions.begun)?;
-        self.invariants.deliveries.check_end(&partitions)?;
+        self.invariants.check_deliveries(&partitions)?;
         s11_transactions::check_end(&partitions, told, to_commit)
     }
 

@@ -107,6 +107,7 @@ fn transactions_are_whole_whatever_fails() {
 fn third_party_producers_get_what_they_were_told_whatever_fails() {
     all_hold((0..THIRD_PARTY_SEED_COUNT).map(|seed| Run {
         third_party: true,
+        compacts: seed % 2 == 0,
         wal: true,
         moves: true,
         ..Run::new(seed, Scale::Small)

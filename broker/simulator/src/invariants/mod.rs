@@ -76,7 +76,7 @@ use self::s20_known_voters::KnownVoters;
 use self::s22_deleted::Deleted;
 use self::s23_compaction::Compacted;
 use self::s25_deliveries::Deliveries;
-use super::compaction::is_compacted;
+use super::compaction::{COMPACTED_ID, COMPACTED_KEY, is_compacted};
 use super::history::{FIRST_TIMESTAMP, History};
 use super::transactions::is_transacted;
 use super::violation::Checked;
@@ -99,11 +99,25 @@ pub(crate) struct Invariants {
     pub(crate) quorums: Quorums,
     pub(crate) known_voters: KnownVoters,
     pub(crate) deleted: Deleted,
-    pub(crate) deliveries: Deliveries,
+    /// By topic.
+    deliveries: BTreeMap<[u8; 16], Deliveries>,
     pub(crate) compaction: BTreeMap<PartitionKey, Compacted>,
 }
 
 impl Invariants {
+    /// What third-party producers wrote to the topic of this partition.
+    pub(crate) fn deliveries(&mut self, key: PartitionKey) -> &mut Deliveries {
+        self.deliveries.entry(key.topic).or_default()
+    }
+
+    /// S25 at the end, given the logs of the transacted topic.
+    pub(crate) fn check_deliveries(&self, transacted: &[(PartitionKey, Bytes)]) -> Checked {
+        self.deliveries.iter().try_for_each(|(topic, deliveries)| match *topic {
+            COMPACTED_ID => deliveries.check_compacted(self.compaction.get(&COMPACTED_KEY)),
+            _ => deliveries.check_logs(transacted),
+        })
+    }
+
     /// Batches of the metadata log are decided.
     pub(crate) fn metadata_decided(&mut self, batches: &Bytes) -> Checked {
         for (key, assigned) in self.state.decided(batches)? {

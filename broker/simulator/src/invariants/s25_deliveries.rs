@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use synod_log::batch::{Batch, Marker};
 use synod_log::key::PartitionKey;
 use synod_node::transactions::Outcome;
 
+use super::s23_compaction::Compacted;
 use crate::violation::{Checked, Violation, demand};
 
 pub(crate) const NAME: &str = "S25 deliveries to third-party producers";
@@ -16,6 +17,14 @@ pub(crate) const FIRST_PRODUCER_ID: i64 = 1 << 50;
 
 /// The number of batches that none of these producers wrote.
 pub(crate) const FOREIGN_BATCH: u64 = 0;
+
+/// The key of all their records.
+pub(crate) const KEY: &[u8] = b"third party";
+
+/// The value of a batch's first record. The other records have an empty value.
+pub(crate) fn label(producer_id: i64, number: u64) -> Vec<u8> {
+    [producer_id.to_be_bytes(), number.to_be_bytes()].concat()
+}
 
 #[derive(Debug, Default)]
 struct Transaction {
@@ -65,16 +74,34 @@ impl Deliveries {
     }
 
     /// At the end, over all partitions of their topic.
-    pub(crate) fn check_end(&self, partitions: &[(PartitionKey, Bytes)]) -> Checked {
-        let mut visible = BTreeSet::new();
+    pub(crate) fn check_logs(&self, partitions: &[(PartitionKey, Bytes)]) -> Checked {
+        let mut producers = BTreeMap::new();
         for (key, bytes) in partitions {
-            for (producer, numbers) in read_committed(*key, bytes.clone())? {
-                let disorder = numbers.windows(2).find(|pair| pair[0] >= pair[1]);
-                demand(NAME, disorder.is_none(), || {
-                    format!("{key}: producer {producer} has duplicates or disorder: {disorder:?}")
-                })?;
-                visible.extend(numbers);
-            }
+            producers.extend(read_committed(*key, bytes.clone())?);
+        }
+        self.check(producers)
+    }
+
+    /// At the end, over all records that were decided before compaction removed them.
+    pub(crate) fn check_compacted(&self, log: Option<&Compacted>) -> Checked {
+        let Some(records) = log.and_then(Compacted::all_values) else { return Ok(()) };
+        let mut producers = BTreeMap::<_, Vec<u64>>::new();
+        for (_, value) in records.filter(|(key, value)| **key == KEY && !value.is_empty()) {
+            let mut label = &value[..];
+            producers.entry(label.get_i64()).or_default().push(label.get_u64());
+        }
+        self.check(producers)
+    }
+
+    /// Takes the numbers of each producer's committed batches, in the order of the log.
+    fn check(&self, producers: BTreeMap<i64, Vec<u64>>) -> Checked {
+        let mut visible = BTreeSet::new();
+        for (producer, numbers) in producers {
+            let disorder = numbers.windows(2).find(|pair| pair[0] >= pair[1]);
+            demand(NAME, disorder.is_none(), || {
+                format!("producer {producer} has duplicates or disorder: {disorder:?}")
+            })?;
+            visible.extend(numbers);
         }
         let lost =
             self.idempotent.iter().find(|(it, delivered)| **delivered && !visible.contains(it));
