@@ -42,11 +42,12 @@ pub(crate) fn all() -> String {
     let families = loop {
         let families = parse(&metrics::scrape(&broker));
         let has_sample = |name: &str| families.get(name).is_some_and(|it| it.labels.is_some());
-        let mut names = families.keys().map(String::as_str).chain(CONDITIONAL);
-        let Some(missing) = names.find(|name| !has_sample(name)).map(String::from) else {
+        let names = families.keys().map(String::as_str).chain(CONDITIONAL);
+        let missing: Vec<_> = names.filter(|name| !has_sample(name)).map(String::from).collect();
+        if missing.is_empty() {
             break families;
-        };
-        assert!(Instant::now() < deadline, "{missing} has no sample");
+        }
+        assert!(Instant::now() < deadline, "metrics without a sample: {missing:?}");
         thread::sleep(Duration::from_millis(50));
     };
     let rows = families.into_iter().map(|(name, Family { kind, help, labels })| {
