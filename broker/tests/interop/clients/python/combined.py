@@ -9,7 +9,13 @@ import time
 import traceback
 from concurrent.futures import Future, ThreadPoolExecutor
 
-from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+from confluent_kafka import (
+    Consumer,
+    KafkaError,
+    KafkaException,
+    Producer,
+    TopicPartition,
+)
 
 
 def run(bootstrap, job):
@@ -126,8 +132,12 @@ def copy(bootstrap, job):
             producer = new_producer(bootstrap, job["id"])
         except KafkaException as error:
             failures.append(str(error))
-            # After a fatal error this raises too.
-            end(producer.abort_transaction)
+            if attempt % 5 == 2 and error.args[0].code() == KafkaError.INVALID_TXN_STATE:
+                # The abort has reached a new coordinator, and its AddPartitionsToTxn has not.
+                producer = new_producer(bootstrap, job["id"])
+            else:
+                # After a fatal error this raises too.
+                end(producer.abort_transaction)
     consumer.close()
     return {"copied": copied, "commits": commits, "failures": failures}
 
