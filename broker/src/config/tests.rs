@@ -334,7 +334,7 @@ fn broken_files_are_told_in_one_line() {
     }
     let problems = problems(&file("rack = 2020-01-01\nunknown_section = {}\nlimits = {}\n"));
     assert_eq!(problems.len(), 2, "{problems:?}");
-    assert!(problems[0].contains("expected a word"), "{problems:?}");
+    assert!(problems[0].contains("expected a name of 1 to 249"), "{problems:?}");
     assert!(problems[1].contains("unknown key \"unknown_section\""), "{problems:?}");
 }
 

@@ -109,10 +109,10 @@ mod tests {
     #[test]
     fn the_time_left_is_told_once_there_is_a_rate() {
         let outlook = Outlook { move_count: 7, stuck_count: 2, ..Outlook::default() };
-        assert_eq!(summary(&outlook, 130 << 20, 0), "7 moves, 130.0 MiB left, 2 stuck");
+        assert_eq!(summary(&outlook, 130 << 20, 0), "7 reassignments, 130.0 MiB left, 2 stuck");
         assert_eq!(
             summary(&outlook, 130 << 20, 2 << 20),
-            "7 moves, 130.0 MiB left, 2.0 MiB/s, 1:05 min, 2 stuck"
+            "7 reassignments, 130.0 MiB left, 2.0 MiB/s, 1:05 min, 2 stuck"
         );
     }
 }
