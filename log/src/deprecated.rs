@@ -26,7 +26,9 @@ pub type CarrierError = crate::wal::WalError;
 #[deprecated(since = "0.2.0", note = "renamed to `wal`")]
 pub mod carrier {
     pub use super::{Carrier, CarrierError};
-    pub use crate::wal::{MAX_FILE_SIZE, MIN_FILE_SIZE, ReplayReport, discard, inspect, replay};
+    #[cfg(feature = "planted-bugs")]
+    pub use crate::wal::inspect;
+    pub use crate::wal::{MAX_FILE_SIZE, MIN_FILE_SIZE, ReplayReport, discard, replay};
 
     /// Former name of [`WalOutcome`](crate::wal::WalOutcome).
     #[deprecated(since = "0.2.0", note = "renamed to `WalOutcome`")]
