@@ -209,12 +209,12 @@ fn planted_bugs_are_found() {
         ("id-inherited", 4),
         ("old-voters-decide", 8),
         ("version-ignored", 0),
-        ("first-batch-skipped", 1),
-        ("out-of-order-after-rejection", 4),
-        ("reused-sequence-acked", 1),
-        ("requests-overtake", 0),
-        ("new-round-fails-transaction", 11),
-        ("plain-batch-in-transaction", 32),
+        ("first-batch-skipped", 5),
+        ("out-of-order-after-rejection", 10),
+        ("reused-sequence-acked", 4),
+        ("requests-overtake", 1),
+        ("new-round-fails-transaction", 0),
+        ("plain-batch-in-transaction", 44),
     ] {
         let bug = Bug::by_name(name).expect("a planted bug");
         assert!(find(bug, Scale::Small, first..1_000).is_some(), "{name} is not found");
