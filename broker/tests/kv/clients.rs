@@ -21,7 +21,7 @@ fn etcdctl_works_and_shares_its_locks_with_ours() {
         etcdctl lease timetolive --keys $lease   # attached keys([b])
         etcdctl lease list   # found 1 leases
         etcdctl lease revoke $lease; etcdctl del --prefix '' | xargs echo left   # left 1
-        fails etcdctl lock l -- synod lock l --wait 0.2 -- true   # held by another
+        fails etcdctl lock l -- synod lock l --wait 0.2 -- true   # held by another client
         mkfifo leaders; etcdctl elect --listen e > leaders &
         synod lock e --value ours -- head -n 2 leaders   # ours
         etcdctl member list | cut -d, -f1-3   # 1, started, node-1

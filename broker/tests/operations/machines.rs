@@ -80,7 +80,7 @@ fn a_broker_that_other_machines_cannot_reach_is_not_joined() {
          serve b synod serve --peer-listen 0.0.0.0:9192 --advertise localhost:9092
          ready a b
          serve c synod serve --join a:9192,b:9192
-         says c 'a:9192: .* peer_listen .* b:9192: it advertises localhost:9192 .* peer_advertise'",
+         says c 'a:9192: .* peer_listen; through b:9192: it advertises localhost:9192 .* peer_advertise'",
     );
 }
 
