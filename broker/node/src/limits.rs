@@ -32,7 +32,7 @@ pub const PROBE_TICKS: u32 = 100;
 /// Ticks for which a follower may lag before it no longer counts as in sync.
 pub const IN_SYNC_LAG_TICKS: u32 = 100;
 
-/// Ticks for which whoever waits for new partitions waits for the leader that was assigned here.
+/// Ticks that a request for new partitions waits for the leader that was assigned here.
 pub const TAKE_OVER_TICKS: u32 = 20;
 
 /// Producers whose rejected batches a partition remembers. Others may need one more retry.

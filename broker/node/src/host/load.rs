@@ -80,7 +80,7 @@ impl Loaded {
     }
 }
 
-/// Applies all that is decided, as far as it can be read: whoever goes on comes to the same place
+/// Applies all decided records that can be read: the next reader stops at the same offset
 /// and sees the error. A state with checkpoints comes back for one now and then.
 fn load<S: StateMachine>(view: &PartitionView, mut applied: AppliedState<S>) -> AppliedState<S> {
     let unsaved = |applied: &AppliedState<S>| {

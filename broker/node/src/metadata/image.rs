@@ -110,7 +110,7 @@ pub struct PartitionImage {
     pub leader: BrokerId,
     /// The leader's round.
     pub round: u32,
-    /// Offset of the metadata record that made this round: whoever has applied that knows of it.
+    /// Offset of the metadata record that began this round. A broker that applied it knows it.
     #[serde(default)]
     pub since: u64,
     /// How far its replicas are compacted; `None`: nobody has decided that yet.

@@ -4,8 +4,8 @@
 //! freezes that map and, on another thread, merges it with the newest tables into one new table.
 //! Each table is more than twice as large as the next newer one, so there are few.
 //!
-//! A read that fails finds nothing, and marks the tree and all its clones as corrupt. Whoever makes
-//! anything of reads asks [`Tree::is_corrupt`] afterwards.
+//! A read that fails finds nothing, and marks the tree and all its clones as corrupt. A caller that
+//! uses the result of a read checks [`Tree::is_corrupt`] afterwards.
 
 mod filter;
 mod table;
