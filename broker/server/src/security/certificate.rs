@@ -3,12 +3,11 @@
 use rustls::pki_types::CertificateDer;
 use synod_security::subject::{KEYWORDS, escaped};
 use webpki::EndEntityCert;
-use yasna::models::{ObjectIdentifier, TaggedDerValue};
-use yasna::tags::{
-    TAG_BMPSTRING, TAG_IA5STRING, TAG_PRINTABLESTRING, TAG_TELETEXSTRING, TAG_UTCTIME,
-    TAG_UTF8STRING,
-};
-use yasna::{ASN1Result, BERReader, BERReaderSeq, Tag};
+
+use super::der::{self, Element};
+
+/// The first field of a certificate of version 3. One of version 1 lacks it.
+const VERSION_3: &[u8] = &[0xa0, 3, 2, 1, 2];
 
 #[derive(Debug)]
 pub(super) struct Certificate {
@@ -34,13 +33,22 @@ impl Certificate {
 }
 
 pub(super) fn read(der: &[u8]) -> Result<Certificate, String> {
-    let read = yasna::parse_ber(der, |all| {
-        all.read_sequence(|parts| {
-            let certificate = parts.next().read_sequence(signed_part)?;
-            skip_rest(parts).map(|()| certificate)
-        })
-    });
-    read.map_err(|_| "malformed certificate".into())
+    let read = || {
+        let fields = Element::parse(der)?.children()?.first()?.children()?;
+        let version = usize::from(fields.first()?.tag() == VERSION_3[0]);
+        let [_serial_number, _algorithm, _issuer, validity, subject, ..] = fields[version..] else {
+            return None;
+        };
+        let [not_before, not_after] = validity.children()?.try_into().ok()?;
+        let (not_before, not_after) = (not_before.time()?, not_after.time()?);
+        let names = subject.children()?.into_iter().rev().map(|name| {
+            let attributes = name.children()?.into_iter().map(attribute);
+            Some(attributes.collect::<Option<Vec<_>>>()?.join("+"))
+        });
+        let subject = names.collect::<Option<Vec<_>>>()?.join(",");
+        Some(Certificate { subject, not_before, not_after })
+    };
+    read().ok_or("malformed certificate".into())
 }
 
 /// The name that principal mapping rules start from: the subject, or else the first URI or DNS
@@ -59,15 +67,17 @@ pub(super) fn name(der: &CertificateDer<'_>) -> Result<String, String> {
 pub(super) fn is_marked_as_no_ca(der: &[u8]) -> bool {
     const BASIC_CONSTRAINTS: &[u8] = &[6, 3, 85, 29, 19];
     const TRUE: &[u8] = &[1, 1, 255];
+    const EXTENSIONS: u8 = 0xa3;
     let constraints = || {
-        let last_field = elements(elements(der)?.first()?)?.pop()?;
-        let tagged = |it: BERReader<'_, '_>| it.read_tagged(Tag::context(3), |it| it.read_der());
-        let extensions = elements(&yasna::parse_der(&last_field, tagged).ok()?)?;
-        let mut extensions = extensions.iter().filter_map(|it| elements(it));
-        let found = extensions.find(|it| it.first().is_some_and(|id| id == BASIC_CONSTRAINTS))?;
-        elements(&yasna::parse_der(found.last()?, |it| it.read_bytes()).ok()?)
+        let fields = Element::parse(der)?.children()?.first()?.children()?;
+        let tagged = fields.last().filter(|it| it.tag() == EXTENSIONS)?;
+        let extensions = Element::parse(tagged.content)?.children()?;
+        let mut extensions = extensions.iter().filter_map(|it| it.children());
+        let found =
+            extensions.find(|it| it.first().is_some_and(|id| id.bytes == BASIC_CONSTRAINTS))?;
+        Element::parse(found.last()?.content)?.children()
     };
-    constraints().is_some_and(|it| it.first().is_none_or(|is_ca| is_ca != TRUE))
+    constraints().is_some_and(|it| it.first().is_none_or(|is_ca| is_ca.bytes != TRUE))
 }
 
 /// An X.509 v1 certificate, written as one of version 3 without extensions, which means the same.
@@ -81,79 +91,22 @@ pub(super) struct Upgraded {
 
 /// `None`: it is not a certificate of version 1.
 pub(super) fn upgrade(der: &[u8]) -> Option<Upgraded> {
-    const VERSION_3: &[u8] = &[0xa0, 3, 2, 1, 2];
-    let [signed_part, algorithm, signature] = elements(der)?.try_into().ok()?;
+    let [signed_part, algorithm, signature] = Element::parse(der)?.children()?.try_into().ok()?;
     // Version 1 has neither a version field nor any after the key.
-    let mut fields = elements(&signed_part).filter(|fields| fields.len() == 6)?;
-    fields.insert(0, VERSION_3.into());
-    let new_part = sequence(&fields);
-    let certificate = sequence(&[new_part.clone(), algorithm, signature]).into();
-    Some(Upgraded { certificate, new_part, signed_part })
+    signed_part.children().filter(|fields| fields.len() == 6)?;
+    let new_part = der::sequence(&[VERSION_3, signed_part.content]);
+    let certificate = der::sequence(&[&new_part, algorithm.bytes, signature.bytes]).into();
+    Some(Upgraded { certificate, new_part, signed_part: signed_part.bytes.into() })
 }
 
-fn elements(sequence: &[u8]) -> Option<Vec<Vec<u8>>> {
-    yasna::parse_der(sequence, |it| it.collect_sequence_of(|it| it.read_der())).ok()
-}
-
-fn sequence(elements: &[Vec<u8>]) -> Vec<u8> {
-    yasna::construct_der(|writer| {
-        writer.write_sequence(|all| elements.iter().for_each(|it| all.next().write_der(it)));
-    })
-}
-
-fn signed_part(fields: &mut BERReaderSeq<'_, '_>) -> ASN1Result<Certificate> {
-    let _version =
-        fields.read_optional(|it| it.read_tagged(Tag::context(0), |it| it.read_der()))?;
-    for _ in ["serial number", "algorithm", "issuer"] {
-        fields.next().read_der()?;
-    }
-    let (not_before, not_after) =
-        fields.next().read_sequence(|it| Ok((time(it.next())?, time(it.next())?)))?;
-    let mut names = fields.next().collect_sequence_of(|name| {
-        let attributes = name.collect_set_of(|it| {
-            it.read_sequence(|it| Ok(attribute(&it.next().read_oid()?, &it.next().read_der()?)))
-        });
-        Ok(attributes?.join("+"))
-    })?;
-    names.reverse();
-    skip_rest(fields)?;
-    Ok(Certificate { subject: names.join(","), not_before, not_after })
-}
-
-fn skip_rest(fields: &mut BERReaderSeq<'_, '_>) -> ASN1Result<()> {
-    while fields.read_optional(|it| it.read_der())?.is_some() {}
-    Ok(())
-}
-
-fn time(reader: BERReader<'_, '_>) -> ASN1Result<i64> {
-    Ok(match reader.lookahead_tag()? {
-        TAG_UTCTIME => reader.read_utctime()?.datetime().unix_timestamp(),
-        _ => reader.read_generalized_time()?.datetime().unix_timestamp(),
-    })
-}
-
-fn attribute(oid: &ObjectIdentifier, der: &[u8]) -> String {
-    let oid = oid.to_string();
+fn attribute(pair: Element<'_>) -> Option<String> {
+    let [oid, value] = pair.children()?.try_into().ok()?;
+    let oid = oid.object_identifier()?;
     let keyword = KEYWORDS.iter().find(|known| known.0 == oid).map(|known| known.1);
-    let value = keyword.and_then(|_| text(&yasna::parse_ber(der, |it| it.read_tagged_der()).ok()?));
-    let hex = || der.iter().fold(String::from("#"), |all, byte| all + &format!("{byte:02x}"));
-    format!("{}={}", keyword.unwrap_or(&oid), value.map_or_else(hex, |it| escaped(&it)))
-}
-
-fn text(value: &TaggedDerValue) -> Option<String> {
-    let bytes = value.value();
-    match (value.tag(), bytes.as_chunks()) {
-        (TAG_UTF8STRING | TAG_PRINTABLESTRING | TAG_IA5STRING, _) => {
-            String::from_utf8(bytes.into()).ok()
-        }
-        (TAG_TELETEXSTRING, _) => Some(bytes.iter().copied().map(char::from).collect()),
-        (TAG_BMPSTRING, (pairs, [])) => {
-            char::decode_utf16(pairs.iter().copied().map(u16::from_be_bytes))
-                .map(Result::ok)
-                .collect()
-        }
-        _ => None,
-    }
+    let hex =
+        || value.bytes.iter().fold(String::from("#"), |all, byte| all + &format!("{byte:02x}"));
+    let text = keyword.and_then(|_| value.text()).map_or_else(hex, |it| escaped(&it));
+    Some(format!("{}={text}", keyword.unwrap_or(&oid)))
 }
 
 #[cfg(test)]
@@ -179,5 +132,25 @@ mod tests {
         assert_eq!((found.not_before, found.not_after), (86_400, 4_102_444_800));
         assert!((0..made.der().len()).all(|end| read(&made.der()[..end]).is_err()));
         assert!(upgrade(made.der()).is_none());
+    }
+
+    /// Added to the position, this length wraps around to the start of the same element.
+    #[test]
+    fn length_near_the_end_of_the_address_space_is_rejected_at_every_position() {
+        const HEADER: &[u8] = &[0x30, 0x88, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xf6];
+        let nested = der::sequence(&[HEADER]);
+        for bad in [HEADER, &nested, &der::sequence(&[&nested])] {
+            assert!(read(bad).is_err() && upgrade(bad).is_none() && !is_marked_as_no_ca(bad));
+        }
+        let mut params = CertificateParams::default();
+        params.is_ca = rcgen::IsCa::ExplicitNoCa;
+        let made = params.self_signed(&KeyPair::generate().unwrap()).unwrap();
+        assert!(is_marked_as_no_ca(made.der()));
+        for at in 0..made.der().len() - HEADER.len() {
+            let mut bad = made.der().to_vec();
+            bad[at..][..HEADER.len()].copy_from_slice(HEADER);
+            // Inside a key or a signature these bytes are only data. Nothing may panic or loop.
+            let _ = (read(&bad), is_marked_as_no_ca(&bad), upgrade(&bad));
+        }
     }
 }

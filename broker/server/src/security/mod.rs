@@ -2,6 +2,7 @@
 
 pub(crate) mod audit;
 mod certificate;
+mod der;
 mod download;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzz;
