@@ -341,19 +341,19 @@ impl Broker {
         Condition { majority_lost, metadata_fault, faults }
     }
 
-    /// Why this broker does not take its part in the metadata, although it hears a majority.
+    /// Why this broker does not take its part in the metadata.
     pub(crate) fn metadata_fault(&self) -> Option<MetadataFault> {
         let image = self.image();
         let is_silent = |controller| self.parts.contacts.is_silent(controller);
         // A broker that has missed an election may still hear the former controller.
         let is_stale = image.controller_id().is_some_and(is_silent)
             || self.isr_reports.lags_metadata(self.id(), &image);
-        let fault = match is_stale {
-            true => MetadataFault::Stale,
-            false if awaits_vote(&image, &self.membership(), self.id()) => MetadataFault::NotVoting,
-            false => return None,
-        };
-        (self.is_registered(&image) && self.majority_lost().is_none()).then_some(fault)
+        // A lost majority is reported as such. It must not hide a missing vote: a broker that has
+        // just started may not have heard a majority yet, while the controller has one.
+        if is_stale && self.is_registered(&image) && self.majority_lost().is_none() {
+            return Some(MetadataFault::Stale);
+        }
+        awaits_vote(&image, &self.membership(), self.id()).then_some(MetadataFault::NotVoting)
     }
 
     /// The replicas here that clients are told are not in sync with a leader that is there.
