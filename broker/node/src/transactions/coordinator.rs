@@ -42,6 +42,14 @@ struct Unmarked {
     partitions: BTreeSet<TopicPartition>,
 }
 
+/// The client connections that a transactional id has used.
+#[derive(Clone, Copy, Debug)]
+struct Connections {
+    newest: u64,
+    /// The connection of the last request, if that request was an EndTxn.
+    last_end: Option<u64>,
+}
+
 /// Coordinates transactions. It is made for one leadership of its log and given up with it; its
 /// owner is a [`Host`](crate::host::Host).
 #[derive(Debug)]
@@ -63,8 +71,7 @@ pub struct Coordinator {
     /// Who begins the next transaction while partitions are still told of the last one, and when
     /// that was: each is served as soon as they know.
     early: BTreeMap<Str, Vec<(u64, TransactionRequest)>>,
-    /// The newest and the last connection over which each transactional id was heard of.
-    connections: BTreeMap<Str, (u64, u64)>,
+    connections: BTreeMap<Str, Connections>,
     /// Producers whose next transaction could not be opened yet, with the partitions it asked for.
     unopened: BTreeMap<Str, (Producer, BTreeSet<TopicPartition>)>,
     /// Open transactions that an earlier coordinator began.
@@ -222,7 +229,7 @@ impl Coordinator {
                 self.step(id, reply, move |known| rules::init(known, &init, now_ms));
             }
             TransactionRequest::Add(id, who, partitions, connection, reply) => {
-                self.hear(&id, connection);
+                self.note_connection(&id, connection, false);
                 match self.ended.contains_key(&id) {
                     true => self.unopened.insert(id.clone(), (who, partitions.clone())),
                     false => self.unopened.remove(&id),
@@ -279,20 +286,22 @@ impl Coordinator {
         !self.ended.contains_key(id)
     }
 
-    /// Notes a client's connection. Returns the newest and the last one before it.
-    fn hear(&mut self, id: &Str, connection: u64) -> Option<(u64, u64)> {
+    /// Notes the connection of a request. Returns what was known before it.
+    fn note_connection(&mut self, id: &Str, connection: u64, is_end: bool) -> Option<Connections> {
         self.log.state().get(id)?;
-        let newest = self.connections.get(id).map_or(connection, |it| connection.max(it.0));
-        self.connections.insert(id.clone(), (newest, connection))
+        let newest = self.connections.get(id).map_or(connection, |it| connection.max(it.newest));
+        let last_end = is_end.then_some(connection);
+        self.connections.insert(id.clone(), Connections { newest, last_end })
     }
 
-    /// Whether an end may be meant for the transaction before, which had the same epoch. A client
-    /// that still waits shows that by asking again over the same connection.
+    /// Whether an EndTxn may be meant for the previous transaction, which had the same epoch. A
+    /// client that still waits shows that by repeating it on the same connection. An
+    /// AddPartitionsToTxn in front of it proves nothing: librdkafka pipelines the two.
     fn may_be_late(&mut self, id: &Str, end: &End) -> bool {
-        match self.hear(id, end.connection) {
+        match self.note_connection(id, end.connection, true) {
             _ if end.next != Next::SameEpoch || is_planted(PlantedBug::LateEndObeyed) => false,
-            Some((_, last)) if last == end.connection => false,
-            Some((newest, _)) if newest > end.connection => true,
+            Some(before) if before.last_end == Some(end.connection) => false,
+            Some(before) if before.newest > end.connection => true,
             // Only an earlier coordinator may know of a newer one.
             _ => self.inherited.contains(id),
         }

@@ -3,6 +3,7 @@
 //!
 //! `SYNOD_SEEDS=n` runs more schedules, `SYNOD_SEED=n` one.
 
+mod late;
 mod limits;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -562,24 +563,4 @@ fn outcomes_stay_epochs_never_fall_and_nothing_is_stuck() {
         Some(seed) => run(seed),
         None => (0..number("SYNOD_SEEDS").unwrap_or(300)).for_each(run),
     }
-}
-
-#[test]
-fn a_late_end_ends_nothing_under_a_new_coordinator_either() {
-    let mut lab = Lab::new();
-    let answer = lab.init("a", None);
-    let who = lab.now(answer).expect("begun");
-    let end = |lab: &mut Lab, connection| {
-        let end = End { who, outcome: Outcome::Commit, connection, next: Next::SameEpoch };
-        let answer = lab.ask(|reply| TransactionRequest::End("a".into(), end, reply));
-        lab.now(answer).err()
-    };
-    lab.take_over();
-    let answer =
-        lab.ask(|reply| TransactionRequest::Add("a".into(), who, [on(1)].into(), 5, reply));
-    lab.now(answer).expect("added");
-    assert_eq!(end(&mut lab, 3), Some(TransactionError::Concurrent));
-    lab.take_over();
-    let again = Some(TransactionError::Concurrent);
-    assert_eq!([3, 4, 5, 5].map(|it| end(&mut lab, it)), [again, again, again, None]);
 }
