@@ -11,16 +11,9 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use rustls::RootCertStore;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls_native_certs::load_certs_from_paths;
 
 use crate::encoding::text_of_file;
-
-/// Where Debian, Red Hat, SUSE and Alpine keep the authorities that the system trusts.
-const SYSTEM_FILES: [&str; 4] = [
-    "/etc/ssl/certs/ca-certificates.crt",
-    "/etc/pki/tls/certs/ca-bundle.crt",
-    "/etc/ssl/ca-bundle.pem",
-    "/etc/ssl/cert.pem",
-];
 
 /// All certificates of a file, in its order.
 ///
@@ -72,8 +65,9 @@ pub fn authorities(file: &[u8]) -> Result<RootCertStore, String> {
 /// The file cannot be used, or there is no certificate at all.
 pub fn system_authorities() -> Result<RootCertStore, String> {
     let named = env::var_os("SSL_CERT_FILE").filter(|path| !path.is_empty()).map(PathBuf::from);
-    let usual = SYSTEM_FILES.into_iter().map(PathBuf::from).find(|path| path.exists());
-    authorities_in(named.or(usual), &env::var_os("SSL_CERT_DIR").unwrap_or_default())
+    // `load_native_certs` would drop the system's CAs as soon as `SSL_CERT_DIR` is set.
+    let file = named.or_else(|| openssl_probe::probe().cert_file);
+    authorities_in(file, &env::var_os("SSL_CERT_DIR").unwrap_or_default())
 }
 
 /// `directories` are separated by colons. Files in them that hold no certificate are skipped.
@@ -85,11 +79,9 @@ fn authorities_in(file: Option<PathBuf>, directories: &OsStr) -> Result<RootCert
     let mut store = RootCertStore::empty();
     // One odd certificate among a system's hundreds is no reason to trust none.
     store.add_parsable_certificates(file.map(read).transpose()?.unwrap_or_default());
-    let entries = env::split_paths(directories).flat_map(fs::read_dir).flatten().flatten();
-    let is_small =
-        |path: &PathBuf| path.metadata().is_ok_and(|it| it.is_file() && it.len() < 4 << 20);
-    let files = entries.map(|entry| entry.path()).filter(is_small);
-    store.add_parsable_certificates(files.flat_map(read).flatten());
+    for directory in env::split_paths(directories) {
+        store.add_parsable_certificates(load_certs_from_paths(None, Some(&directory)).certs);
+    }
     match store.is_empty() {
         true => {
             Err("no CA certificates found on this system or in SSL_CERT_DIR; specify the CA to \
