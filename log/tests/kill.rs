@@ -10,9 +10,10 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 
-use support::{BatchSpec, Random, read_all, run_background, small_config};
+use support::{BatchSpec, read_all, run_background, small_config};
 use synod_log::batch::{Batch, BatchHeader};
 use synod_log::os::OsStorage;
+use synod_log::random::Random;
 use synod_log::storage::Storage;
 use synod_log::{Log, LogConfig};
 

@@ -6,7 +6,7 @@ use kafka_protocol::protocol::Request;
 
 use crate::bad_input::Watched;
 use crate::bad_input::requests;
-use crate::support::random::Random;
+use crate::support::random::seeded_random;
 use crate::support::wire::{Connection, frame, framed};
 
 /// Bytes that mean the most in sizes, counts and marks.
@@ -41,7 +41,7 @@ fn any_byte_of_any_request_may_be_wrong() {
 #[test]
 fn noise() {
     let mut watched = Watched::start();
-    let mut random = Random::from_environment();
+    let mut random = seeded_random();
     for round in 0..400 {
         let size = random.below(2000) as usize;
         let mut body: Vec<u8> = (0..size).map(|_| random.below(256) as u8).collect();

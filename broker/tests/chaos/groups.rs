@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 
 use synod_client::consumer::{Assignor, Consumer, ConsumerConfig, GroupConfig};
 use synod_client::{ClientConfig, Cluster};
+use synod_log::random::Random;
 use tokio::runtime;
 use tokio::sync::watch;
 
 use crate::chaos::cluster::{TestCluster, WAIT_TIMEOUT};
 use crate::chaos::variable;
-use crate::support::random::Random;
 
 const MEMBERS: usize = 50;
 
@@ -134,7 +134,7 @@ async fn a_large_group_whose_members_come_go_and_die() {
     let seed = variable("SYNOD_TEST_SEED", 1);
     let duration = Duration::from_secs(variable("SYNOD_GROUP_SECONDS", 20));
     println!("SYNOD_TEST_SEED={seed} SYNOD_GROUP_SECONDS={}", duration.as_secs());
-    let mut random = Random::from_seed(seed);
+    let mut random = Random::new(seed);
     let cluster = TestCluster::start(3).await;
     cluster.create(&[("many", PARTITIONS as i32)], 3).await;
     let owned = Arc::new(Owned(Mutex::new([(None, Duration::ZERO); PARTITIONS])));

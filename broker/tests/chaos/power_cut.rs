@@ -13,10 +13,10 @@ use crate::chaos::cluster::{TestCluster, WAIT_TIMEOUT};
 use crate::chaos::disk::Disk;
 use crate::chaos::figures::Figures;
 use crate::chaos::variable;
-use crate::support::random::Random;
+use crate::support::random::seeded_random;
 
 async fn run(broker_count: u32) {
-    let mut random = Random::from_environment();
+    let mut random = seeded_random();
     let disk = Disk::new();
     let mut cluster = TestCluster::start_in(&disk.path(), broker_count).await;
     let replicas = broker_count.min(3) as i16;

@@ -7,11 +7,11 @@ use synod_broker::demo::proxy::Link;
 use synod_client::Cluster;
 use synod_client::history::Guarantee;
 use synod_client::producer::ProducerConfig;
+use synod_log::random::Random;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::chaos::cluster::TestCluster;
 use crate::chaos::variable;
-use crate::support::random::Random;
 
 /// How long the controller is looked for before any broker will do.
 const LOOK_TIMEOUT: Duration = Duration::from_secs(1);
@@ -71,7 +71,7 @@ async fn run(broker_count: u32, salt: u64) {
     };
     let duration = Duration::from_secs(variable("SYNOD_CHAOS_SECONDS", by_default));
     println!("SYNOD_TEST_SEED={seed} SYNOD_CHAOS_SECONDS={}", duration.as_secs());
-    let mut random = Random::from_seed(seed.wrapping_add(salt));
+    let mut random = Random::new(seed.wrapping_add(salt));
     // With any seed either the three brokers or the five speak TLS with each other.
     let mut cluster = match seed.wrapping_add(salt) % 2 {
         0 => TestCluster::start(broker_count).await,

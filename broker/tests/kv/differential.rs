@@ -8,12 +8,13 @@ use std::process::{Command, Stdio};
 
 use serde_json::Value;
 use synod_broker::demo::port::Port;
+use synod_log::random::Random;
 
 use super::commands::Running;
 use super::gateway::{Gateway, Pending, number};
 use super::{start, until};
 use crate::interop::install;
-use crate::support::random::Random;
+use crate::support::random::seeded_random;
 
 const RECORDED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/kv/etcd.txt");
 
@@ -43,7 +44,7 @@ fn etcd_answers_as_recorded() {
 #[ignore = "manual: builds etcd"]
 fn random_requests_get_the_answers_of_etcd() {
     let (_broker, ours) = start(&[]);
-    let mut draw = Draw { random: Random::from_environment(), revision: 1 };
+    let mut draw = Draw { random: seeded_random(), revision: 1 };
     with_etcd(|etcd| {
         for _ in 0..10_000 {
             let (path, body) = draw.request();

@@ -9,7 +9,7 @@ use kafka_protocol::messages::metadata_request::MetadataRequest;
 
 use crate::load::Load;
 use crate::support::broker::Broker;
-use crate::support::random::Random;
+use crate::support::random::seeded_random;
 use crate::support::wire::{Connection, create_topic, new_topic_request, topic_name};
 
 /// Kills in one run; `SYNOD_KILL_ROUNDS` asks for more.
@@ -22,7 +22,7 @@ const ACKED_MAX: u64 = 60;
 fn acked_records_survive_kill_9() {
     let rounds =
         env::var("SYNOD_KILL_ROUNDS").map_or(ROUNDS, |count| count.parse().expect("a number"));
-    let mut random = Random::from_environment();
+    let mut random = seeded_random();
     let mut broker = Broker::start();
     let mut connection = Connection::open(broker.kafka());
     for topic in ["plain", "idempotent"] {
@@ -55,7 +55,7 @@ fn acked_records_survive_kill_9() {
 /// was in flight is either.
 #[test]
 fn acked_topic_changes_survive_kill_9() {
-    let mut random = Random::from_environment();
+    let mut random = seeded_random();
     let mut broker = Broker::start();
     let mut there = BTreeSet::new();
     for round in 0..8 {

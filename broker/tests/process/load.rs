@@ -6,9 +6,9 @@ use kafka_protocol::messages::init_producer_id_request::InitProducerIdRequest;
 use kafka_protocol::messages::produce_request::ProduceRequest;
 use kafka_protocol::messages::{ProduceResponse, ProducerId};
 use kafka_protocol::records::Record;
+use synod_log::random::Random;
 
 use crate::support::batch::Batch;
-use crate::support::random::Random;
 use crate::support::wire::{Connection, produce_request, read_partition};
 
 /// Requests in flight, as many as an idempotent producer may have.

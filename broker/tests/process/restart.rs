@@ -6,7 +6,7 @@ use kafka_protocol::messages::metadata_response::MetadataResponse;
 
 use crate::load::Load;
 use crate::support::broker::Broker;
-use crate::support::random::Random;
+use crate::support::random::seeded_random;
 use crate::support::wire::{Connection, create_topic, text, topic_name};
 
 fn metadata(broker: &Broker) -> MetadataResponse {
@@ -53,7 +53,7 @@ fn topics_ids_and_configs_stay() {
 /// Nothing that clients do in good order is worth a warning.
 #[test]
 fn an_ordinary_day_leaves_no_warning_in_the_log() {
-    let mut random = Random::from_environment();
+    let mut random = seeded_random();
     let mut broker = Broker::start();
     let connection = &mut Connection::open(broker.kafka());
     for round in 0..5 {
@@ -100,7 +100,7 @@ fn describe(broker: &Broker, topic: &str) -> Vec<(String, Option<String>, i8)> {
 fn epochs_grow_and_producer_ids_are_new() {
     let mut broker = Broker::start();
     create_topic(&mut Connection::open(broker.kafka()), "t", 1, &[]);
-    let mut random = Random::from_environment();
+    let mut random = seeded_random();
     let mut last_epoch = -1;
     let mut producers = Vec::new();
     for _ in 0..4 {

@@ -10,7 +10,7 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::load::Load;
 use crate::support::broker::Broker;
-use crate::support::random::Random;
+use crate::support::random::seeded_random;
 use crate::support::wire::{Connection, create_topic, fetch_request, frame};
 
 /// The promise to operators.
@@ -100,7 +100,7 @@ fn sighup_stops_in_order_unless_it_is_inherited_as_ignored() {
 /// What was answered before the end is there after it, although requests were in flight.
 #[test]
 fn sigterm_under_load_loses_nothing_acked() {
-    let mut random = Random::from_environment();
+    let mut random = seeded_random();
     let mut broker = Broker::start();
     create_topic(&mut Connection::open(broker.kafka()), "loaded", 1, &[]);
     let mut connection = Connection::open(broker.kafka());
@@ -122,7 +122,7 @@ fn sigterm_under_load_loses_nothing_acked() {
 /// orderly stop leaves none, and a directory that they take.
 #[test]
 fn an_orderly_stop_leaves_no_wal_and_the_plain_format() {
-    let mut random = Random::from_environment();
+    let mut random = seeded_random();
     let mut broker = Broker::start_with(&["--set", "storage.carrier_size=1MiB"]);
     let format = |broker: &Broker| {
         let meta = std::fs::read_to_string(broker.data_dir().join("meta")).expect("it is there");

@@ -6,10 +6,10 @@ use std::thread;
 use kafka_protocol::messages::delete_topics_request::DeleteTopicsRequest;
 use seccompiler::{BpfProgram, TargetArch, apply_filter, compile_from_json};
 use serde_json::json;
+use synod_log::random::Random;
 
 use crate::load::Load;
 use crate::support::broker::Broker;
-use crate::support::random::Random;
 use crate::support::wire::{Connection, create_topic, topic_name};
 
 const UNIT: &str = include_str!("../../../deploy/synod.service");
@@ -65,7 +65,7 @@ fn a_broker_lives_under_the_units_system_calls() {
     let filtered = thread::spawn(move || {
         apply_filter(&filter).expect("a filter for this thread");
         let mut broker = Broker::start();
-        let mut random = Random::from_seed(1);
+        let mut random = Random::new(1);
         let connection = &mut Connection::open(broker.kafka());
         create_topic(connection, "calls", 2, &[("segment.bytes", "1048576")]);
         let mut load = Load::idempotent("calls", connection);

@@ -16,9 +16,9 @@ use synod_client::wire::messages::list_offsets::{
 };
 use synod_client::wire::{ApiKey, ErrorCode, Records};
 use synod_client::{Compression, Error};
+use synod_log::random::Random;
 
 use crate::fake::{Call, Fake, Reply, basics, cluster};
-use crate::model::Random;
 
 /// Records per batch.
 pub(crate) const BATCH: i64 = 5;
@@ -97,7 +97,7 @@ async fn every_record_comes_once_and_in_order_whatever_goes_wrong() {
     const END: i64 = 300;
     for seed in 1..20 {
         let (listener, address) = Fake::bind().await;
-        let mut random = Random(seed);
+        let mut random = Random::new(seed);
         let fake = Fake::run(listener, move |call| {
             if let Some(reply) = basics(call, &[address], &[1, 1]) {
                 return reply;

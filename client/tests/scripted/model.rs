@@ -75,16 +75,3 @@ impl Partition {
         Ok(base_offset)
     }
 }
-
-/// Small and fast, from one seed: what goes wrong is the same in every run.
-#[derive(Debug)]
-pub(crate) struct Random(pub(crate) u64);
-
-impl Random {
-    pub(crate) fn below(&mut self, bound: u64) -> u64 {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        (self.0 >> 16) % bound
-    }
-}

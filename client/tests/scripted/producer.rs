@@ -10,10 +10,11 @@ use synod_client::wire::messages::produce::{
 };
 use synod_client::wire::{ApiKey, ErrorCode};
 use synod_client::{Compression, Error};
+use synod_log::random::Random;
 use tokio::sync::watch;
 
 use crate::fake::{Call, Fake, Reply, basics, cluster, config};
-use crate::model::{Partition, Random};
+use crate::model::Partition;
 
 /// Applies each batch of a request and makes the answer.
 pub(crate) fn answer(
@@ -64,7 +65,7 @@ async fn faults_neither_duplicate_nor_reorder(seed: u64) {
     let (listener, address) = Fake::bind().await;
     let fake = Fake::run(listener, {
         let partitions = partitions.clone();
-        let mut random = Random((seed + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15));
+        let mut random = Random::new(seed);
         move |call| {
             if let Some(reply) = basics(call, &[address], &[1, 1, 1]) {
                 return reply;

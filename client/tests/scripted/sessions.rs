@@ -11,10 +11,10 @@ use synod_client::wire::messages::fetch::{
     FetchRequest, FetchResponse, FetchableTopicResponse, PartitionData,
 };
 use synod_client::wire::{ApiKey, ErrorCode, Records};
+use synod_log::random::Random;
 
 use crate::consumer::{BATCH, batch, list_offsets};
 use crate::fake::{Call, Fake, Reply, basics, cluster};
-use crate::model::Random;
 
 const PARTITIONS: i32 = 6;
 const END: i64 = 200;
@@ -87,7 +87,7 @@ fn respond(call: &Call, served: Vec<(i32, Bytes)>, session_id: i32) -> Reply {
 /// count, closes the connection, or answers under an id of its own.
 async fn broker(state: Arc<Mutex<Broker>>, seed: u64, faults: u64) -> Fake {
     let (listener, address) = Fake::bind().await;
-    let mut random = Random(seed);
+    let mut random = Random::new(seed);
     Fake::run(listener, move |call| {
         if let Some(reply) = basics(call, &[address], &[1; PARTITIONS as usize]) {
             return reply;

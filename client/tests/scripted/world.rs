@@ -20,10 +20,11 @@ use synod_client::wire::messages::offset_for_leader_epoch::{
 };
 use synod_client::wire::{ApiKey, ErrorCode, Records};
 use synod_client::{ClientConfig, Cluster};
+use synod_log::random::Random;
 use tokio::sync::watch;
 
 use crate::fake::{Call, Fake, Reply, basics, metadata, versions};
-use crate::model::{Partition, Random};
+use crate::model::Partition;
 use crate::producer;
 
 /// One partition of topic `t`.
@@ -134,7 +135,7 @@ impl World {
             lost: Vec::new(),
             addresses: listeners.iter().map(|(_, address)| *address).collect(),
             calls: Vec::new(),
-            random: Random((seed + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15)),
+            random: Random::new(seed),
         };
         let mut world =
             Self { state: Arc::new(Mutex::new(state)), brokers: Vec::new(), runs: Vec::new() };

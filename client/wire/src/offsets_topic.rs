@@ -178,9 +178,11 @@ versioned::value!(GroupMetadataValue, highest VALUE_VERSION_MAX, flexible VALUE_
 
 #[cfg(test)]
 mod tests {
+    use synod_log::random::Random;
+
     use super::*;
     use crate::field::Version;
-    use crate::tests::sample::{Rng, Sample};
+    use crate::tests::sample::Sample;
 
     fn value_version(number: i16) -> Version {
         Version { number, flexible: number >= VALUE_FLEXIBLE }
@@ -232,13 +234,13 @@ mod tests {
 
     #[test]
     fn every_version_comes_back_as_it_went() {
-        let mut rng = Rng::new(1);
+        let mut random = Random::new(1);
         for version in 0..=VALUE_VERSION_MAX {
             for _ in 0..50 {
-                let offset = OffsetCommitValue::sample(&mut rng, value_version(version));
+                let offset = OffsetCommitValue::sample(&mut random, value_version(version));
                 let bytes = offset.encode(version).unwrap();
                 assert_eq!(OffsetCommitValue::decode(bytes).unwrap(), offset);
-                let group = GroupMetadataValue::sample(&mut rng, value_version(version));
+                let group = GroupMetadataValue::sample(&mut random, value_version(version));
                 let bytes = group.encode(version).unwrap();
                 assert_eq!(GroupMetadataValue::decode(bytes).unwrap(), group);
             }

@@ -148,12 +148,12 @@ macro_rules! structs {
 
         #[cfg(test)]
         impl $crate::tests::sample::Sample for $name {
-            fn sample(rng: &mut $crate::tests::sample::Rng, version: $crate::field::Version) -> Self {
+            fn sample(random: &mut synod_log::random::Random, version: $crate::field::Version) -> Self {
                 let mut this = Self::default();
                 $(
                     if ($versions).contains(&version.number) {
-                        this.$field = $crate::tests::sample::Sample::sample(rng, version);
-                        $( $crate::tests::sample::fill_null(&mut this.$field, $nullable, rng, version); )?
+                        this.$field = $crate::tests::sample::Sample::sample(random, version);
+                        $( $crate::tests::sample::fill_null(&mut this.$field, $nullable, random, version); )?
                     }
                 )*
                 this

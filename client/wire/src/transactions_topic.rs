@@ -97,9 +97,11 @@ versioned::value!(TransactionValue, highest VALUE_VERSION_MAX, flexible VALUE_VE
 
 #[cfg(test)]
 mod tests {
+    use synod_log::random::Random;
+
     use super::*;
     use crate::field::Version;
-    use crate::tests::sample::{Rng, Sample};
+    use crate::tests::sample::Sample;
 
     #[test]
     fn records_have_kafkas_bytes() {
@@ -128,11 +130,11 @@ mod tests {
 
     #[test]
     fn every_version_comes_back_as_it_went() {
-        let mut rng = Rng::new(1);
+        let mut random = Random::new(1);
         for number in 0..=VALUE_VERSION_MAX {
             for _ in 0..50 {
                 let version = Version { number, flexible: number >= VALUE_VERSION_MAX };
-                let value = TransactionValue::sample(&mut rng, version);
+                let value = TransactionValue::sample(&mut random, version);
                 let bytes = value.encode(number).unwrap();
                 assert_eq!(TransactionValue::decode(bytes).unwrap(), value);
             }

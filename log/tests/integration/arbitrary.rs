@@ -7,10 +7,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use synod_log::memory::MemoryStorage;
+use synod_log::random::Random;
 use synod_log::storage::Storage;
 use synod_log::{Log, LogConfig};
 
-use crate::support::{BatchSpec, Random, run_background, small_config, sync};
+use crate::support::{BatchSpec, run_background, small_config, sync};
 
 /// The files of a sound log with a segment at 0 and one at 8.
 fn sound() -> Vec<(String, Vec<u8>)> {
@@ -61,7 +62,7 @@ fn recovery_keeps_its_promises_on_arbitrary_bytes() {
 
 /// Changes one thing; positions near the beginning are likelier, for that is where the batches are.
 fn corrupt(content: &mut Vec<u8>, random: &mut Random) {
-    let near = random.below(content.len() as u64);
+    let near = random.below(content.len().max(1) as u64);
     let at = (if random.chance(60) { near % 1100 } else { near }) as usize;
     let at = at.min(content.len().saturating_sub(1));
     match random.below(6) {

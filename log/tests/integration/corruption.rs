@@ -7,10 +7,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use synod_log::batch::Batch;
 use synod_log::memory::MemoryStorage;
+use synod_log::random::Random;
 use synod_log::storage::Storage;
 use synod_log::{Log, LogConfig, LogError, RecoveryReport};
 
-use crate::support::{BatchSpec, Random, read_all, split, sync};
+use crate::support::{BatchSpec, read_all, split, sync};
 
 const DIR: &str = "/p";
 const CHECKED_SIZE: usize = 64 << 10;

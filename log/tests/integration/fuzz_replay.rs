@@ -6,37 +6,28 @@ mod checks;
 
 use std::path::Path;
 
-/// A generator that is the same everywhere.
-struct Choices(u64);
+use synod_log::random::Random;
 
-impl Choices {
-    fn below(&mut self, limit: usize) -> usize {
-        self.0 =
-            self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) as usize % limit
-    }
-
-    /// Cuts, repeats, moves, overwrites and flips parts.
-    fn change(&mut self, content: &mut Vec<u8>) {
-        for _ in 0..1 + self.below(4) {
-            if content.is_empty() {
-                return;
+/// Cuts, repeats, moves, overwrites and flips parts.
+fn change(content: &mut Vec<u8>, random: &mut Random) {
+    for _ in 0..1 + random.index(4) {
+        if content.is_empty() {
+            return;
+        }
+        let from = random.index(content.len());
+        let to = from + random.index((content.len() - from).min(700));
+        match random.index(5) {
+            0 => content.truncate(to.max(1)),
+            1 => content[from..to].fill(random.index(256) as u8),
+            2 => content[from] ^= 1 << random.index(8),
+            3 => {
+                let part = content[from..to].to_vec();
+                let at = random.index(content.len());
+                content.splice(at..at, part);
             }
-            let from = self.below(content.len());
-            let to = from + self.below((content.len() - from).min(700));
-            match self.below(5) {
-                0 => content.truncate(to.max(1)),
-                1 => content[from..to].fill(self.below(256) as u8),
-                2 => content[from] ^= 1 << self.below(8),
-                3 => {
-                    let part = content[from..to].to_vec();
-                    let at = self.below(content.len());
-                    content.splice(at..at, part);
-                }
-                _ => {
-                    let at = self.below(content.len() - (to - from) + 1);
-                    content.copy_within(from..to, at);
-                }
+            _ => {
+                let at = random.index(content.len() - (to - from) + 1);
+                content.copy_within(from..to, at);
             }
         }
     }
@@ -58,7 +49,7 @@ fn journals() {
         checks::journal(&content);
         for seed in 0..3000 {
             let mut changed = content.clone();
-            Choices(seed << 8 | number as u64).change(&mut changed);
+            change(&mut changed, &mut Random::new(seed << 8 | number as u64));
             match checks::journal(&changed) {
                 true => opened += 1,
                 false => refused += 1,
@@ -75,7 +66,7 @@ fn wal_files() {
         assert!(checks::wal(&content), "the corpus is sound");
         for seed in 0..3000 {
             let mut changed = content.clone();
-            Choices(seed << 8 | number as u64).change(&mut changed);
+            change(&mut changed, &mut Random::new(seed << 8 | number as u64));
             match checks::wal(&changed) {
                 true => replayed += 1,
                 false => refused += 1,
@@ -91,7 +82,7 @@ fn batches() {
         checks::batch(&content);
         for seed in 0..20_000 {
             let mut changed = content.clone();
-            Choices(seed << 8 | number as u64).change(&mut changed);
+            change(&mut changed, &mut Random::new(seed << 8 | number as u64));
             checks::batch(&changed);
         }
     }

@@ -12,10 +12,11 @@ use synod_log::batch::{Batch, BatchHeader, Marker};
 use synod_log::jobs::{BackgroundJob, SyncJob};
 use synod_log::memory::{Fault, MemoryStorage};
 use synod_log::producers::{ProducerBatch, ProducerCheck, ProducerStates};
+use synod_log::random::Random;
 use synod_log::storage::Storage;
 use synod_log::{Log, LogConfig, LogError};
 
-use crate::support::{BatchSpec, Random, read_all, small_config, split};
+use crate::support::{BatchSpec, read_all, small_config, split};
 
 const DIR: &str = "/p";
 

@@ -11,11 +11,12 @@ use synod_log::data_dir::{ClusterClaim, DataDir};
 use synod_log::jobs::SyncJob;
 use synod_log::journal::{JournalError, JournalRecord, JournalStore};
 use synod_log::memory::{Fault, MemoryStorage};
+use synod_log::random::Random;
 use synod_log::storage::Storage;
 use synod_log::wal::{MIN_FILE_SIZE, Wal, WalError, WalOutcome, discard, replay};
 use synod_log::{ClusterId, Log, LogConfig, LogError, PartitionKey};
 
-use crate::support::{BatchSpec, Random, read_all, small_config};
+use crate::support::{BatchSpec, read_all, small_config};
 
 const KEY_COUNT: u32 = 4;
 

@@ -1,4 +1,4 @@
-//! What the tests of this package share: batches, a small random generator, running jobs inline.
+//! What the tests of this package share: batches, and running jobs inline.
 #![allow(dead_code, unreachable_pub, reason = "each test crate uses its own part")]
 
 use std::path::Path;
@@ -8,32 +8,6 @@ use bytes::Bytes;
 use synod_log::batch::{Batch, HEADER_SIZE, TRANSACTIONAL_BIT};
 use synod_log::storage::Storage;
 use synod_log::{Log, LogConfig, LogView, RecoveryReport};
-
-/// A small seeded generator (xorshift64*): the same seed gives the same test on every machine.
-#[derive(Debug, Clone)]
-pub struct Random(u64);
-
-impl Random {
-    pub fn new(seed: u64) -> Self {
-        Self(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1)
-    }
-
-    pub fn next(&mut self) -> u64 {
-        self.0 ^= self.0 >> 12;
-        self.0 ^= self.0 << 25;
-        self.0 ^= self.0 >> 27;
-        self.0.wrapping_mul(0x2545_f491_4f6c_dd1d) >> 16
-    }
-
-    /// A number in `0..limit`.
-    pub fn below(&mut self, limit: u64) -> u64 {
-        self.next() % limit.max(1)
-    }
-
-    pub fn chance(&mut self, percent: u64) -> bool {
-        self.below(100) < percent
-    }
-}
 
 /// How a test batch is to look.
 #[derive(Debug, Clone)]

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use synod_log::batch::{Batch as LogBatch, Marker};
 use synod_log::memory::Fault;
+use synod_log::random::Random;
 use synod_log::{Log, LogConfig, LogError, MemoryStorage, RecoveryReport, Storage};
 use synod_wire::batch::{BatchBuilder, Batches, Compression, NewRecord, ProducerStamp, Record};
 
@@ -23,17 +24,6 @@ const CONFIG: CompactionConfig = CompactionConfig {
     size_per_second: u64::MAX,
     step_size: 1_000,
 };
-
-/// Numbers that look random and follow from a seed.
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, limit: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb) % limit
-    }
-}
 
 /// A log, and what was written to it.
 struct World {
@@ -58,7 +48,7 @@ impl World {
         disk.sync_dir(Path::new("/")).unwrap();
         let log = Log::create(Arc::new(disk.clone()), Path::new("/p"), config()).unwrap();
         let (history, sequences, aborted) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
-        let (log, random) = (Some(log), Random(seed));
+        let (log, random) = (Some(log), Random::new(seed));
         World { disk, log, random, history, aborted, sequences, marker_count: 0 }
     }
 
@@ -189,7 +179,7 @@ impl World {
         let mut copy = World {
             disk: self.disk.fork(seed),
             log: None,
-            random: Random(seed),
+            random: Random::new(seed),
             history: self.history.clone(),
             aborted: self.aborted.clone(),
             sequences: self.sequences.clone(),

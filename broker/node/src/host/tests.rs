@@ -7,6 +7,7 @@ mod counters;
 use crate::reply::Reply;
 use std::sync::mpsc;
 use synod_log::key::PartitionKey;
+use synod_log::random::Random;
 use synod_paxos::NodeId;
 
 use self::counters::{Add, Refusal, kind};
@@ -15,7 +16,7 @@ use crate::metadata::{BrokerId, MetadataImage, MetadataRecord, TopicId};
 use crate::partition::Partition;
 use crate::partition::tests::KEY;
 use crate::partition::tests::cluster::Cluster;
-use crate::partition::tests::schedules::{Random, heal, strike};
+use crate::partition::tests::schedules::{heal, strike};
 use crate::state_log::{Now, Unserved, set_small_log_size};
 
 impl PartitionTable for Option<Partition> {
@@ -195,16 +196,16 @@ fn run_seed(seed: u64) {
     let mut random = Random::new(seed);
     let (mut world, mut history) = (World::new(), History::default());
     for _ in 0..600 {
-        match random.below(10) {
+        match random.index(10) {
             0..3 => {
-                let (broker, by) = (random.below(3), u64::from(random.below(4) > 0));
+                let (broker, by) = (random.index(3), u64::from(random.index(4) > 0));
                 let answer = world.add(broker, "a", by);
                 history.due.push((by, history.told, answer));
             }
             3 => world.maintain(),
             _ => strike(&mut world.cluster, &mut random),
         }
-        if random.below(3) > 0 {
+        if random.index(3) > 0 {
             world.step();
         }
         history.hear();

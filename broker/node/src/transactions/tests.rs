@@ -9,6 +9,7 @@ mod limits;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, mpsc};
 
+use synod_log::random::Random;
 use synod_wire::Str;
 
 use super::coordinator::EARLY_MS;
@@ -19,7 +20,6 @@ use super::{
 };
 use crate::config::TransactionConfig;
 use crate::groups::TopicPartition;
-use crate::partition::tests::schedules::Random;
 use crate::reply::Reply;
 use crate::state_log::{
     AppliedState, EncodedRecord, Now, Service, StateLog, StateMachine, TopicService, Unserved,
@@ -493,24 +493,24 @@ fn run(seed: u64) {
     let mut late = Vec::new();
     for _ in 0..400 {
         producers.extend(told.iter_mut().filter_map(Told::hear));
-        let id = IDS[random.below(3)];
+        let id = IDS[random.index(3)];
         let known: Vec<_> = producers.iter().filter(|(of, _)| *of == id).map(|it| it.1).collect();
-        let who = known.get(random.below(known.len().max(1))).copied();
-        let newest = known.last().copied().filter(|_| random.below(10) < 8).or(who);
-        match (random.below(20), newest) {
+        let who = known.get(random.index(known.len().max(1))).copied();
+        let newest = known.last().copied().filter(|_| random.index(10) < 8).or(who);
+        match (random.index(20), newest) {
             (0..3, was) => {
-                let was = was.filter(|_| random.below(2) == 0);
+                let was = was.filter(|_| random.index(2) == 0);
                 let answer = lab.init(id, was);
                 if let Ok(who) = lab.now(answer) {
                     producers.push((id, who));
                 }
             }
             (3..9, Some(who)) => {
-                let partitions = [random.below(5) as i32, random.below(5) as i32];
+                let partitions = [random.index(5) as i32, random.index(5) as i32];
                 drop(lab.add(id, who, &partitions));
             }
             (9..13, Some(who)) => {
-                let outcome = [Outcome::Commit, Outcome::Abort][random.below(2)];
+                let outcome = [Outcome::Commit, Outcome::Abort][random.index(2)];
                 let (is_newer, from) = (id == "c", lab.log.len());
                 let (answer, marked) = match is_newer {
                     true => {
@@ -524,13 +524,13 @@ fn run(seed: u64) {
             (15..17, _) => late.extend(lab.ended.try_iter()),
             (17, _) if !late.is_empty() => {
                 // News of markers comes in any order, and more than once.
-                let it: &Ended = &late[random.below(late.len())];
-                let some = it.partitions.iter().filter(|_| random.below(4) > 0).cloned().collect();
+                let it: &Ended = &late[random.index(late.len())];
+                let some = it.partitions.iter().filter(|_| random.index(4) > 0).cloned().collect();
                 let marked = TransactionRequest::Marked(it.id.clone(), it.number, some);
                 lab.coordinator.handle(marked, lab.now);
             }
-            (18, _) => lab.pass(random.below(40_000) as u64),
-            (19, _) if random.below(4) == 0 => {
+            (18, _) => lab.pass(random.index(40_000) as u64),
+            (19, _) if random.index(4) == 0 => {
                 lab.take_over();
             }
             _ => {}

@@ -3,9 +3,10 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use synod_log::random::Random;
+
 use super::register::Register;
 use crate::chaos::cluster::{TestCluster, WAIT_TIMEOUT};
-use crate::support::random::Random;
 
 /// Brokers up to this id are started with `--cluster`, so they keep their id on an empty disk.
 const FOUNDERS: usize = 3;

@@ -13,6 +13,7 @@ use std::time::Instant;
 
 use synod_client::admin::Admin;
 use synod_client::cluster::{Isolation, OffsetSpec, TopicPartition};
+use synod_log::random::Random;
 use tempfile::NamedTempFile;
 
 use self::driver::Driver;
@@ -20,7 +21,6 @@ use self::register::Register;
 use crate::chaos::cluster::TestCluster;
 use crate::chaos::variable;
 use crate::interop::client::Client;
-use crate::support::random::Random;
 
 const CLIENTS: [Client; 3] = [Client::Java, Client::Confluent, Client::FranzGo];
 
@@ -100,7 +100,7 @@ async fn run(seed: u64) -> String {
     }
     let register = Register::start(&cluster, seed);
 
-    let changes = faults::inject(&mut cluster, &register, &mut Random::from_seed(seed));
+    let changes = faults::inject(&mut cluster, &register, &mut Random::new(seed));
     let (version, ends) = (register.version(), ends(admin.cluster(), INPUT).await);
     for driver in &mut drivers {
         driver.wait_for_commit(&admin, &ends).await;

@@ -14,11 +14,11 @@ use std::time::{Duration, Instant};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value as Json, json};
 use synod_client::history::{Guarantee, History, Outcome, Reader, Sender, Value};
+use synod_log::random::Random;
 
 use super::pace_ms;
 use crate::chaos::cluster::{TestCluster, WAIT_TIMEOUT};
 use crate::interop::corpus::base64;
-use crate::support::random::Random;
 
 const CLIENT_COUNT: u64 = 3;
 
@@ -48,7 +48,7 @@ impl Register {
         for index in 0..CLIENT_COUNT {
             let (history, shared) = (&mut register.history, register.shared.clone());
             let (mut sender, mut reader) = (history.sender(Guarantee::Exact), history.reader());
-            let mut random = Random::from_seed(seed ^ (index + 1) << 32);
+            let mut random = Random::new(seed ^ (index + 1) << 32);
             register.clients.push(thread::spawn(move || {
                 while !shared.is_stopped.load(Ordering::Relaxed) {
                     shared.swap(&mut sender, &mut reader, &mut random);
@@ -87,7 +87,7 @@ impl Register {
             "key": base64(b"log/"), "range_end": base64(b"log0"),
             "sort_target": "CREATE", "sort_order": "ASCEND",
         });
-        let (started, mut random) = (Instant::now(), Random::from_seed(0));
+        let (started, mut random) = (Instant::now(), Random::new(0));
         let log = loop {
             assert!(started.elapsed() < WAIT_TIMEOUT, "the KV store cannot be read");
             if let Some(log) = self.shared.call("range", &all, &mut random) {

@@ -1,3 +1,5 @@
+use synod_log::random::Random;
+
 use super::*;
 
 fn counts(topics: &[(&str, i32)]) -> BTreeMap<Arc<str>, i32> {
@@ -94,22 +96,10 @@ fn sticky_stays_even_and_moves_as_little_as_possible() {
     check_whole_and_even(&members, &topics);
 }
 
-/// A source of numbers, from one seed.
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, bound: u64) -> u64 {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        (self.0 >> 16) % bound
-    }
-}
-
 #[test]
 fn groups_that_come_and_go_are_always_whole_and_even() {
     for seed in 1..60u64 {
-        let mut random = Random(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15));
+        let mut random = Random::new(seed);
         let mut members: Vec<Member> = Vec::new();
         for turn in 0..20 {
             let topics = counts(&[("t", 3 + turn / 2), ("u", 5), ("v", 1)]);

@@ -2,8 +2,9 @@
 //! and lengths replaced. No panic, a typed error, nothing accepted that is not whole.
 
 use bytes::{Bytes, BytesMut};
+use synod_log::random::Random;
 
-use super::sample::{Rng, Sample};
+use super::sample::Sample;
 use super::{decode_any, encode_any, sample_of};
 use crate::{DecodeErrorKind, Message, Reader, Request, for_each_request, messages};
 
@@ -79,10 +80,10 @@ struct Noise;
 impl Check for Noise {
     fn check<M: Message + Sample>(version: i16) {
         for seed in 0..40 {
-            let mut rng = Rng::new(seed);
-            let size = rng.below(200);
-            let mask = [0xff, 0x0f, 0x03][rng.below(3)];
-            let bytes: Vec<u8> = (0..size).map(|_| rng.next() as u8 & mask).collect();
+            let mut random = Random::new(seed);
+            let size = random.index(200);
+            let mask = [0xff, 0x0f, 0x03][random.index(3)];
+            let bytes: Vec<u8> = (0..size).map(|_| random.next() as u8 & mask).collect();
             accepted_or_refused::<M>(&Bytes::from(bytes), version, seed, 0);
         }
     }

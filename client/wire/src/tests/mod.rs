@@ -9,6 +9,7 @@ mod traps;
 
 use bytes::Bytes;
 use sample::Sample;
+use synod_log::random::Random;
 
 use crate::field::Version;
 use crate::{DecodeError, EncodeError, Frame, Message, Reader, decode_body};
@@ -21,7 +22,7 @@ pub(crate) fn version_of<M: Message>(number: i16) -> Version {
 }
 
 pub(crate) fn sample_of<M: Message + Sample>(seed: u64, version: i16) -> M {
-    M::sample(&mut sample::Rng::new(seed), version_of::<M>(version))
+    M::sample(&mut Random::new(seed), version_of::<M>(version))
 }
 
 /// Encodes without the check of supported versions, so that declarations reach beyond them.

@@ -5,6 +5,7 @@ use synod_etcd::messages::{
     RangeRequest, RangeResponse, SortTarget, TxnRequest,
 };
 use synod_log::Storage;
+use synod_log::random::Random;
 
 use super::*;
 use crate::host::{Host, Load};
@@ -12,7 +13,7 @@ use crate::kv::ChangesRequest;
 use crate::kv::effort::Effort;
 use crate::kv::range::range;
 use crate::partition::tests::cluster::Cluster;
-use crate::partition::tests::schedules::{Random, each_seed};
+use crate::partition::tests::schedules::each_seed;
 use crate::state_log::checkpoint::{CheckpointDir, Prefix};
 use crate::state_log::set_small_log_size;
 
@@ -89,13 +90,13 @@ impl Hosted {
 }
 
 fn any_ask(random: &mut Random, revision: i64) -> Ask {
-    let key = ["a", "a\0", "a\0\0", "a\x01", "ab", "b"][random.below(6)];
-    let (id, past) = (random.below(4) as i64 - 1, (revision - random.below(20) as i64).max(1));
+    let key = ["a", "a\0", "a\0\0", "a\x01", "ab", "b"][random.index(6)];
+    let (id, past) = (random.index(4) as i64 - 1, (revision - random.index(20) as i64).max(1));
     let range =
         [KeyRange::ALL, KeyRange::prefixed(key.as_bytes()), KeyRange::new(&key.into(), &"".into())];
-    let range = range[random.below(3)].clone();
-    let put = PutRequest { prev_kv: true, ..put(key, random.below(4), id) };
-    match random.below(20) {
+    let range = range[random.index(3)].clone();
+    let put = PutRequest { prev_kv: true, ..put(key, random.index(4), id) };
+    match random.index(20) {
         0 => DeleteRangeRequest { prev_kv: true, ..delete(key) }.into(),
         1 | 2 => LeaseGrantRequest { id, ttl: 600 }.into(),
         3 => LeaseRevokeRequest { id }.into(),
@@ -121,7 +122,7 @@ fn checkpoints_and_crashes_change_no_answer() {
     each_seed(10, |seed| {
         let (mut hosted, mut plain, mut random) = (Hosted::new(), Leader::new(), Random::new(seed));
         for _ in 0..400 {
-            if random.below(40) == 0 {
+            if random.index(40) == 0 {
                 hosted.restart();
             }
             let ask = any_ask(&mut random, plain.store().revision());

@@ -7,13 +7,13 @@ use synod_etcd::messages::{
     RestoreClear, RestoreFinish, RestoreLoad, RestoreRequest, RestoreResponse, RestoreStep,
     SnapshotPart, SnapshotRequest,
 };
+use synod_log::random::Random;
 
 use super::space::content;
 use super::*;
 use crate::config::ByteSize;
 use crate::kv::limits::{SNAPSHOT_LEASES, SWEPT_VERSIONS};
 use crate::kv::{Changes, ChangesRequest};
-use crate::partition::tests::schedules::Random;
 use crate::state_log::StateMachine;
 
 impl Leader {
@@ -59,17 +59,17 @@ impl Leader {
 
     fn write_at_random(&mut self, random: &mut Random) {
         for _ in 0..40 {
-            let (key, id) = (["a", "ab", "b", "c"][random.below(4)], random.below(3) as i64);
+            let (key, id) = (["a", "ab", "b", "c"][random.index(4)], random.index(3) as i64);
             let set = Some(Quota { prefix: key.into(), limit: 4000 * id as u64, used: 0 });
-            self.send(match random.below(12) {
+            self.send(match random.index(12) {
                 0 => Ask::from(delete(key)),
                 1 | 2 => LeaseGrantRequest { id, ttl: 600 }.into(),
                 3 => LeaseRevokeRequest { id }.into(),
                 4 => CompactionRequest { revision: self.store().revision() - id }.into(),
                 5 => QuotaRequest { set }.into(),
-                _ => put(key, random.below(9), id).into(),
+                _ => put(key, random.index(9), id).into(),
             });
-            self.pass(random.below(2) as u64);
+            self.pass(random.index(2) as u64);
         }
         while self.decide() {}
     }
@@ -92,7 +92,7 @@ fn restores_bring_back_the_snapshot_and_a_compacted_log_replays_to_the_same_stor
         let records = (0u64..).zip(&leader.decided);
         let last: BTreeMap<_, _> = records.clone().map(|(offset, it)| (&it.key, offset)).collect();
         let mut store = Store::default();
-        for (offset, record) in records.filter(|it| last[&it.1.key] == it.0 || random.below(2) == 0)
+        for (offset, record) in records.filter(|it| last[&it.1.key] == it.0 || random.index(2) == 0)
         {
             store.apply(offset, &Store::decode(record).unwrap()).unwrap();
         }

@@ -6,6 +6,7 @@ use synod_etcd::messages::{
     DeleteRangeResponse, LeaseRevokeRequest, Quota, QuotaRequest, RangeRequest, RangeResponse,
     TxnRequest, TxnResponse,
 };
+use synod_log::random::Random;
 
 use super::*;
 use crate::config::ByteSize;
@@ -15,7 +16,6 @@ use crate::kv::space::set_quota;
 use crate::kv::store::Totals;
 use crate::kv::tree::Entry;
 use crate::kv::version::Version;
-use crate::partition::tests::schedules::Random;
 use crate::state_log::StateMachine;
 
 fn quota(prefix: &'static str, limit: u64) -> QuotaRequest {
@@ -56,20 +56,20 @@ fn a_compacted_log_replays_to_the_same_store() {
     for seed in 1..200 {
         let (mut leader, mut random) = (Leader::new(), Random::new(seed));
         for _ in 0..200 {
-            let (key, id) = (["a", "ab", "b"][random.below(3)], random.below(3) as i64);
-            leader.send(match random.below(10) {
+            let (key, id) = (["a", "ab", "b"][random.index(3)], random.index(3) as i64);
+            leader.send(match random.index(10) {
                 0 => Ask::from(delete(key)),
                 1 => LeaseGrantRequest { id, ttl: 4 }.into(),
                 2 => CompactionRequest { revision: leader.store().revision() - id }.into(),
                 3 => quota(key, 400 * id as u64).into(),
-                _ => put(key, random.below(9), id).into(),
+                _ => put(key, random.index(9), id).into(),
             });
-            leader.pass(random.below(2) as u64);
+            leader.pass(random.index(2) as u64);
         }
         let records = (0u64..).zip(&leader.decided);
         let last: BTreeMap<_, _> = records.clone().map(|(offset, it)| (&it.key, offset)).collect();
         let mut store = Store::default();
-        for (offset, record) in records.filter(|it| last[&it.1.key] == it.0 || random.below(2) == 0)
+        for (offset, record) in records.filter(|it| last[&it.1.key] == it.0 || random.index(2) == 0)
         {
             store.apply(offset, &Store::decode(record).unwrap()).unwrap();
         }

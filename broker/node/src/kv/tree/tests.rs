@@ -1,10 +1,11 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use synod_log::random::Random;
 use synod_log::{MemoryStorage, Storage};
 
 use super::*;
-use crate::partition::tests::schedules::{Random, each_seed};
+use crate::partition::tests::schedules::each_seed;
 use crate::state_log::set_small_log_size;
 
 type Model = BTreeMap<Key, Bytes>;
@@ -17,7 +18,7 @@ fn disk(seed: u64) -> (MemoryStorage, CheckpointDir) {
 }
 
 fn key(random: &mut Random) -> Key {
-    (0..=random.below(4)).map(|_| [0, b'a', b'b', 0xfe][random.below(4)]).collect()
+    (0..=random.index(4)).map(|_| [0, b'a', b'b', 0xfe][random.index(4)]).collect()
 }
 
 fn live(tree: &Tree, from: Key) -> Model {
@@ -40,9 +41,9 @@ fn it_is_a_map_and_opens_as_it_was_last_flushed() {
         let (mut frozen, mut saved) = (None, Model::new());
         for number in 0..1000 {
             let key = key(&mut random);
-            match random.below(40) {
+            match random.index(40) {
                 0..18 => {
-                    let value = Bytes::from(vec![number as u8; random.below(30)]);
+                    let value = Bytes::from(vec![number as u8; random.index(30)]);
                     tree.insert(key.clone(), value.clone());
                     model.insert(key, value);
                 }

@@ -2,26 +2,13 @@
 //!
 //! `SYNOD_SEEDS=n` runs more of them, `SYNOD_SEED=n` one.
 
+use synod_log::random::Random;
+
 use super::cluster::{Cluster, Node, Producer};
 use super::*;
 
-pub(crate) struct Random(u64);
-
-impl Random {
-    pub(crate) fn new(seed: u64) -> Random {
-        Random(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1)
-    }
-
-    pub(crate) fn below(&mut self, end: usize) -> usize {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        usize::try_from((self.0 >> 11) % end as u64).expect("small")
-    }
-}
-
 fn act(cluster: &mut Cluster, producer: &mut Producer, random: &mut Random, count: &mut u32) {
-    if random.below(100) >= 15 {
+    if random.index(100) >= 15 {
         return strike(cluster, random);
     }
     let leads = |node: &&mut Node| node.partition.as_ref().is_some_and(Partition::is_ready);
@@ -33,14 +20,14 @@ fn act(cluster: &mut Cluster, producer: &mut Producer, random: &mut Random, coun
 
 /// Something happens to the brokers or between them.
 pub(crate) fn strike(cluster: &mut Cluster, random: &mut Random) {
-    let at = random.below(3);
-    match random.below(85) {
+    let at = random.index(3);
+    match random.index(85) {
         0..25 => {
             cluster.collect();
             if !cluster.in_flight.is_empty() {
-                let place = random.below(cluster.in_flight.len());
+                let place = random.index(cluster.in_flight.len());
                 let (from, outgoing) = cluster.in_flight.swap_remove(place);
-                match random.below(10) {
+                match random.index(10) {
                     0 => {}
                     1 => cluster.in_flight.push((from, outgoing.clone())),
                     _ => cluster.deliver(from, outgoing),
@@ -92,7 +79,7 @@ pub(crate) fn heal(cluster: &mut Cluster, random: &mut Random) -> u32 {
         }
     }
     cluster.run(3);
-    let leader = u32::try_from(random.below(3) + 1).expect("small");
+    let leader = u32::try_from(random.index(3) + 1).expect("small");
     cluster.assign_leader(leader);
     cluster.run(60);
     assert!(cluster.partition(leader).is_ready(), "no leader after all healed");
