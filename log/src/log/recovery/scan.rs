@@ -252,7 +252,10 @@ impl Recovery<'_> {
             segment.set_sealed(true);
             self.unsealed.push(segment.clone());
         } else if end >= self.mark {
-            self.wipe(segment, size..file_size, bad)?;
+            // If the last batch's length is corrupt, what follows is the rest of that batch.
+            if self.report.faulty.last().is_none_or(|faulty| faulty.end != end) {
+                self.wipe(segment, size..file_size, bad)?;
+            }
         } else if next_base.is_some() {
             segment.set_sealed(true);
         }
