@@ -5,17 +5,17 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use arc_swap::ArcSwap;
 
-use crate::metadata::TopicId;
+use crate::metadata::{TopicId, TopicMap};
 use crate::partition::PartitionView;
 
 /// The partitions of one topic that are hosted here, by index.
-type Hosted = Arc<HashMap<u32, Arc<PartitionView>>>;
+type Hosted = HashMap<u32, Arc<PartitionView>>;
 
 /// All partitions hosted here: written by shards as they open and close partitions, read by every
 /// request without a lock.
 #[derive(Debug, Default)]
 pub struct Directory {
-    topics: ArcSwap<HashMap<TopicId, Hosted>>,
+    topics: ArcSwap<TopicMap<Hosted>>,
     /// Serialises writers; readers never take it.
     writing: Mutex<()>,
 }
@@ -23,11 +23,11 @@ pub struct Directory {
 impl Directory {
     /// The view of one partition, if it is hosted here and open.
     pub fn partition(&self, topic: TopicId, index: u32) -> Option<Arc<PartitionView>> {
-        self.topics.load().get(&topic)?.get(&index).cloned()
+        self.topics.load().get(topic)?.get(&index).cloned()
     }
 
     /// All open partitions, grouped by topic.
-    pub fn all(&self) -> Arc<HashMap<TopicId, Hosted>> {
+    pub fn all(&self) -> Arc<TopicMap<Hosted>> {
         self.topics.load_full()
     }
 
@@ -38,17 +38,19 @@ impl Directory {
         closed: impl IntoIterator<Item = (TopicId, u32)>,
     ) {
         let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut topics = HashMap::clone(&self.topics.load());
+        let mut topics = TopicMap::clone(&self.topics.load());
         for view in opened {
-            let key = view.key();
-            let hosted = topics.entry(TopicId::of(key)).or_default();
-            Arc::make_mut(hosted).insert(key.partition, view);
+            let (topic, index) = (TopicId::of(view.key()), view.key().partition);
+            match topics.edit(topic) {
+                Some(hosted) => drop(hosted.insert(index, view)),
+                None => topics.insert(topic, [(index, view)].into()),
+            }
         }
         for (topic, index) in closed {
-            if let Some(hosted) = topics.get_mut(&topic) {
-                Arc::make_mut(hosted).remove(&index);
+            if let Some(hosted) = topics.edit(topic) {
+                hosted.remove(&index);
                 if hosted.is_empty() {
-                    topics.remove(&topic);
+                    topics.remove(topic);
                 }
             }
         }

@@ -2,8 +2,7 @@
 //!
 //! [`MetadataImage`] is built from the metadata log and nothing else, so every broker that has read
 //! the log up to the same offset holds the same image. Cloning is cheap: parts are shared and
-//! copied only where they change. The copy of a changed map costs one pointer pair per entry and
-//! happens once per decided batch, however many records the batch has.
+//! copied only where they change.
 
 mod brokers;
 mod salvage;
@@ -11,6 +10,7 @@ mod salvage;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use rpds::RedBlackTreeMapSync;
 use serde::{Deserialize, Serialize};
 use synod_log::key::PartitionKey;
 
@@ -18,7 +18,7 @@ pub use self::salvage::Salvage;
 pub use super::broker_image::BrokerImage;
 use super::membership::Membership;
 use super::{
-    CompactionImage, METADATA_TOPIC, ReplicaChange,
+    CompactionImage, METADATA_TOPIC, ReplicaChange, TopicMap,
     ids::{BrokerId, TopicId},
     record::{ClusterSnapshot, ConfigScope, MetadataRecord},
 };
@@ -39,8 +39,8 @@ pub struct MetadataImage {
     cluster_id: Option<Arc<str>>,
     controller: Option<(BrokerId, u32)>,
     brokers: Arc<BTreeMap<BrokerId, BrokerImage>>,
-    topics: Arc<BTreeMap<TopicId, Arc<TopicImage>>>,
-    names: Arc<BTreeMap<Arc<str>, TopicId>>,
+    topics: TopicMap<TopicImage>,
+    names: RedBlackTreeMapSync<Arc<str>, TopicId>,
     broker_configs: Arc<BTreeMap<BrokerId, ConfigMap>>,
     default_configs: Arc<ConfigMap>,
     security: SecurityImage,
@@ -162,13 +162,13 @@ impl MetadataImage {
     /// The topic of that name.
     #[must_use]
     pub fn topic(&self, name: &str) -> Option<&Arc<TopicImage>> {
-        self.names.get(name).and_then(|id| self.topics.get(id))
+        self.names.get(name).and_then(|id| self.topics.get(*id))
     }
 
     /// The topic of that id.
     #[must_use]
     pub fn topic_by_id(&self, id: TopicId) -> Option<&Arc<TopicImage>> {
-        self.topics.get(&id)
+        self.topics.get(id)
     }
 
     /// The id of the topic of that name.
@@ -178,8 +178,16 @@ impl MetadataImage {
     }
 
     /// All topics, ordered by name.
-    pub fn topics(&self) -> impl Iterator<Item = &Arc<TopicImage>> + Clone {
-        self.names.values().filter_map(|id| self.topics.get(id))
+    pub fn topics(&self) -> impl Iterator<Item = &Arc<TopicImage>> {
+        self.names.values().filter_map(|id| self.topics.get(*id))
+    }
+
+    /// The topics that `other` does not have, or may have in another state.
+    pub fn topics_changed_since<'a>(
+        &'a self,
+        other: &'a Self,
+    ) -> impl Iterator<Item = &'a Arc<TopicImage>> {
+        self.topics.changes_since(&other.topics)
     }
 
     /// All partitions of all topics.
@@ -191,7 +199,7 @@ impl MetadataImage {
     /// How many topics there are.
     #[must_use]
     pub fn topic_count(&self) -> usize {
-        self.topics.len()
+        self.names.size()
     }
 
     /// How many partitions all topics have together.
@@ -203,7 +211,7 @@ impl MetadataImage {
     /// The partition of that topic and index.
     #[must_use]
     pub fn partition(&self, topic: TopicId, index: u32) -> Option<&PartitionImage> {
-        self.topics.get(&topic)?.partition(index)
+        self.topics.get(topic)?.partition(index)
     }
 
     /// Settings set for one broker.
@@ -235,7 +243,7 @@ impl MetadataImage {
     pub fn configs(&self, scope: ConfigScope) -> &ConfigMap {
         static NONE: ConfigMap = ConfigMap::new();
         match scope {
-            ConfigScope::Topic(id) => self.topics.get(&id).map_or(&NONE, |topic| &topic.configs),
+            ConfigScope::Topic(id) => self.topics.get(id).map_or(&NONE, |topic| &topic.configs),
             ConfigScope::Broker(id) => self.broker_configs.get(&id).unwrap_or(&NONE),
             ConfigScope::AllBrokers => &self.default_configs,
         }
@@ -282,7 +290,7 @@ impl MetadataImage {
     #[must_use]
     pub fn has_deleted(&self, topic: TopicId) -> bool {
         let is_deleted = self.deleted.contains(&topic);
-        !self.topics.contains_key(&topic)
+        !self.topics.contains(topic)
             && (is_deleted || is_planted(PlantedBug::OrphanDirectoryDeleted))
     }
 
@@ -369,7 +377,7 @@ impl MetadataImage {
 
     fn create_topic(&mut self, id: TopicId, name: &str) -> Applied {
         ensure(!self.names.contains_key(name), "a topic with that name already exists")?;
-        ensure(!self.topics.contains_key(&id), "a topic with that id already exists")?;
+        ensure(!self.topics.contains(id), "a topic with that id already exists")?;
         let name: Arc<str> = name.into();
         let topic = TopicImage {
             id,
@@ -377,16 +385,15 @@ impl MetadataImage {
             partitions: Vec::new(),
             configs: ConfigMap::new(),
         };
-        Arc::make_mut(&mut self.names).insert(name, id);
-        Arc::make_mut(&mut self.topics).insert(id, Arc::new(topic));
+        self.names.insert_mut(name, id);
+        self.topics.insert(id, topic);
         Ok(())
     }
 
     fn delete_topic(&mut self, id: TopicId) -> Applied {
-        let known = self.topics.contains_key(&id);
-        ensure(known || self.is_partial, NO_TOPIC)?;
-        if known && let Some(topic) = Arc::make_mut(&mut self.topics).remove(&id) {
-            Arc::make_mut(&mut self.names).remove(&topic.name);
+        ensure(self.topics.contains(id) || self.is_partial, NO_TOPIC)?;
+        if let Some(topic) = self.topics.remove(id) {
+            self.names.remove_mut(&topic.name);
             self.partition_count -= topic.partitions.len();
         }
         let deleted = Arc::make_mut(&mut self.deleted);
@@ -434,13 +441,13 @@ impl MetadataImage {
     }
 
     fn restore_topic(&mut self, topic: &TopicImage) -> Applied {
-        if let Some(known) = self.topics.get(&topic.id) {
+        if let Some(known) = self.topics.get(topic.id) {
             return ensure(**known == *topic, UNLIKE);
         }
         ensure(self.is_partial, NO_TOPIC)?;
         ensure(!self.names.contains_key(&topic.name), "a topic with that name already exists")?;
-        Arc::make_mut(&mut self.names).insert(topic.name.clone(), topic.id);
-        Arc::make_mut(&mut self.topics).insert(topic.id, Arc::new(topic.clone()));
+        self.names.insert_mut(topic.name.clone(), topic.id);
+        self.topics.insert(topic.id, topic.clone());
         self.partition_count += topic.partitions.len();
         Ok(())
     }
@@ -449,30 +456,24 @@ impl MetadataImage {
     fn renew_leadership(&mut self, broker: BrokerId) -> Applied {
         let led = |partition: &PartitionImage| partition.leader == broker;
         let exhausted = |p: &PartitionImage| led(p) && p.round >= MAX_ROUND;
-        let partitions = self.topics.values().flat_map(|topic| &topic.partitions);
-        ensure(!partitions.clone().any(exhausted), "a partition's leader epochs are exhausted")?;
-        if !partitions.clone().any(led) {
-            return Ok(());
-        }
-        for topic in Arc::make_mut(&mut self.topics).values_mut() {
-            if topic.partitions.iter().any(led) {
-                for partition in Arc::make_mut(topic).partitions.iter_mut().filter(|p| led(p)) {
-                    partition.round += 1;
-                    partition.since = self.end;
-                }
+        let (before, offset) = (self.topics.clone(), self.end);
+        let mut partitions = before.values().flat_map(|topic| &topic.partitions);
+        ensure(!partitions.any(exhausted), "a partition's leader epochs are exhausted")?;
+        for topic in before.values().filter(|topic| topic.partitions.iter().any(led)) {
+            for partition in self.topic_mut(topic.id)?.partitions.iter_mut().filter(|p| led(p)) {
+                partition.round += 1;
+                partition.since = offset;
             }
         }
         Ok(())
     }
 
     fn topic_mut(&mut self, id: TopicId) -> Applied<&mut TopicImage> {
-        ensure(self.topics.contains_key(&id), NO_TOPIC)?;
-        let topic = Arc::make_mut(&mut self.topics).get_mut(&id).ok_or(NO_TOPIC)?;
-        Ok(Arc::make_mut(topic))
+        self.topics.edit(id).ok_or(NO_TOPIC)
     }
 
     fn partition_mut(&mut self, topic: TopicId, index: u32) -> Applied<&mut PartitionImage> {
-        ensure(self.topics.contains_key(&topic), NO_TOPIC)?;
+        ensure(self.topics.contains(topic), NO_TOPIC)?;
         ensure(self.partition(topic, index).is_some(), "no such partition")?;
         let partition = self.topic_mut(topic)?.partitions.get_mut(index as usize);
         partition.ok_or("no such partition")
@@ -548,7 +549,7 @@ impl StateMachine for MetadataImage {
             let begun = |cluster| MetadataRecord::SnapshotBegun { cluster: Box::new(cluster) };
             now.cluster().map(begun).into_iter().collect()
         });
-        let topics: Vec<TopicId> = self.topics.keys().copied().collect();
+        let topics: Vec<TopicId> = self.topics.values().map(|topic| topic.id).collect();
         let topics = topics.into_iter().map(|id| -> Restate<Self> {
             Box::new(move |now| {
                 let topic = now.topic_by_id(id).map(|it| Box::new(TopicImage::clone(it)));

@@ -13,6 +13,7 @@ pub mod membership;
 mod names;
 pub mod record;
 pub(crate) mod replica_change;
+mod topic_map;
 
 pub use compaction::CompactionImage;
 pub use error::{AdminError, AdminErrorKind};
@@ -23,3 +24,4 @@ pub use membership::Membership;
 pub use names::{METADATA_TOPIC, learn as learn_names, named, named_all, note as note_name};
 pub use record::{GROWTH_LEVEL, LEVEL, MetadataRecord, TRANSACTION_LEVEL};
 pub use replica_change::ReplicaChange;
+pub use topic_map::TopicMap;

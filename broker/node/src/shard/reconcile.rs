@@ -34,8 +34,6 @@ pub(super) struct Reconciler {
     leftovers: Vec<PartitionKey>,
     /// Partitions that the journal had at startup, without a directory; not yet checked either.
     missing: Vec<PartitionKey>,
-    /// Topics as last reconciled.
-    topics: BTreeMap<TopicId, Arc<TopicImage>>,
     /// Partitions whose files are being opened, and those of them that nobody works at yet.
     opening: BTreeSet<PartitionKey>,
     to_open: Vec<ToOpen>,
@@ -70,7 +68,6 @@ impl Reconciler {
             missing: recovered.keys().filter(|key| !found.contains(key)).copied().collect(),
             recovered,
             leftovers,
-            topics: BTreeMap::new(),
             opening: BTreeSet::new(),
             to_open: Vec::new(),
             deleting: BTreeSet::new(),
@@ -163,24 +160,17 @@ impl Shard {
         if known.is_none_or(|known| known.incarnation != self.place.incarnation) {
             return Ok(());
         }
-        let defaults_changed = self.reconciler.image.default_configs() != image.default_configs()
-            || self.reconciler.image.broker_configs(me) != image.broker_configs(me);
-        let gone: Vec<TopicId> = self
-            .reconciler
-            .topics
-            .keys()
-            .filter(|id| image.topic_by_id(**id).is_none())
-            .copied()
-            .collect();
-        for topic in gone {
-            self.drop_topic(topic);
-        }
+        let old = self.reconciler.image.clone();
+        let defaults_changed = old.default_configs() != image.default_configs()
+            || old.broker_configs(me) != image.broker_configs(me);
+        let gone = old.topics_changed_since(image).filter(|it| image.topic_by_id(it.id).is_none());
+        gone.for_each(|topic| self.drop_topic(topic));
         self.forget_deleted(image);
-        for topic in image.topics() {
-            let known = self.reconciler.topics.get(&topic.id);
-            if defaults_changed || known.is_none_or(|known| !Arc::ptr_eq(known, topic)) {
-                self.reconcile_topic(image, topic)?;
-            }
+        let base = if defaults_changed { &MetadataImage::default() } else { &*old };
+        let mut changed: Vec<_> = image.topics_changed_since(base).collect();
+        changed.sort_unstable_by_key(|topic| &topic.name);
+        for topic in changed {
+            self.reconcile_topic(image, topic)?;
         }
         self.drop_leftovers(image);
         let place = self.place;
@@ -192,7 +182,7 @@ impl Shard {
     fn reconcile_topic(
         &mut self,
         image: &MetadataImage,
-        topic: &Arc<TopicImage>,
+        topic: &TopicImage,
     ) -> Result<(), PartitionError> {
         let config = Arc::new((self.configs.topic)(image, topic));
         for (index, partition) in (0u32..).zip(&topic.partitions) {
@@ -222,7 +212,6 @@ impl Shard {
                 self.release(key);
             }
         }
-        self.reconciler.topics.insert(topic.id, topic.clone());
         Ok(())
     }
 
@@ -355,20 +344,21 @@ impl Shard {
     }
 
     /// Closes the partitions of a deleted topic and removes their files.
-    fn drop_topic(&mut self, topic: TopicId) {
-        let here = self.partitions.keys().copied().chain(self.reconciler.unopened());
-        let keys: Vec<PartitionKey> = here.filter(|key| key.topic == topic.bytes()).collect();
-        self.hosts.topic_deleted(topic.bytes());
-        self.directory.update([], keys.iter().map(|key| (topic, key.partition)));
+    fn drop_topic(&mut self, topic: &TopicImage) {
+        let keys = (0..).zip(&topic.partitions).map(|(index, _)| topic.id.partition(index));
+        let is_here = |key: &PartitionKey| {
+            self.partitions.get(key).is_some() || !self.reconciler.may_open(*key)
+        };
+        let keys: Vec<PartitionKey> = keys.filter(is_here).collect();
+        self.hosts.topic_deleted(topic.id.bytes());
+        self.directory.update([], keys.iter().map(|key| (topic.id, key.partition)));
         for key in keys {
             if let Some(partition) = self.partitions.remove(&key) {
                 drop(partition.close());
             }
             self.release(key);
         }
-        if let Some(topic) = self.reconciler.topics.remove(&topic) {
-            self.metrics.forget(&topic.name);
-        }
+        self.metrics.forget(&topic.name);
     }
 
     /// Forgets a partition that is closed and no longer this broker's, and has its files removed.

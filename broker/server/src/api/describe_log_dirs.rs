@@ -43,7 +43,7 @@ pub(crate) async fn handle(
     let mut topics = BTreeMap::<Str, Vec<DescribeLogDirsPartition>>::new();
     for (id, hosted) in context.partitions().all().iter() {
         // A partition without a topic is being deleted.
-        let Some(topic) = image.topic_by_id(*id) else { continue };
+        let Some(topic) = image.topic_by_id(id) else { continue };
         for (index, view) in hosted.iter() {
             let synod = told(&view.key()).unwrap_or_default();
             let index = i32::try_from(*index).unwrap_or(i32::MAX);

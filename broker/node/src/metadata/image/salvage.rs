@@ -105,7 +105,7 @@ impl Salvage {
             let promised = journaled.vow.unwrap_or_default().promised.round;
             known[index].round = known[index].round.max(promised);
         }
-        let ids: Vec<TopicId> = image.topics.keys().copied().collect();
+        let ids: Vec<TopicId> = image.topics.values().map(|it| it.id).collect();
         for id in ids {
             let known = &mut image.topic_mut(id)?.partitions;
             known.resize(known.len().max(1), own(0)?);
