@@ -86,18 +86,23 @@ fn check_name(image: &MetadataImage, name: &str) -> Result<(), AdminError> {
         return Err(AdminError::new(Kind::TopicExists, message));
     }
     // Metric names turn '.' into '_', so two such names could not be told apart there.
-    if name.contains(['.', '_'])
-        && let Some(other) = image.topics().find(|other| same_metric_name(&other.name, name))
-    {
-        let message = format!("Topic '{name}' collides with existing topic: {}", other.name);
+    if let Some(other) = with_same_metric_name(image, name) {
+        let message = format!("Topic '{name}' collides with existing topic: {other}");
         return Err(AdminError::new(Kind::InvalidTopicName, message));
     }
     Ok(())
 }
 
-fn same_metric_name(a: &str, b: &str) -> bool {
-    let normalized = |byte: u8| if byte == b'.' { b'_' } else { byte };
-    a.len() == b.len() && a.bytes().map(normalized).eq(b.bytes().map(normalized))
+/// A topic whose name differs at most in '.' and '_'. Tries only spellings that some topic's name
+/// begins with.
+fn with_same_metric_name(image: &MetadataImage, name: &str) -> Option<String> {
+    let mut parts = name.split(['.', '_']);
+    let mut spellings = vec![parts.next()?.to_owned()];
+    for part in parts {
+        let longer = spellings.iter().flat_map(|it| ['.', '_'].map(|s| format!("{it}{s}{part}")));
+        spellings = longer.filter(|it| image.has_topic_prefix(it)).collect();
+    }
+    spellings.into_iter().find(|it| image.topic(it).is_some())
 }
 
 /// Checks the rules for topic names: 1 to 249 ASCII letters, digits, `.`, `_` and `-`, and not `.`

@@ -70,17 +70,13 @@ impl Placement {
     /// Starts from all registered brokers and the partitions of all topics.
     #[must_use]
     pub fn of(image: &MetadataImage) -> Self {
-        let mut placement = Self::new(image.brokers().map(|broker| Candidate {
+        Self::new(image.brokers().map(|broker| Candidate {
             broker: broker.id,
             rack: broker.rack.as_deref().map(Into::into),
-            replica_count: 0,
-            leader_count: 0,
+            replica_count: image.load(broker.id).replica_count,
+            leader_count: image.load(broker.id).leader_count,
             lost: broker.lost || image.is_cordoned(broker.id),
-        }));
-        for partition in image.topics().flat_map(|topic| &topic.partitions) {
-            placement.count(&partition.replicas);
-        }
-        placement
+        }))
     }
 
     /// How many brokers there are.

@@ -5,15 +5,19 @@
 //! copied only where they change.
 
 mod brokers;
+mod loads;
 mod salvage;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Bound;
 use std::sync::Arc;
 
 use rpds::RedBlackTreeMapSync;
 use serde::{Deserialize, Serialize};
 use synod_log::key::PartitionKey;
 
+pub use self::loads::Load;
+use self::loads::Loads;
 pub use self::salvage::Salvage;
 pub use super::broker_image::BrokerImage;
 use super::membership::Membership;
@@ -47,7 +51,7 @@ pub struct MetadataImage {
     version: u16,
     membership: Option<Arc<Membership>>,
     producer_id_end: u64,
-    partition_count: usize,
+    loads: Loads,
     deleted: Arc<VecDeque<TopicId>>,
     /// The replay began with a snapshot that is not through: topics may be missing.
     is_partial: bool,
@@ -202,10 +206,11 @@ impl MetadataImage {
         self.names.size()
     }
 
-    /// How many partitions all topics have together.
+    /// Whether the name of any topic begins with `prefix`.
     #[must_use]
-    pub fn partition_count(&self) -> usize {
-        self.partition_count
+    pub fn has_topic_prefix(&self, prefix: &str) -> bool {
+        let mut later = self.names.range::<str, _>((Bound::Included(prefix), Bound::Unbounded));
+        later.next().is_some_and(|(name, _)| name.starts_with(prefix))
     }
 
     /// The partition of that topic and index.
@@ -332,19 +337,14 @@ impl MetadataImage {
             MetadataRecord::TopicCreated { topic, name } => self.create_topic(*topic, name)?,
             MetadataRecord::PartitionCreated { topic, partition, replicas, leader, round } => {
                 let image = partition_image(replicas, *leader, *round, self.end)?;
-                let topic = self.topic_mut(*topic)?;
-                let next = topic.partitions.len() as u64;
-                ensure(u64::from(*partition) == next, "partitions must be created in order")?;
-                topic.partitions.push(image);
-                self.partition_count += 1;
+                self.create_partition(*topic, *partition, &image)?;
             }
             MetadataRecord::LeaderAssigned { topic, partition, .. }
             | MetadataRecord::ReplicasChanged { topic, partition, .. }
             | MetadataRecord::ReplicasSettled { topic, partition }
             | MetadataRecord::CompactionDecided { topic, partition, .. }
             | MetadataRecord::CompactionDone { topic, partition, .. } => {
-                let offset = self.end;
-                self.partition_mut(*topic, *partition)?.apply_record(record, offset)?;
+                self.change_partition(*topic, *partition, record)?;
             }
             MetadataRecord::BrokerLost { broker, incarnation } => {
                 self.set_lost(*broker, *incarnation, true)?;
@@ -370,7 +370,10 @@ impl MetadataImage {
             MetadataRecord::SecurityChanged { change } => self.security.apply(change),
             MetadataRecord::VersionRaised { version } => self.raise_version(*version)?,
             MetadataRecord::MembershipChanged { membership } => self.set_membership(membership)?,
-            MetadataRecord::SnapshotEnded => self.is_partial = false,
+            MetadataRecord::SnapshotEnded => {
+                debug_assert_eq!(self.loads, self.count_loads(), "every change was counted");
+                self.is_partial = false;
+            }
         }
         Ok(())
     }
@@ -394,7 +397,7 @@ impl MetadataImage {
         ensure(self.topics.contains(id) || self.is_partial, NO_TOPIC)?;
         if let Some(topic) = self.topics.remove(id) {
             self.names.remove_mut(&topic.name);
-            self.partition_count -= topic.partitions.len();
+            topic.partitions.iter().for_each(|it| self.loads.remove(it));
         }
         let deleted = Arc::make_mut(&mut self.deleted);
         deleted.truncate(DELETED_TOPICS - 1);
@@ -448,7 +451,7 @@ impl MetadataImage {
         ensure(!self.names.contains_key(&topic.name), "a topic with that name already exists")?;
         self.names.insert_mut(topic.name.clone(), topic.id);
         self.topics.insert(topic.id, topic.clone());
-        self.partition_count += topic.partitions.len();
+        topic.partitions.iter().for_each(|it| self.loads.add(it));
         Ok(())
     }
 
@@ -472,11 +475,21 @@ impl MetadataImage {
         self.topics.edit(id).ok_or(NO_TOPIC)
     }
 
-    fn partition_mut(&mut self, topic: TopicId, index: u32) -> Applied<&mut PartitionImage> {
-        ensure(self.topics.contains(topic), NO_TOPIC)?;
-        ensure(self.partition(topic, index).is_some(), "no such partition")?;
-        let partition = self.topic_mut(topic)?.partitions.get_mut(index as usize);
-        partition.ok_or("no such partition")
+    fn create_partition(&mut self, topic: TopicId, index: u32, image: &PartitionImage) -> Applied {
+        let partitions = &mut self.topic_mut(topic)?.partitions;
+        ensure(index as usize == partitions.len(), "partitions must be created in order")?;
+        partitions.push(image.clone());
+        self.loads.add(image);
+        Ok(())
+    }
+
+    fn change_partition(&mut self, topic: TopicId, index: u32, record: &MetadataRecord) -> Applied {
+        let topic = self.topics.edit(topic).ok_or(NO_TOPIC)?;
+        let partition = topic.partitions.get_mut(index as usize).ok_or("no such partition")?;
+        let old = partition.replicas.clone();
+        partition.apply_record(record, self.end)?;
+        self.loads.replace(&old, &partition.replicas);
+        Ok(())
     }
 
     fn configs_mut(&mut self, scope: ConfigScope) -> Applied<&mut ConfigMap> {

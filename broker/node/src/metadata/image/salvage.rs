@@ -116,7 +116,7 @@ impl Salvage {
                 };
             }
         }
-        image.partition_count = image.topics.values().map(|it| it.partitions.len()).sum();
+        image.loads = image.count_loads();
         if !self.has_version {
             let level = image.broker(broker).map_or(0, |it| it.level);
             image.version = image.version.max(if level >= GROWTH_LEVEL { level } else { 0 });
