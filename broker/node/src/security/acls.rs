@@ -1,10 +1,11 @@
 //! Access rules, and what they say of an access.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::ops::Bound::{Included, Unbounded};
 use std::sync::Arc;
 
+use rpds::{RedBlackTreeMapSync as Map, RedBlackTreeSetSync as Set};
 use serde::{Deserialize, Serialize};
 use synod_wire::security::{Acl, Operation, PatternType, Permission, ResourceType};
 
@@ -16,8 +17,8 @@ const EVERYBODY: &str = "User:*";
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Acls(BTreeMap<(ResourceType, PatternType), ByName>);
 
-type ByName = BTreeMap<Arc<str>, Arc<ByPrincipal>>;
-type ByPrincipal = BTreeMap<Arc<str>, BTreeSet<Arc<Acl>>>;
+type ByName = Map<Arc<str>, ByPrincipal>;
+type ByPrincipal = Map<Arc<str>, Set<Acl>>;
 
 /// What somebody wants to do to a kind of resource.
 #[derive(Clone, Copy, Debug)]
@@ -94,7 +95,7 @@ impl Acls {
     /// All rules, in their order.
     pub fn iter(&self) -> impl Iterator<Item = &Acl> {
         let resources = self.0.values().flat_map(ByName::values);
-        resources.flat_map(|rules| rules.values().flatten().map(|acl| &**acl))
+        resources.flat_map(|rules| rules.values().flatten())
     }
 
     pub(super) fn contains(&self, acl: &Acl) -> bool {
@@ -104,24 +105,26 @@ impl Acls {
     }
 
     pub(super) fn add(&mut self, acl: &Acl) {
-        self.change(acl, |rules| rules.insert(Arc::new(acl.clone())));
+        self.change(acl, |rules| rules.insert_mut(acl.clone()));
     }
 
     pub(super) fn remove(&mut self, acl: &Acl) {
-        self.change(acl, |rules| rules.remove(acl));
+        self.change(acl, |rules| _ = rules.remove_mut(acl));
     }
 
     /// Leaves no empty map behind: that a resource has no rules means something.
-    fn change(&mut self, acl: &Acl, change: impl FnOnce(&mut BTreeSet<Arc<Acl>>) -> bool) {
+    fn change(&mut self, acl: &Acl, change: impl FnOnce(&mut Set<Acl>)) {
         let names = self.0.entry((acl.resource_type, acl.pattern_type)).or_default();
-        let principals = Arc::make_mut(names.entry(acl.name.as_str().into()).or_default());
-        let rules = principals.entry(acl.principal.as_str().into()).or_default();
-        change(rules);
-        if rules.is_empty() {
-            principals.remove(&*acl.principal);
+        let mut principals = names.get(&*acl.name).cloned().unwrap_or_default();
+        let mut rules = principals.get(&*acl.principal).cloned().unwrap_or_default();
+        change(&mut rules);
+        match rules.is_empty() {
+            true => _ = principals.remove_mut(&*acl.principal),
+            false => principals.insert_mut(acl.principal.as_str().into(), rules),
         }
-        if principals.is_empty() {
-            names.remove(&*acl.name);
+        match principals.is_empty() {
+            true => _ = names.remove_mut(&*acl.name),
+            false => names.insert_mut(acl.name.as_str().into(), principals),
         }
         self.0.retain(|_, names| !names.is_empty());
     }
@@ -129,7 +132,7 @@ impl Acls {
 
 /// The rules of all prefixes of `name`. They sort before it, and whatever stands between a prefix
 /// and the name begins with that prefix, too: so each look shortens what is left to look for.
-fn prefixes<'a>(names: &'a ByName, mut name: &str) -> impl Iterator<Item = &'a Arc<ByPrincipal>> {
+fn prefixes<'a>(names: &'a ByName, mut name: &str) -> impl Iterator<Item = &'a ByPrincipal> {
     std::iter::from_fn(move || {
         loop {
             let (found, rules) = names.range::<str, _>((Unbounded, Included(name))).next_back()?;
@@ -147,7 +150,7 @@ impl Access<'_> {
     /// Of a resource's rules, those that are about this.
     fn rules<'a>(&self, rules: &'a ByPrincipal) -> impl Iterator<Item = &'a Acl> {
         let own = [self.principal, EVERYBODY].into_iter().filter_map(|it| rules.get(it));
-        own.flatten().map(|acl| &**acl).filter(|acl| {
+        own.flatten().filter(|acl| {
             let is_host =
                 || acl.host.parse().is_ok_and(|it: IpAddr| it.to_canonical() == self.host);
             covers(acl, self.operation) && (acl.host == WILDCARD || is_host())
