@@ -52,6 +52,9 @@ pub const HELD_MESSAGES: usize = 4096;
 /// partitions: a second.
 pub const MAINTENANCE_TICKS: u32 = 20;
 
+/// Idle partitions that a shard looks at each time.
+pub const IDLE_CHECKS: usize = 500;
+
 /// Largest decompressed size of a batch, in bytes: many times what any client batches, and little
 /// enough for several at once.
 pub const DECOMPRESSED_SIZE: usize = 64 << 20;

@@ -316,6 +316,11 @@ impl Broker {
         self.parts.contacts.membership()
     }
 
+    /// Whether the cluster has no other broker.
+    pub(crate) fn is_alone(&self) -> bool {
+        self.membership().members.len() == 1
+    }
+
     /// The brokers that are gone, if nothing can be written because of that.
     pub(crate) fn majority_lost(&self) -> Option<MajorityLost> {
         self.parts.contacts.majority_lost()
@@ -329,7 +334,7 @@ impl Broker {
         let majority_lost = self.majority_lost();
         let image = self.image();
         // Without a majority nobody knows, and before it is registered it has not begun.
-        if majority_lost.is_none() && self.is_registered(&image) {
+        if majority_lost.is_none() && self.is_registered(&image) && !self.is_alone() {
             let ailing: BTreeSet<PartitionKey> = faults.iter().map(|(key, _)| *key).collect();
             let out_of_sync = self.out_of_sync(&image).filter(|key| !ailing.contains(key));
             let behind = self.behind.look(Instant::now(), out_of_sync);

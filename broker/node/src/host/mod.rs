@@ -30,9 +30,7 @@ use crate::state_log::{AppliedState, NotDone, Now, Service, StateMachine, step_s
 use checkpoints::Saving;
 use load::ReadError;
 pub use load::{Load, Loaded};
-#[cfg(test)]
-pub use topics::PartitionTable;
-pub use topics::{Hosts, Kind};
+pub use topics::{Hosts, Kind, PartitionTable};
 
 /// Bytes of decided records that are applied at a time. What is more, and hurries nobody, is
 /// applied on another thread.

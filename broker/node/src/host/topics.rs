@@ -2,9 +2,8 @@
 //! broker that leads it, for as long as it does.
 
 use std::any::Any;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::hash::BuildHasher;
 
 use synod_log::key::PartitionKey;
 use synod_paxos::Role;
@@ -149,12 +148,6 @@ impl<S: TopicService> Hosted for Host<S> {
 pub trait PartitionTable {
     /// One of them.
     fn partition_mut(&mut self, key: PartitionKey) -> Option<&mut Partition>;
-}
-
-impl<S: BuildHasher> PartitionTable for HashMap<PartitionKey, Partition, S> {
-    fn partition_mut(&mut self, key: PartitionKey) -> Option<&mut Partition> {
-        self.get_mut(&key)
-    }
 }
 
 /// Whether this broker leads a partition or stands for it.

@@ -23,6 +23,13 @@ pub(super) struct LeaderAssignment {
     waiting_ticks: u32,
 }
 
+impl LeaderAssignment {
+    /// Whether it was taken up, and names no other replica.
+    pub(super) fn is_taken_alone(&self) -> bool {
+        self.peers.is_empty() && !self.stale
+    }
+}
+
 impl Partition {
     /// Takes a leader assignment. One that was taken before is not news. If the round is used up,
     /// that is told as a [`Resignation`].

@@ -7,7 +7,7 @@ use std::time::Duration;
 use synod_log::{Log, LogConfig, LogError};
 use synod_paxos::{NodeId, ReplicaConfig};
 
-use super::{Effects, EndReason, Marks, Partition, PartitionError};
+use super::{Effects, EndReason, LeaderAssignment, Marks, Partition, PartitionError};
 use crate::config::Config;
 use crate::kafka_config::TopicConfig;
 use crate::limits::{
@@ -46,6 +46,26 @@ impl Partition {
         self.durability.marks = marks;
     }
 
+    /// Whether it needs no ticks: it leads alone, has no fault, and nothing is in flight. Replicas
+    /// with peers always need them, to notice silence.
+    pub fn is_idle(&self) -> bool {
+        let is_empty = self.log.end() == self.log.start();
+        self.leader_assignment.as_ref().is_some_and(LeaderAssignment::is_taken_alone)
+            && self.is_ready()
+            && self.fault().is_none()
+            && self.jobs_out == 0
+            && self.answers.is_empty()
+            && self.durability.writes.is_idle()
+            && self.log.segment_synced_end() == self.log.end()
+            && (is_empty || !self.view.config().compact)
+    }
+
+    /// Accounts for the ticks and the retention that it missed while it was idle.
+    pub fn catch_up(&mut self, ticks: u64, missed_retention: bool) {
+        self.ticks += ticks;
+        self.missed_retention |= missed_retention;
+    }
+
     /// Ages segments and producers; with `retain` also drops what is too old or too much.
     ///
     /// # Errors
@@ -69,6 +89,7 @@ impl Partition {
         if self.has_new_corruption() && self.has_peers() {
             self.end(EndReason::Corrupt);
         }
+        let retain = std::mem::take(&mut self.missed_retention) || retain;
         if retain && self.is_ready() {
             let before = self.log.start();
             self.log.retain(now_ms, self.replica.decided_end())?;

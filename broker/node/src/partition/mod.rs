@@ -137,6 +137,8 @@ pub struct Partition {
     /// A peer's nonsense was logged in this tick.
     has_warned: bool,
     ticks: u64,
+    /// Retention was due while the replica was idle.
+    missed_retention: bool,
 }
 
 impl Partition {
@@ -180,6 +182,7 @@ impl Partition {
             corrupt: Vec::new(),
             has_warned: false,
             ticks: 0,
+            missed_retention: false,
             log,
             replica,
             view,

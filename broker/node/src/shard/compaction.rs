@@ -204,7 +204,7 @@ impl Shard {
         let after = behind.partition_point(|(key, _)| round.last.is_some_and(|last| *key <= last));
         behind.rotate_left(after);
         for (key, goal) in behind {
-            let Some(partition) = self.partitions.get_mut(&key) else { continue };
+            let Some(partition) = self.partitions.activate(&key) else { continue };
             match partition.begin_compaction(goal, now.wall_ms) {
                 Ok(None) => {}
                 Ok(Some(pass)) => {
@@ -225,16 +225,17 @@ impl Shard {
         let image = self.reconciler.image();
         let compacted = self.compacted().filter(move |(_, partition)| Lane::of(partition) == lane);
         compacted.filter_map(move |(key, partition)| {
-            let known = image.partition(TopicId::of(*key), key.partition)?;
+            let known = image.partition(TopicId::of(key), key.partition)?;
             let decided = known.compaction.as_deref()?;
             let goal = Goal { end: decided.end, removed_end: decided.removed_end };
-            (partition.compacted_end() < goal.end).then_some((*key, goal))
+            (partition.compacted_end() < goal.end).then_some((key, goal))
         })
     }
 
     /// The partitions of compacted topics.
-    fn compacted(&self) -> impl Iterator<Item = (&PartitionKey, &Partition)> {
-        self.partitions.iter().filter(|(_, partition)| partition.view().config().compact)
+    fn compacted(&self) -> impl Iterator<Item = (PartitionKey, &Partition)> {
+        let compacted = self.partitions.active().filter(|it| it.view().config().compact);
+        compacted.map(|partition| (partition.key(), partition))
     }
 
     /// Has the next steps done if it is time.
@@ -267,7 +268,7 @@ impl Shard {
         step: Result<PassStep, LogError>,
     ) -> Result<(), PartitionError> {
         let Some(round) = self.compactor.round_of(key) else { return Ok(()) };
-        let Some(partition) = self.partitions.get_mut(&key) else {
+        let Some(partition) = self.partitions.activate(&key) else {
             round.current = None;
             return Ok(());
         };
@@ -295,7 +296,7 @@ impl Shard {
         }
         let (mut done, mut due) = (Vec::new(), Vec::new());
         for (key, partition) in self.compacted() {
-            let topic = TopicId::of(*key);
+            let topic = TopicId::of(key);
             let Some(known) = image.partition(topic, key.partition) else { continue };
             let decided = known.compaction.as_deref();
             let end = partition.compacted_end();

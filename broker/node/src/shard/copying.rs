@@ -185,7 +185,7 @@ impl Shard {
         entry: &PartitionImage,
     ) {
         let (me, copies) = (self.place.broker, &mut self.copier.copies);
-        let Some(partition) = self.partitions.get_mut(&key) else { return };
+        let Some(partition) = self.partitions.activate(&key) else { return };
         // The other one of two gets what it lacks at once, as any follower that was away.
         let is_new = matches!(entry.change.as_deref(), Some(ReplicaChange::Copying(_)))
             && !entry.origin().contains(&me)
@@ -214,7 +214,7 @@ impl Shard {
     fn give(&mut self, now: Now) -> Result<Option<u64>, PartitionError> {
         let (budgets, mut again_ms) = (&self.copier.budgets.0, None);
         for (from, mut message) in std::mem::take(&mut self.copier.questions) {
-            let Some(partition) = self.partitions.get_mut(&message.key) else { continue };
+            let Some(partition) = self.partitions.activate(&message.key) else { continue };
             let pace = budgets.pace(&budgets.giving, partition.view().config().giving, now);
             if let Some(at) = pace.wait_ms(now) {
                 again_ms = Some(again_ms.map_or(at, |other| at.min(other)));
@@ -241,7 +241,7 @@ impl Shard {
         let (mut active, mut again_ms) = (0, None);
         for ((_, key), copy) in &mut self.copier.copies {
             let (partition, entry) =
-                (self.partitions.get_mut(key), image.partition(TopicId::of(*key), key.partition));
+                (self.partitions.activate(key), image.partition(TopicId::of(*key), key.partition));
             let (Some(partition), Some(entry)) = (partition, entry) else { continue };
             let pace = budgets.pace(&budgets.taking, partition.view().config().taking, now);
             let replica = partition.replica();

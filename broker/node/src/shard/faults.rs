@@ -10,12 +10,12 @@ impl Shard {
     pub(super) fn faults(&mut self) -> ReplicaFaults {
         // Producers, or the controller, may not have tried again since there is space.
         let metadata = self.control.as_mut().filter(|it| it.partition().is_short());
-        let short = self.partitions.values_mut().filter(|it| it.is_short());
-        let mut short = short.chain(metadata.map(Control::partition_mut)).peekable();
-        if short.peek().is_some() && super::reopen::has_space(&self.data_dir) {
-            short.for_each(Partition::note_space);
+        let short = self.partitions.active_mut().filter(|it| it.is_short());
+        let short: Vec<_> = short.chain(metadata.map(Control::partition_mut)).collect();
+        if !short.is_empty() && super::reopen::has_space(&self.data_dir) {
+            short.into_iter().for_each(Partition::note_space);
         }
-        let open = self.replicas();
+        let open = self.control.iter().map(Control::partition).chain(self.partitions.active());
         let open = open.filter_map(|partition| Some((partition.key(), partition.fault()?)));
         open.chain(self.reconciler.faults()).collect()
     }

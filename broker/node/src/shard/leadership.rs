@@ -117,7 +117,7 @@ impl Shard {
             return;
         }
         let (me, image) = (self.place.broker, self.reconciler.image());
-        let due = self.partitions.values().filter_map(|partition| nominee(partition, image, me));
+        let due = self.partitions.active().filter_map(|partition| nominee(partition, image, me));
         let partitions: Vec<_> = due.take(LEADERSHIP_REQUEST_PARTITIONS).collect();
         if !partitions.is_empty() {
             let ask = Ask::ReturnLeadership(ReturnLeadership { broker: me, partitions });

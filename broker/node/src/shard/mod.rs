@@ -28,6 +28,7 @@ mod copying;
 mod faults;
 mod leadership;
 mod outputs;
+mod partitions;
 mod reconcile;
 mod reopen;
 mod requests;
@@ -39,9 +40,8 @@ mod unwritten;
 mod wal;
 mod work;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::fmt;
-use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 
 use synod_log::data_dir::DataDir;
@@ -66,6 +66,7 @@ use compaction::Compactor;
 pub use copying::CopyBudgets;
 use leadership::LeadershipRequests;
 pub use outputs::Outputs;
+use partitions::Partitions;
 use reconcile::Reconciler;
 pub use requests::ShardRequest;
 use ticks::Clock;
@@ -124,9 +125,6 @@ pub struct Configs {
     /// for simulators, where few come together.
     pub wal_for_single_appends: bool,
 }
-
-/// Partitions by key. Iterated in the same order by each run that does the same.
-type Partitions = HashMap<PartitionKey, Partition, BuildHasherDefault<DefaultHasher>>;
 
 /// Some of a broker's partitions, and all that is decided about them.
 #[derive(Debug)]
@@ -190,14 +188,14 @@ impl Shard {
     fn partition(&mut self, key: PartitionKey) -> Option<(&mut Partition, &mut Effects)> {
         let partition = match &mut self.control {
             Some(control) if key == METADATA_KEY => control.partition_mut(),
-            _ => self.partitions.get_mut(&key)?,
+            _ => self.partitions.activate(&key)?,
         };
         Some((partition, &mut self.effects))
     }
 
     /// All replicas of this shard, the metadata group's included.
     pub fn replicas(&self) -> impl Iterator<Item = &Partition> {
-        self.control.as_ref().map(Control::partition).into_iter().chain(self.partitions.values())
+        self.control.as_ref().map(Control::partition).into_iter().chain(self.partitions.all())
     }
 
     /// Whether the log of some replicated state cannot be replayed.
@@ -331,7 +329,7 @@ impl Shard {
     /// say so, and whether all went well.
     pub fn stop(self) -> (Vec<(PartitionKey, u64)>, bool) {
         let (mut marks, mut is_clean) = (Vec::new(), true);
-        let data = self.partitions.into_iter().map(|(key, partition)| (key, partition.stop()));
+        let data = self.partitions.into_all().map(|partition| (partition.key(), partition.stop()));
         let own = self.control.map(|control| (METADATA_KEY, control.stop()));
         for (key, stopped) in data.chain(own) {
             match stopped {

@@ -191,7 +191,7 @@ impl Shard {
                 continue;
             }
             let is_hosted = hosts(partition, self.place.broker);
-            if let Some(open) = self.partitions.get_mut(&key) {
+            if let Some(open) = self.partitions.activate(&key) {
                 if !is_hosted {
                     // As for one that is closed: see `Reconciler::keeps`.
                     if open.replica().promised().round <= partition.round {
@@ -311,7 +311,7 @@ impl Shard {
         partition.configure(&config, &self.configs.broker);
         partition.limit_producers(&self.producer_budget);
         partition.set_may_be_in_wal(self.wal.holds(key));
-        self.partitions.insert(key, partition);
+        self.partitions.insert(partition);
         Ok(Some(view))
     }
 
@@ -322,7 +322,7 @@ impl Shard {
         image: &PartitionImage,
     ) -> Result<(), PartitionError> {
         let me = self.place.broker;
-        let Some(partition) = self.partitions.get_mut(&key) else { return Ok(()) };
+        let Some(partition) = self.partitions.activate(&key) else { return Ok(()) };
         partition.set_has_absent(image.absent.is_some());
         if image.is_only_on(me) {
             partition.handle_last_copy();

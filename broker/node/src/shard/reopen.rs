@@ -15,8 +15,8 @@ impl Shard {
     pub(super) fn reopen_ended(&mut self) {
         let ended: Vec<(PartitionKey, Ended)> = self
             .partitions
-            .iter()
-            .filter_map(|(key, partition)| Some((*key, partition.poll_ended()?)))
+            .active()
+            .filter_map(|partition| Some((partition.key(), partition.poll_ended()?)))
             .collect();
         for (key, Ended { reason, journaled, corrupt }) in ended {
             if let Some(partition) = self.partitions.remove(&key) {

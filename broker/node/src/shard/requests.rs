@@ -45,7 +45,7 @@ impl Shard {
     ) -> Result<(), PartitionError> {
         match request {
             ShardRequest::Append(request) => self.gather_appends(request),
-            ShardRequest::Delete { key, before, reply } => match self.partitions.get_mut(&key) {
+            ShardRequest::Delete { key, before, reply } => match self.partitions.activate(&key) {
                 Some(partition) => partition.delete(before, Some(reply), &mut self.effects)?,
                 None => reply.send(Err(DeletionError::NotHosted)),
             },
@@ -54,7 +54,7 @@ impl Shard {
             }
             ShardRequest::Describe { reply } => reply.send(self.describe()),
             ShardRequest::Followers { key, reply } => {
-                let partition = self.partitions.get_mut(&key);
+                let partition = self.partitions.activate(&key);
                 reply.send(partition.map_or_else(Vec::new, Partition::handle_reader));
             }
             ShardRequest::Producers { key, reply } => {
@@ -102,7 +102,7 @@ impl Shard {
     /// Appends what producers have sent in this turn.
     pub(super) fn append(&mut self, now: Now) -> Result<(), PartitionError> {
         for (key, batches) in std::mem::take(&mut self.appends) {
-            let Some(partition) = self.partitions.get_mut(&key) else {
+            let Some(partition) = self.partitions.activate(&key) else {
                 batches.into_iter().for_each(|it| it.slot.fill(Err(AppendError::NotHosted)));
                 continue;
             };
@@ -116,7 +116,7 @@ impl Shard {
 
     fn describe(&mut self) -> Vec<(PartitionKey, ReplicaStatus)> {
         let own = self.control.as_ref().map(|control| (METADATA_KEY, control.partition().status()));
-        let data = self.partitions.iter().map(|(key, partition)| (*key, partition.status()));
+        let data = self.partitions.all().map(|partition| (partition.key(), partition.status()));
         own.into_iter().chain(data).collect()
     }
 
@@ -133,7 +133,7 @@ impl Shard {
         for message in messages {
             let Some(message) = self.copier.pass(from, message) else { continue };
             let key = message.key;
-            match self.partitions.get_mut(&key) {
+            match self.partitions.activate(&key) {
                 Some(partition) => partition.handle_message(from, message, &mut self.effects)?,
                 None => {
                     tracing::debug!(

@@ -36,12 +36,13 @@ impl Shard {
         if std::mem::replace(&mut sizes.when, when) != when {
             sizes.told.clear();
         }
-        let led = self.partitions.iter().filter(|(_, it)| it.is_ready());
-        let news = led.filter_map(|(key, partition)| {
-            let (size, told) = (partition.view().log().size(), sizes.told.entry(*key).or_default());
+        let led = self.partitions.active().filter(|it| it.is_ready());
+        let news = led.filter_map(|partition| {
+            let key = partition.key();
+            let (size, told) = (partition.view().log().size(), sizes.told.entry(key).or_default());
             (size.abs_diff(*told) >= LEAST_CHANGE.max(size / CHANGE_PART)).then(|| {
                 *told = size;
-                (TopicId::of(*key), key.partition, size)
+                (TopicId::of(key), key.partition, size)
             })
         });
         let news: Vec<_> = news.take(LEADERSHIP_REQUEST_PARTITIONS).collect();

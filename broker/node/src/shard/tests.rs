@@ -6,6 +6,8 @@ use synod_log::journal::{Ballot, PersistedPromise};
 use synod_log::{LogConfig, MemoryStorage, data_dir::ClusterClaim, storage::Storage};
 use synod_paxos::NodeId;
 
+mod idle;
+
 use super::*;
 use crate::config::GroupConfig;
 use crate::groups::request::{Join, Protocol};
@@ -187,7 +189,7 @@ fn a_replica_that_is_opened_anew_outlasts_metadata_older_than_its_promise() {
     let opened = Work::Open(opening).run(&shard.data_dir, &mut |_| Ok(()));
     shard.handle_done(opened).expect("opened");
     assert!(!is_removed(&mut shard), "it was given back after round 6");
-    assert_eq!(shard.partitions[&KEY].replica().promised().round, 7);
+    assert_eq!(shard.partitions.get(&KEY).expect("open").replica().promised().round, 7);
     shard.handle_image(&held_by(2, 7)).expect("followed");
     assert!(is_removed(&mut shard), "it left after its promise");
 }

@@ -4,7 +4,7 @@ use synod_log::key::PartitionKey;
 use synod_paxos::NodeId;
 
 use super::Shard;
-use crate::limits::{DATA_TICKS, MAINTENANCE_TICKS, SCRUB_INTERVAL};
+use crate::limits::{DATA_TICKS, IDLE_CHECKS, MAINTENANCE_TICKS, SCRUB_INTERVAL};
 use crate::metadata::{BrokerId, TopicId};
 use crate::metadata_quorum::METADATA_KEY;
 use crate::partition::{Partition, PartitionError};
@@ -45,7 +45,7 @@ impl Shard {
             let image = self.reconciler.image();
             let large =
                 image.membership().filter(|membership| !membership.is_hub(self.place.broker));
-            for partition in self.partitions.values_mut() {
+            for partition in self.partitions.active_mut() {
                 if let Some(membership) = large {
                     partition.presume_contact(|NodeId(id)| {
                         !membership.is_hub(BrokerId(id)) && image.is_live(BrokerId(id))
@@ -59,6 +59,7 @@ impl Shard {
                 };
                 partition.request_repair(hosts, &mut self.effects);
             }
+            self.partitions.note_tick();
             self.resign_unopened();
             self.advance_replicas();
         }
@@ -78,6 +79,7 @@ impl Shard {
             let interval = self.configs.broker.storage.retention_check_interval;
             self.clock.retention_due_ms = now.mono_ms.saturating_add(interval.as_millis() as u64);
         }
+        self.partitions.begin_check(IDLE_CHECKS, retain);
         self.wal.tick();
         let (partitions, control) = (&self.partitions, &self.control);
         let again = self.unwritten.take(|key| match control {
@@ -91,7 +93,7 @@ impl Shard {
             *due = now.mono_ms + scrub_interval_ms;
             self.scrub();
         }
-        for partition in self.partitions.values_mut() {
+        for partition in self.partitions.active_mut() {
             partition.maintain(now.wall_ms, retain, &mut self.effects)?;
         }
         if let Some(control) = &mut self.control {
@@ -102,12 +104,14 @@ impl Shard {
         self.nominate();
         self.tell_sizes(now);
         self.outputs.faults = Some(self.faults());
+        self.partitions.end_check();
         Ok(())
     }
 
     /// Has one segment of one partition checked, of each partition in turn.
     pub fn scrub(&mut self) {
-        let mut keys: Vec<PartitionKey> = self.replicas().map(Partition::key).collect();
+        let filled = self.replicas().filter(|it| it.log().end() > 0);
+        let mut keys: Vec<PartitionKey> = filled.map(Partition::key).collect();
         keys.sort_unstable();
         let scrubbed = self.clock.scrubbed;
         let after = keys.partition_point(|key| scrubbed.is_some_and(|last| *key <= last));

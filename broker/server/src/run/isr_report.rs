@@ -41,7 +41,8 @@ pub(super) async fn tell(broker: Arc<Broker>, links: ControlLinks) {
 fn look(broker: &Broker) -> IsrReport {
     let (image, me) = (broker.image(), broker.id());
     let mut lagging = BTreeMap::<u32, Vec<LaggingReplica>>::new();
-    for topic in image.topics() {
+    // A leader always counts as in sync, so a single broker has nothing to report.
+    for topic in (!broker.is_alone()).then(|| image.topics()).into_iter().flatten() {
         for (partition, known) in (0u32..).zip(&topic.partitions) {
             if !known.replicas.contains(&me) {
                 continue;

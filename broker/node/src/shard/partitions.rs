@@ -1,0 +1,105 @@
+//! A shard's open replicas, with the idle ones apart, so that they cost no time.
+//!
+//! Ticks and periodic checks look at the *active* replicas only. A replica that [is
+//! idle](Partition::is_idle) is set aside after a check. It becomes active again as soon as it is
+//! borrowed for a change, or when it is its turn to be checked.
+
+use std::collections::{BTreeMap, HashMap};
+use std::hash::{BuildHasherDefault, DefaultHasher};
+use std::ops::Bound::{Excluded, Unbounded};
+
+use synod_log::key::PartitionKey;
+
+use crate::host::PartitionTable;
+use crate::partition::Partition;
+
+#[derive(Debug, Default)]
+pub(super) struct Partitions {
+    /// Iterated in the same order by each run that does the same.
+    active: HashMap<PartitionKey, Box<Partition>, BuildHasherDefault<DefaultHasher>>,
+    idle: BTreeMap<PartitionKey, (Box<Partition>, Counts)>,
+    /// The idle replica that was checked last.
+    checked: Option<PartitionKey>,
+    counts: Counts,
+}
+
+/// How often the replicas were ticked, and how often retention was due.
+#[derive(Clone, Copy, Debug, Default)]
+struct Counts {
+    ticks: u64,
+    retentions: u64,
+}
+
+impl Partitions {
+    pub(super) fn get(&self, key: &PartitionKey) -> Option<&Partition> {
+        self.active.get(key).or_else(|| Some(&self.idle.get(key)?.0)).map(|it| &**it)
+    }
+
+    /// A replica that is about to change.
+    pub(super) fn activate(&mut self, key: &PartitionKey) -> Option<&mut Partition> {
+        if let Some((mut partition, then)) = self.idle.remove(key) {
+            let missed_retention = self.counts.retentions > then.retentions;
+            partition.catch_up(self.counts.ticks - then.ticks, missed_retention);
+            self.active.insert(*key, partition);
+        }
+        self.active.get_mut(key).map(|it| &mut **it)
+    }
+
+    pub(super) fn insert(&mut self, partition: Partition) {
+        assert!(self.get(&partition.key()).is_none(), "a replica is open once");
+        self.active.insert(partition.key(), Box::new(partition));
+    }
+
+    pub(super) fn remove(&mut self, key: &PartitionKey) -> Option<Partition> {
+        self.active.remove(key).or_else(|| Some(self.idle.remove(key)?.0)).map(|it| *it)
+    }
+
+    pub(super) fn all(&self) -> impl Iterator<Item = &Partition> {
+        self.active().chain(self.idle.values().map(|(partition, _)| &**partition))
+    }
+
+    pub(super) fn into_all(self) -> impl Iterator<Item = Partition> {
+        self.active.into_values().chain(self.idle.into_values().map(|it| it.0)).map(|it| *it)
+    }
+
+    pub(super) fn active(&self) -> impl Iterator<Item = &Partition> {
+        self.active.values().map(|it| &**it)
+    }
+
+    pub(super) fn active_mut(&mut self) -> impl Iterator<Item = &mut Partition> {
+        self.active.values_mut().map(|it| &mut **it)
+    }
+
+    /// The active replicas were ticked.
+    pub(super) fn note_tick(&mut self) {
+        self.counts.ticks += 1;
+    }
+
+    /// Activates the next `count` idle replicas for a check. With `retain`, the others apply
+    /// retention when it is their turn.
+    pub(super) fn begin_check(&mut self, count: usize, retain: bool) {
+        self.counts.retentions += u64::from(retain);
+        let later = self.idle.range((self.checked.map_or(Unbounded, Excluded), Unbounded));
+        let due = later.chain(&self.idle).take(count.min(self.idle.len()));
+        for key in due.map(|(key, _)| *key).collect::<Vec<_>>() {
+            self.activate(&key);
+            self.checked = Some(key);
+        }
+    }
+
+    /// Sets the idle replicas aside.
+    pub(super) fn end_check(&mut self) {
+        let idle = self.active.extract_if(|_, partition| partition.is_idle());
+        self.idle.extend(idle.map(|(key, partition)| (key, (partition, self.counts))));
+        // A scan takes time for the whole table, which stays large after a startup.
+        if self.active.capacity() > 64 * self.active.len().max(64) {
+            self.active.shrink_to_fit();
+        }
+    }
+}
+
+impl PartitionTable for Partitions {
+    fn partition_mut(&mut self, key: PartitionKey) -> Option<&mut Partition> {
+        self.activate(&key)
+    }
+}

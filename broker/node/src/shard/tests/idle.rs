@@ -1,0 +1,101 @@
+//! Replicas that get no ticks while nothing happens to them.
+
+use std::time::Duration;
+
+use super::*;
+use crate::limits::{IDLE_CHECKS, MAINTENANCE_TICKS, REPLICA_TICK};
+use crate::metadata::record::ConfigScope;
+use crate::partition::lone::plain;
+use crate::partition::{Acks, AppendItem, AppendReply, AppendRequest};
+
+const RETENTION_INTERVAL: Duration = Duration::from_secs(10);
+
+/// A shard whose disk takes no time.
+struct Driven {
+    shard: Shard,
+    now: Now,
+}
+
+impl Driven {
+    /// Leads `count` partitions of one topic alone. Records are kept for a second.
+    fn leading(count: u32) -> Driven {
+        let mut image = MetadataImage::clone(&held_by(1, 1));
+        let (topic, leader) = (TopicId::of(KEY), BrokerId(1));
+        let partitions = (KEY.partition + 1..KEY.partition + count).map(|partition| {
+            let replicas = vec![leader];
+            MetadataRecord::PartitionCreated { topic, partition, replicas, leader, round: 1 }
+        });
+        let (name, value) = ("retention.ms".into(), "1000".into());
+        let retention =
+            MetadataRecord::ConfigSet { resource: ConfigScope::Topic(topic), name, value };
+        for record in partitions.chain([retention]) {
+            image.apply(image.end(), &record).expect("it follows");
+        }
+        let mut driven = Driven { shard: shard(), now: Now::default() };
+        let config = Arc::make_mut(&mut driven.shard.configs.broker);
+        config.storage.retention_check_interval = RETENTION_INTERVAL;
+        driven.shard.handle_image(&Arc::new(image)).expect("followed");
+        driven.settle();
+        driven
+    }
+
+    fn settle(&mut self) {
+        let shard = &mut self.shard;
+        loop {
+            shard.end_turn(self.now).expect("a healthy disk");
+            let Outputs { journal, syncs, work, .. } = std::mem::take(shard.outputs());
+            if journal.is_empty() && syncs.is_empty() && work.is_empty() {
+                return;
+            }
+            shard.handle_journaled(journal, Ok(())).expect("journaled");
+            for sync in syncs {
+                shard.handle_done(sync.run()).expect("synced");
+            }
+            for work in work {
+                let done = work.run(&shard.data_dir, &mut |_| Ok(()));
+                shard.handle_done(done).expect("done");
+            }
+        }
+    }
+
+    fn pass_seconds(&mut self, seconds: u64) {
+        for _ in 0..seconds * u64::from(MAINTENANCE_TICKS) {
+            self.now.mono_ms += REPLICA_TICK.as_millis() as u64;
+            self.now.wall_ms = self.now.mono_ms.cast_signed();
+            self.shard.handle_tick(self.now, &|_, _| false).expect("a healthy disk");
+            self.settle();
+        }
+    }
+
+    fn append_to_all(&mut self) {
+        let keys = self.shard.replicas().map(Partition::key);
+        let items = keys.map(|key| AppendItem::new(key, plain(&["a"]))).collect();
+        let (reply, outcomes) = Reply::channel();
+        let (reply, share) = (AppendReply::Outcomes(reply), Arc::new(()));
+        let request = AppendRequest { items, acks: Acks::All, reply, share };
+        self.shard.handle_request(ShardRequest::Append(request), self.now).expect("taken");
+        self.settle();
+        assert!(outcomes.try_recv().expect("a response").iter().all(Result::is_ok));
+    }
+}
+
+#[test]
+fn idle_replicas_take_appends_and_apply_retention_in_turn() {
+    let count = 2 * IDLE_CHECKS + 1;
+    let mut driven = Driven::leading(count as u32);
+    let active = |driven: &Driven| driven.shard.partitions.active().count();
+    assert_eq!(active(&driven), count);
+    driven.pass_seconds(1);
+    assert_eq!(active(&driven), 0);
+    driven.append_to_all();
+    assert_eq!(active(&driven), count);
+
+    // Retention was applied in the first second, and is due again after its interval.
+    driven.pass_seconds(2);
+    driven.now.mono_ms += RETENTION_INTERVAL.as_millis() as u64;
+    let expired = [1, 1, 1].map(|seconds| {
+        driven.pass_seconds(seconds);
+        driven.shard.replicas().filter(|it| it.log().start() == 1).count()
+    });
+    assert_eq!(expired, [IDLE_CHECKS, 2 * IDLE_CHECKS, count]);
+}
