@@ -20,6 +20,7 @@
 mod claim;
 mod meta;
 mod node_identity;
+mod purge;
 mod sheet;
 mod starts;
 #[cfg(test)]
@@ -375,20 +376,6 @@ impl DataDir {
         self.storage.sync_dir(&self.path.join(PARTITIONS))
     }
 
-    /// Removes the files of deleted partitions and says of how many. May take long.
-    ///
-    /// # Errors
-    /// Whatever the storage reports; the rest is removed next time.
-    pub fn purge_deleted(&self) -> io::Result<usize> {
-        purge(&*self.storage, &self.path.join(PARTITIONS))
-    }
-
-    /// As [`DataDir::purge_deleted`], for another thread.
-    pub fn purge_job(&self) -> impl FnOnce() -> io::Result<usize> + Send + 'static {
-        let (storage, path) = (Arc::clone(&self.storage), self.path.join(PARTITIONS));
-        move || purge(&*storage, &path)
-    }
-
     /// Bytes that are free on the device.
     ///
     /// # Errors
@@ -451,25 +438,6 @@ fn evict_tree(storage: &dyn Storage, path: &Path) -> io::Result<()> {
         }
     }
     Ok(())
-}
-
-fn purge(storage: &dyn Storage, partitions: &Path) -> io::Result<usize> {
-    let mut count = 0;
-    for entry in storage.list(partitions)? {
-        let key = entry.name.strip_suffix(DELETED_SUFFIX);
-        if key.is_some_and(|key| key.parse::<PartitionKey>().is_ok()) {
-            match remove_tree(storage, &partitions.join(&entry.name)) {
-                Ok(()) => count += 1,
-                // Somebody else is at the same work.
-                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                Err(error) => return Err(error),
-            }
-        }
-    }
-    if count > 0 {
-        storage.sync_dir(partitions)?;
-    }
-    Ok(count)
 }
 
 fn io_error(path: &Path, source: io::Error) -> DataDirError {

@@ -40,6 +40,8 @@ pub(super) struct Reconciler {
     /// Partitions whose files are being removed, and those where that failed and is to be repeated.
     deleting: BTreeSet<PartitionKey>,
     undeleted: BTreeSet<PartitionKey>,
+    /// Deleted partitions whose space is not given back yet.
+    unpurged: Vec<PartitionKey>,
     /// Partitions that other brokers had meanwhile: what `recovered` has of them is outdated.
     released: BTreeSet<PartitionKey>,
     /// Partitions led here whose replicas are being changed.
@@ -72,6 +74,7 @@ impl Reconciler {
             to_open: Vec::new(),
             deleting: BTreeSet::new(),
             undeleted: BTreeSet::new(),
+            unpurged: Vec::new(),
             released: BTreeSet::new(),
             changing: BTreeSet::new(),
             unready: BTreeSet::new(),
@@ -397,6 +400,7 @@ impl Shard {
         match deleted {
             Ok(()) => {
                 self.reconciler.undeleted.remove(&key);
+                self.reconciler.unpurged.push(key);
                 self.effects.journal.push(JournalRecord::Forget { key });
                 // It may have come back meanwhile.
                 self.reopen(key);
@@ -411,7 +415,7 @@ impl Shard {
             }
         }
         if self.reconciler.deleting.is_empty() {
-            self.outputs.work.push(Work::Purge);
+            self.outputs.work.push(Work::Purge(std::mem::take(&mut self.reconciler.unpurged)));
         }
     }
 

@@ -41,7 +41,7 @@ pub enum Work {
     /// Removing a deleted partition's files.
     Delete(PartitionKey),
     /// Giving back the space of those that are removed.
-    Purge,
+    Purge(Vec<PartitionKey>),
 }
 
 /// What was done, or could not be.
@@ -101,8 +101,8 @@ impl Work {
             // A crash before it is done leaves it to the next start, which reads the same decided
             // record.
             Work::Delete(key) => Done::Deleted(key, data_dir.delete_partition(key)),
-            Work::Purge => {
-                purge_deleted(data_dir);
+            Work::Purge(keys) => {
+                report_purge(data_dir.purge_partitions(&keys));
                 Done::Purged
             }
         }
@@ -111,12 +111,17 @@ impl Work {
 
 /// Removes what is left of deleted partitions. Blocks.
 pub fn purge_deleted(data_dir: &DataDir) {
-    match data_dir.purge_deleted() {
+    report_purge(data_dir.purge_deleted());
+}
+
+fn report_purge(purged: io::Result<usize>) {
+    match purged {
         Ok(0) => {}
         Ok(count) => tracing::info!(count, "removed the files of deleted partitions"),
         Err(error) => tracing::warn!(
             %error,
-            "cannot remove the files of deleted partitions; they still use disk space"
+            "cannot remove the files of deleted partitions; they use disk space until the next \
+             startup"
         ),
     }
 }

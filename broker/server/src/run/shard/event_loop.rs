@@ -252,7 +252,7 @@ impl EventLoop {
         let (storage, events) = (self.storage.clone(), self.events.clone());
         match work {
             // Beside the syncs, whose device it uses.
-            Work::Maintenance(..) | Work::Prepare(_) | Work::Purge => {
+            Work::Maintenance(..) | Work::Prepare(_) | Work::Purge(_) => {
                 self.storage.pool.submit_background(
                     move || run(work, &storage),
                     move |report| events.push(Event::Done(report.result)),
