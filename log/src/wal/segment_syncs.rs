@@ -5,13 +5,17 @@ use std::collections::{BTreeSet, VecDeque};
 
 use crate::key::PartitionKey;
 
-/// How many logs are synced at a time.
-const LIMIT: usize = 2;
+/// One log is synced at a time, and two while more than this many wait.
+const BACKLOG: usize = 16;
+
+/// Synced logs whose marks are journaled together, unless the run ends before.
+const MARK_GROUP: usize = 16;
 
 /// Runs of segment syncs: each syncs its logs first, then has all their marks journaled together.
 #[derive(Debug, Default)]
 pub(super) struct SegmentSyncs {
     waiting: VecDeque<PartitionKey>,
+    is_waiting: BTreeSet<PartitionKey>,
     in_progress: BTreeSet<PartitionKey>,
     synced: Vec<PartitionKey>,
 }
@@ -24,16 +28,16 @@ impl SegmentSyncs {
     /// Adds partitions whose segments are to be synced.
     pub(super) fn begin(&mut self, keys: impl Iterator<Item = PartitionKey>) {
         // Both files of a WAL may hold something of the same partition.
-        let mut known: BTreeSet<PartitionKey> = self.waiting.iter().copied().collect();
-        self.waiting.extend(keys.filter(|key| known.insert(*key)));
+        self.waiting.extend(keys.filter(|key| self.is_waiting.insert(*key)));
     }
 
     /// The next partition, unless enough are in flight.
     pub(super) fn poll(&mut self) -> Option<PartitionKey> {
-        if self.in_progress.len() >= LIMIT {
+        if self.in_progress.len() > usize::from(self.waiting.len() > BACKLOG) {
             return None;
         }
         let key = self.waiting.pop_front()?;
+        self.is_waiting.remove(&key);
         self.in_progress.insert(key);
         Some(key)
     }
@@ -44,9 +48,10 @@ impl SegmentSyncs {
         }
     }
 
-    /// The partitions of a run that is over.
+    /// The synced partitions of a run that is over. Under load a run may never end.
     pub(super) fn poll_marks(&mut self) -> Vec<PartitionKey> {
-        if self.waiting.is_empty() && self.in_progress.is_empty() {
+        let is_over = self.waiting.is_empty() && self.in_progress.is_empty();
+        if is_over || self.synced.len() >= MARK_GROUP {
             std::mem::take(&mut self.synced)
         } else {
             Vec::new()

@@ -1,6 +1,8 @@
 //! One shard's WAL: what waits to be appended, which file it goes to, and when a file is free
 //! again.
 
+mod freeing;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -29,9 +31,6 @@ pub const MIN_FILE_SIZE: u64 = 16 << 10;
 
 const _: () =
     assert!(MIN_FILE_SIZE / 8 >= most_size(1, 0, 2), "what is kept for invalidations takes one");
-
-/// Ticks after which the WAL's entries are synced to their segments although there is space.
-const QUIET_TICKS: u64 = 5;
 
 /// What is durable now.
 #[derive(Debug)]
@@ -71,6 +70,8 @@ struct Held {
     since: u64,
     /// When the last of it came.
     tick: u64,
+    /// Bytes that came since a sync of its segments was last requested.
+    size: u64,
 }
 
 /// A round that has not come back.
@@ -274,7 +275,10 @@ impl Wal {
         let mut outcomes = Vec::new();
         for item in items {
             outcomes.push(match item {
-                Item::Append(key, job) => WalOutcome::Synced(key, job.done_by_wal()),
+                Item::Append(key, job) => {
+                    self.sync_segments_if_due(key);
+                    WalOutcome::Synced(key, job.done_by_wal())
+                }
                 Item::Invalidation(key) => {
                     self.forget(key);
                     WalOutcome::Voided(key)
@@ -426,9 +430,10 @@ impl Wal {
         assert!(end <= slot.prepared_end, "a frame lies in prepared space");
         self.place = Place { position: end, previous: crc, sequence: sequence + 1 };
         for line in lines {
-            if let Kind::Batches { end, .. } = line.kind {
-                let since = slot.needed.get(&line.key).map_or(sequence, |held| held.since);
-                slot.needed.insert(line.key, Held { end, since, tick: self.ticks });
+            if let Kind::Batches { end, size, .. } = line.kind {
+                let first = Held { end, since: sequence, tick: self.ticks, size: 0 };
+                let held = slot.needed.entry(line.key).or_insert(first);
+                *held = Held { since: held.since, size: held.size + u64::from(size), ..first };
             }
         }
         self.told_floor = self.floor;
@@ -496,73 +501,6 @@ impl Wal {
         slot.file = Some(file);
         slot.prepared_end = prepared.end;
         Ok(())
-    }
-
-    // ---- segment syncs --------------------------------------------------------------------------
-
-    /// Lets time pass: a full disk is tried again, and what has been quiet for long is synced to
-    /// its segments.
-    pub fn tick(&mut self) {
-        self.ticks += 1;
-        self.disk_full = false;
-        let needed = self.slots.iter().flat_map(|slot| slot.needed.values());
-        let floor = needed.map(|held| held.since).min().unwrap_or(self.place.sequence);
-        assert!(floor >= self.floor, "what no longer counts does not count again");
-        self.floor = floor;
-        if self.segment_syncs.is_idle() {
-            let ticks = self.ticks;
-            let is_due =
-                |slot: usize, held: &Held| slot != self.current || ticks - held.tick >= QUIET_TICKS;
-            let slots = self.slots.iter().enumerate();
-            let due = slots.flat_map(|(slot, it)| it.needed.iter().map(move |held| (slot, held)));
-            let due = due.filter(|(slot, (_, held))| is_due(*slot, held));
-            self.segment_syncs.begin(due.map(|(_, (key, _))| *key));
-        }
-        self.check();
-    }
-
-    /// A partition whose segments are to be synced, with the end that the sync has to reach. Few at
-    /// a time.
-    pub fn poll_segment_sync(&mut self) -> Option<(PartitionKey, u64)> {
-        while let Some(key) = self.segment_syncs.poll() {
-            let held = self.slots.iter().filter_map(|slot| slot.needed.get(&key));
-            match held.map(|held| held.end).max() {
-                Some(end) => return Some((key, end)),
-                // A mark came, or an invalidation.
-                None => self.segment_syncs.handle_segments_synced(key),
-            }
-        }
-        None
-    }
-
-    /// A partition's segments are synced, or it is not here any more.
-    pub fn handle_segments_synced(&mut self, key: PartitionKey) {
-        self.segment_syncs.handle_segments_synced(key);
-    }
-
-    /// The partitions whose marks are to be durable now, once all requested segment syncs are done.
-    pub fn poll_marks(&mut self) -> Vec<PartitionKey> {
-        self.segment_syncs.poll_marks()
-    }
-
-    /// A partition's mark is durable in the journal: up to there no WAL is needed.
-    pub fn note_mark(&mut self, key: PartitionKey, durable_mark: u64) {
-        for slot in &mut self.slots {
-            if slot.needed.get(&key).is_some_and(|held| held.end <= durable_mark) {
-                slot.needed.remove(&key);
-                slot.covered.insert(key);
-            }
-        }
-        if self.slots[1 - self.current].needed.is_empty() {
-            self.floor = self.floor.max(self.slots[self.current].first);
-        }
-        self.check();
-    }
-
-    /// How many partitions the files are needed for.
-    #[must_use]
-    pub fn needed_count(&self) -> usize {
-        self.slots.iter().map(|slot| slot.needed.len()).sum()
     }
 }
 

@@ -1,0 +1,89 @@
+//! Freeing a WAL's files: which partitions' segments are synced when.
+
+use super::{Held, Wal};
+use crate::key::PartitionKey;
+
+/// Ticks after which the WAL's entries are synced to their segments although there is space.
+const QUIET_TICKS: u64 = 5;
+
+/// Bytes of one partition after which its segments are synced. A device flushes in order, so the
+/// rounds would wait behind a larger sync.
+const SEGMENT_SYNC_SIZE: u64 = 256 << 10;
+
+impl Wal {
+    /// Lets time pass: a full disk is tried again, and what has been quiet for long is synced to
+    /// its segments.
+    pub fn tick(&mut self) {
+        self.ticks += 1;
+        self.disk_full = false;
+        let needed = self.slots.iter().flat_map(|slot| slot.needed.values());
+        let floor = needed.map(|held| held.since).min().unwrap_or(self.place.sequence);
+        assert!(floor >= self.floor, "what no longer counts does not count again");
+        self.floor = floor;
+        if self.segment_syncs.is_idle() {
+            let ticks = self.ticks;
+            let is_due =
+                |slot: usize, held: &Held| slot != self.current || ticks - held.tick >= QUIET_TICKS;
+            let slots = self.slots.iter().enumerate();
+            let due = slots.flat_map(|(slot, it)| it.needed.iter().map(move |held| (slot, held)));
+            let due = due.filter(|(slot, (_, held))| is_due(*slot, held));
+            self.segment_syncs.begin(due.map(|(_, (key, _))| *key));
+        }
+        self.check();
+    }
+
+    /// Requests a sync of a partition's segments as soon as it has enough to write.
+    pub(super) fn sync_segments_if_due(&mut self, key: PartitionKey) {
+        if let Some(held) = self.slots[self.current].needed.get_mut(&key)
+            && held.size >= SEGMENT_SYNC_SIZE.min(self.file_size / 4)
+        {
+            held.size = 0;
+            self.segment_syncs.begin([key].into_iter());
+        }
+    }
+
+    /// A partition whose segments are to be synced, with the end that the sync has to reach. Few at
+    /// a time.
+    pub fn poll_segment_sync(&mut self) -> Option<(PartitionKey, u64)> {
+        while let Some(key) = self.segment_syncs.poll() {
+            let held = self.slots.iter().filter_map(|slot| slot.needed.get(&key));
+            // The older file comes first: it is often synced already.
+            match held.map(|held| held.end).min() {
+                Some(end) => return Some((key, end)),
+                // A mark came, or an invalidation.
+                None => self.segment_syncs.handle_segments_synced(key),
+            }
+        }
+        None
+    }
+
+    /// A partition's segments are synced, or it is not here any more.
+    pub fn handle_segments_synced(&mut self, key: PartitionKey) {
+        self.segment_syncs.handle_segments_synced(key);
+    }
+
+    /// The partitions whose marks are to be durable now, once all requested segment syncs are done.
+    pub fn poll_marks(&mut self) -> Vec<PartitionKey> {
+        self.segment_syncs.poll_marks()
+    }
+
+    /// A partition's mark is durable in the journal: up to there no WAL is needed.
+    pub fn note_mark(&mut self, key: PartitionKey, durable_mark: u64) {
+        for slot in &mut self.slots {
+            if slot.needed.get(&key).is_some_and(|held| held.end <= durable_mark) {
+                slot.needed.remove(&key);
+                slot.covered.insert(key);
+            }
+        }
+        if self.slots[1 - self.current].needed.is_empty() {
+            self.floor = self.floor.max(self.slots[self.current].first);
+        }
+        self.check();
+    }
+
+    /// How many partitions the files are needed for.
+    #[must_use]
+    pub fn needed_count(&self) -> usize {
+        self.slots.iter().map(|slot| slot.needed.len()).sum()
+    }
+}
