@@ -51,6 +51,8 @@ pub(crate) struct SmallAppend {
     pub(crate) size: usize,
     /// Nobody else has a copy of them.
     pub(crate) is_sole: bool,
+    /// Their frame is written twice, however large it is.
+    pub(crate) needs_two_copies: bool,
 }
 
 /// What became of a [`SyncJob`].
@@ -93,6 +95,12 @@ impl SyncJob {
     /// Says that nobody else has a copy of what it makes durable.
     pub fn as_sole_copy(mut self) -> SyncJob {
         self.small.iter_mut().for_each(|small| small.is_sole = true);
+        self
+    }
+
+    /// Has a WAL write it twice, so that one corrupt copy loses nothing.
+    pub fn with_two_copies(mut self) -> SyncJob {
+        self.small.iter_mut().for_each(|small| small.needs_two_copies = true);
         self
     }
 

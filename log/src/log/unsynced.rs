@@ -47,6 +47,6 @@ impl Unsynced {
     pub(crate) fn into_small(self, durable_end: u64) -> Option<SmallAppend> {
         let Unsynced { base, size, batches } = self;
         let batches = batches.filter(|batches| base == durable_end && !batches.is_empty())?;
-        Some(SmallAppend { base, batches, size, is_sole: false })
+        Some(SmallAppend { base, batches, size, is_sole: false, needs_two_copies: false })
     }
 }

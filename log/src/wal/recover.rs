@@ -5,7 +5,7 @@
 //!
 //! * What follows the last intact frame is the torn rest of one write that nobody was told about,
 //!   or what an earlier use of the file left. It does not count. Where the last frame matters most,
-//!   it stands there twice: one corrupt copy costs nothing.
+//!   it stands there twice, or an empty frame follows it before it is acknowledged.
 //! * Frames below the floor of any intact one count no more, corrupt or not.
 //! * A corrupt frame with an intact one behind it was acknowledged. A summary of it tells of which
 //!   partitions it was, and their logs are asked then; without one the file is refused.

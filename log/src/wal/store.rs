@@ -26,6 +26,10 @@ const PREPARE_STEP: u64 = 1 << 20;
 /// Most bytes of a file that are kept for invalidations.
 const MAX_INVALIDATION_RESERVE: u64 = 64 << 10;
 
+/// Most bytes of batches for which a second copy is cheaper than a second sync: what Kafka's Java
+/// client has in flight to one partition.
+const TWO_COPIES_SIZE: u64 = 80 << 10;
+
 /// The smallest size that a WAL works with, in bytes per file.
 pub const MIN_FILE_SIZE: u64 = 16 << 10;
 
@@ -78,8 +82,9 @@ struct Held {
 #[derive(Debug)]
 struct InFlight {
     items: Vec<Item>,
-    /// Where its frame goes.
+    /// Where its frame goes, and where that ends.
     place: Place,
+    behind: Place,
 }
 
 /// Where the next frame goes.
@@ -255,13 +260,13 @@ impl Wal {
     pub fn handle_done(&mut self, done: WalDone) -> LogResult<Vec<WalOutcome>> {
         let round = self.in_flight.take();
         assert!(round.is_some(), "only the round that is out comes back");
-        let Some(InFlight { items, place }) = round else { return Ok(Vec::new()) };
-        assert_eq!(place.sequence + 1, self.place.sequence, "one round is out at a time");
+        let Some(InFlight { items, place, behind }) = round else { return Ok(Vec::new()) };
+        assert!(self.place.sequence - behind.sequence <= 1, "one round is out at a time");
         match done.result {
             // Some file systems never overwrite in place. The next frame goes where this one would
             // have gone.
             Err(LogError::Shortage { .. }) => {
-                self.place = place;
+                self.place = if done.is_frame_durable { behind } else { place };
                 // A tick may have counted this frame as one that was written.
                 self.floor = self.floor.min(place.sequence);
                 self.told_floor = 0;
@@ -399,13 +404,28 @@ impl Wal {
         (items, lines, size)
     }
 
-    fn encode(&mut self, items: Vec<Item>, lines: &[Line], batches_size: usize) -> WalRound {
-        assert_eq!(items.len(), lines.len(), "every item has its line");
-        let is_precious = |item: &Item| match item {
-            Item::Append(_, job) => job.is_sole_copy(),
+    /// How many copies a frame gets, and whether an empty frame must prove that it was synced.
+    /// Without either, corruption of the last frame looks like a torn write, which is harmless only
+    /// if other brokers have its batches.
+    fn protection(&self, items: &[Item], batches_size: usize) -> (usize, bool) {
+        let needs_two_copies = |item: &Item| match item {
+            Item::Append(_, job) => job.small.as_ref().is_some_and(|it| it.needs_two_copies),
             Item::Invalidation(_) => true,
         };
-        let copies = if items.is_empty() || items.iter().any(is_precious) { 2 } else { 1 };
+        if items.is_empty() || items.iter().any(needs_two_copies) {
+            return (2, false);
+        }
+        let has_sole =
+            items.iter().any(|it| matches!(it, Item::Append(_, job) if job.is_sole_copy()));
+        // A proof takes no more space than the second copy would have.
+        let most = (self.file_size / 256).clamp(most_size(0, 0, 2), TWO_COPIES_SIZE);
+        let is_small = batches_size as u64 <= most;
+        if has_sole && is_small { (2, false) } else { (1, has_sole) }
+    }
+
+    fn encode(&mut self, items: Vec<Item>, lines: &[Line], batches_size: usize) -> WalRound {
+        assert_eq!(items.len(), lines.len(), "every item has its line");
+        let (copies, needs_proof) = self.protection(&items, batches_size);
         let slot = &mut self.slots[self.current];
         slot.generation = slot.generation.max(1);
         let seal = Seal { salt: self.salt, generation: slot.generation };
@@ -427,8 +447,16 @@ impl Wal {
         });
         let position = if begins { 0 } else { position };
         let end = position + bytes.len() as u64;
-        assert!(end <= slot.prepared_end, "a frame lies in prepared space");
-        self.place = Place { position: end, previous: crc, sequence: sequence + 1 };
+        let behind = Place { position: end, previous: crc, sequence: sequence + 1 };
+        self.place = behind;
+        let mut proof = Vec::new();
+        if needs_proof {
+            let link = Link { previous: crc, sequence: sequence + 1, copies: 2, ..link };
+            let previous = encode_frame(&mut proof, end, seal, link, &[], |_| {});
+            let position = end + proof.len() as u64;
+            self.place = Place { position, previous, sequence: sequence + 2 };
+        }
+        assert!(self.place.position <= slot.prepared_end, "a frame lies in prepared space");
         for line in lines {
             if let Kind::Batches { end, size, .. } = line.kind {
                 let first = Held { end, since: sequence, tick: self.ticks, size: 0 };
@@ -440,11 +468,11 @@ impl Wal {
         if !lines.is_empty() {
             self.last_filled = sequence;
         }
-        self.in_flight = Some(InFlight { items, place });
+        self.in_flight = Some(InFlight { items, place, behind });
         let path = file_path(&self.dir, self.shard, self.current);
         let file = slot.file.clone();
         let Some(file) = file else { unreachable!("a prepared slot has a file") };
-        WalRound { file, path, bytes, position }
+        WalRound { file, path, bytes, position, proof }
     }
 
     /// Space to prepare, if there soon is need of it and none is being prepared.

@@ -1,5 +1,7 @@
 //! Frames and files: what comes back of them, torn, corrupt, used again.
 
+mod single_replica;
+
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -409,7 +411,8 @@ fn what_follows_a_full_disk_counts() {
     let _lost = wal.poll_round().expect("an invalidation");
     wal.tick();
     let full = LogError::io(dir)(io::ErrorKind::StorageFull.into());
-    assert!(wal.handle_done(WalDone { result: Err(full) }).expect("no failure").is_empty());
+    let done = WalDone { result: Err(full), is_frame_durable: false };
+    assert!(wal.handle_done(done).expect("no failure").is_empty());
     let end = append_to_wal(&mut wal);
     let file = disk.content(&dir.join("0-0")).expect("the first file");
     assert_eq!(ends(&read(&[&file]).expect("sound"), 0), [end]);

@@ -517,7 +517,7 @@ fn a_file_that_is_used_again_at_once_may_be_torn() {
         run
     };
     let mut torn_count = 0;
-    for seed in 0..100 {
+    for seed in 0..130 {
         let mut whole = begin(seed);
         let mut heads = whole.wal_heads();
         let mut turns = Vec::new();

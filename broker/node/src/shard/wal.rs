@@ -11,6 +11,7 @@ use synod_log::key::PartitionKey;
 use synod_log::wal::{WalDone, WalOutcome};
 
 use super::{Shard, Sync, Work};
+use crate::metadata_quorum::METADATA_KEY;
 use crate::partition::PartitionError;
 
 impl Shard {
@@ -34,7 +35,8 @@ impl Shard {
             job.is_wal_eligible() && (several || job.is_sole_copy())
         };
         for (key, job) in jobs.extract_if(.., via_wal) {
-            self.wal.add(key, job);
+            // Nobody repairs a single broker's metadata, and without it the broker cannot start.
+            self.wal.add(key, if key == METADATA_KEY { job.with_two_copies() } else { job });
         }
         let syncs = &mut self.outputs.syncs;
         syncs.extend(self.wal.poll_round().map(Sync::Round));
