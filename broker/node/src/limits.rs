@@ -6,8 +6,12 @@ use std::time::Duration;
 pub const FETCH_SESSIONS: usize = 1000;
 
 /// Most bytes of batches that a sync may leave to the shard's WAL, where they are written a second
-/// time.
-pub const WAL_APPEND_MAX_SIZE: u32 = 16 << 10;
+/// time: what Kafka's Java client has in flight to one partition.
+pub const WAL_APPEND_MAX_SIZE: u32 = 80 << 10;
+
+/// From this size on, a turn's only sync waits for the WAL's next round if one is in flight. Such
+/// batches come from a busy producer, so the device's time counts for more than their latency.
+pub const WAL_WAIT_MIN_SIZE: usize = 8 << 10;
 
 /// A shard's tick: what the replicas of the metadata group count in.
 pub const REPLICA_TICK: Duration = Duration::from_millis(50);

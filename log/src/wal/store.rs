@@ -221,6 +221,12 @@ impl Wal {
         self.waiting.len()
     }
 
+    /// Whether a round has not come back.
+    #[must_use]
+    pub fn has_round_in_flight(&self) -> bool {
+        self.in_flight.is_some()
+    }
+
     /// The next round, unless one is out or nothing waits that has space. A frame without anything
     /// in it follows once nothing before is needed, or nothing in the other file, and says so: what
     /// is corrupted or overwritten there afterwards is no loss.

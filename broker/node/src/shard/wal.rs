@@ -11,6 +11,7 @@ use synod_log::key::PartitionKey;
 use synod_log::wal::{WalDone, WalOutcome};
 
 use super::{Shard, Sync, Work};
+use crate::limits::WAL_WAIT_MIN_SIZE;
 use crate::metadata_quorum::METADATA_KEY;
 use crate::partition::PartitionError;
 
@@ -31,8 +32,10 @@ impl Shard {
         let jobs = &mut self.effects.syncs;
         let small = jobs.iter().filter(|(_, job)| job.is_wal_eligible()).count();
         let several = self.configs.wal_for_single_appends || small + self.wal.waiting_count() > 1;
+        let is_busy = self.wal.has_round_in_flight();
         let via_wal = |(_, job): &mut (PartitionKey, SyncJob)| {
-            job.is_wal_eligible() && (several || job.is_sole_copy())
+            let waits = is_busy && job.size() >= WAL_WAIT_MIN_SIZE;
+            job.is_wal_eligible() && (several || waits || job.is_sole_copy())
         };
         for (key, job) in jobs.extract_if(.., via_wal) {
             // Nobody repairs a single broker's metadata, and without it the broker cannot start.
