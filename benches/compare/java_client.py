@@ -1,0 +1,386 @@
+#!/usr/bin/env python3
+"""Compare builds of Synod and Apache Kafka in turn, under Kafka's Java client at default settings.
+
+Prints medians. Needs a JDK 17, Maven (for Kafka's jars, which are kept in SYNOD_ORACLE_DIR), and a
+C compiler for --sync-delay-us.
+"""
+
+import argparse
+import importlib
+import json
+import os
+import signal
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from contextlib import ExitStack, suppress
+from dataclasses import asdict, dataclass, field
+from pathlib import Path
+from typing import Any, Protocol
+from unittest import mock
+
+import machine
+
+# An import statement would make `mypy --strict` check this untyped module. `Cluster` has the types.
+systems = importlib.import_module("systems")
+
+HERE = Path(__file__).resolve().parent
+ROOT = HERE.parent.parent
+
+# A figure is None if the case or the machine does not provide it.
+Figures = dict[str, float | None]
+
+
+@dataclass(frozen=True)
+class Case:
+    """A load. Records have random keys if there are several partitions."""
+
+    partitions: int
+    size: int = 1024
+    # Records per second of all producers together; 0 is as fast as possible.
+    rate: int = 0
+    producers: int = 1
+    consumers: int = 0
+
+
+CASES = {
+    "bulk-1": Case(1),
+    "bulk-12": Case(12),
+    "bulk-100": Case(100),
+    "small-12": Case(12, size=100),
+    "tail-12": Case(12, rate=10_000, producers=2, consumers=1),
+    "tail-100": Case(100, rate=10_000, producers=2, consumers=1),
+    "fan-out-12": Case(12, rate=5_000, consumers=4),
+}
+
+# The values of --kafka, and their variants in systems.py.
+KAFKA_VARIANTS = {"default": "", "synced": "synced"}
+
+# Kafka is warm when no case has beaten its best throughput by WARM_GAIN for WARM_ROUNDS rounds.
+WARM_CASES = ("bulk-1", "tail-12", "small-12")
+WARM_GAIN = 1.03
+WARM_ROUNDS = 2
+WARM_RUN_SECONDS = 3.0
+
+# Longest wait for the brokers to remove a deleted topic's files.
+DELETE_SECONDS = 3.0
+
+COLUMNS = {
+    "megabytes_per_second": "MB/s",
+    "ack_p50_ms": "ack p50 ms",
+    "ack_p99_ms": "ack p99 ms",
+    "end_to_end_p50_ms": "e2e p50 ms",
+    "end_to_end_p99_ms": "e2e p99 ms",
+    "cpu_us_per_record": "CPU µs/record",
+    "device_bytes_per_byte": "device B/B",
+}
+
+
+class Cluster(Protocol):
+    """The used part of `systems.System`."""
+
+    bootstrap: str
+    brokers: int
+    directory: Path
+    processes: list[subprocess.Popen[bytes]]
+
+    def cpu_seconds(self) -> float: ...
+
+
+@dataclass
+class System:
+    name: str
+    cluster: Cluster
+    is_kafka: bool
+    runs: dict[str, list[Figures]] = field(default_factory=dict)
+
+
+def progress(text: str) -> None:
+    print(text, file=sys.stderr, flush=True)
+
+
+class Client:
+    """The JVM that runs JavaLoad.java."""
+
+    def __init__(self, stack: ExitStack, jars: Path, work: Path) -> None:
+        classes = ["-cp", f"{jars}/*:{work}"]
+        source = str(HERE / "JavaLoad.java")
+        subprocess.run(["javac", "-proc:none", *classes, "-d", str(work), source], check=True)
+        options = ["-Xmx2g", "-XX:+UseParallelGC", "-Dlog4j2.level=OFF"]
+        self.process = subprocess.Popen(
+            ["java", *options, *classes, "JavaLoad"],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            bufsize=0,
+        )
+        stack.enter_context(self.process)
+        stack.callback(self.process.kill)
+        self.topic_count = 0
+
+    def call(self, system: System, command: str) -> Any:
+        assert self.process.stdin and self.process.stdout
+        with suppress(BrokenPipeError):
+            self.process.stdin.write(f"{command}\n".encode())
+        while line := self.process.stdout.readline():
+            if line.startswith(b"{"):
+                return json.loads(line)
+            progress(line.decode(errors="replace").rstrip())
+        lines = [f"{system.name}: the Java client failed in '{command}'; the brokers' logs end in:"]
+        for log in sorted(system.cluster.directory.glob("*.log")):
+            lines.append(f"{log.name}: {log.read_text(errors='replace').strip()[-600:]}")
+        raise RuntimeError("\n".join(lines))
+
+    def run(self, system: System, case: Case, seconds: float, *, sync: bool = True) -> Figures:
+        """Runs a case on a new topic. Without `sync`, device bytes are not reported."""
+        cluster = system.cluster
+        self.topic_count += 1
+        options = asdict(case) | {
+            "bootstrap": cluster.bootstrap,
+            "topic": f"load-{self.topic_count}",
+            "replicas": cluster.brokers,
+            "seconds": seconds,
+        }
+        directories = count_directories(cluster)
+        self.call(system, "prepare " + " ".join(f"{key}={it}" for key, it in options.items()))
+        if sync:
+            os.sync()
+        before, cpu_before = machine.read(cluster.directory), cluster.cpu_seconds()
+        figures: Figures = self.call(system, "load")
+        if any(process.poll() is not None for process in cluster.processes):
+            raise RuntimeError(f"{system.name}: a broker exited during the run")
+        cpu = cluster.cpu_seconds() - cpu_before
+        figures |= machine.between(before, machine.read(cluster.directory))
+        records = figures["records"]
+        if not records:
+            raise RuntimeError(f"{system.name}: no record was acknowledged")
+        figures["cpu_us_per_record"] = cpu * 1e6 / records
+        figures["device_bytes_per_byte"] = None
+        if sync:
+            # Deleting the topic first would drop its dirty pages, which then would not count.
+            os.sync()
+            after = machine.read(cluster.directory)
+            if before.device and after.device:
+                payload = records * case.size * cluster.brokers
+                figures["device_bytes_per_byte"] = (after.device[0] - before.device[0]) / payload
+        self.call(system, "delete")
+        deadline = time.monotonic() + DELETE_SECONDS
+        while sync and count_directories(cluster) > directories and time.monotonic() < deadline:
+            time.sleep(0.05)
+        return figures
+
+
+def count_directories(cluster: Cluster) -> int:
+    """Both systems have one directory per partition, so the count shows when a topic is gone."""
+    return sum(1 for _ in os.walk(cluster.directory))
+
+
+def start_cluster(stack: ExitStack, kind: Any, *arguments: object) -> Cluster:
+    """Starts a class of systems.py. Its brokers end with `stack`, even if startup fails."""
+    cluster: Cluster = kind.__new__(kind)
+    cluster.processes = []
+
+    def kill() -> None:
+        # The data is discarded, and a Kafka cluster needs up to 20 s for a clean shutdown.
+        for process in cluster.processes:
+            process.kill()
+            process.wait()
+
+    stack.callback(kill)
+    kind.__init__(cluster, *arguments)
+    return cluster
+
+
+def start_systems(
+    stack: ExitStack, arguments: argparse.Namespace, jars: Path, work: Path
+) -> list[System]:
+    library, environment = work / "slow_sync.so", {}
+    if arguments.sync_delay_us:
+        source = HERE / "slow_sync.c"
+        subprocess.run(["cc", "-O2", "-shared", "-fPIC", "-o", library, source], check=True)
+        environment = {"LD_PRELOAD": str(library), "SYNC_DELAY_US": str(arguments.sync_delay_us)}
+    started = []
+    with mock.patch.dict(os.environ, environment):
+        for index, (name, binary) in enumerate(arguments.synod):
+            progress(f"starting {name}")
+            directory = work / str(index)
+            cluster = start_cluster(stack, systems.Synod, directory, binary, arguments.brokers)
+            started.append(System(name, cluster, is_kafka=False))
+        for mode in arguments.kafka:
+            progress(f"starting kafka-{mode}")
+            options = (work, jars, arguments.brokers, KAFKA_VARIANTS[mode], None)
+            cluster = start_cluster(stack, systems.Kafka, *options)
+            started.append(System(f"kafka-{mode}", cluster, is_kafka=True))
+    for system in started if environment else []:
+        if library.name not in Path(f"/proc/{system.cluster.processes[0].pid}/maps").read_text():
+            raise RuntimeError(f"{system.name}: --sync-delay-us needs a dynamically linked binary")
+    return started
+
+
+def warm_kafka(client: Client, system: System, limit: float) -> dict[str, float | bool]:
+    began = time.monotonic()
+    best = dict.fromkeys(WARM_CASES, 0.0)
+    flat_runs = 0
+    while flat_runs < WARM_ROUNDS * len(WARM_CASES):
+        for name in WARM_CASES:
+            elapsed = time.monotonic() - began
+            if elapsed >= limit:
+                progress(f"warning: {system.name} may not be warm after {limit:g} s; raise --warm")
+                return {"seconds": elapsed, "steady": False}
+            seconds = min(WARM_RUN_SECONDS, max(0.5, limit - elapsed))
+            rate = client.run(system, CASES[name], seconds, sync=False)["megabytes_per_second"] or 0
+            progress(f"warming {system.name}, {name}: {rate:.1f} MB/s")
+            flat_runs = 0 if rate > best[name] * WARM_GAIN else flat_runs + 1
+            best[name] = max(best[name], rate)
+    return {"seconds": time.monotonic() - began, "steady": True}
+
+
+def warm(client: Client, started: list[System], cases: list[str], limit: float) -> dict[str, Any]:
+    """Warms Kafka, and with it the client's JVM. Returns how each Kafka's warm-up ended."""
+    if limit == 0:
+        return {}
+    report = {it.name: warm_kafka(client, it, limit) for it in started if it.is_kafka}
+    if not report:
+        # A cold client would slow the first system alone.
+        progress("warming the client")
+        has_consumers = any(CASES[name].consumers for name in cases)
+        for name in ["small-12", "fan-out-12"] if has_consumers else ["small-12"]:
+            client.run(started[0], CASES[name], min(limit, 1.0))
+    return report
+
+
+def measure(client: Client, started: list[System], name: str, runs: int, seconds: float) -> None:
+    for run in range(runs):
+        # Each round starts with another system, so that none always has the same position.
+        first = run % len(started)
+        for system in started[first:] + started[:first]:
+            figures = client.run(system, CASES[name], seconds)
+            system.runs.setdefault(name, []).append(figures)
+            shown = [f"{COLUMNS[key]} {number(figures[key])}" for key in COLUMNS if figures[key]]
+            progress(f"{name}, run {run + 1}/{runs}, {system.name}: {', '.join(shown)}")
+
+
+def medians(runs: list[Figures]) -> Figures:
+    columns = {key: [it for run in runs if (it := run[key]) is not None] for key in runs[0]}
+    return {key: statistics.median(values) if values else None for key, values in columns.items()}
+
+
+def number(value: float | None) -> str:
+    if value is None:
+        return "-"
+    return f"{value:.{0 if value >= 100 else 1 if value >= 10 else 2}f}"
+
+
+def print_table(results: list[dict[str, Any]]) -> None:
+    rows = [["case", "system", *COLUMNS.values(), "MB/s of each run"]]
+    for result in results:
+        figures = [number(result["median"][key]) for key in COLUMNS]
+        rates = " ".join(number(run["megabytes_per_second"]) for run in result["runs"])
+        rows.append([result["case"], result["system"], *figures, rates])
+    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+    for row in rows:
+        cells = zip(row, widths, "<<" + ">" * len(COLUMNS) + "<", strict=True)
+        print("  ".join(f"{cell:{side}{width}}" for cell, width, side in cells).rstrip())
+
+
+def named_binary(text: str) -> tuple[str, Path]:
+    name, _, path = text.rpartition("=")
+    binary = Path(path).resolve()
+    if not binary.is_file() or not os.access(binary, os.X_OK):
+        raise argparse.ArgumentTypeError(f"{path} is not an executable file")
+    return name or Path(path).name, binary
+
+
+def parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__)
+    add = parser.add_argument
+    add("cases", nargs="*", metavar="CASE", help=f"run only these of: {', '.join(CASES)}")
+    add(
+        "--synod",
+        action="append",
+        default=[],
+        type=named_binary,
+        metavar="[NAME=]BINARY",
+        help="measure this build; may be repeated",
+    )
+    add(
+        "--kafka",
+        action="append",
+        default=[],
+        choices=KAFKA_VARIANTS,
+        help="measure Kafka at its defaults, or with flush.messages=1; may be repeated",
+    )
+    add("--brokers", type=int, choices=(1, 3), default=1, help="set brokers and replicas (1)")
+    add("--runs", type=int, default=3, help="take medians of this many runs (3)")
+    add("--seconds", type=float, default=4, help="measure this long, after 1 s of ramp-up (4)")
+    add("--warm", type=float, default=180, help="warm each Kafka for at most this many s (180)")
+    add("--sync-delay-us", type=int, default=0, metavar="N", help="make each sync N µs slower")
+    add("--dir", type=Path, default=ROOT / "target", help="put the data here (target)")
+    add("--json", action="store_true", help="print JSON, with the figures of every run")
+    arguments = parser.parse_args()
+    arguments.cases = list(dict.fromkeys(arguments.cases or CASES))
+    if unknown := [name for name in arguments.cases if name not in CASES]:
+        parser.error(f"unknown case {unknown[0]}; the cases are {', '.join(CASES)}")
+    names = [name for name, _ in arguments.synod] + [f"kafka-{it}" for it in arguments.kafka]
+    if not names:
+        parser.error("select at least one system with --synod or --kafka")
+    if len(set(names)) < len(names):
+        parser.error("two systems have the same name; name the builds with --synod NAME=BINARY")
+    if arguments.runs <= 0 or arguments.seconds <= 0:
+        parser.error("--runs and --seconds must be positive")
+    if arguments.warm < 0 or arguments.sync_delay_us < 0:
+        parser.error("--warm and --sync-delay-us must not be negative")
+    return arguments
+
+
+def compare(arguments: argparse.Namespace) -> dict[str, Any]:
+    subprocess.run([ROOT / "broker/tests/oracle/oracle", "jars"], check=True)
+    jars = Path(os.environ.get("SYNOD_ORACLE_DIR") or ROOT / "target/oracle").resolve() / "jars"
+    arguments.dir.mkdir(parents=True, exist_ok=True)
+    with ExitStack() as stack:
+        temporary = tempfile.TemporaryDirectory(prefix="java-client-", dir=arguments.dir)
+        work = Path(stack.enter_context(temporary)).resolve()
+        if not machine.read(work).device:
+            progress(f"warning: /proc/diskstats has no device for {arguments.dir}: no device bytes")
+        client = Client(stack, jars, work)
+        started = start_systems(stack, arguments, jars, work)
+        warm_up = warm(client, started, arguments.cases, arguments.warm)
+        for name in arguments.cases:
+            measure(client, started, name, arguments.runs, arguments.seconds)
+    return {
+        "brokers": arguments.brokers,
+        "seconds": arguments.seconds,
+        "sync_delay_us": arguments.sync_delay_us,
+        "cases": {name: asdict(CASES[name]) for name in arguments.cases},
+        "warm_up": warm_up,
+        "results": [
+            {
+                "case": name,
+                "system": it.name,
+                "median": medians(it.runs[name]),
+                "runs": it.runs[name],
+            }
+            for name in arguments.cases
+            for it in started
+        ],
+    }
+
+
+def main() -> None:
+    arguments = parse_arguments()
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    try:
+        report = compare(arguments)
+    except (OSError, RuntimeError, subprocess.CalledProcessError) as error:
+        raise SystemExit(f"error: {error}") from None
+    except KeyboardInterrupt:
+        raise SystemExit("interrupted; all brokers are stopped") from None
+    if arguments.json:
+        print(json.dumps(report, indent=2))
+    else:
+        print_table(report["results"])
+
+
+if __name__ == "__main__":
+    main()
