@@ -1,0 +1,386 @@
+#!/usr/bin/env python3
+"""Measure the costs that grow with the number of topics, on one broker with empty topics.
+
+Each count gets a new broker. Topics have one partition.
+"""
+
+import argparse
+import json
+import os
+import signal
+import socket
+import struct
+import subprocess
+import sys
+import threading
+import time
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from functools import partial
+from io import BytesIO
+from pathlib import Path
+
+from growth import Cluster, cluster_of
+
+# API keys and versions.
+PRODUCE, LIST_OFFSETS = (0, 3), (2, 1)
+CREATE_TOPICS, DELETE_TOPICS, CREATE_ACLS = (19, 2), (20, 1), (30, 1)
+
+TIMEOUT_SECONDS = 600
+
+# Topics or ACLs in one request while filling.
+FILL_SIZE = 5000
+
+# The other client's topic. It has partitions for all shards, so a stall of any shard delays it.
+PROBE_TOPIC = "probe"
+PROBE_PARTITIONS = max(8, 2 * (os.cpu_count() or 1))
+
+# Work that a broker does this long after its last response still counts for a change.
+TRAILING_SECONDS = 0.25
+
+ROWS = {
+    "fill_seconds": "creating all topics, s",
+    "idle_cpu_percent": "idle CPU, % of a core",
+    "resident_kib_per_partition": "resident memory per partition, KiB",
+    "create_topic_cpu_ms": "CPU to create a topic, ms",
+    "delete_topic_cpu_ms": "CPU to delete a topic, ms",
+    "create_batch_cpu_ms": "CPU to create {batch} topics at once, ms",
+    "delete_batch_cpu_ms": "CPU to delete {batch} topics at once, ms",
+    "create_acl_cpu_ms": "CPU to create an ACL, ms",
+    "idle_wait_ms": "longest produce without changes, ms",
+    "create_topic_wait_ms": "longest produce while creating a topic, ms",
+    "delete_topic_wait_ms": "longest produce while deleting a topic, ms",
+    "create_batch_wait_ms": "longest produce while creating {batch}, ms",
+    "delete_batch_wait_ms": "longest produce while deleting {batch}, ms",
+    "create_acl_wait_ms": "longest produce while creating an ACL, ms",
+    "startup_seconds": "startup until partitions respond, s",
+    "startup_cpu_seconds": "CPU of that startup, s",
+    "after_startup_cpu_seconds": "CPU in the next {settle:g} s, s",
+}
+
+Change = Callable[[Sequence[str]], None]
+
+
+def string(text: str) -> bytes:
+    return struct.pack(">h", len(text.encode())) + text.encode()
+
+
+def array(items: Sequence[bytes]) -> bytes:
+    return struct.pack(">i", len(items)) + b"".join(items)
+
+
+def crc32c(data: bytes) -> int:
+    crc = 0xFFFFFFFF
+    for byte in data:
+        crc ^= byte
+        for _ in range(8):
+            crc = (crc >> 1) ^ (0x82F63B78 if crc & 1 else 0)
+    return crc ^ 0xFFFFFFFF
+
+
+def record_batch() -> bytes:
+    """One record with a null key and a value of one byte, from a producer without an id."""
+    # Zigzag varints: length 7, attributes, two deltas of 0, key length -1, value, no headers.
+    record = b"\x0e\x00\x00\x00\x01\x02x\x00"
+    now = int(time.time() * 1000)
+    checked = struct.pack(">hiqqqhi", 0, 0, now, now, -1, -1, -1) + array([record])
+    body = struct.pack(">ibI", -1, 2, crc32c(checked)) + checked
+    return struct.pack(">qi", 0, len(body)) + body
+
+
+class Response(BytesIO):
+    def integer(self, size: int) -> int:
+        return int.from_bytes(self.read(size), "big", signed=True)
+
+    def string(self) -> str:
+        return self.read(max(0, self.integer(2))).decode()
+
+    def check(self, action: str, *, has_names: bool, has_messages: bool) -> None:
+        """Fails on the first error in the response to an admin request."""
+        self.integer(4)  # throttle time
+        for _ in range(self.integer(4)):
+            name = f" {self.string()}" if has_names else ""
+            code = self.integer(2)
+            message = self.string() if has_messages else ""
+            if code:
+                raise RuntimeError(f"cannot {action}{name}: error code {code} {message}".rstrip())
+
+    def partition_error(self) -> int:
+        """The first error code in a Produce or ListOffsets response, or 0."""
+        for _ in range(self.integer(4)):
+            self.string()
+            for _ in range(self.integer(4)):
+                _partition, code, _, _ = struct.unpack(">ihqq", self.read(22))
+                if code:
+                    return int(code)
+        return 0
+
+
+class Connection:
+    """A Kafka client with one request in flight."""
+
+    def __init__(self, address: str) -> None:
+        host, port = address.rsplit(":", 1)
+        self.socket = socket.create_connection((host, int(port)), TIMEOUT_SECONDS)
+        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self.input = self.socket.makefile("rb")
+        self.batch = record_batch()
+
+    def close(self) -> None:
+        self.input.close()
+        self.socket.close()
+
+    def call(self, api: tuple[int, int], body: bytes) -> Response:
+        request = struct.pack(">hhi", *api, 0) + string("topics") + body
+        self.socket.sendall(struct.pack(">i", len(request)) + request)
+        size = int.from_bytes(self.input.read(4), "big")
+        response = self.input.read(size)
+        if not response or len(response) < size:
+            raise RuntimeError(f"the broker closed the connection on a request of API {api[0]}")
+        return Response(response[4:])
+
+    def create_topics(self, names: Sequence[str], partitions: int = 1) -> None:
+        layout = struct.pack(">ih", partitions, 1) + array([]) + array([])
+        topics = array([string(name) + layout for name in names])
+        response = self.call(CREATE_TOPICS, topics + struct.pack(">i?", TIMEOUT_SECONDS * 1000, 0))
+        response.check("create topic", has_names=True, has_messages=True)
+
+    def delete_topics(self, names: Sequence[str]) -> None:
+        topics = array([string(name) for name in names])
+        response = self.call(DELETE_TOPICS, topics + struct.pack(">i", TIMEOUT_SECONDS * 1000))
+        response.check("delete topic", has_names=True, has_messages=False)
+
+    def create_acls(self, names: Sequence[str]) -> None:
+        """For each name, allows the user of that name to read the topic of that name."""
+        topic, literal, read, allow = b"\x02", b"\x03", b"\x03", b"\x03"
+        acls = [
+            topic + string(name) + literal + string(f"User:{name}") + string("*") + read + allow
+            for name in names
+        ]
+        response = self.call(CREATE_ACLS, array(acls))
+        response.check("create an ACL", has_names=False, has_messages=True)
+
+    def produce(self) -> int:
+        """Writes to all partitions of the probe topic with acks=all. Returns an error code."""
+        size = len(self.batch)
+        batches = [
+            struct.pack(">ii", index, size) + self.batch for index in range(PROBE_PARTITIONS)
+        ]
+        head = struct.pack(">hhi", -1, -1, TIMEOUT_SECONDS * 1000)
+        topics = array([string(PROBE_TOPIC) + array(batches)])
+        return self.call(PRODUCE, head + topics).partition_error()
+
+    def wait_until_served(self, names: Sequence[str]) -> None:
+        """Waits until a produce succeeds and a sample of these topics reports its offsets."""
+        sample = names[:: -max(1, len(names) // 16)]
+        latest = array([struct.pack(">iq", 0, -1)])
+        request = struct.pack(">i", -1) + array([string(name) + latest for name in sample])
+        deadline = time.monotonic() + TIMEOUT_SECONDS
+        while code := self.call(LIST_OFFSETS, request).partition_error() or self.produce():
+            if time.monotonic() > deadline:
+                raise RuntimeError(f"partitions fail with error {code} after {TIMEOUT_SECONDS} s")
+            time.sleep(0.01)
+
+
+def numbered(prefix: str, count: int) -> list[str]:
+    return [f"{prefix}-{index}" for index in range(count)]
+
+
+def apply(change: Change, names: Sequence[str], size: int) -> None:
+    """Sends the names in requests of this size."""
+    for start in range(0, len(names), size):
+        change(names[start : start + size])
+
+
+class Benchmark:
+    """The measurements on one broker."""
+
+    def __init__(self, cluster: Cluster, count: int, arguments: argparse.Namespace) -> None:
+        self.cluster, self.arguments = cluster, arguments
+        self.topics = numbered("topic", count)
+        self.figures: dict[str, float] = {"topics": count}
+        self.admin = self.connect()
+
+    def connect(self) -> Connection:
+        return self.cluster.stack.enter_context(closing(Connection(self.cluster.kafka[1])))
+
+    def progress(self, text: str) -> None:
+        print(f"{len(self.topics)} topics: {text}", file=sys.stderr, flush=True)
+
+    def cpu_seconds(self) -> float:
+        # The id that clock_getcpuclockid(3) returns. /proc/PID/stat counts in steps of 10 ms.
+        return time.clock_gettime(~self.cluster.running[1].pid << 3 | 2)
+
+    def resident_kib(self) -> float:
+        pages = Path(f"/proc/{self.cluster.running[1].pid}/statm").read_text().split()[1]
+        return int(pages) * os.sysconf("SC_PAGE_SIZE") / 1024
+
+    def idle_cores(self) -> float:
+        time.sleep(self.arguments.settle)
+        began, before = time.monotonic(), self.cpu_seconds()
+        time.sleep(self.arguments.seconds)
+        return (self.cpu_seconds() - before) / (time.monotonic() - began)
+
+    def cpu_ms(self, work: Callable[[], None], idle_cores: float) -> float:
+        """The broker's CPU time for the work, less what it would have used when idle."""
+        began, before = time.monotonic(), self.cpu_seconds()
+        work()
+        time.sleep(TRAILING_SECONDS)
+        used = self.cpu_seconds() - before
+        return max(0, used - idle_cores * (time.monotonic() - began)) * 1000
+
+    def longest_produce_ms(self, work: Callable[[], None]) -> float:
+        """The longest produce request of another client during the work."""
+        done = threading.Event()
+
+        def probe(client: Connection) -> float:
+            longest = 0.0
+            while not done.wait(0.001):
+                began = time.monotonic()
+                if code := client.produce():
+                    raise RuntimeError(f"the other client's produce failed with error code {code}")
+                longest = max(longest, time.monotonic() - began)
+            return longest * 1000
+
+        with closing(Connection(self.cluster.kafka[1])) as client, ThreadPoolExecutor(1) as pool:
+            client.wait_until_served([PROBE_TOPIC])
+            result = pool.submit(probe, client)
+            try:
+                work()
+                time.sleep(TRAILING_SECONDS)
+            finally:
+                done.set()
+            return result.result()
+
+    def changes(self, changes: dict[str, Change], count: int, size: int, idle_cores: float) -> None:
+        """Measures `count` requests of each change, with `size` names each. The other client runs
+        in a second pass, because its requests cost CPU time too."""
+        prefix = next(iter(changes))
+        for key, change in changes.items():
+            work = partial(apply, change, numbered(f"{prefix}-cpu", count * size), size)
+            self.figures[f"{key}_cpu_ms"] = self.cpu_ms(work, idle_cores) / count
+        for key, change in changes.items():
+            work = partial(apply, change, numbered(f"{prefix}-wait", count * size), size)
+            self.figures[f"{key}_wait_ms"] = self.longest_produce_ms(work)
+
+    def fill(self) -> float:
+        """Creates the topics. Returns the cores that the idle broker then uses."""
+        self.progress("creating the topics")
+        self.admin.create_topics([PROBE_TOPIC], PROBE_PARTITIONS)
+        self.admin.wait_until_served([PROBE_TOPIC])
+        began, empty = time.monotonic(), self.resident_kib()
+        apply(self.admin.create_topics, self.topics, FILL_SIZE)
+        self.admin.wait_until_served(self.topics)
+        self.figures["fill_seconds"] = time.monotonic() - began
+        self.progress("measuring the idle broker")
+        idle = self.idle_cores()
+        self.figures["idle_cpu_percent"] = idle * 100
+        grown = self.resident_kib() - empty
+        self.figures["resident_kib_per_partition"] = grown / len(self.topics)
+        return idle
+
+    def restart(self) -> None:
+        self.progress("restarting")
+        self.cluster.running[1].terminate()
+        self.cluster.running[1].wait(TIMEOUT_SECONDS)
+        began = time.monotonic()
+        self.cluster.start(1)
+        self.cluster.wait_ready(1)
+        self.admin = self.connect()
+        self.admin.wait_until_served(self.topics)
+        self.figures["startup_seconds"] = time.monotonic() - began
+        self.figures["startup_cpu_seconds"] = cpu = self.cpu_seconds()
+        time.sleep(self.arguments.settle)
+        self.figures["after_startup_cpu_seconds"] = self.cpu_seconds() - cpu
+
+    def run(self) -> dict[str, float]:
+        count, idle = self.arguments.changes, self.fill()
+        self.progress("creating and deleting topics")
+        self.figures["idle_wait_ms"] = self.longest_produce_ms(lambda: time.sleep(1))
+        create, delete = self.admin.create_topics, self.admin.delete_topics
+        self.changes({"create_topic": create, "delete_topic": delete}, count, 1, idle)
+        self.changes(
+            {"create_batch": create, "delete_batch": delete}, 1, self.arguments.batch, idle
+        )
+        self.restart()
+        self.progress("creating ACLs")
+        apply(self.admin.create_acls, numbered("acl", len(self.topics)), FILL_SIZE)
+        self.changes({"create_acl": self.admin.create_acls}, count, 1, self.idle_cores())
+        return self.figures
+
+
+def measure(count: int, arguments: argparse.Namespace) -> dict[str, float]:
+    limit = count + PROBE_PARTITIONS + max(arguments.batch, arguments.changes)
+    settings = [
+        f"limits.partitions={limit + 1000}",
+        "acl.enabled=true",
+        "allow.everyone.if.no.acl.found=true",
+        *arguments.set,
+    ]
+    options = " ".join(f"--set {setting}" for setting in settings)
+    with cluster_of(1, arguments.binary, arguments.dir, options) as cluster:
+        try:
+            return Benchmark(cluster, count, arguments).run()
+        except (OSError, RuntimeError, subprocess.TimeoutExpired) as error:
+            log = (cluster.directory / "1.log").read_text(errors="replace").strip()[-600:]
+            message = f"error with {count} topics: {error}\nthe broker's log ends in:\n{log}"
+            raise SystemExit(message) from None
+
+
+def positive(text: str) -> int:
+    if not text.isdecimal() or int(text) == 0:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a positive whole number")
+    return int(text)
+
+
+def parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__)
+    add = parser.add_argument
+    add("binary", type=Path, metavar="BINARY", help="measure this build of Synod")
+    add(
+        "--counts",
+        type=lambda text: [positive(count) for count in text.split(",")],
+        default=[1000, 100_000],
+        metavar="N,...",
+        help="measure with these numbers of topics and ACLs (1000,100000)",
+    )
+    add("--changes", type=positive, default=100, help="average over this many changes (100)")
+    add("--batch", type=positive, default=1000, help="change this many topics at once (1000)")
+    add("--seconds", type=float, default=5, help="measure idle CPU time for this long (5)")
+    add("--settle", type=float, default=3, help="wait this many seconds before that (3)")
+    add("--set", action="append", default=[], metavar="KEY=VALUE", help="pass a broker setting")
+    add("--dir", type=Path, default="target", help="put the data here (target)")
+    add("--json", action="store_true", help="print JSON")
+    arguments = parser.parse_args()
+    if not arguments.binary.is_file() or not os.access(arguments.binary, os.X_OK):
+        parser.error(f"{arguments.binary} is not an executable file")
+    if not arguments.dir.is_dir():
+        parser.error(f"--dir: {arguments.dir} is not a directory")
+    if arguments.seconds <= 0 or arguments.settle < 0:
+        parser.error("--seconds must be positive, and --settle must not be negative")
+    return arguments
+
+
+def main() -> None:
+    arguments = parse_arguments()
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    # The broker reads these variables as settings, and rejects those that it does not know.
+    for name in [name for name in os.environ if name.startswith("SYNOD_")]:
+        del os.environ[name]
+    try:
+        results = [measure(count, arguments) for count in arguments.counts]
+    except KeyboardInterrupt:
+        raise SystemExit("interrupted; the broker is stopped") from None
+    if arguments.json:
+        settings = {key: vars(arguments)[key] for key in ("changes", "batch", "seconds", "settle")}
+        print(json.dumps(settings | {"results": results}, indent=2))
+        return
+    print(f"{'topics':48}" + "".join(f"{count:12}" for count in arguments.counts))
+    for key, label in ROWS.items():
+        cells = "".join(f"{result[key]:12.2f}" for result in results)
+        print(f"{label.format_map(vars(arguments)):48}{cells}")
+
+
+if __name__ == "__main__":
+    main()
