@@ -31,7 +31,7 @@ synod_etcd::messages! {
 }
 
 /// Bytes of an event in an answer, at most.
-pub(super) fn event_size(event: &Event) -> usize {
+pub fn event_size(event: &Event) -> usize {
     told_size(&event.kv) + event.prev_kv.as_ref().map_or(0, told_size)
 }
 

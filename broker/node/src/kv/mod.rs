@@ -35,7 +35,7 @@ mod version;
 pub mod watch;
 
 pub use ask::{Answer, Ask, KvRequest, Outcome};
-pub use changes::{Changes, ChangesRequest};
+pub use changes::{Changes, ChangesRequest, event_size};
 pub use pages::{Outline, OutlineRequest, Page, PageRequest};
 pub use service::{KvService, Usage};
 pub use store::Store;

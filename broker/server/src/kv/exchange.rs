@@ -26,6 +26,12 @@ use super::memory::{Held, Memory};
 use super::{Port, members};
 use crate::limits::{FRAME_READ_TIMEOUT, STALL_TIMEOUT};
 
+/// What stands before and after each message of a JSON stream.
+const STREAMED: [&str; 2] = ["{\"result\":", "}\n"];
+
+/// Bytes of messages from which they are sent without waiting for more: one HTTP/2 frame.
+const PIECE_SIZE: usize = 16 << 10;
+
 /// Time between two looks whether a stream that demands a leader still has one.
 const LEADER_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -169,23 +175,23 @@ impl Exchange {
         }
     }
 
-    fn encode(
-        &self,
-        mut response: impl Response,
-        [before, after]: [&str; 2],
-    ) -> Result<Bytes, Error> {
+    fn encode(&self, response: impl Response, around: [&str; 2]) -> Result<Bytes, Error> {
+        let bytes = self.serialize(response, around);
+        self.caller.client.memory.hold_bytes(bytes).ok_or(Error::ANSWER_DROPPED)
+    }
+
+    fn serialize(&self, mut response: impl Response, [before, after]: [&str; 2]) -> Vec<u8> {
         if let Some(header) = response.header_mut() {
             members::sign(&self.port().broker, header);
         }
-        let bytes = match self.encoding {
+        match self.encoding {
             Encoding::Grpc => frame::grpc(&response),
             Encoding::Json => {
                 let mut text = before.to_owned();
                 response.write(&mut text);
                 (text + after).into_bytes()
             }
-        };
-        self.caller.client.memory.hold_bytes(bytes).ok_or(Error::ANSWER_DROPPED)
+        }
     }
 
     fn of_frames(&self, frames: impl Stream<Item = Frame<Bytes>> + Send + 'static) -> HttpResponse {
@@ -249,9 +255,26 @@ impl Responses {
         self.send_public(response).await
     }
 
+    /// As [`Responses::send`] for several messages, of which small ones share a write. Not in JSON,
+    /// where some clients expect one message in each chunk.
+    pub(super) async fn send_all(&self, responses: Vec<impl Response>) -> Result<(), Error> {
+        let (mut responses, mut piece) = (responses.into_iter(), Vec::new());
+        while let Some(response) = responses.next() {
+            match self.exchange.serialize(response, STREAMED) {
+                bytes if piece.is_empty() => piece = bytes,
+                bytes => piece.extend(bytes),
+            }
+            let is_full = self.exchange.encoding == Encoding::Json || piece.len() >= PIECE_SIZE;
+            if is_full || responses.len() == 0 {
+                self.send_piece(std::mem::take(&mut piece)).await?;
+            }
+        }
+        Ok(())
+    }
+
     /// Sends a message that needs no authentication.
     pub(super) async fn send_public(&self, response: impl Response) -> Result<(), Error> {
-        let bytes = self.exchange.encode(response, ["{\"result\":", "}\n"])?;
+        let bytes = self.exchange.encode(response, STREAMED)?;
         self.frames.send(Frame::data(bytes)).await.or(Err(Error::STOPPED))
     }
 

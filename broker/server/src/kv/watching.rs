@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use synod_etcd::Error;
 use synod_etcd::messages::{WatchCreateRequest, WatchRequest, WatchResponse};
 use synod_node::kv::watch::{Step, StreamId, Watches};
-use synod_node::kv::{Changes, ChangesRequest};
+use synod_node::kv::{Changes, ChangesRequest, event_size};
 use tokio::sync::Notify;
 use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep};
@@ -14,6 +14,9 @@ use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep};
 use super::exchange::{Requests, Responses};
 use super::{PAUSE, Port};
 use crate::handles::partition_changes::News;
+
+/// Bytes after which a stream stops gathering responses.
+const GATHERED_SIZE: usize = 64 << 10;
 
 #[derive(Debug, Default)]
 pub(super) struct Feed {
@@ -69,9 +72,7 @@ pub(super) async fn serve(mut requests: Requests, responses: Responses) -> Resul
             due = stream.next() => due?,
             _ = progress.tick() => stream.watches().notify_progress(stream.id),
         };
-        for response in due {
-            responses.send(response).await?;
-        }
+        responses.send_all(due).await?;
     }
 }
 
@@ -116,9 +117,21 @@ impl<'a> Subscription<'a> {
                 }
             };
             if !due.is_empty() {
-                return Ok(due);
+                return Ok(self.with_ready(due));
             }
         }
+    }
+
+    /// Adds the responses of other watches that are ready too, so that they can share a write.
+    fn with_ready(&self, mut due: Vec<WatchResponse>) -> Vec<WatchResponse> {
+        let (mut watches, mut size) = (self.watches(), size_of_all(&due));
+        while size < GATHERED_SIZE
+            && let Some(Step::Send(more)) = watches.poll(self.id)
+        {
+            size += size_of_all(&more);
+            due.extend(more);
+        }
+        due
     }
 
     async fn handle(&self, request: WatchRequest) -> Result<Vec<WatchResponse>, Error> {
@@ -144,6 +157,12 @@ impl<'a> Subscription<'a> {
     fn watches(&self) -> MutexGuard<'_, Watches> {
         self.port.feed.watches()
     }
+}
+
+/// About how many bytes responses hold. Never 0, so that looking for none counts too.
+fn size_of_all(responses: &[WatchResponse]) -> usize {
+    let events = responses.iter().flat_map(|response| &response.events);
+    size_of::<WatchResponse>() + events.map(event_size).sum::<usize>()
 }
 
 impl Drop for Subscription<'_> {
