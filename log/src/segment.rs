@@ -54,6 +54,8 @@ pub(crate) struct Segment {
     dropped: AtomicBool,
     /// Bytes of whole batches that were found on the disk, not written since.
     found_size: AtomicU64,
+    /// Batches that end at or before this offset are deleted, so their records are not checked.
+    pub(crate) deleted_end: AtomicU64,
     /// Written or zero-filled up to here; readable without the lock, moved only under it.
     prepared_end: AtomicU64,
     preparing: Mutex<()>,
@@ -132,6 +134,7 @@ impl Segment {
             sealed: AtomicBool::new(false),
             dropped: AtomicBool::new(false),
             found_size: AtomicU64::new(0),
+            deleted_end: AtomicU64::new(0),
             prepared_end: AtomicU64::new(0),
             preparing: Mutex::new(()),
             stale_end: AtomicU64::new(0),

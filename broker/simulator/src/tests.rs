@@ -68,9 +68,9 @@ fn seeds_that_failed_once_do_not_again() {
     }));
     let moving = |seed| Run { wal: true, moves: true, ..Run::new(seed, Scale::Small) };
     all_hold(PLAINLY_MOVING_SEEDS.map(moving));
-    // A late EndTxn behind a late AddPartitionsToTxn.
+    // Corruption of deleted records, and a late EndTxn behind a late AddPartitionsToTxn.
     let third_party = |seed| Run { wal: true, third_party: true, ..Run::new(seed, Scale::Small) };
-    all_hold([5957, 7780, 8321].map(third_party));
+    all_hold([5245, 5957, 7780, 8321].map(third_party));
     all_hold(scripted.into_iter().chain(governed).chain(with_wal).chain(transacting));
 }
 

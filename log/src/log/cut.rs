@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use crate::log::Log;
 use crate::log::unsynced::Unsynced;
@@ -188,6 +189,7 @@ impl Log {
         let sealed = &segments[..segments.len() - 1];
         let dropped = sealed.partition_point(|s| s.end() <= new_start);
         self.shared.set_start(new_start);
+        segments[dropped].deleted_end.store(new_start, Ordering::Relaxed);
         self.corrupt.retain(|range| range.end > new_start);
         // What is being compacted goes when that is over.
         if dropped == 0 || self.is_compacting {

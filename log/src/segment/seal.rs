@@ -6,6 +6,7 @@
 
 use std::io;
 use std::ops::Range;
+use std::sync::atomic::Ordering;
 
 use crc_fast::{CrcAlgorithm, Digest};
 
@@ -207,7 +208,8 @@ impl Checked {
         while walker.position() < until {
             let corruption = match walker.peek().map_err(LogError::io(segment.path()))? {
                 Frame::Batch(header) => {
-                    let is_read = walker.position() < read_end;
+                    let is_read = walker.position() < read_end
+                        && header.end_offset() > segment.deleted_end.load(Ordering::Relaxed);
                     let sound = if is_read { walker.check(&header) } else { Ok(()) }
                         .and_then(|()| epochs.map_or(Ok(()), |epochs| epochs.check(&header)));
                     match sound {

@@ -11,7 +11,7 @@ use synod_log::random::Random;
 use synod_log::storage::Storage;
 use synod_log::{Log, LogConfig, LogError, RecoveryReport};
 
-use crate::support::{BatchSpec, read_all, split, sync};
+use crate::support::{BatchSpec, read_all, run_background, split, sync};
 
 const DIR: &str = "/p";
 const CHECKED_SIZE: usize = 64 << 10;
@@ -168,4 +168,21 @@ fn an_unreadable_sector_below_the_mark_is_reported() {
         drop(log);
         victim.restore();
     }
+}
+
+#[test]
+fn corrupt_records_before_the_log_start_are_not_reported() {
+    let victim = Victim::new();
+    let (deleted, first) = (&victim.batches[0], &victim.batches[1]);
+    victim.open(victim.end).0.trim(first.base_offset()).expect("trimmed");
+    victim.memory.flip_bit(&victim.path, deleted.size() as u64 - 1, 0).expect("flipped");
+    let (mut log, _) = victim.open(victim.end);
+    assert!(log.scrub_next());
+    run_background(&mut log);
+    assert_eq!(log.corrupt(), [], "neither at startup nor by the background check");
+    drop(log);
+    let last_byte = (deleted.size() + first.size()) as u64 - 1;
+    victim.memory.flip_bit(&victim.path, last_byte, 0).expect("flipped");
+    let offsets = first.base_offset()..first.end_offset();
+    assert_eq!(victim.open(victim.end).1.faulty, [offsets]);
 }

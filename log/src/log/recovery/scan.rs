@@ -5,6 +5,7 @@ use std::io;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use super::{Found, RecoveryReport, TAIL_CHECK_SIZE};
 use crate::batch::BatchHeader;
@@ -153,9 +154,10 @@ impl Recovery<'_> {
             }
             let interval = self.interval;
             let segment = Arc::new(Segment::at(self.storage, self.dir, base, interval));
+            segment.deleted_end.store(start, Ordering::Relaxed);
             let sealed = next_base.is_some_and(|next| self.trust(&segment, next, file_size));
             if !sealed {
-                self.recover_segment(&segment, file_size, next_base)?;
+                self.recover_segment(&segment, file_size, start, next_base)?;
             }
             self.segments.push(segment);
         }
@@ -196,6 +198,7 @@ impl Recovery<'_> {
         &mut self,
         segment: &Arc<Segment>,
         file_size: u64,
+        start: u64,
         next_base: Option<u64>,
     ) -> LogResult<()> {
         if file_size == 0 {
@@ -225,7 +228,8 @@ impl Recovery<'_> {
                 Frame::Bad(corruption) => break Some(corruption),
             };
             let at = walker.position();
-            if header.end_offset() <= self.mark {
+            // Deleted records need no repair, and no peer could send them.
+            if (start + 1..=self.mark).contains(&header.end_offset()) {
                 let is_far =
                     |(p, h): &(u64, BatchHeader)| p + h.size() as u64 + TAIL_CHECK_SIZE < at;
                 tail.push_back((at, header));
