@@ -19,7 +19,7 @@ pub struct Outputs {
     pub messages: Vec<(NodeId, Vec<PartitionMessage>)>,
     /// Of the metadata group and its controller, to other brokers; may be lost.
     pub control_messages: Vec<(NodeId, ControlMessage)>,
-    /// To be made durable in the journal, in this order, as one submission.
+    /// To be made durable in the journal, in this order.
     pub journal: Vec<JournalRecord>,
     /// Marks that nobody waits for.
     pub lazy_marks: Vec<(PartitionKey, u64)>,

@@ -33,6 +33,10 @@ use synod_node::state_log::Now;
 /// From when monotonic time counts. Shards share budgets, so they share the clock.
 static STARTED: LazyLock<Instant> = LazyLock::new(Instant::now);
 
+/// Most records in one submission to the journal, which takes 1 MiB at a time: 28,339 of the
+/// longest kind. One turn of a startup can have a promise for every partition.
+const JOURNAL_SUBMISSION: usize = 16 << 10;
+
 /// What an event loop is made of.
 #[derive(Debug)]
 pub(in crate::run) struct EventLoopParts {
@@ -222,11 +226,10 @@ impl EventLoop {
             outputs.control_messages.drain(..).for_each(|(to, it)| control.send(to, it));
         }
         outputs.requests.drain(..).for_each(|request| self.broker.controller().offer(request));
-        if !outputs.journal.is_empty() {
-            let records = std::mem::take(&mut outputs.journal);
-            let (events, submitted) = (self.events.clone(), records.clone());
+        for records in std::mem::take(&mut outputs.journal).chunks(JOURNAL_SUBMISSION) {
+            let (events, submitted) = (self.events.clone(), records.to_vec());
             self.storage.journal.submit(
-                records,
+                records.to_vec(),
                 Some(Box::new(move |result| events.push(Event::Journaled(submitted, result)))),
             );
         }
