@@ -24,7 +24,7 @@ fn batch(size: usize) -> Batch {
     Batch::parse(bytes).expect("ours").0
 }
 
-/// A log in a directory of its own that begins anew when it is full.
+/// A log in a directory of its own that begins again when it is full.
 struct Bounded {
     _dir: tempfile::TempDir,
     log: Log,

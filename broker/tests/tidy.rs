@@ -323,7 +323,8 @@ fn words_and_names_are_ours() {
 }
 
 /// Words that the project used to have for common things, and what to write instead.
-const RETIRED_WORDS: [(&str, &str); 21] = [
+const RETIRED_WORDS: [(&str, &str); 22] = [
+    ("anew", "again"),
     ("appoint appoints appointed appointing appointment appointments", "assign a leader"),
     ("carrier carriers carriable", "WAL"),
     ("damage damages damaged rot rots rotten", "corruption"),

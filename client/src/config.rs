@@ -99,7 +99,7 @@ impl ClientConfig {
         self
     }
 
-    /// Age at which what is known about topics and leaders is asked anew. Default 5 minutes.
+    /// Age at which what is known about topics and leaders is asked again. Default 5 minutes.
     pub fn metadata_max_age(mut self, age: Duration) -> Self {
         self.metadata_max_age = age;
         self

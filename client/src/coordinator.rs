@@ -99,7 +99,7 @@ impl Coordinator {
         self.channel.discard(id, silent);
     }
 
-    /// Looks after an error whether the coordinator must be found anew.
+    /// Looks after an error whether the coordinator must be found again.
     pub(crate) fn learn(&self, error: &Error) {
         let is_here = matches!(error.code(), Some(code) if code != ErrorCode::NOT_COORDINATOR
             && code != ErrorCode::COORDINATOR_NOT_AVAILABLE);
@@ -109,7 +109,7 @@ impl Coordinator {
     }
 
     /// Sends a request that is answered at once, and checks the answer. A coordinator that moved or
-    /// hangs is looked for anew, until the operation time-out.
+    /// hangs is looked for again, until the operation time-out.
     ///
     /// # Errors
     /// What `check` finds and no repetition can change; else the error of the last attempt.

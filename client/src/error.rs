@@ -163,7 +163,7 @@ pub enum Remedy {
     Retry,
     /// Learn from the cluster who leads now, then try again.
     RefreshMetadata,
-    /// Connect anew, then try again.
+    /// Connect again, then try again.
     Reconnect,
     /// Change the request or the configuration; trying again gives the same answer.
     Fix,

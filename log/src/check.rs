@@ -164,7 +164,7 @@ pub struct Problem {
     pub position: u64,
     /// What is wrong.
     pub what: String,
-    /// True if records may be lost or wrong; false for a hint that the next start makes anew, and
+    /// True if records may be lost or wrong; false for a hint that the next start makes again, and
     /// for bytes at the log's end that may never have been acknowledged.
     pub is_serious: bool,
 }

@@ -50,11 +50,11 @@ pub enum Step {
     More,
     /// All segments are gone over.
     Done,
-    /// The log was cut meanwhile. Begin anew.
+    /// The log was cut meanwhile. Begin again.
     Void,
 }
 
-/// Segments that were written anew as one.
+/// Segments that were written again as one.
 #[derive(Debug)]
 pub(crate) struct Rewritten {
     pub(crate) old: Vec<Arc<Segment>>,

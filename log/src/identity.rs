@@ -136,7 +136,7 @@ impl InitialMembership {
 pub struct Start {
     /// How often the directory, or the one that it was copied from, had been started by then.
     pub number: u64,
-    /// Drawn anew: two copies of a directory come to the same numbers, not to the same starts.
+    /// Drawn again: two copies of a directory come to the same numbers, not to the same starts.
     pub random: [u8; 16],
 }
 

@@ -2,7 +2,7 @@
 //!
 //! Entries live in memory until a block of them is full, then in the index file, read through its
 //! map. So an idle or long log costs no memory for its index. The file is only a hint: a corrupt or
-//! missing block makes a lookup begin earlier, and a background job writes the file anew.
+//! missing block makes a lookup begin earlier, and a background job writes the file again.
 
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
@@ -37,7 +37,7 @@ struct Inner {
     tail: Vec<IndexEntry>,
     /// Position of the newest entry, 0 if there is none.
     last_position: u64,
-    /// The file cannot be relied upon and should be written anew.
+    /// The file cannot be relied upon and should be written again.
     corrupted: bool,
 }
 
@@ -179,7 +179,7 @@ impl Index {
         file.read(from..from + BLOCK_SIZE).ok()
     }
 
-    /// Whether the file should be written anew from the batches.
+    /// Whether the file should be written again from the batches.
     pub(crate) fn is_corrupt(&self) -> bool {
         self.read().corrupted
     }

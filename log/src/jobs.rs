@@ -184,7 +184,7 @@ pub(crate) enum Work {
     Prepare { segment: Arc<Segment>, target: u64 },
     /// Store the full blocks of an index.
     StoreIndex { segment: Arc<Segment>, fence: Arc<Fence>, generation: u64 },
-    /// Check a segment up to `size` and write its index anew, with the footer if it was sealed by
+    /// Check a segment up to `size` and write its index again, with the footer if it was sealed by
     /// then. One that is sealed since holds more than that.
     Seal { segment: Arc<Segment>, size: u64, is_sealed: bool, fence: Arc<Fence>, generation: u64 },
     /// Check what a segment holds before `end`, then give its page cache back.

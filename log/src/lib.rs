@@ -5,7 +5,7 @@
 //! wal         small appends of many logs, one sync for all of them
 //! journal     promises and durability marks of all partitions, one sync for many
 //! log         one partition: segments of record batches, indexes, producers, recovery
-//! compaction  sealed segments written anew, without what is outdated
+//! compaction  sealed segments written again, without what is outdated
 //! view        what readers of a log share, without its owner
 //! jobs, sync  what may block, and the threads that do it
 //! storage     the seam to the device: os is the real one, memory a simulated disk with faults

@@ -198,7 +198,7 @@ impl Log {
 
     /// Acknowledged offsets at the log's end that could not be read when it was opened. While there
     /// are any, [`Log::append`] refuses; [`Log::truncate`] to their start gives them up, after
-    /// which they can be appended anew from a peer.
+    /// which they can be appended again from a peer.
     pub fn faulty(&self) -> Option<Range<u64>> {
         self.faulty.clone()
     }

@@ -177,7 +177,7 @@ struct OsFile {
     size: AtomicU64,
     /// One writer changes the length at a time.
     growth: Mutex<()>,
-    /// Mapping of a prefix of the file; made by the first read, made anew when a read passes its
+    /// Mapping of a prefix of the file; made by the first read, made again when a read passes its
     /// end. Old mappings live until the last slice of them is dropped.
     map: RwLock<Bytes>,
     /// Set by the first final failure; every later write and sync is refused.

@@ -122,7 +122,7 @@ impl Snapshots {
         before.try_for_each(|at| remove_if_there(&*self.storage, &self.path(at)))
     }
 
-    /// As [`Snapshots::trim`], of a log that begins anew: one that is being written is void.
+    /// As [`Snapshots::trim`], of a log that begins again: one that is being written is void.
     pub(crate) fn restart(&self, offset: u64) -> io::Result<()> {
         lock(&self.held).generation += 1;
         self.trim(offset)

@@ -223,7 +223,7 @@ impl Done {
 }
 
 impl Worker {
-    /// Commits until then. Whatever is counted begins anew, but for the records.
+    /// Commits until then. Whatever is counted begins again, but for the records.
     async fn run(mut self, end: Instant) -> Result<Self, BenchError> {
         let lanes = std::mem::take(&mut self.done.lanes);
         self.done = Done { lanes, ..Done::new(0) };

@@ -113,7 +113,7 @@ pub const SCRUB_INTERVAL: Duration = Duration::from_secs(60);
 /// `message_size`.
 pub const REPLICA_MESSAGE_SIZE: usize = 4 << 20;
 
-/// Most bytes that a replica tells of producers to one that begins its log anew: at least twenty
+/// Most bytes that a replica tells of producers to one that begins its log again: at least twenty
 /// thousand of them.
 pub const PRODUCERS_SIZE: usize = 4 << 20;
 

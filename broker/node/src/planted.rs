@@ -38,7 +38,7 @@ pub enum PlantedBug {
     GapSkipped,
     /// Members of dead generations may commit.
     DeadGenerationCommits,
-    /// A replica that had to stop is opened anew with what the journal held when the broker began.
+    /// A replica that had to stop is opened again with what the journal held when the broker began.
     ReopenedWithOldJournal,
     /// Keys are read without asking a quorum who leads (etcd #20418).
     ReadUnconfirmed,

@@ -231,7 +231,7 @@ pub(crate) const FORMATION_ROUND: Duration = Duration::from_millis(100);
 pub(crate) const FORMATION_REPORT: Duration = Duration::from_secs(5);
 
 /// How long another broker may be found at this one's address before that is an error. By then
-/// everybody has dialed anew.
+/// everybody has dialed again.
 pub(crate) const FORMATION_TIMEOUT: Duration = Duration::from_secs(10);
 
 const _: () = assert!(FORMATION_TIMEOUT.as_millis() > 2 * HELLO_TIMEOUT.as_millis());

@@ -51,7 +51,7 @@ enum Doing {
     /// It is to join, perhaps again.
     Out,
     Joining(mpsc::Receiver<JoinAnswer>),
-    /// With how often the group had begun anew.
+    /// With how often the group had begun again.
     Syncing(Answer<Synced>, u32),
     /// It is a member, and the one that consumes or not.
     Idle {

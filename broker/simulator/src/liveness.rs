@@ -95,7 +95,7 @@ impl World {
             let corrupted =
                 self.partition_keys().chain([METADATA_KEY]).any(|key| self.is_corrupt(key));
             let enough = match self.options.replica_count as u32 {
-                // One of two goes on alone; the other may have to be copied anew.
+                // One of two goes on alone; the other may have to be copied again.
                 2 if self.options.moves => 1,
                 count => count / 2 + 1,
             };

@@ -74,7 +74,7 @@ impl World {
             entry.is_some_and(|it| it.is_hosted_by(BrokerId(machine.id.0)))
         };
         let back_at = image.filter(has_it).map_or(0, |it| it.end());
-        if durable.log_end == 0 && self.invariants.state.begins_anew((machine.id, *key), back_at) {
+        if durable.log_end == 0 && self.invariants.state.restarts((machine.id, *key), back_at) {
             // If the broker died before the journal forgot the replica, it takes that for corrupt.
             self.invariants.persisted_promises.forget(id, *key);
             self.invariants.corruption.forget(id, *key);

@@ -38,7 +38,7 @@ pub(crate) const PARTITIONS: u32 = 2;
 
 const IDS: usize = 2;
 
-/// After this time without an answer a client connects anew and repeats its request.
+/// After this time without an answer a client connects again and repeats its request.
 pub(super) const TIMEOUT: Micros = 300 * MS;
 
 /// Whether a partition is a log of coordinators of transactions.

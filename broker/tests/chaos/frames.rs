@@ -43,7 +43,7 @@ async fn bad_frames_on_a_live_connection_end_it_and_nothing_else() {
         until("the connections are gone", || connected() == 0).await;
         cluster.links().set(other, 1, Link::Open);
     }
-    until("the brokers dial anew", || tamper.connections() >= 4).await;
+    until("the brokers dial again", || tamper.connections() >= 4).await;
     for attack in [
         Attack::Garbage,
         Attack::Oversize,

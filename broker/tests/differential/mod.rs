@@ -4,7 +4,7 @@
 //! suite runs the cases against a `synod serve` of its own and compares; what differs on purpose
 //! stands in `differences.toml`. With `SYNOD_ORACLE_BROKERS=host:port` it runs them against the
 //! oracle and checks the recorded answers; with `SYNOD_ORACLE_RECORD=1` as well it records them
-//! anew.
+//! again.
 
 mod cases;
 mod recorded;

@@ -25,7 +25,7 @@ impl Recorded {
         Recorded { file, text, differences: Differences::load(&folder.join("differences.toml")) }
     }
 
-    /// Checks that the oracle still answers so; with `SYNOD_ORACLE_RECORD=1`, records it anew.
+    /// Checks that the oracle still answers so; with `SYNOD_ORACLE_RECORD=1`, records it again.
     pub(crate) fn check_oracle(self, answers: &Answers) {
         let text: String =
             answers.iter().map(|(case, answer)| format!("{case} => {answer}\n")).collect();
@@ -45,7 +45,7 @@ impl Recorded {
     pub(crate) fn check_all(mut self, answers: &Answers) {
         self.check(answers);
         let count = self.text.lines().count();
-        assert_eq!(count, answers.len(), "oracle.txt has more cases: record it anew");
+        assert_eq!(count, answers.len(), "oracle.txt has more cases: record it again");
         let unmet = self.differences.unmet();
         assert!(unmet.is_empty(), "no longer different, drop from differences.toml: {unmet:?}");
     }

@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn a_topic_made_anew_starts_anew() {
+    fn a_recreated_topic_starts_empty() {
         let metadata = Metadata::default().updated(answer("t", 1, 5), false);
         let mut again = answer("t", 2, 0);
         again.topics[0].topic_id = "AAAAAAAAAAAAAAAAAAAAAQ".parse().unwrap();

@@ -204,7 +204,7 @@ impl Commits {
         self.done.extend(each);
     }
 
-    /// The partition is let go, or begins anew.
+    /// The partition is let go, or begins again.
     pub(super) fn forget(&mut self, partition: &TopicPartition) {
         self.done.remove(partition);
         if let Some(committer) = &self.committer {

@@ -68,7 +68,7 @@ impl Consumer {
         None
     }
 
-    /// The cluster's topics are known anew, or not.
+    /// The cluster's topics are refreshed, or not.
     pub(super) fn handle_listed(&mut self, listed: Result<Arc<Metadata>, Error>) {
         let Some(pattern) = &mut self.pattern else { return };
         pattern.look_at = Some(next_look(&self.cluster));

@@ -128,7 +128,7 @@ impl ProducerConfig {
         self
     }
 
-    /// Whether the delivery time-out begins anew after every pause that a broker imposes for a
+    /// Whether the delivery time-out begins again after every pause that a broker imposes for a
     /// quota: then a quota makes records late, and none fail. Default false.
     pub fn wait_for_quota(mut self, waits: bool) -> Self {
         self.waits_for_quota = waits;

@@ -377,7 +377,7 @@ impl Batch {
     }
 
     /// Makes `timestamp_ms` the time of all records, as topics with log append time ask for, and
-    /// computes the checksum anew. The caller has verified the old one.
+    /// computes the checksum again. The caller has verified the old one.
     pub fn set_log_append_time(&mut self, timestamp_ms: i64) {
         let before = self.header;
         let attributes = self.header.attributes() | LOG_APPEND_TIME_BIT;

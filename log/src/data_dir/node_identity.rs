@@ -14,7 +14,7 @@
 //! ```
 //!
 //! The lines from `cluster` on are there once a cluster of several brokers has formed. The checksum
-//! covers everything before its line. It is written anew, by rename, at each start.
+//! covers everything before its line. It is written again, by rename, at each start.
 //!
 //! Once brokers have joined or left, a line `roster …` before the checksum holds the newest list of
 //! them, and the format is 4: a build that knows only the founders must not vote.

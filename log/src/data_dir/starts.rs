@@ -1,7 +1,7 @@
 //! The starts of a directory: how many there were, and which of them others may know it by.
 //!
 //! A copy of a directory goes on from the same number as the directory that it was copied from, so
-//! numbers alone do not tell the two apart. What does is drawn anew for each start. The directory
+//! numbers alone do not tell the two apart. What does is drawn again for each start. The directory
 //! remembers by which of its starts others may know it; whoever knows it by another one knows a
 //! newer copy, which holds what this one has never heard of.
 //!
@@ -22,7 +22,7 @@
 //!
 //! Builds before incarnation histories know the left side only. Where one of them was at work
 //! since, the two numbers differ, or the node identity file has counted on; then the incarnation
-//! history begins anew.
+//! history begins again.
 
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};

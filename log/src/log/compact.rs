@@ -66,7 +66,7 @@ impl Log {
         dirt
     }
 
-    /// Begins to write all segments anew that begin before `upto`; `None` if that has to wait: for
+    /// Begins to write all segments again that begin before `upto`; `None` if that has to wait: for
     /// more to be decided than `decided_end`, for syncs, or for a new active segment. Transaction
     /// markers before `removed_end` may go then.
     ///
@@ -139,7 +139,7 @@ impl Log {
             assert!(new.is_sealed(), "what takes the place of sealed segments is sealed");
             let mut segments = Vec::clone(&self.shared.segments());
             let at = segments.iter().position(|segment| Arc::ptr_eq(segment, &old[0]));
-            // A log that has begun anew since holds neither.
+            // A log that has begun again since holds neither.
             let Some(at) = at else { continue };
             let replaced = segments.splice(at..at + old.len(), [new]);
             assert!(replaced.zip(&old).all(|(a, b)| Arc::ptr_eq(&a, b)), "they lay side by side");

@@ -24,7 +24,7 @@ impl Log {
     ///
     /// # Errors
     /// [`LogError::OutOfRange`] and [`LogError::InsideBatch`] change nothing; all others poison the
-    /// log. After [`LogError::Shortage`] it may be opened anew.
+    /// log. After [`LogError::Shortage`] it may be opened again.
     pub fn truncate(&mut self, end: u64) -> LogResult<()> {
         self.refuse_if_poisoned()?;
         if end < self.start() || end > self.end() {
@@ -51,7 +51,7 @@ impl Log {
         let cut = self.cut_behind(&segments[..=at], &segments[at + 1..], extent);
         self.shared.note_truncation();
         let done = cut.and_then(|()| self.rebuild_producers());
-        // Where it ended midway, only opening the log anew finds out what it is now.
+        // Where it ended midway, only opening the log again finds out what it is now.
         self.poisoned = done.is_err();
         done?;
         assert_eq!(self.end(), end, "a log ends where it was cut");
@@ -212,7 +212,7 @@ impl Log {
     ///
     /// # Errors
     /// [`LogError::OutOfRange`] if `offset` lies before the log's end; [`LogError::Shortage`]
-    /// before anything was dropped, or with the log poisoned: then it may be opened anew;
+    /// before anything was dropped, or with the log poisoned: then it may be opened again;
     /// [`LogError::Io`] poisons the log.
     pub fn restart_at(&mut self, offset: u64, producers: &[u8]) -> LogResult<()> {
         self.refuse_if_poisoned()?;
@@ -241,7 +241,11 @@ impl Log {
         let begun = self.begin_empty(offset);
         self.poisoned = begun.is_err();
         begun?;
-        assert_eq!((self.start(), self.end()), (offset, offset), "a log that begins anew is empty");
+        assert_eq!(
+            (self.start(), self.end()),
+            (offset, offset),
+            "a log that begins again is empty"
+        );
         self.check_segments();
         self.check();
         Ok(())

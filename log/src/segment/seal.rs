@@ -19,7 +19,7 @@ use crate::segment::Fence;
 use crate::segment::{PREPARE_UNIT, Segment};
 use crate::walk::{Frame, Walker};
 
-/// Walks the batches of the segment's first `size` bytes and writes its index file anew; with the
+/// Walks the batches of the segment's first `size` bytes and writes its index file again; with the
 /// footer if those are all of a sealed segment. Does nothing if the log was truncated since
 /// `generation`.
 ///

@@ -22,7 +22,7 @@
 //!         32  4  CRC-32 of the above and the directory
 //! ```
 //!
-//! All numbers are little-endian. Every checksum also covers the salt, which is drawn anew with
+//! All numbers are little-endian. Every checksum also covers the salt, which is drawn again with
 //! each start, and the generation, which each use of a file raises: what an earlier use left behind
 //! is never taken for a frame, nor is anything that a client has put into its records. The number
 //! and the checksum of the frame before go on from one file to the other, so the header of a file

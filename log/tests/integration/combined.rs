@@ -55,7 +55,7 @@ fn corrupt(segment_size: u32, offset: u64, flip: u8, entry: u64) -> (u64, u64) {
     assert!(report.epochs_rebuilt);
     assert_eq!(log.corrupt(), report.faulty);
     let [Range { start: from, end }] = report.faulty[..] else { panic!("one range: {report:?}") };
-    // What is given up from there on can be appended anew.
+    // What is given up from there on can be appended again.
     log.truncate(from).expect("truncated");
     let epoch = |offset| 1 + offset as i32 / 10;
     let batches = (from..30).map(|at| BatchSpec::new(at, 1).leader_epoch(epoch(at)).batch());

@@ -41,7 +41,7 @@ fn begun_on(storage: Arc<dyn Storage>) -> (Arc<dyn Storage>, LogConfig, Log, Com
     (storage, config, log, compaction)
 }
 
-/// What stays if only the last of so many batches does. Of ten, each segment is written anew by
+/// What stays if only the last of so many batches does. Of ten, each segment is written again by
 /// itself; of thirty, all three become one.
 fn keep_last(of: u64) -> impl Fn(&BatchHeader, &Bytes) -> Kept {
     move |header, _| if header.end_offset() % of == 0 { Kept::All } else { Kept::Nothing }

@@ -2,7 +2,7 @@
 //! directories are handled as they always were.
 //!
 //! `SYNOD_LOG_REWRITE_FIXTURES=1 cargo test -p synod-log --test integration fixtures` writes them
-//! anew.
+//! again.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -2,7 +2,7 @@
 //! Internal topics also gain the replicas that they lack.
 //!
 //! A plan is a pure function of the metadata and the partitions' sizes. Nothing of it is stored:
-//! another controller makes the rest of it anew.
+//! another controller makes the rest of it again.
 
 mod balance;
 mod layout;

@@ -46,7 +46,7 @@ impl Service for Coordinator {
         &mut self.context.log
     }
 
-    /// Begins to serve. Every member's session begins anew.
+    /// Begins to serve. Every member's session begins again.
     fn begin(&mut self, _: u32, now: Now) {
         self.seen_mono_ms = now.mono_ms;
         self.context.now = now;

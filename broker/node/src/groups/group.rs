@@ -1,7 +1,7 @@
 //! One group in memory: who is in it, who waits for what, and which protocol they share.
 //!
 //! What of it outlives a move of the coordinator is in the log ([`StoredGroup`]); the rest begins
-//! anew there. The steps from one generation to the next are in `rebalance`.
+//! again there. The steps from one generation to the next are in `rebalance`.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -5,7 +5,7 @@
 //! The leader of a partition coordinates the groups that hash to it. It keeps the state of the log
 //! ([`GroupsState`]) through the one runtime for such logs, and beside it, in memory only, who is
 //! waiting for what and who was heard when. A coordinator that takes over reads the log and begins
-//! all sessions anew, so a move of the coordinator expires nobody.
+//! all sessions again, so a move of the coordinator expires nobody.
 //!
 //! Nothing in here does IO or reads a clock: a [`Host`](crate::host::Host) hands in requests, ticks
 //! and what was decided, and carries the proposals to the log.

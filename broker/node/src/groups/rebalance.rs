@@ -127,7 +127,7 @@ impl Group {
         context.timers.stop(&Timer::Sync { group: self.id.clone() });
         let is_first = self.phase == Phase::Empty;
         self.enter(Phase::Preparing, context);
-        // One that begins anew before it ended is still the one that it was: members have waited
+        // One that begins again before it ended is still the one that it was: members have waited
         // since then.
         if is_first || self.rebalance.is_none() {
             let trigger = trigger.into();

@@ -246,7 +246,7 @@ impl Lab {
     }
 
     /// Asks for an id and joins with it; the answer is for when the rebalance is through.
-    fn send_join_anew(&mut self) -> (Str, Waiting<JoinAnswer>) {
+    fn send_new_join(&mut self) -> (Str, Waiting<JoinAnswer>) {
         let answer = self.send_join(join("")).now();
         assert_eq!(answer.error, Some(GroupError::MemberIdRequired));
         let id = answer.member;
@@ -256,7 +256,7 @@ impl Lab {
 
     /// A stable group of that many members, in the order of their ids; the first leads.
     fn stable(&mut self, count: usize) -> Vec<Claim> {
-        let mut waiting: Vec<_> = (0..count).map(|_| self.send_join_anew()).collect();
+        let mut waiting: Vec<_> = (0..count).map(|_| self.send_new_join()).collect();
         self.pass(10_000);
         let ids: Vec<Str> = waiting.iter().map(|(id, _)| id.clone()).collect();
         let mut claims = Vec::new();

@@ -43,7 +43,7 @@ struct Deadline {
 }
 
 impl Timers {
-    /// Starts a timer, or starts it anew.
+    /// Starts a timer, or starts it again.
     pub(super) fn start(&mut self, timer: Timer, at_ms: u64) {
         match self.deadlines.get_mut(&timer) {
             Some(deadline) if deadline.queued_ms <= at_ms => deadline.at_ms = at_ms,

@@ -60,7 +60,7 @@ pub enum MetadataRecord {
     /// A restarted broker may not go on in a round it led before; this is one record however
     /// many partitions it leads.
     LeadershipRenewed {
-        /// The leader that started anew.
+        /// The leader that started again.
         broker: BrokerId,
     },
     /// A topic came to be; its partitions follow in the same batch.

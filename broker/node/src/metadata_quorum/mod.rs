@@ -3,7 +3,7 @@
 //! Requests to the controller become records of the metadata log through the one runtime for
 //! replicated state ([`StateLog`](crate::state_log::StateLog)); what is decided is applied to an
 //! image, published to the whole broker, and only then answered. [`Group`] is all of that;
-//! [`Control`] also opens the log anew when it had to stop.
+//! [`Control`] also opens the log again when it had to stop.
 
 mod codec;
 mod group;
@@ -41,7 +41,7 @@ pub use open::{MetadataConfig, OpenedMetadata, correct_metadata, open_metadata};
 pub use publish::Publish;
 use reopening::Reopening;
 
-/// The metadata group, whose log is opened anew when it had to stop; lives on one shard.
+/// The metadata group, whose log is opened again when it had to stop; lives on one shard.
 #[derive(Debug)]
 pub struct Control {
     group: Group,
@@ -152,7 +152,7 @@ impl Control {
         self.group_mut().maintain(now_ms, effects)
     }
 
-    /// If the replica had to stop and nothing of it is in flight: what it is to be opened anew
+    /// If the replica had to stop and nothing of it is in flight: what it is to be opened again
     /// with, told once. One that found the disk full waits for space.
     pub fn poll_reopening(
         &mut self,
@@ -169,7 +169,7 @@ impl Control {
         Some((self.config.clone(), Past { journaled, corrupt, copies: self.group.copies() }))
     }
 
-    /// The replica's files were opened anew, or could not be.
+    /// The replica's files were opened again, or could not be.
     ///
     /// # Errors
     /// The device failed: what it holds is not known any more.

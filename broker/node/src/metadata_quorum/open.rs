@@ -1,4 +1,4 @@
-//! Opening the metadata group's replica: when the broker starts, and anew when it had to stop.
+//! Opening the metadata group's replica: when the broker starts, and again when it had to stop.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
 //! What the controller does over seconds to days: it replaces silent brokers, moves replicas,
-//! chooses voters and raises the version. All that it remembers, the next one finds out anew.
+//! chooses voters and raises the version. All that it remembers, the next one finds out again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

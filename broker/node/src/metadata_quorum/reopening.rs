@@ -1,4 +1,4 @@
-//! When a replica that had to stop is opened anew.
+//! When a replica that had to stop is opened again.
 
 /// Until the next attempt after one that failed, in ticks of 50 ms: 10 s. What kept the files from
 /// being opened may be fixed while the broker runs.

@@ -436,7 +436,7 @@ impl Partition {
     }
 
     /// If this incarnation ended and nothing of it is in flight any more: what the next one begins
-    /// with. The owner drops this one and opens the log anew.
+    /// with. The owner drops this one and opens the log again.
     pub fn poll_ended(&self) -> Option<Ended> {
         let reason = self.ended.clone()?;
         let quiet = self.jobs_out == 0 && self.durability.is_quiet() && self.are_segments_synced();

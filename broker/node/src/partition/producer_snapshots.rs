@@ -1,4 +1,4 @@
-//! What a replica that begins its log anew takes over from whoever sends it the rest: the producers
+//! What a replica that begins its log again takes over from whoever sends it the rest: the producers
 //! that its log tells nothing of.
 //!
 //! A log may begin behind what was trimmed. Whoever gets it from there on cannot replay the earlier
@@ -45,7 +45,7 @@ impl ProducerSnapshots {
         Ok(())
     }
 
-    /// No log is going to begin anew with what came.
+    /// No log is going to begin again with what came.
     pub(super) fn clear(&mut self) {
         self.came.clear();
     }
@@ -55,7 +55,7 @@ impl ProducerSnapshots {
         self.came.remove(&offset).unwrap_or_default()
     }
 
-    /// Where the receiver of a message may have to begin its log anew.
+    /// Where the receiver of a message may have to begin its log again.
     pub(super) fn place(&self, message: &Message) -> Option<u64> {
         match message {
             Message::Learned(learned) => learned.restart.then_some(learned.from),

@@ -67,7 +67,7 @@ enum RoleStatus {
     /// It leads, and what it adopted is not decided yet, or it hears of no majority.
     Unready,
     Leader,
-    /// It had to stop, because of its disk, until it is opened anew.
+    /// It had to stop, because of its disk, until it is opened again.
     Stopped,
 }
 

@@ -207,7 +207,7 @@ impl PartitionView {
         }
     }
 
-    /// Notes whether this replica leads, and tells the long polls, which then answer anew.
+    /// Notes whether this replica leads, and tells the long polls, which then answer again.
     pub(super) fn set_leading_round(&self, round: Option<u32>) {
         let round = round.map_or(NOT_LEADING, i64::from);
         if self.leading_round.swap(round, Ordering::AcqRel) != round {

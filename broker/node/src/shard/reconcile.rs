@@ -224,7 +224,7 @@ impl Shard {
         entry.is_some_and(|entry| self.reconciler.keeps(key, entry, self.place.broker))
     }
 
-    /// Opens a partition, perhaps anew, if it is still this broker's.
+    /// Opens a partition, perhaps again, if it is still this broker's.
     pub(super) fn reopen(&mut self, key: PartitionKey) {
         let image = self.reconciler.image.clone();
         let Some(topic) = image.topic_by_id(TopicId::of(key)) else { return };

@@ -1,4 +1,4 @@
-//! Opening partitions anew whose incarnation ended while the broker goes on.
+//! Opening partitions again whose incarnation ended while the broker goes on.
 
 use synod_log::data_dir::DataDir;
 use synod_log::key::PartitionKey;
@@ -10,7 +10,7 @@ use crate::partition::{Copies, Past};
 use crate::partition::{EndReason, Ended};
 
 impl Shard {
-    /// Closes replicas that had to stop, once nothing of them is in flight, and opens them anew.
+    /// Closes replicas that had to stop, once nothing of them is in flight, and opens them again.
     /// Those that ran out of a resource wait until it is available again.
     pub(super) fn reopen_ended(&mut self) {
         let ended: Vec<(PartitionKey, Ended)> = self

@@ -69,7 +69,7 @@ impl Shard {
         Ok(())
     }
 
-    /// Ages segments, drops old ones, forgets producers, opens anew what had to stop, removes what
+    /// Ages segments, drops old ones, forgets producers, opens again what had to stop, removes what
     /// could not be removed.
     fn maintain(&mut self, now: Now) -> Result<(), PartitionError> {
         self.reopen_ended();

@@ -34,7 +34,7 @@ pub enum Work {
     Load(PartitionKey, Load),
     /// Opening partitions' files, or creating them.
     Open(Vec<ToOpen>),
-    /// Opening the metadata log anew.
+    /// Opening the metadata log again.
     OpenMetadata(Box<(MetadataConfig, Past)>),
     /// A step of compacting a log.
     Compact(PartitionKey, Box<Pass>),

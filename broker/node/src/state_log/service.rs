@@ -50,7 +50,7 @@ pub trait Service {
     }
 
     /// Whether what [`Service::begin`] wrote is decided. While it is not, a refusal of the log
-    /// makes it begin anew.
+    /// makes it begin again.
     fn has_begun(&self) -> bool {
         true
     }

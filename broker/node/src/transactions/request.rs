@@ -17,7 +17,7 @@ type Answer<T> = Reply<Result<T, TransactionError>>;
 /// A request with the place for its answer. Each names a transactional id first.
 #[derive(Debug)]
 pub enum TransactionRequest {
-    /// A producer begins, or begins anew: it gets an epoch that fences all others.
+    /// A producer begins, or begins again: it gets an epoch that fences all others.
     Init(Str, Init, Answer<Producer>),
     /// The transaction is about to write to these partitions. The answer is a number that its
     /// markers will exceed, and those of earlier ones do not. The connection is as in [`End`].

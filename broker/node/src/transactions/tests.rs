@@ -108,7 +108,12 @@ impl Lab {
     }
 
     /// As clients of `transaction.version` 2 do.
-    fn end_anew(&mut self, id: &str, who: Producer, outcome: Outcome) -> Answer<Producer> {
+    fn end_with_epoch_bump(
+        &mut self,
+        id: &str,
+        who: Producer,
+        outcome: Outcome,
+    ) -> Answer<Producer> {
         self.next_id += 1;
         let is_new = Next::is_new_id(who.epoch);
         self.end_with(
@@ -294,7 +299,7 @@ fn a_producer_goes_on_from_a_transaction_whose_end_it_did_not_hear() {
         let answer = lab.add("a", first, &[1]);
         assert!(lab.now(answer).is_ok());
         match leaves {
-            0 => drop(lab.end_anew("a", first, Outcome::Commit)),
+            0 => drop(lab.end_with_epoch_bump("a", first, Outcome::Commit)),
             1 => drop(lab.init("a", Some(first))),
             2 => lab.pass(60_000),
             _ => drop(lab.init("a", None)),
@@ -377,38 +382,38 @@ fn a_newer_epoch_follows_each_transaction_of_a_newer_client() {
     let next = |who: Producer| Producer { epoch: who.epoch + 1, ..who };
     let answer = lab.add("a", first, &[1]);
     assert!(lab.now(answer).is_ok());
-    let answer = lab.end_anew("a", first, Outcome::Commit);
+    let answer = lab.end_with_epoch_bump("a", first, Outcome::Commit);
     assert_eq!(lab.now(answer), Ok(next(first)));
-    let answer = lab.end_anew("a", first, Outcome::Commit);
+    let answer = lab.end_with_epoch_bump("a", first, Outcome::Commit);
     assert_eq!(lab.now(answer), Err(TransactionError::Concurrent), "partitions are being told");
     assert_eq!(lab.mark_all()[0].producer, next(first), "what comes late has an older epoch");
     lab.take_over();
-    let answer = lab.end_anew("a", first, Outcome::Commit);
+    let answer = lab.end_with_epoch_bump("a", first, Outcome::Commit);
     assert_eq!(lab.now(answer), Ok(next(first)), "it did not hear the answer");
-    let answer = lab.end_anew("a", first, Outcome::Abort);
+    let answer = lab.end_with_epoch_bump("a", first, Outcome::Abort);
     assert_eq!(lab.now(answer), Err(TransactionError::InvalidState));
 
     let versions = lab.history()["a"].iter().map(|it| it.client_version).collect::<Vec<_>>();
     assert_eq!(versions, [0, 0, 2, 2], "as Kafka notes it");
 
     let second = next(first);
-    let answer = lab.end_anew("a", second, Outcome::Commit);
+    let answer = lab.end_with_epoch_bump("a", second, Outcome::Commit);
     assert_eq!(lab.now(answer), Err(TransactionError::InvalidState), "nothing is open");
-    let answer = lab.end_anew("a", second, Outcome::Abort);
+    let answer = lab.end_with_epoch_bump("a", second, Outcome::Abort);
     assert_eq!(lab.now(answer), Ok(next(second)), "something may be on its way");
     lab.mark_all();
     let third = next(second);
     let answer = lab.add("a", third, &[1]);
     assert!(lab.now(answer).is_ok());
     for late in [first, second] {
-        let answer = lab.end_anew("a", late, Outcome::Commit);
+        let answer = lab.end_with_epoch_bump("a", late, Outcome::Commit);
         assert_eq!(lab.now(answer), Err(TransactionError::Fenced), "it ended another one");
     }
     lab.pass(60_000);
     lab.mark_all();
-    let answer = lab.end_anew("a", third, Outcome::Commit);
+    let answer = lab.end_with_epoch_bump("a", third, Outcome::Commit);
     assert_eq!(lab.now(answer), Err(TransactionError::Fenced), "it was open for too long");
-    let answer = lab.end_anew("a", third, Outcome::Abort);
+    let answer = lab.end_with_epoch_bump("a", third, Outcome::Abort);
     assert_eq!(lab.now(answer), Ok(next(third)));
 }
 
@@ -423,16 +428,16 @@ fn a_newer_client_gets_another_id_when_its_epochs_are_used_up() {
             let answer = lab.add("a", who, &[1]);
             assert!(lab.now(answer).is_ok());
         }
-        let (last, answer) = (who, lab.end_anew("a", who, Outcome::Abort));
+        let (last, answer) = (who, lab.end_with_epoch_bump("a", who, Outcome::Abort));
         who = lab.now(answer).expect("it goes on");
         assert!(who > last && who.epoch <= LAST_EPOCH);
         if who.id != id {
             assert_eq!((last.epoch, who.epoch), (LAST_EPOCH, 0));
             lab.take_over();
-            let answer = lab.end_anew("a", last, Outcome::Abort);
+            let answer = lab.end_with_epoch_bump("a", last, Outcome::Abort);
             assert_eq!(lab.now(answer), Err(TransactionError::Concurrent));
             lab.mark_all();
-            let answer = lab.end_anew("a", last, Outcome::Abort);
+            let answer = lab.end_with_epoch_bump("a", last, Outcome::Abort);
             assert_eq!(lab.now(answer), Ok(who), "it did not hear the answer");
         }
     }
@@ -513,9 +518,10 @@ fn run(seed: u64) {
                 let outcome = [Outcome::Commit, Outcome::Abort][random.index(2)];
                 let (is_newer, from) = (id == "c", lab.log.len());
                 let (answer, marked) = match is_newer {
-                    true => {
-                        (lab.end_anew(id, who, outcome), Producer { epoch: who.epoch + 1, ..who })
-                    }
+                    true => (
+                        lab.end_with_epoch_bump(id, who, outcome),
+                        Producer { epoch: who.epoch + 1, ..who },
+                    ),
                     false => (lab.end(id, who, outcome), who),
                 };
                 told.push(Told { id, marked, outcome, answer, heard: None, from });

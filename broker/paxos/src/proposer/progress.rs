@@ -11,7 +11,7 @@ pub(crate) enum Stage {
     Preparing,
     /// Sending it the adopted log, up to the adopted end.
     Adopting {
-        /// Its log has to begin anew at the leader's log start.
+        /// Its log has to begin again at the leader's log start.
         restart: bool,
     },
     /// Sending it proposals, trusting that the adoption arrives first.

@@ -284,7 +284,7 @@ fn adopt_again_is_answered_with_what_is_synced() {
 }
 
 #[test]
-fn a_log_that_ends_before_the_leaders_start_begins_anew_there() {
+fn a_log_that_ends_before_the_leaders_start_restarts_there() {
     let mut replica = promised(4);
     let mut message = adopt(10, Some(3), 12, 3);
     message.log_start = 10;

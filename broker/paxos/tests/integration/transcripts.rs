@@ -1,7 +1,7 @@
 //! Scenario transcripts: commands in, the full event log out, compared with the golden file.
 //!
 //! A line that begins with `>` is a command, one that begins with `#` a comment; everything else
-//! is what the replicas did. The files are written anew by
+//! is what the replicas did. The files are written again by
 //! `SYNOD_REWRITE=1 cargo test -p synod-paxos --test integration transcripts::`; read the
 //! difference before you keep it.
 //!

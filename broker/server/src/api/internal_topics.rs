@@ -25,7 +25,7 @@ pub(crate) async fn ensure(context: &Context, name: &'static str) {
 }
 
 /// The store's log is not read, written, created, changed or deleted through Kafka's API: that
-/// would go around the rules of its own port, and could make fencing tokens begin anew.
+/// would go around the rules of its own port, and could make fencing tokens begin again.
 pub(super) fn check_open(topic: &str) -> Result<(), ErrorCode> {
     if topic == KV_TOPIC { Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED) } else { Ok(()) }
 }

@@ -116,7 +116,7 @@ impl FrameReader {
         self.frame_limit = limit;
     }
 
-    /// Gives the client its whole time anew: a request was taken, or nobody was reading.
+    /// Gives the client its whole time again: a request was taken, or nobody was reading.
     pub(crate) fn renew_deadline(&mut self) {
         self.deadline =
             Instant::now() + if self.within_frame { FRAME_READ_TIMEOUT } else { self.idle_timeout };

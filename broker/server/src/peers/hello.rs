@@ -69,7 +69,7 @@ pub(crate) struct HelloReply {
     pub(crate) outcome: Result<Session, Refusal>,
 }
 
-/// What the frames of a connection carry, drawn anew for each.
+/// What the frames of a connection carry, drawn again for each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Session(pub(crate) u64);
 

@@ -75,7 +75,7 @@ impl PersistedPromises {
         })
     }
 
-    /// A replica's data was removed by decision: it begins anew. Its promises hold all the same.
+    /// A replica's data was removed by decision: it begins again. Its promises hold all the same.
     pub(crate) fn forget(&mut self, node: NodeId, key: PartitionKey) {
         if let Some(said) = self.said.remove(&(node, key)) {
             let before = self.promised_before.entry((node, key)).or_default();

@@ -12,7 +12,7 @@ pub(crate) const NAME: &str = "S12 committed offsets";
 struct Known {
     /// The newest generation that any member was told of.
     generation: i32,
-    /// How often the group has begun anew.
+    /// How often the group has begun again.
     beginnings: u32,
     /// The greatest offset that is committed for sure.
     floor: i64,
@@ -37,10 +37,10 @@ impl Offsets {
         if beginnings != known.beginnings {
             return;
         }
-        let is_begun_anew = known.floor < 0 && generation < known.generation;
-        known.beginnings += u32::from(is_begun_anew);
+        let has_restarted = known.floor < 0 && generation < known.generation;
+        known.beginnings += u32::from(has_restarted);
         known.generation =
-            if is_begun_anew { generation } else { known.generation.max(generation) };
+            if has_restarted { generation } else { known.generation.max(generation) };
     }
 
     pub(crate) fn beginnings(&mut self, group: usize) -> u32 {

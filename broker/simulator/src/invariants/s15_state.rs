@@ -99,7 +99,7 @@ impl ExpectedState {
 
     /// A replica begins with nothing. Returns whether its data may be gone by decision. That ends
     /// if the metadata by which it is back, up to `back_at`, has its last release.
-    pub(crate) fn begins_anew(&mut self, replica: (NodeId, PartitionKey), back_at: u64) -> bool {
+    pub(crate) fn restarts(&mut self, replica: (NodeId, PartitionKey), back_at: u64) -> bool {
         let released_at = self.released.get(&replica).copied();
         if released_at.is_some_and(|offset| offset < back_at) {
             self.released.remove(&replica);

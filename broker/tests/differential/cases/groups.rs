@@ -201,7 +201,7 @@ fn a_group_lives(run: &mut Run) {
     run.note("group: described before", describe(run, &script, 5));
     run.note("group: deleted before", delete(run, &script));
     let (mut a, mut b) = (script.member(run, "a"), script.member(run, "b"));
-    script.send_join_anew(&mut a);
+    script.send_new_join(&mut a);
     let answer = script.joined(&mut a, 9);
     run.note("group: a joins", answer);
     run.note("group: described while completing", describe(run, &script, 5));
@@ -229,7 +229,7 @@ fn a_group_lives(run: &mut Run) {
     run.note("group: deleted while stable", delete(run, &script));
     wrong_claims(run, &script, &topic, &mut a);
 
-    script.send_join_anew(&mut b);
+    script.send_new_join(&mut b);
     wait_until_rebalancing(run, &script, &mut a);
     run.note("group: a beats while b joins", script.heartbeat(&mut a));
     run.note("group: a syncs while b joins", script.sync(&mut a, &[]));
@@ -259,7 +259,7 @@ fn a_group_lives(run: &mut Run) {
     run.note("group: listed while empty", listed(run, &script, &["empty"], &[]));
     run.note("group: b commits after it left", script.commit(&mut b, &topic, 9));
     let mut c = script.member(run, "c");
-    script.send_join_anew(&mut c);
+    script.send_new_join(&mut c);
     let answer = script.joined(&mut c, 9);
     run.note("group: c joins the empty group", answer);
     let id = c.id.clone();
@@ -319,9 +319,9 @@ fn a_member_dies(run: &mut Run) {
     let mut script = Script::new(run, "dies");
     let (mut a, mut b) = (script.member(run, "a"), script.member(run, "b"));
     (a.session_ms, b.session_ms) = (6_000, 6_000);
-    script.send_join_anew(&mut a);
+    script.send_new_join(&mut a);
     let _ = script.joined(&mut a, 9);
-    script.send_join_anew(&mut b);
+    script.send_new_join(&mut b);
     wait_until_rebalancing(run, &script, &mut a);
     let answer = script.join(&mut a, 9);
     run.note("death: a joins again", answer);
@@ -396,11 +396,11 @@ fn a_cooperative_group(run: &mut Run) {
     let (mut a, mut b) = (script.member(run, "a"), script.member(run, "b"));
     a.protocols = vec!["cooperative-sticky"];
     b.protocols = vec!["cooperative-sticky", "range"];
-    script.send_join_anew(&mut a);
+    script.send_new_join(&mut a);
     let _ = script.joined(&mut a, 9);
     let ids = (a.id.clone(), String::new());
     run.note("cooperative: a owns all", script.sync(&mut a, &[(&ids.0, "0 1")]));
-    script.send_join_anew(&mut b);
+    script.send_new_join(&mut b);
     wait_until_rebalancing(run, &script, &mut a);
     let answer = script.join(&mut a, 9);
     run.note("cooperative: a keeps what it owns and joins", answer);
@@ -426,7 +426,7 @@ fn a_group_of_workers(run: &mut Run) {
     let mut a = script.member(run, "a");
     a.protocol_type = "connect";
     a.protocols = vec!["sessioned", "compatible"];
-    script.send_join_anew(&mut a);
+    script.send_new_join(&mut a);
     let answer = script.joined(&mut a, 9);
     run.note("workers: a joins", answer);
     let id = a.id.clone();

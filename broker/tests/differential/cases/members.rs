@@ -131,7 +131,7 @@ impl Script {
     }
 
     /// Joins with an id that the broker gives out first.
-    pub(super) fn send_join_anew(&mut self, member: &mut Member) {
+    pub(super) fn send_new_join(&mut self, member: &mut Member) {
         let answer = self.join(member, 9).expect("an id");
         assert!(answer.starts_with("MemberIdRequired"), "{answer}");
         self.send_join(member, 9);

@@ -8,10 +8,10 @@ use crate::groups::request::{Described, Listed};
 #[test]
 fn a_first_member_waits_for_others_and_leads() {
     let mut lab = Lab::new();
-    let (first, mut waiting) = lab.send_join_anew();
+    let (first, mut waiting) = lab.send_new_join();
     lab.pass(2_900);
     assert!(waiting.is_waiting(), "the first generation waits for more members");
-    let (second, mut also_waiting) = lab.send_join_anew();
+    let (second, mut also_waiting) = lab.send_new_join();
     lab.pass(2_900);
     assert!(waiting.is_waiting() && also_waiting.is_waiting(), "and a little longer for each");
     assert_eq!(lab.phase(), "PreparingRebalance");
@@ -41,7 +41,7 @@ fn a_first_member_waits_for_others_and_leads() {
 fn the_owner_knows_when_whoever_waits_is_to_be_answered() {
     let mut lab = Lab::new();
     assert_eq!(lab.coordinator.next_timer_ms(), None);
-    let (_, mut waiting) = lab.send_join_anew();
+    let (_, mut waiting) = lab.send_new_join();
     let due_ms =
         lab.coordinator.next_timer_ms().expect("a first generation does not wait for ever");
     assert_eq!(due_ms, lab.now.mono_ms + 3_000);
@@ -56,7 +56,7 @@ fn the_owner_knows_when_whoever_waits_is_to_be_answered() {
 #[test]
 fn assignments_are_told_only_when_they_are_decided() {
     let mut lab = Lab::prompt();
-    let (id, waiting) = lab.send_join_anew();
+    let (id, waiting) = lab.send_new_join();
     lab.pass(100);
     assert_eq!(joined(&waiting.now()).generation, 1);
     lab.deciding = false;
@@ -71,7 +71,7 @@ fn assignments_are_told_only_when_they_are_decided() {
 #[test]
 fn assignments_that_cannot_be_written_begin_another_rebalance() {
     let mut lab = Lab::prompt();
-    let (id, waiting) = lab.send_join_anew();
+    let (id, waiting) = lab.send_new_join();
     lab.pass(100);
     assert_eq!(joined(&waiting.now()).generation, 1);
     lab.deciding = false;
@@ -85,7 +85,7 @@ fn assignments_that_cannot_be_written_begin_another_rebalance() {
 #[test]
 fn assignments_too_large_for_a_record_are_refused() {
     let mut lab = Lab::prompt();
-    let (id, waiting) = lab.send_join_anew();
+    let (id, waiting) = lab.send_new_join();
     lab.pass(100);
     joined(&waiting.now());
     let assignments = vec![(id.clone(), Bytes::from(vec![0; 2 << 20]))];
@@ -101,7 +101,7 @@ fn assignments_too_large_for_a_record_are_refused() {
 fn a_new_member_makes_the_others_join_again() {
     let mut lab = Lab::new();
     let old = lab.stable(2);
-    let (_, mut waiting) = lab.send_join_anew();
+    let (_, mut waiting) = lab.send_new_join();
     assert_eq!(lab.phase(), "PreparingRebalance");
     assert_eq!(lab.heartbeat(&old[0]), Err(GroupError::RebalanceInProgress));
     assert_eq!(lab.send_sync(old[0].clone(), &[]).now(), Err(GroupError::RebalanceInProgress));
@@ -118,7 +118,7 @@ fn a_new_member_makes_the_others_join_again() {
 fn who_does_not_join_again_in_time_is_out() {
     let mut lab = Lab::new();
     let old = lab.stable(3);
-    let (new_member, mut waiting) = lab.send_join_anew();
+    let (new_member, mut waiting) = lab.send_new_join();
     let mut second = lab.send_join(join(&old[1].member));
     for _ in 0..29 {
         lab.pass(1_000);
@@ -200,7 +200,7 @@ fn the_last_one_to_leave_empties_the_group() {
     assert_eq!(lab.phase(), "Empty");
     assert_eq!(lab.coordinator.state().group("g").unwrap().stored.as_ref().unwrap().generation, 3);
     assert!(lab.coordinator.groups.is_empty(), "the log knows all of it");
-    let (_, waiting) = lab.send_join_anew();
+    let (_, waiting) = lab.send_new_join();
     lab.pass(3_100);
     assert_eq!(joined(&waiting.now()).generation, 4, "generations are not used again");
     assert_eq!(lab.send_leave(&members[0].member).now(), Ok(vec![Err(GroupError::UnknownMember)]));
@@ -282,8 +282,8 @@ fn a_sync_must_name_the_groups_protocols() {
 #[test]
 fn who_never_syncs_is_out() {
     let mut lab = Lab::new();
-    let (first, one) = lab.send_join_anew();
-    let (second, two) = lab.send_join_anew();
+    let (first, one) = lab.send_new_join();
+    let (second, two) = lab.send_new_join();
     lab.pass(6_100);
     joined(&one.now());
     joined(&two.now());
@@ -345,7 +345,7 @@ fn a_group_full_of_dead_members_has_capacity_once_their_sessions_end() {
     for claim in &dead {
         assert_eq!(lab.heartbeat(claim), Err(GroupError::UnknownMember));
     }
-    let (new_member, waiting) = lab.send_join_anew();
+    let (new_member, waiting) = lab.send_new_join();
     lab.pass(6_100);
     let answer = waiting.now();
     let answer = joined(&answer);
@@ -416,7 +416,7 @@ fn a_rebalance_knows_whose_doing_it_is() {
         lab.send_join(join(&claim.member));
     }
     lab.pass(1_000);
-    let (new_member, _waiting) = lab.send_join_anew();
+    let (new_member, _waiting) = lab.send_new_join();
     assert_eq!(trigger(&lab), Cause::Left.by(&members[2].member), "not yet over");
     assert_eq!(lab.coordinator.groups["g"].members.len(), 3, "{new_member} is one of them");
     let mut lab = Lab::new();

@@ -77,7 +77,7 @@ fn one_group_gets_half_of_the_members_budget() {
 #[test]
 fn oversized_assignment_is_rejected() {
     let (mut lab, _) = limited();
-    let (id, waiting) = lab.send_join_anew();
+    let (id, waiting) = lab.send_new_join();
     lab.pass(4_000);
     let leader = claim(&id, joined(&waiting.now()).generation);
     let assignment = "a".repeat(LIMIT as usize).leak();

@@ -21,7 +21,7 @@ fn sessions_begin_anew_after_a_move() {
 #[test]
 fn a_move_while_members_gather() {
     let mut lab = Lab::new();
-    let (id, waiting) = lab.send_join_anew();
+    let (id, waiting) = lab.send_new_join();
     lab.take_over();
     assert_eq!(waiting.now().error, Some(GroupError::NotCoordinator));
     assert_eq!(lab.send_join(join(&id)).now().error, Some(GroupError::UnknownMember));
@@ -33,7 +33,7 @@ fn a_move_while_members_gather() {
 fn a_move_during_a_rebalance() {
     let mut lab = Lab::new();
     let members = lab.stable(2);
-    let (new_member, waiting) = lab.send_join_anew();
+    let (new_member, waiting) = lab.send_new_join();
     let rejoining = lab.send_join(join(&members[0].member));
     lab.take_over();
     assert_eq!(waiting.now().error, Some(GroupError::NotCoordinator));

@@ -61,7 +61,7 @@ fn only_the_current_generation_commits() {
     ] {
         assert_eq!(lab.send_commit(&claim, 9).now(), Err(error), "{claim:?}");
     }
-    let (_, waiting) = lab.send_join_anew();
+    let (_, waiting) = lab.send_new_join();
     assert_eq!(lab.send_commit(&members[0], 6).now(), Ok(vec![Ok(())]), "before it joins again");
     let again = lab.send_join(join(&members[0].member)).now();
     assert_eq!(lab.send_commit(&members[0], 7).now(), Err(GroupError::IllegalGeneration));
@@ -134,7 +134,7 @@ fn a_group_may_be_used_again_while_its_end_is_on_its_way() {
     lab.deciding = false;
     let leaving = lab.send_leave(&members[0].member);
     let deleting = lab.ask(|reply| GroupRequest::Delete(vec!["g".into()], reply));
-    let (id, mut waiting) = lab.send_join_anew();
+    let (id, mut waiting) = lab.send_new_join();
     lab.deciding = true;
     lab.step();
     assert_eq!(leaving.now(), Ok(vec![Ok(())]));

@@ -99,7 +99,7 @@ fn another_protocol_of_a_restarted_member_rebalances() {
 fn a_static_member_that_is_away_is_waited_for_by_its_session() {
     let mut lab = Lab::new();
     let old = stable_statics(&mut lab, 2);
-    let (_, waiting) = lab.send_join_anew();
+    let (_, waiting) = lab.send_new_join();
     let mut first = lab.send_join(static_join("i0", &old[0].member));
     lab.pass(9_000);
     assert!(first.is_waiting(), "the second may come back");

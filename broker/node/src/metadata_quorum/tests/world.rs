@@ -217,7 +217,7 @@ impl World {
         self.turn(node);
     }
 
-    /// Opens a replica anew that had to stop, as its shard does; tells why it had to.
+    /// Opens a replica again that had to stop, as its shard does; tells why it had to.
     pub(super) fn reopen(&mut self, node: u32) -> Option<EndReason> {
         let it = self.nodes.get_mut(&node).unwrap();
         let ended = it.group.partition().poll_ended()?;

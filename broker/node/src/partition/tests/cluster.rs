@@ -132,7 +132,7 @@ impl Node {
         }
     }
 
-    /// Opens anew what had to stop, as a shard does.
+    /// Opens again what had to stop, as a shard does.
     pub(crate) fn reopen(&mut self) {
         let ended = self.partition.as_ref().and_then(Partition::poll_ended);
         if let Some(Ended { journaled, corrupt, .. }) = ended {

@@ -326,6 +326,6 @@ mod tests {
         assert!(!is_brief(1024 * KIB, Plain, Some(Gzip)), "compressed for long");
         assert!(is_brief(200 * KIB, Zstd, None));
         assert!(!is_brief(39_000 * KIB, Zstd, None), "small, and decompressed for long");
-        assert!(!is_brief(200 * KIB, Zstd, Some(Gzip)), "compressed anew for long");
+        assert!(!is_brief(200 * KIB, Zstd, Some(Gzip)), "compressed again for long");
     }
 }
