@@ -48,7 +48,7 @@ pub enum BenchCommand {
 
 impl BenchCommand {
     /// Runs the measurement to its end and says how the process should exit. Results go to standard
-    /// output; mistakes go to standard error, one line each.
+    /// output; errors go to standard error, one line each.
     pub async fn run(self) -> ExitCode {
         let result = match self {
             Self::Produce(args) => commands::produce(args).await,

@@ -323,7 +323,7 @@ fn words_and_names_are_ours() {
 }
 
 /// Words that the project used to have for common things, and what to write instead.
-const RETIRED_WORDS: [(&str, &str); 22] = [
+const RETIRED_WORDS: [(&str, &str); 23] = [
     ("anew", "again"),
     ("appoint appoints appointed appointing appointment appointments", "assign a leader"),
     ("carrier carriers carriable", "WAL"),
@@ -332,6 +332,7 @@ const RETIRED_WORDS: [(&str, &str); 22] = [
     ("fold folds folded folding", "apply, replay or state"),
     ("lineage lineages", "incarnation history"),
     ("mend mends mended", "repair"),
+    ("mistake mistakes", "error"),
     ("newcomer newcomers", "adding replica"),
     ("patience patiently", "timeout"),
     ("room", "space, capacity or budget"),
@@ -349,10 +350,11 @@ const RETIRED_WORDS: [(&str, &str); 22] = [
 ];
 
 /// Released names that contain a retired word, as they appear in a line, and `Iterator::fold`.
-const RELEASED_NAMES: [&[&str]; 6] = [
+const RELEASED_NAMES: [&[&str]; 7] = [
     // Variants and fields of the libraries, which cannot have aliases.
     &["Vow", ".vow", "vow:", "Shortage", "Damaged", ".trouble", "trouble:", "mended_count"],
     // Aliases of the client and of the simulator's command line.
+    &["as mistake_in_toml"],
     &["ReplicaTrouble", "fn patience", "vow-not-synced", "gap-folded-over", "round-appointed"],
     // A setting, a JSON key and a metric.
     &["carrier_size", "CARRIER_SIZE", "damaged_count", "synod_partition_damaged_ranges"],

@@ -150,7 +150,7 @@ pub enum Error {
 /// # -> Result<(), synod_client::Error> {
 /// if let Err(error) = producer.send(ProducerRecord::new("orders")).await {
 ///     match error.remedy() {
-///         Remedy::Fix => panic!("a mistake of this program: {error}"),
+///         Remedy::Fix => panic!("an error of this program: {error}"),
 ///         remedy => println!("{error}: {remedy:?}"),
 ///     }
 /// }
@@ -250,7 +250,7 @@ impl Error {
         if code == ErrorCode::NONE { Ok(()) } else { Err(Self::broker(code, context(), message)) }
     }
 
-    /// A mistake of the caller.
+    /// An error of the caller.
     pub(crate) fn config(reason: impl Into<String>) -> Self {
         Self::Config(reason.into().into())
     }

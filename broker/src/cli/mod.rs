@@ -1,6 +1,6 @@
-//! The `synod` command line: which commands there are, and how their mistakes are told.
+//! The `synod` command line: which commands there are, and how their errors are told.
 //!
-//! Results go to stdout, everything else to stderr. A mistake is one line that begins with
+//! Results go to stdout, everything else to stderr. An error is one line that begins with
 //! `synod:`. Exit codes: 0 done, 1 the operation failed, 2 the command line or the configuration
 //! is wrong.
 
@@ -132,7 +132,7 @@ fn run_client(command: impl Future<Output = ExitCode>) -> ExitCode {
     }
 }
 
-/// Help and version go to stdout; a mistake becomes one line.
+/// Help and version go to stdout; an error becomes one line.
 fn refuse(error: &clap::Error, args: &[OsString]) -> ExitCode {
     match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => {

@@ -4,7 +4,7 @@ fn parse(line: &str) -> Result<Cli, clap::Error> {
     Cli::try_parse_from(line.split(' '))
 }
 
-fn mistake(line: &str) -> String {
+fn error_of(line: &str) -> String {
     let args: Vec<OsString> = line.split(' ').map(OsString::from).collect();
     one_line(&parse(line).expect_err(line).render().to_string(), &named(&args))
 }
@@ -54,7 +54,7 @@ fn released_names_parse_like_the_current_ones() {
 }
 
 #[test]
-fn mistakes_are_one_line_that_says_what_to_do() {
+fn errors_are_one_line_that_says_what_to_do() {
     for (line, expected) in [
         (
             "synod serve --lisen a:1",
@@ -82,7 +82,7 @@ fn mistakes_are_one_line_that_says_what_to_do() {
              see synod group reset --help",
         ),
     ] {
-        assert_eq!(mistake(line), expected);
+        assert_eq!(error_of(line), expected);
     }
 }
 

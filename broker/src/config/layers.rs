@@ -6,7 +6,7 @@ use super::settings::{self, ALIASES, SETTINGS, TOPIC_DEFAULTS};
 use super::{ByteSize, Config, ConfigError, Problem};
 use std::collections::BTreeMap;
 use std::fmt;
-use synod_client::cli::{mistake_in_toml, text_of_toml};
+use synod_client::cli::{text_of_toml, toml_error};
 use synod_node::kafka_config::topic_config_table::{TOPIC_KEYS, topic_key};
 use toml::de::{DeTable, DeValue};
 
@@ -172,7 +172,7 @@ impl Merge {
         match DeTable::parse(text) {
             Ok(table) => self.table("", table.get_ref(), &at),
             Err(error) => {
-                let (position, reason) = mistake_in_toml(text, &error);
+                let (position, reason) = toml_error(text, &error);
                 self.problems.push(Problem::Syntax { at: at(position), reason });
             }
         }

@@ -156,7 +156,7 @@ fn every_change_can_be_told_as_json() {
 }
 
 #[test]
-fn groups_that_do_not_exist_are_mistakes() {
+fn groups_that_do_not_exist_are_errors() {
     let broker = Broker::external_or_start();
     let topic = topic(&broker, "nogroup", "1");
     let named = format!("{topic}:3");
@@ -278,7 +278,7 @@ fn the_doctor_finds_a_sound_cluster_sound() {
         assert!(is_sound(code, &diagnosis), "{diagnosis}");
         assert!(finding(&diagnosis, "clock", "ok").is_some(), "{diagnosis}");
     }
-    // Without the HTTP port the clock is unknown, which is no mistake.
+    // Without the HTTP port the clock is unknown, which is not an error.
     let (code, diagnosis) = doctor(&broker, &["--http-port", "1"]);
     assert!(is_sound(code, &diagnosis), "{diagnosis}");
     assert!(finding(&diagnosis, "clock", "unknown").is_some(), "{diagnosis}");

@@ -203,9 +203,9 @@ fn the_cluster_shows_itself() {
 }
 
 #[test]
-fn mistakes_say_what_to_do() {
+fn errors_say_what_to_do() {
     let broker = Broker::external_or_start();
-    let topic = topic(&broker, "mistakes", "2");
+    let topic = topic(&broker, "errors", "2");
     let nobody = ["topic", "list", "-b", "127.0.0.1:1"];
     let cases: [(&[&str], i32, &str); 12] = [
         (&nobody, 1, "127.0.0.1:1: connection refused"),
@@ -270,7 +270,7 @@ fn a_consumer_waits_for_more_and_stops_when_told() {
     lines.next().expect("a line").expect("text");
     drop(lines);
     feed(&broker, &["produce", &topic], b"three");
-    assert_eq!(wait(&mut unread), Some(0), "a closed pipe is no mistake");
+    assert_eq!(wait(&mut unread), Some(0), "a closed pipe is not an error");
     let mut stderr = String::new();
     std::io::Read::read_to_string(&mut unread.stderr.take().expect("a pipe"), &mut stderr)
         .expect("text");

@@ -50,7 +50,7 @@ impl Drop for Running {
 }
 
 #[test]
-fn commands_tell_results_and_mistakes() {
+fn commands_tell_results_and_errors() {
     let script = r#"
         printf '\377\n' | synod kv put raw   # revision 2
         synod kv get raw | od -An -tx1   # ff 0a 0a

@@ -187,7 +187,7 @@ fn a_cluster_that_loses_acknowledged_records_is_found_out() {
 }
 
 #[test]
-fn mistakes_are_told_in_one_line() {
+fn errors_are_reported_in_one_line() {
     for args in [
         &["produce", "--size", "3"][..],
         &["latency", "--rate", "0"],

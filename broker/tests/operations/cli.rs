@@ -21,7 +21,7 @@ fn text(bytes: &[u8]) -> &str {
     std::str::from_utf8(bytes).expect("text")
 }
 
-/// Each mistake: nothing on stdout, one line that begins with `synod:` per problem on stderr.
+/// Each error: nothing on stdout, one line that begins with `synod:` per problem on stderr.
 fn assert_refused(output: &Output, code: i32, lines: usize) {
     let stderr = text(&output.stderr);
     assert_eq!(output.status.code(), Some(code), "{stderr}");
@@ -59,7 +59,7 @@ fn version_prints_the_commit_and_the_supported_cluster_versions() {
 }
 
 #[test]
-fn mistakes_are_one_line_each_with_exit_code_2() {
+fn errors_are_one_line_each_with_exit_code_2() {
     assert_refused(&run(&["serv"]), 2, 1);
     assert_refused(&run(&["serve", "--lisen", "a:1"]), 2, 1);
     assert_refused(&run(&["serve", "--listen", "nowhere"]), 2, 1);

@@ -37,7 +37,7 @@ impl Admin {
         Ok(acls)
     }
 
-    /// Adds rules. That one is there already is no mistake.
+    /// Adds rules. That one is there already is not an error.
     ///
     /// ```no_run
     /// use synod_client::security::{Acl, Operation, PatternType, Permission, ResourceType};
@@ -75,7 +75,7 @@ impl Admin {
         changed.await.map(drop)
     }
 
-    /// Removes these very rules. That one is not there is no mistake.
+    /// Removes these very rules. That one is not there is not an error.
     ///
     /// ```no_run
     /// # async fn example(admin: synod_client::admin::Admin) -> Result<(), synod_client::Error> {

@@ -139,7 +139,7 @@ pub(super) async fn run(args: ConsumeArgs) -> Result<(), Failure> {
         },
         count: args.count.unwrap_or(u64::MAX),
     };
-    // An offset that was asked for and does not exist is a mistake, not something to skip over.
+    // An offset that was asked for and does not exist is an error, not something to skip over.
     let config = ConsumerConfig::default()
         .isolation(isolation)
         .offset_reset(OffsetReset::Fail)

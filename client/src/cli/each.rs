@@ -12,10 +12,10 @@ use crate::Error;
 #[serde(rename_all = "lowercase")]
 pub(super) enum Outcome {
     Created,
-    /// It was there before, which is no mistake.
+    /// It was there before, which is not an error.
     Exists,
     Deleted,
-    /// It was not there, which is no mistake.
+    /// It was not there, which is not an error.
     Missing,
 }
 

@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_named() {
+    fn errors_are_named() {
         for (format, word) in
             [("%q", "%q"), ("50%", "%%"), ("\\q", "\\q"), ("\\", "backslash"), ("\\x4", "hex")]
         {

@@ -189,12 +189,12 @@ mod tests {
     }
 
     #[test]
-    fn lines_that_are_no_records_are_values_or_mistakes() {
+    fn lines_that_are_no_records_are_values_or_errors() {
         for value in ["", "a", "17", "[1]", r#"{"id": 1}"#, "\"value\"", r#"[{"id": 1}]"#] {
             assert_eq!(is_record(value.as_bytes()), Ok(false), "{value}");
         }
-        for mistake in [r#"{"value": "a"#, "[", r#"[{"value": "a"}]"#] {
-            assert!(is_record(mistake.as_bytes()).is_err(), "{mistake}");
+        for error in [r#"{"value": "a"#, "[", r#"[{"value": "a"}]"#] {
+            assert!(is_record(error.as_bytes()).is_err(), "{error}");
         }
         for (line, word) in [
             (r#"{"key": "a"}"#, "missing field `value`"),

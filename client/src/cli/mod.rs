@@ -64,7 +64,10 @@ pub use produce::ProduceArgs;
 pub use profile::ProfileArgs;
 pub use quota::QuotaCommand;
 pub use replace::replace_file;
-pub use toml_text::{mistake_in_toml, text_of_toml};
+pub use toml_text::{text_of_toml, toml_error};
+// The released name.
+#[doc(hidden)]
+pub use toml_text::toml_error as mistake_in_toml;
 pub use topic::TopicCommand;
 pub use transaction::TransactionCommand;
 pub use user::UserCommand;
@@ -94,7 +97,7 @@ pub enum ClientCommand {
 
 impl ClientCommand {
     /// Runs the command to its end and says how the process should exit. Results go to standard
-    /// output; mistakes go to standard error, one line each.
+    /// output; errors go to standard error, one line each.
     pub async fn run(self) -> ExitCode {
         let result = match self {
             Self::Topic(command) => topic_run::run(command).await,

@@ -5,7 +5,7 @@ use crate::consumer::Start;
 
 /// Where reading begins or ends: `beginning`, `end`, an offset, `-N` for the last N, or a time.
 pub(super) fn parse(text: &str) -> Result<Start, String> {
-    // A sign inside ("--5", "-+5") is a mistake that parsing would let through.
+    // A sign inside ("--5", "-+5") is an error that parsing would let through.
     let number = |digits: &str| {
         let is_plain = digits.bytes().all(|digit| digit.is_ascii_digit());
         digits.parse::<u64>().ok().filter(|_| is_plain)

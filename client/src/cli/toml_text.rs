@@ -1,4 +1,4 @@
-//! What TOML files have in common: values as the text that a command line would have, and mistakes.
+//! What TOML files have in common: values as the text that a command line would have, and errors.
 
 use toml::de::DeValue;
 
@@ -24,7 +24,7 @@ pub fn text_of_toml(value: &DeValue<'_>) -> Option<String> {
 
 /// Where a text is no TOML, in bytes from its beginning, and why. Characters that look like those
 /// of TOML and are others, as word processors and web pages have them, are named.
-pub fn mistake_in_toml(text: &str, error: &toml::de::Error) -> (usize, String) {
+pub fn toml_error(text: &str, error: &toml::de::Error) -> (usize, String) {
     let position = error.span().map_or(0, |span| span.start).min(text.len());
     let mut reason = error.message().replace('\n', ", ");
     let begin = text.as_bytes()[..position].iter().rposition(|byte| *byte == b'\n');
@@ -72,12 +72,12 @@ mod tests {
             ("a\u{3000}= 1", 1, "unusual space"),
         ] {
             let error = DeTable::parse(text).expect_err(text);
-            let (position, reason) = mistake_in_toml(text, &error);
+            let (position, reason) = toml_error(text, &error);
             assert!(reason.contains(word), "{text:?}: {reason}");
             assert_eq!(1 + text[..position].matches('\n').count(), line, "{text:?}");
         }
         let plain = "a = \"\u{a0}\"\nb = = 2";
-        let (_, reason) = mistake_in_toml(plain, &DeTable::parse(plain).expect_err("no TOML"));
+        let (_, reason) = toml_error(plain, &DeTable::parse(plain).expect_err("no TOML"));
         assert!(!reason.contains("U+"), "{reason}");
     }
 }

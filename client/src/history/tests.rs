@@ -254,7 +254,7 @@ fn long_lists_are_counted_and_cut() {
 
 #[test]
 #[should_panic(expected = "every sender's notes")]
-fn forgotten_notes_are_a_mistake() {
+fn forgotten_notes_are_an_error() {
     let mut history = History::new(["t-0"]);
     let _ = history.sender(Guarantee::Exact);
     history.check();

@@ -339,7 +339,7 @@ async fn without_acknowledgement_a_moved_leader_is_followed() {
 }
 
 #[tokio::test]
-async fn keys_choose_the_partition_and_mistakes_are_refused_at_once() {
+async fn keys_choose_the_partition_and_errors_are_refused_at_once() {
     let (listener, address) = Fake::bind().await;
     let fake = Fake::run(listener, move |call| {
         basics(call, &[address], &[1; 5])

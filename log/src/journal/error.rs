@@ -24,7 +24,7 @@ pub enum JournalError {
         /// The largest size.
         limit: usize,
     },
-    /// A promise or an incarnation would go back: the caller's mistake. Nothing was written.
+    /// A promise or an incarnation would go back: the caller's error. Nothing was written.
     #[error("a journal record would revert an earlier one{}", match .key {
         Some(key) => format!(" of partition {key}"),
         None => String::new(),

@@ -126,7 +126,7 @@ fn apply(
 ) -> Result<(), AdminError> {
     let name = change.name.as_str();
     if change.operation == ConfigOperation::Delete {
-        // Taking away what is unknown or not set is no mistake: the result is what was asked for.
+        // Taking away what is unknown or not set is not an error: the result is what was asked for.
         if !matches!(scope, ConfigScope::Topic(_)) {
             refuse_fixed(name)?;
         }
@@ -174,7 +174,7 @@ fn apply(
     Ok(())
 }
 
-/// One topic may drop its records as soon as it can; that all of them do is a mistake.
+/// One topic may drop its records as soon as it can; that all of them do is an error.
 fn refuse_to_keep_nothing(name: &str, key: &ConfigKey, value: &str) -> Result<(), AdminError> {
     if key.name == "retention.ms" && value == "0" {
         return Err(invalid_request(format!("{name} must be unlimited (-1) or at least 1")));

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use super::settings::{Settings, Source, variable};
-use crate::cli::{mistake_in_toml, replace_file, text_of_file};
+use crate::cli::{replace_file, text_of_file, toml_error};
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -31,7 +31,7 @@ impl Profiles {
         let file = Source::File(path.clone());
         let text = text_of_file(&file.read()?).map_err(|error| format!("{file}: {error}"))?;
         let read: Self = toml::from_str(&text).map_err(|error| {
-            let (position, reason) = mistake_in_toml(&text, &error);
+            let (position, reason) = toml_error(&text, &error);
             let line = 1 + text.bytes().take(position).filter(|byte| *byte == b'\n').count();
             format!("{file}:{line}: {reason}")
         })?;

@@ -201,7 +201,7 @@ ssl.ca.location=ca.pem"#;
     }
 
     #[test]
-    fn mistakes_name_the_key_and_no_secret() {
+    fn errors_name_the_key_and_no_secret() {
         for (from, to, word) in [
             ("security.protocol", "security.protocl", "require a security.protocol"),
             (": SASL_SSL", "=TLS", "security.protocol: expected one of"),

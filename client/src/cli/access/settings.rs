@@ -14,7 +14,7 @@ use synod_security::encoding::text_of_file;
 use crate::cli::ask;
 use crate::security::{Mechanism, Sasl, ScramMechanism, Tls, pem};
 
-/// No file of settings or certificates is larger; a device that was named by mistake has no end.
+/// No file of settings or certificates is larger; a device that was named by accident has no end.
 const MAX_FILE_SIZE: u64 = 16 << 20;
 
 // The flags, and the keys of a profile. Variables are not left to clap: it would show their values
@@ -226,7 +226,7 @@ impl Source {
         secret(&self.read()?).map_err(|reason| format!("{self}: {reason}"))
     }
 
-    /// The content, checked here so that a mistake is told with the name of the file.
+    /// The content, checked here so that an error is told with the name of the file.
     fn read_as<T>(&self, check: fn(&[u8]) -> Result<T, String>) -> Result<Vec<u8>, String> {
         let bytes = self.read()?;
         check(&bytes).map_err(|reason| format!("{self}: {reason}"))?;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use toml::de::{DeTable, DeValue};
 
-use crate::cli::{mistake_in_toml, text_of_toml};
+use crate::cli::{text_of_toml, toml_error};
 
 /// Most characters of a wrong value that a message repeats.
 const QUOTED_LENGTH: usize = 40;
@@ -28,7 +28,7 @@ pub(super) fn parse(path: &str, text: &str) -> Result<Vec<WantedTopic>, Vec<Stri
     let topics = match DeTable::parse(text) {
         Ok(table) => reader.whole(table.get_ref()),
         Err(error) => {
-            let (position, reason) = mistake_in_toml(text, &error);
+            let (position, reason) = toml_error(text, &error);
             reader.problem(position, reason);
             Vec::new()
         }
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_have_a_line_and_a_key() {
+    fn errors_have_a_line_and_a_key() {
         let cases = [
             ("\n[topic.a]\npartitions = 0", "t:3: topic.a.partitions is \"0\""),
             ("[topic.a]\npartitions = '3'", "t:2: topic.a.partitions is \"3\""),

@@ -55,7 +55,7 @@ pub(super) async fn run(args: ApplyArgs) -> Result<(), Failure> {
     all_well(result.topics.into_iter().filter_map(|step| step.error))
 }
 
-/// What the file says; every mistake in it is told.
+/// What the file says; every error in it is told.
 fn read(path: &str) -> Result<Vec<WantedTopic>, Failure> {
     let cannot = |error: io::Error| Failure::failed(format!("cannot read {path}: {error}"));
     let mut bytes = Vec::new();

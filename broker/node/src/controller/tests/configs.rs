@@ -189,7 +189,7 @@ fn lists_grow_and_shrink_from_what_is_in_force() {
 }
 
 #[test]
-fn deleting_what_is_unknown_or_unset_is_no_mistake() {
+fn deleting_what_is_unknown_or_unset_is_not_an_error() {
     let mut cluster = Cluster::of(1).with_topic("t", 1);
     let changes = vec![change("nope", Delete), change("retention.ms", Delete)];
     assert_eq!(kinds(&cluster.alter(vec![on(topic("t"), changes)])), [None]);

@@ -274,7 +274,7 @@ fn a_peer_that_claims_to_hold_half_a_batch_ends_no_broker() {
     let message =
         PartitionMessage { key: KEY, message, payload, is_checked: false, producers: Bytes::new() };
     cluster.node(2).with(|partition, effects| {
-        partition.handle_message(NodeId(3), message, effects).expect("a peer's mistake");
+        partition.handle_message(NodeId(3), message, effects).expect("a peer's error");
     });
     cluster.quiesce();
     assert!(cluster.partition(2).has_ended(), "it cannot follow that");
