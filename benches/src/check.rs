@@ -28,8 +28,8 @@ impl Check {
     ///
     /// # Errors
     /// [`BenchError::Unsound`].
-    pub(crate) fn sound(self, idempotent: bool) -> Result<Self, BenchError> {
-        match self.findings.is_sound(idempotent) {
+    pub(crate) fn intact(self, idempotent: bool) -> Result<Self, BenchError> {
+        match self.findings.is_valid(idempotent) {
             true => Ok(self),
             false => Err(BenchError::Unsound(self.findings)),
         }

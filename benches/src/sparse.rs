@@ -143,7 +143,7 @@ mod tests {
 
     use super::*;
 
-    /// The batches of a segment file, all sound.
+    /// The batches of a segment file, all intact.
     fn read(path: &Path) -> Vec<Batch> {
         let bytes = Bytes::from(fs::read(path).unwrap());
         let batches: Vec<_> = Batches::new(bytes).map(|batch| batch.unwrap()).collect();
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_goes_on_with_sound_batches_in_segments_of_their_size() {
+    fn a_partition_goes_on_with_intact_batches_in_segments_of_their_size() {
         let dir = tempfile::tempdir().unwrap();
         let zeros = ZeroBatch::new().unwrap();
         assert!(zeros.extend(dir.path(), 1, 1).is_err(), "nothing to go on from");

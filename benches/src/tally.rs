@@ -99,7 +99,7 @@ pub(crate) struct Findings {
 impl Findings {
     /// Whether what was acknowledged is there, once and in order. A producer that is not idempotent
     /// may repeat and reorder.
-    pub(crate) fn is_sound(&self, idempotent: bool) -> bool {
+    pub(crate) fn is_valid(&self, idempotent: bool) -> bool {
         let strict = self.repeated == 0 && self.reordered == 0;
         self.lost == 0 && self.corrupted == 0 && (strict || !idempotent)
     }
@@ -189,11 +189,11 @@ mod tests {
     }
 
     #[test]
-    fn all_there_in_order_is_sound() {
+    fn all_there_in_order_is_valid() {
         let tally = Tally::new(vec![lane(3, &[]), lane(2, &[])]);
         let found = compare(&tally, &[(0, 0), (1, 0), (0, 1), (1, 1), (0, 2)]);
         assert_eq!(found, Findings { acked: 5, read: 5, ..Findings::default() });
-        assert!(found.is_sound(true));
+        assert!(found.is_valid(true));
     }
 
     #[test]
@@ -203,7 +203,7 @@ mod tests {
             let read: Vec<_> = (0..3).filter(|&n| n != lost).map(|n| (0, n)).collect();
             let found = compare(&tally, &read);
             assert_eq!((found.lost, found.read), (1, 2), "without {lost}");
-            assert!(!found.is_sound(false));
+            assert!(!found.is_valid(false));
         }
         assert_eq!(compare(&tally, &[]).lost, 3);
     }
@@ -211,8 +211,8 @@ mod tests {
     #[test]
     fn records_that_failed_may_be_there_or_not() {
         let tally = Tally::new(vec![lane(4, &[1, 3])]);
-        assert!(compare(&tally, &[(0, 0), (0, 2)]).is_sound(true));
-        assert!(compare(&tally, &[(0, 0), (0, 1), (0, 2), (0, 3)]).is_sound(true));
+        assert!(compare(&tally, &[(0, 0), (0, 2)]).is_valid(true));
+        assert!(compare(&tally, &[(0, 0), (0, 1), (0, 2), (0, 3)]).is_valid(true));
         assert_eq!(compare(&tally, &[(0, 0), (0, 1)]).lost, 1);
     }
 
@@ -221,10 +221,10 @@ mod tests {
         let tally = Tally::new(vec![lane(3, &[])]);
         let repeated = compare(&tally, &[(0, 0), (0, 1), (0, 1), (0, 2)]);
         assert_eq!((repeated.repeated, repeated.reordered), (1, 0));
-        assert!(!repeated.is_sound(true) && repeated.is_sound(false));
+        assert!(!repeated.is_valid(true) && repeated.is_valid(false));
         let reordered = compare(&tally, &[(0, 1), (0, 0), (0, 2)]);
         assert_eq!((reordered.repeated, reordered.reordered, reordered.lost), (0, 1, 0));
-        assert!(!reordered.is_sound(true));
+        assert!(!reordered.is_valid(true));
     }
 
     #[test]

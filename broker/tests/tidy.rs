@@ -323,7 +323,7 @@ fn words_and_names_are_ours() {
 }
 
 /// Words that the project used to have for common things, and what to write instead.
-const RETIRED_WORDS: [(&str, &str); 23] = [
+const RETIRED_WORDS: [(&str, &str); 24] = [
     ("anew", "again"),
     ("appoint appoints appointed appointing appointment appointments", "assign a leader"),
     ("carrier carriers carriable", "WAL"),
@@ -338,6 +338,7 @@ const RETIRED_WORDS: [(&str, &str); 23] = [
     ("room", "space, capacity or budget"),
     ("roster rosters", "membership"),
     ("shortage shortages", "resource exhaustion"),
+    ("sound", "intact or valid"),
     ("standings", "ISR"),
     ("steward", "rebalancer"),
     ("stranger strangers", "unauthenticated connection"),
@@ -367,8 +368,17 @@ const RELEASED_NAMES: [&[&str]; 7] = [
 
 /// Names on disk, between brokers, in JSON and in metric labels. They are allowed directly after a
 /// quotation mark, a backtick or a slash.
-const QUOTED_NAMES: [&str; 8] =
-    ["appointed", "carrier", "damage", "enrolment", "lineage", "roster", "shortage", "trouble"];
+const QUOTED_NAMES: [&str; 9] = [
+    "appointed",
+    "carrier",
+    "damage",
+    "enrolment",
+    "lineage",
+    "roster",
+    "shortage",
+    "sound",
+    "trouble",
+];
 
 /// The words of a line in lower case, with identifiers split at underscores and capitals.
 fn words_of(line: &str) -> Vec<String> {

@@ -38,7 +38,7 @@ pub(crate) fn journal(content: &[u8]) -> bool {
     true
 }
 
-/// Any two files are replayed or refused; what is replayed leaves no file, and a sound log.
+/// Any two files are replayed or refused; what is replayed leaves no file, and an intact log.
 pub(crate) fn wal(content: &[u8]) -> bool {
     let disk: Arc<dyn Storage> = Arc::new(MemoryStorage::new(0));
     let claim = ClusterClaim::Expect(OWNER.cluster_id);

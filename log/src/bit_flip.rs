@@ -49,7 +49,7 @@ pub fn correct(storage: &Arc<dyn Storage>, dir: &Path, mark: u64) -> LogResult<b
 }
 
 fn find(storage: &Arc<dyn Storage>, dir: &Path, mark: u64) -> Option<Correction> {
-    let epochs = EpochsFile::at(storage, dir).load().ok()?.filter(|it| it.sound)?.history;
+    let epochs = EpochsFile::at(storage, dir).load().ok()?.filter(|it| it.intact)?.history;
     let entries = storage.list(dir).ok()?;
     let bases: Vec<u64> =
         entries.iter().filter_map(|entry| parse_file_name(&entry.name, LOG_SUFFIX)).collect();

@@ -35,7 +35,7 @@ pub enum Found {
         /// What is wrong with its records, if anything.
         corruption: Option<Corruption>,
     },
-    /// Bytes that are no batch. The next batch is the next sound one behind them, if there is one.
+    /// Bytes that are no batch. The next batch is the next intact one behind them, if there is one.
     Bad {
         /// Where they begin, bytes.
         position: u64,
@@ -125,9 +125,9 @@ impl SegmentDump {
         (self.position, self.offset) = (walker.position(), walker.offset());
     }
 
-    /// Goes on at the next sound batch behind what the walker stands at.
+    /// Goes on at the next intact batch behind what the walker stands at.
     fn go_behind(&mut self, walker: &mut Walker<'_>) {
-        self.ended = !walker.find_sound();
+        self.ended = !walker.find_intact();
         self.go_to(walker);
     }
 }
@@ -139,9 +139,9 @@ pub struct SegmentReport {
     pub path: PathBuf,
     /// Offset in its name.
     pub base_offset: u64,
-    /// Offset behind its last sound batch.
+    /// Offset behind its last intact batch.
     pub end_offset: u64,
-    /// How many sound batches there are.
+    /// How many intact batches there are.
     pub batch_count: u64,
     /// How many records they say to have.
     pub record_count: u64,
@@ -174,7 +174,7 @@ pub struct Problem {
 pub struct DirReport {
     /// The durable log start.
     pub start: u64,
-    /// Offset behind the last sound batch of the last segment.
+    /// Offset behind the last intact batch of the last segment.
     pub end: u64,
     /// All segments, ascending.
     pub segments: Vec<SegmentReport>,
@@ -184,7 +184,7 @@ pub struct DirReport {
 
 impl DirReport {
     /// Whether no record is lost or wrong, as far as the files tell.
-    pub fn is_sound(&self) -> bool {
+    pub fn is_intact(&self) -> bool {
         self.problems.iter().all(|p| !p.is_serious)
     }
 
@@ -215,10 +215,10 @@ pub fn check_dir(
     }
     let epochs_file = EpochsFile::at(storage, dir);
     let epochs = epochs_file.load()?.filter(|decoded| {
-        if !decoded.sound {
+        if !decoded.intact {
             report.note(epochs_file.path(), 0, "corrupt; the next startup will rebuild it", false);
         }
-        decoded.sound
+        decoded.intact
     });
     let epochs = epochs.map(|d| d.history);
     let bases: Vec<u64> =
@@ -283,10 +283,10 @@ fn check_segment(
         is_sealed: footer.is_some(),
     };
     // What is wrong at the very end of the last segment may never have been acknowledged, unless
-    // the mark tells that it was. What is wrong before a sound batch is no torn end.
+    // the mark tells that it was. What is wrong before an intact batch is no torn end.
     let is_open_ended = next_base.is_none() && footer.is_none();
     let mut corrupted = Vec::new();
-    let mut last_sound = None;
+    let mut last_intact = None;
     while let Some(found) = dump.step()? {
         match found {
             Found::Batch { position, header, corruption } => {
@@ -300,7 +300,7 @@ fn check_segment(
                     Some(corruption) => {
                         corrupted.push((position, header.base_offset(), corruption))
                     }
-                    None => last_sound = Some(position),
+                    None => last_intact = Some(position),
                 }
                 let expected = epochs.and_then(|e| e.epoch_at(header.base_offset()));
                 if let Some(expected) = expected.filter(|e| *e != header.leader_epoch()) {
@@ -316,7 +316,7 @@ fn check_segment(
     }
     for (position, offset, corruption) in corrupted {
         let is_acked = mark.is_some_and(|mark| offset < mark);
-        let is_serious = !is_open_ended || is_acked || Some(position) < last_sound;
+        let is_serious = !is_open_ended || is_acked || Some(position) < last_intact;
         report.note(&path, position, corruption, is_serious);
     }
     if let Some(next) = next_base.filter(|next| *next != segment.end_offset) {

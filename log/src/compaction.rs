@@ -135,7 +135,7 @@ impl Compaction {
             left = left.saturating_sub(run.bytes.len());
             let mut rest = run.bytes;
             while !rest.is_empty() {
-                // Sound when it was read, but a cut wipes what readers hold.
+                // Intact when it was read, but a cut wipes what readers hold.
                 let header = BatchHeader::parse_whole(&rest);
                 let header = header.map_err(|e| output.corrupt(e.into()))?;
                 let (found, expected) = (header.base_offset(), self.offset);

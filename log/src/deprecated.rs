@@ -251,3 +251,11 @@ mod tests {
         assert!(crate::is_shortage(&full) && crate::error::is_shortage(&full));
     }
 }
+
+impl crate::check::DirReport {
+    /// Former name of [`is_intact`](Self::is_intact).
+    #[deprecated(since = "0.2.0", note = "renamed to `is_intact`")]
+    pub fn is_sound(&self) -> bool {
+        self.is_intact()
+    }
+}

@@ -46,8 +46,8 @@ pub struct EpochHistory {
 pub(crate) struct DecodedEpochs {
     /// The entries up to the first corrupt one.
     pub(crate) history: EpochHistory,
-    /// False if something other than zeros follows the last sound entry.
-    pub(crate) sound: bool,
+    /// False if something other than zeros follows the last intact entry.
+    pub(crate) intact: bool,
 }
 
 impl EpochHistory {
@@ -172,8 +172,8 @@ impl EpochHistory {
             chain = checksum;
             rest = after;
         }
-        let sound = rest.iter().all(|b| *b == 0);
-        DecodedEpochs { history, sound }
+        let intact = rest.iter().all(|b| *b == 0);
+        DecodedEpochs { history, intact }
     }
 }
 
@@ -254,7 +254,7 @@ mod tests {
         let mut image = h.encode_from(0);
         assert_eq!(image[ENTRY_SIZE..], h.encode_from(1));
         image.resize(4096, 0);
-        assert_eq!(EpochHistory::decode(&image), DecodedEpochs { history: h, sound: true });
+        assert_eq!(EpochHistory::decode(&image), DecodedEpochs { history: h, intact: true });
     }
 
     #[test]
@@ -265,7 +265,7 @@ mod tests {
         for at in 0..64 {
             image[at] ^= 0x10;
             let decoded = EpochHistory::decode(&image);
-            assert!(!decoded.sound, "byte {at}");
+            assert!(!decoded.intact, "byte {at}");
             assert!(h.entries().starts_with(decoded.history.entries()), "byte {at}");
             image[at] ^= 0x10;
         }
@@ -278,6 +278,6 @@ mod tests {
         image.extend_from_slice(&old[2 * ENTRY_SIZE..]);
         let decoded = EpochHistory::decode(&image);
         assert_eq!(decoded.history.entries().len(), 2);
-        assert!(!decoded.sound);
+        assert!(!decoded.intact);
     }
 }

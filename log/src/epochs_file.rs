@@ -56,7 +56,7 @@ impl EpochsFile {
                     path = %self.path.display(), %error,
                     "cannot read the leader epoch file; rebuilding it from the log"
                 );
-                Ok(Some(DecodedEpochs { history: EpochHistory::new(), sound: false }))
+                Ok(Some(DecodedEpochs { history: EpochHistory::new(), intact: false }))
             }
         }
     }

@@ -37,7 +37,7 @@ pub(crate) fn encode_twice(fields: &[u8]) -> Vec<u8> {
     image
 }
 
-/// The fields, `size` bytes, from either copy that is sound.
+/// The fields, `size` bytes, from either copy that is intact.
 pub(crate) fn decode_either(image: &[u8], size: usize) -> Option<&[u8]> {
     [0, SECOND_AT].into_iter().find_map(|at| {
         let (fields, checksum) = image.get(at..at + size + 4)?.split_last_chunk::<4>()?;

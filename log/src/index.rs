@@ -74,7 +74,7 @@ impl Index {
             })
         })();
         let Some(entry) = entry else { return };
-        // The writer alone changes the index, so looking first without the lock is sound.
+        // The writer alone changes the index, so looking first without the lock is intact.
         let last_position = self.read().last_position;
         assert!(position >= last_position, "batches come in order");
         if position == 0 || position - last_position < self.interval {
@@ -287,7 +287,7 @@ impl Index {
         *self.write() = Inner { stored_count: entry_count, ..Inner::default() };
     }
 
-    /// Reads the footer, if the file has a sound one.
+    /// Reads the footer, if the file has an intact one.
     pub(crate) fn read_footer(&self) -> Option<Footer> {
         let file = self.storage.open_file(&self.path, Access::ReadOnly).ok()?;
         let size = file.size();
@@ -310,7 +310,7 @@ impl Index {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(error),
         };
-        let sound = |e: &IndexEntry| {
+        let intact = |e: &IndexEntry| {
             u64::from(e.offset_delta) <= limit.saturating_sub(self.base)
                 && u64::from(e.position) < file_size
         };
@@ -321,7 +321,7 @@ impl Index {
             let mut raw = vec![0; BLOCK_SIZE as usize];
             file.read_at(&mut raw, u64::from(count - 1) * BLOCK_SIZE)?;
             if let Some(mut entries) = decode_block(&raw, self.base, count - 1) {
-                let taken = entries.partition_point(sound);
+                let taken = entries.partition_point(intact);
                 if taken > 0 {
                     let all = taken == entries.len() && u64::from(count) * BLOCK_SIZE == size;
                     entries.truncate(taken);
@@ -339,7 +339,7 @@ impl Index {
             file.sync()?;
         }
         let last = kept.last().copied();
-        assert!(last.as_ref().is_none_or(sound), "what a crash may have lost has no entry");
+        assert!(last.as_ref().is_none_or(intact), "what a crash may have lost has no entry");
         *self.write() = Inner {
             stored_count: count.saturating_sub(1) * BLOCK_ENTRY_COUNT,
             file: None,

@@ -127,10 +127,10 @@ impl Footer {
 
     /// Decodes the footer of the segment at `base`; `None` if it is corrupt or another's.
     pub(crate) fn decode(bytes: &[u8], base: u64) -> Option<Self> {
-        let sound = bytes.len() == FOOTER_SIZE as usize
+        let intact = bytes.len() == FOOTER_SIZE as usize
             && bytes[..4] == FOOTER_MAGIC[..]
             && checksum_fits(bytes);
-        let footer = sound.then(|| Self {
+        let footer = intact.then(|| Self {
             base: u64_at(bytes, 8),
             end: u64_at(bytes, 16),
             size: u32_at(bytes, 24),

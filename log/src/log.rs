@@ -154,7 +154,7 @@ impl Log {
     ///
     /// `durable_mark` is the partition's last mark in the journal. Bad bytes at or beyond it were
     /// never acknowledged and are cut with all that follows; bad bytes below it are corruption,
-    /// which is reported and never cut. What is sound beyond the mark is kept, and becomes durable
+    /// which is reported and never cut. What is intact beyond the mark is kept, and becomes durable
     /// by the next sync.
     ///
     /// # Errors

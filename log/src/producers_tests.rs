@@ -128,7 +128,7 @@ fn a_snapshot_restores_the_states() {
     all.push(batch(900, 5, 77, 3, 7));
     let s = states(&all);
     let image = s.encode(10, Some(4), &Transactions::default());
-    let decoded = ProducerStates::decode(&image).expect("sound");
+    let decoded = ProducerStates::decode(&image).expect("valid");
     assert_eq!(
         decoded,
         ProducerSnapshot {

@@ -148,8 +148,8 @@ impl<'a> Reader<'a> {
             if whole > max_size as u64 {
                 break;
             }
-            let sound = self.bytes(header.size()).and_then(|b| self.verify(epochs, &header, &b));
-            if sound.is_err() {
+            let intact = self.bytes(header.size()).and_then(|b| self.verify(epochs, &header, &b));
+            if intact.is_err() {
                 break;
             }
             self.skip(&header);
@@ -213,8 +213,8 @@ impl<'a> Reader<'a> {
 
     /// The checksum, and what it does not cover: the base offset was compared already.
     fn verify(&self, epochs: &EpochHistory, header: &BatchHeader, bytes: &Bytes) -> LogResult<()> {
-        let sound = header.check_crc(batch::checksum(bytes)).map_err(Corruption::from);
-        sound.and_then(|()| epochs.check(header)).map_err(|corruption| self.corrupt(corruption))
+        let intact = header.check_crc(batch::checksum(bytes)).map_err(Corruption::from);
+        intact.and_then(|()| epochs.check(header)).map_err(|corruption| self.corrupt(corruption))
     }
 
     fn corrupt(&self, reason: Corruption) -> LogError {
@@ -232,7 +232,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// End of the batch at the position, whose header is sound.
+    /// End of the batch at the position, whose header is intact.
     fn corrupt_batch_end(&self) -> Option<u64> {
         let from = (self.position - self.window_position) as usize;
         BatchHeader::parse(self.window.get(from..)?).ok().map(|h| h.end_offset())

@@ -128,7 +128,7 @@ impl Snapshots {
         self.trim(offset)
     }
 
-    /// The newest sound snapshot at or before `end`.
+    /// The newest intact snapshot at or before `end`.
     ///
     /// # Errors
     /// Resource exhaustion: what cannot be read for now is not corrupt.

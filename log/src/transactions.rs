@@ -237,11 +237,11 @@ impl Transactions {
             let is_before_end = all.back().is_none_or(|last| last.marker < end);
             is_before_end && all.iter().is_sorted_by(|a, b| a.marker < b.marker)
         };
-        let is_sound = decoded.open.len() == decoded.open_offsets.len()
+        let is_intact = decoded.open.len() == decoded.open_offsets.len()
             && decoded.open_offsets.last().is_none_or(|last| *last < end)
             && ascend(&decoded.undecided)
             && ascend(&decoded.aborted);
-        is_sound.then_some(decoded)
+        is_intact.then_some(decoded)
     }
 }
 
@@ -331,7 +331,7 @@ mod tests {
         all.encode(&mut bytes);
         assert_eq!(bytes.len(), all.encoded_size());
         let mut fields = Fields(&bytes);
-        let mut decoded = Transactions::decode(&mut fields, 6).expect("sound");
+        let mut decoded = Transactions::decode(&mut fields, 6).expect("valid");
         assert!(fields.0.is_empty());
         assert_eq!(decoded.open().collect::<Vec<_>>(), [(1, 0), (4, 5)]);
         assert_eq!(aborted(&decoded, 0, 6), [(2, 1)]);

@@ -140,9 +140,9 @@ impl<'a> Walker<'a> {
         Ok(header.check_crc(crc.finalize() as u32)?)
     }
 
-    /// Moves on behind a bad frame, to the next whole and sound batch of a later offset. Returns
+    /// Moves on behind a bad frame, to the next whole and intact batch of a later offset. Returns
     /// whether there is one. Reads everything up to there.
-    pub(crate) fn find_sound(&mut self) -> bool {
+    pub(crate) fn find_intact(&mut self) -> bool {
         let mut at = self.position + 1;
         while at + HEADER_SIZE as u64 <= self.limit {
             let size = (self.limit - at).min(SEARCH_SIZE as u64) as usize;

@@ -123,7 +123,7 @@ impl Run<'_> {
             // Nothing was promised, so there is nothing to check.
             false => None,
         };
-        let checked = checked.map(|check| check.sound(self.load.is_idempotent())).transpose()?;
+        let checked = checked.map(|check| check.intact(self.load.is_idempotent())).transpose()?;
         let latency = outcome.latencies.percentiles();
         let longest = outcome.pauses.iter().max().copied().unwrap_or_default();
         let bytes = latency.count * payload.size() as u64;

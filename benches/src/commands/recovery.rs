@@ -149,7 +149,7 @@ async fn measure(args: &RecoveryArgs) -> Result<RecoveryReport, BenchError> {
         check_zeros(&broker.connect().await?, &topic).await?;
     }
     let checked = check::check(&broker.client(), &topic.starts, &outcome.tally, &payload).await?;
-    let checked = checked.sound(args.load.is_idempotent())?;
+    let checked = checked.intact(args.load.is_idempotent())?;
     broker.kill();
     Ok(RecoveryReport {
         command: "recovery",

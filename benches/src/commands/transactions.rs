@@ -164,7 +164,7 @@ async fn measure(
         brokers: before
             .zip(after)
             .map(|(before, after)| BrokerUse::between(&before, &after, bytes)),
-        check: check.sound(true)?,
+        check: check.intact(true)?,
     })
 }
 

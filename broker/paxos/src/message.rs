@@ -120,7 +120,7 @@ pub struct Promise {
 
 impl Promise {
     /// Whether the promise can be true at all.
-    pub(crate) fn is_sound(&self) -> bool {
+    pub(crate) fn is_valid(&self) -> bool {
         self.accepted_ballot <= self.ballot
             && self.log_start <= self.decided_end
             && self.decided_end <= self.durable_end

@@ -357,7 +357,7 @@ impl Replica {
             }
             return Ok(());
         }
-        if matches!(&message, Message::Promise(promise) if !promise.is_sound()) {
+        if matches!(&message, Message::Promise(promise) if !promise.is_valid()) {
             return Err(InputError::MalformedPromise);
         }
         let core = &mut self.core;

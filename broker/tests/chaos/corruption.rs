@@ -69,21 +69,21 @@ async fn corruption_of_the_leader_heals(stopped: bool) {
     cluster.wait_for(admin.cluster(), "flipped", "the preferred leader", leads).await;
     let node = leader as u32;
     let dir = partition_dir(&cluster.data_dir(node));
-    let sound = if stopped {
+    let intact = if stopped {
         cluster.stop(node, WAIT_TIMEOUT).expect("it stops by itself");
-        let sound = corrupt(&dir);
+        let intact = corrupt(&dir);
         cluster.restart(node);
         cluster.wait_for(admin.cluster(), "flipped", "its return", leads).await;
-        sound
+        intact
     } else {
         corrupt(&dir)
     };
-    assert_ne!(bytes_of(&dir), sound, "it is corrupt");
+    assert_ne!(bytes_of(&dir), intact, "it is corrupt");
     let written = counters.written();
     workload.add_reader().await.expect("a reader");
     says(&cluster, node, &["cannot read", "corrupt"]).await;
     until("everything is read", || counters.read() >= written).await;
-    until("it is repaired", || bytes_of(&dir) == sound).await;
+    until("it is repaired", || bytes_of(&dir) == intact).await;
     cluster.wait_whole(admin.cluster(), "flipped").await;
     cluster.judge(workload).await;
 }

@@ -60,7 +60,7 @@ async fn bad_frames_on_a_live_connection_end_it_and_nothing_else() {
         tamper.arm(attack);
         until(&format!("{attack:?} strikes"), || tamper.is_done()).await;
         match attack {
-            // The frame is sound, the batch in it is not: it alone is dropped.
+            // The frame is intact, the batch in it is not: it alone is dropped.
             Attack::FlipPayload => says(&cluster, 1, &["dropped an invalid message"]).await,
             // A connection that ends in the middle of a frame is an ordinary end.
             Attack::Truncate => {

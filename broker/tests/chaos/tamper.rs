@@ -86,12 +86,12 @@ impl Tamper {
 
     /// Strikes the next frame that is fit for it.
     pub(crate) fn arm(&self, attack: Attack) {
-        *self.shared.armed.lock().expect("sound") = Some(attack);
+        *self.shared.armed.lock().expect("valid") = Some(attack);
     }
 
     /// Whether nothing is to be struck any more.
     pub(crate) fn is_done(&self) -> bool {
-        self.shared.armed.lock().expect("sound").is_none()
+        self.shared.armed.lock().expect("valid").is_none()
     }
 }
 
@@ -123,7 +123,7 @@ fn pass_frames(
             to.write_all(&frame)?;
             continue;
         };
-        let recorded = shared.recorded.lock().expect("sound").clone();
+        let recorded = shared.recorded.lock().expect("valid").clone();
         for piece in changed(attack, frame, hello.clone(), recorded) {
             to.write_all(&piece)?;
         }
@@ -154,9 +154,9 @@ impl Shared {
         if frame[KIND_AT] != MESSAGES {
             return None;
         }
-        let mut recorded = self.recorded.lock().expect("sound");
+        let mut recorded = self.recorded.lock().expect("valid");
         let (first, _) = recorded.get_or_insert_with(|| (number, frame.to_vec()));
-        let mut armed = self.armed.lock().expect("sound");
+        let mut armed = self.armed.lock().expect("valid");
         let fits = match (*armed)? {
             Attack::FlipPayload => has_payload(frame),
             Attack::Replay => *first != number,

@@ -251,18 +251,18 @@ fn finding<'a>(diagnosis: &'a Value, check: &str, status: &str) -> Option<&'a Va
 }
 
 /// Whether the doctor finds no problem, except that this machine's disk may be nearly full.
-fn is_sound(code: Option<i32>, diagnosis: &Value) -> bool {
+fn is_healthy(code: Option<i32>, diagnosis: &Value) -> bool {
     assert_eq!(code, Some(i32::from(diagnosis["healthy"] != true)), "{diagnosis}");
     let mut findings = diagnosis["findings"].as_array().expect("a list").iter();
     findings.all(|found| found["status"] != "problem" || found["check"] == "disk")
 }
 
 #[test]
-fn the_doctor_finds_a_sound_cluster_sound() {
+fn the_doctor_finds_a_healthy_cluster_healthy() {
     let broker = Broker::external_or_start();
     let port = broker.http().rsplit_once(':').map_or("1", |(_, port)| port);
     let (code, diagnosis) = doctor(&broker, &["--http-port", port]);
-    assert!(is_sound(code, &diagnosis), "{diagnosis}");
+    assert!(is_healthy(code, &diagnosis), "{diagnosis}");
     for check in ["given", "controller", "address", "version", "partitions"] {
         assert!(finding(&diagnosis, check, "ok").is_some(), "{check}: {diagnosis}");
     }
@@ -275,12 +275,12 @@ fn the_doctor_finds_a_sound_cluster_sound() {
     if broker.is_ours() {
         // The broker has told the cluster which port it is.
         let (code, diagnosis) = doctor(&broker, &[]);
-        assert!(is_sound(code, &diagnosis), "{diagnosis}");
+        assert!(is_healthy(code, &diagnosis), "{diagnosis}");
         assert!(finding(&diagnosis, "clock", "ok").is_some(), "{diagnosis}");
     }
     // Without the HTTP port the clock is unknown, which is not an error.
     let (code, diagnosis) = doctor(&broker, &["--http-port", "1"]);
-    assert!(is_sound(code, &diagnosis), "{diagnosis}");
+    assert!(is_healthy(code, &diagnosis), "{diagnosis}");
     assert!(finding(&diagnosis, "clock", "unknown").is_some(), "{diagnosis}");
 }
 
@@ -365,7 +365,7 @@ fn the_doctor_and_health_find_the_one_broker_of_a_cluster_that_is_not_well() {
         }
         assert!(Instant::now() < deadline, "{command:?}: {seen:#}");
     };
-    let (_, diagnosis) = until(&["doctor"], &is_sound);
+    let (_, diagnosis) = until(&["doctor"], &is_healthy);
     for check in ["address", "state", "clock", "disk"] {
         let found = by_broker(&diagnosis, check);
         let subjects: Vec<_> = found.iter().map(|(subject, ..)| subject.as_str()).collect();
@@ -374,7 +374,7 @@ fn the_doctor_and_health_find_the_one_broker_of_a_cluster_that_is_not_well() {
     assert_eq!(by_broker(&diagnosis, "pairs"), []);
     assert_eq!(look(&["topic", "create", "two", "--replicas", "2"]).0, Some(0));
     // A warning is no problem.
-    let (_, diagnosis) = until(&["doctor"], &is_sound);
+    let (_, diagnosis) = until(&["doctor"], &is_healthy);
     let [(_, status, detail)] = &by_broker(&diagnosis, "pairs")[..] else {
         panic!("{diagnosis:#}")
     };
@@ -445,9 +445,9 @@ fn segment_with(directory: &Path, wanted: &[u8]) -> PathBuf {
     segments.find(holds).expect("a segment")
 }
 
-/// One changed byte in a batch's header hides the sound batches behind it: whoever looks says so.
+/// One changed byte in a batch's header hides the intact batches behind it: whoever looks says so.
 #[test]
-fn corruption_before_sound_batches_is_told_by_all_who_look() {
+fn corruption_before_intact_batches_is_told_by_all_who_look() {
     let mut broker = Broker::start();
     let topic = topic(&broker, "flipped", "1");
     for value in ["before\n", "changed\n", "behind\n", "behind\n"] {

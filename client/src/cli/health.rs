@@ -22,7 +22,7 @@ struct Health {
 }
 
 /// Succeeds only when every broker answers where it says it is, every partition has a leader, and
-/// every replica is there, sound, and in sync.
+/// every replica is there, intact, and in sync.
 pub(super) async fn run(args: HealthArgs) -> Result<(), Failure> {
     let health = match args.wait {
         None => judge(&Survey::take_settled(&args.admin.admin().await?).await?),

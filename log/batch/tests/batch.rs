@@ -71,7 +71,7 @@ fn a_large_batch_gets_log_append_time_without_reading_its_records() {
     let crc = checksum(&bytes);
     bytes[17..21].copy_from_slice(&crc.to_be_bytes());
     let mut batch = parse(&bytes.into()).expect("a batch");
-    batch.verify_crc().expect("sound");
+    batch.verify_crc().expect("valid");
     batch.set_log_append_time(1_700_000_000_123);
     batch.verify_crc().expect("renewed");
     assert_ne!(batch.header().crc(), crc);

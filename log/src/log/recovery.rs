@@ -62,7 +62,7 @@ pub struct RecoveryReport {
     pub faulty: Vec<Range<u64>>,
     /// The leader-epoch history was missing or corrupt and was found again from the batches.
     pub epochs_rebuilt: bool,
-    /// Segments without a sound footer, which get one in the background.
+    /// Segments without an intact footer, which get one in the background.
     pub unsealed_count: usize,
 }
 
@@ -107,14 +107,14 @@ pub(crate) fn open(
     let epochs_file = EpochsFile::at(&storage, dir);
     let (progress, is_progress_lost) = ProgressFile::open(&storage, dir)?;
     let decoded = epochs_file.load()?;
-    let epochs_sound = decoded.as_ref().map_or(found.holds_nothing(), |it| it.sound);
+    let epochs_intact = decoded.as_ref().map_or(found.holds_nothing(), |it| it.intact);
     let mut recovery = Recovery {
         storage: &storage,
         dir,
         interval: config.index_interval_size.get(),
         mark,
         epochs: decoded.map(|d| d.history).unwrap_or_default(),
-        epochs_sound,
+        epochs_intact,
         contradicting: Vec::new(),
         report: RecoveryReport::default(),
         segments: Vec::new(),

@@ -41,7 +41,7 @@ impl Log {
     pub fn repair(&mut self, copies: &[Batch], end: u64) -> LogResult<bool> {
         self.refuse_if_poisoned()?;
         // The history in memory ends at a faulty tail; its file goes on.
-        let epochs = self.epochs_file.load()?.filter(|it| it.sound);
+        let epochs = self.epochs_file.load()?.filter(|it| it.intact);
         let (Some(first), Some(epochs)) = (copies.first(), epochs) else { return Ok(false) };
         let patches = self.patches(copies, end, &epochs.history).unwrap_or_default();
         if patches.is_empty() {

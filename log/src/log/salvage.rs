@@ -44,7 +44,7 @@ impl Log {
     /// # Errors
     /// The device failed, or has no space for a copy of one segment.
     pub fn replace_lost_with_gaps(self) -> LogResult<()> {
-        let stored = self.epochs_file.load()?.filter(|it| it.sound);
+        let stored = self.epochs_file.load()?.filter(|it| it.intact);
         let epochs = stored.map_or_else(|| self.epochs.clone(), |it| it.history);
         for (segment, end) in self.segment_ends() {
             let mut is_intact = true;
@@ -132,7 +132,7 @@ fn scan(
         let Some((batch, _)) = batch else {
             // At least one offset is lost here.
             walker.seek(walker.position(), next + 1);
-            if walker.find_sound() {
+            if walker.find_intact() {
                 continue;
             }
             return visit(Salvaged::Lost(next..end));

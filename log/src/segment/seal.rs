@@ -104,10 +104,10 @@ pub(crate) fn first_corrupt(
     let mut walker = Walker::new(&*file, position, offset, segment.size());
     while walker.offset() < end {
         let Ok(Frame::Batch(header)) = walker.peek() else { return Some(walker.offset()) };
-        let sound = |walker: &mut Walker<'_>| {
+        let intact = |walker: &mut Walker<'_>| {
             walker.check(&header).is_ok() && epochs.check(&header).is_ok()
         };
-        if header.end_offset() > from && !sound(&mut walker) {
+        if header.end_offset() > from && !intact(&mut walker) {
             return Some(walker.offset());
         }
         walker.advance(&header);
@@ -210,9 +210,9 @@ impl Checked {
                 Frame::Batch(header) => {
                     let is_read = walker.position() < read_end
                         && header.end_offset() > segment.deleted_end.load(Ordering::Relaxed);
-                    let sound = if is_read { walker.check(&header) } else { Ok(()) }
+                    let intact = if is_read { walker.check(&header) } else { Ok(()) }
                         .and_then(|()| epochs.map_or(Ok(()), |epochs| epochs.check(&header)));
-                    match sound {
+                    match intact {
                         Ok(()) => {
                             entries.extend(self.note(segment, &header));
                             walker.advance(&header);

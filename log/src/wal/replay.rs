@@ -195,7 +195,7 @@ fn behind(
 }
 
 /// Opens a log and appends what it lacks, as far as it takes it. Gives the end up to which it is
-/// sound and synced then.
+/// intact and synced then.
 fn extend(data_dir: &DataDir, behind: Behind) -> Result<u64, WalError> {
     let (storage, path) = (data_dir.storage(), data_dir.partition_path(behind.key));
     if !storage.exists(&path).map_err(io_error(&path))? {

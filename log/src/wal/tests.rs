@@ -120,7 +120,7 @@ fn check(found: &Pieces, expected: &Pieces, what: &str) -> bool {
 
 #[test]
 fn what_was_written_is_read() {
-    let pieces = read(&[&sample(1).file()]).expect("sound");
+    let pieces = read(&[&sample(1).file()]).expect("valid");
     assert_eq!(ends(&pieces, 0), [1, 2, 3, 4]);
     assert_eq!(ends(&pieces, 1), [1, 2]);
     assert_eq!(ends(&pieces, 2), [1, 2]);
@@ -153,7 +153,7 @@ fn a_file_cut_anywhere_is_refused_or_has_a_torn_end() {
 fn any_flipped_bit_is_named_or_refused() {
     for copies in [1, 2] {
         let file = sample(copies).file();
-        let expected = read(&[&file]).expect("sound");
+        let expected = read(&[&file]).expect("valid");
         let mut without_last = expected.clone();
         for partition in [0, 2] {
             without_last.get_mut(&key(partition)).expect("there").pop();
@@ -184,7 +184,7 @@ fn any_flipped_bit_is_named_or_refused() {
 #[test]
 fn a_lost_sector_is_named_or_refused() {
     let file = sample(2).file();
-    let expected = read(&[&file]).expect("sound");
+    let expected = read(&[&file]).expect("valid");
     let (mut lost, mut refused, mut whole) = (0, 0, 0);
     for start in (0..file.len()).step_by(SECTOR_SIZE) {
         for from in (0..file.len() - SECTOR_SIZE).step_by(SECTOR_SIZE) {
@@ -212,8 +212,8 @@ fn what_lies_below_the_floor_is_no_loss() {
     writer.link.floor = 7;
     writer.invalidate(1);
     let file = writer.file();
-    let sound = read(&[&file]).expect("sound");
-    assert_eq!((ends(&sound, 0), ends(&sound, 1)), (vec![7, 8], vec![]));
+    let intact = read(&[&file]).expect("valid");
+    assert_eq!((ends(&intact, 0), ends(&intact, 1)), (vec![7, 8], vec![]));
     let (mut harmless, mut refused) = (0, 0);
     for sector in (FRAMES_START as usize..file.len()).step_by(SECTOR_SIZE) {
         let mut corrupted = file.clone();
@@ -244,7 +244,7 @@ fn pair() -> (Writer, Writer) {
 fn the_next_file_vouches_for_the_last_frame() {
     let (first, second) = pair();
     let (mut file, second) = (first.file(), second.file());
-    let expected = read(&[&file, &second]).expect("sound");
+    let expected = read(&[&file, &second]).expect("valid");
     assert_eq!(ends(&expected, 0), [1, 2, 3, 4, 5]);
     assert_eq!(read(&[&second, &file]).expect("in any order"), expected);
     let last = first.bytes.len() - 100;
@@ -290,7 +290,7 @@ fn what_an_earlier_use_left_does_not_count() {
     let mut old = first.file();
     for entries in 0..6u64 {
         old[..third.bytes.len()].copy_from_slice(&third.bytes);
-        let pieces = read(&[&old, &second.file()]).expect("sound");
+        let pieces = read(&[&old, &second.file()]).expect("valid");
         let expected: Vec<u64> = (0..=entries).map(|i| 5 + i).collect();
         assert_eq!(ends(&pieces, 0), expected);
         assert!(ends(&pieces, 1).is_empty());
@@ -415,5 +415,5 @@ fn what_follows_a_full_disk_counts() {
     assert!(wal.handle_done(done).expect("no failure").is_empty());
     let end = append_to_wal(&mut wal);
     let file = disk.content(&dir.join("0-0")).expect("the first file");
-    assert_eq!(ends(&read(&[&file]).expect("sound"), 0), [end]);
+    assert_eq!(ends(&read(&[&file]).expect("valid"), 0), [end]);
 }

@@ -13,8 +13,8 @@ use synod_log::{Log, LogConfig};
 
 use crate::support::{BatchSpec, run_background, small_config, sync};
 
-/// The files of a sound log with a segment at 0 and one at 8.
-fn sound() -> Vec<(String, Vec<u8>)> {
+/// The files of an intact log with a segment at 0 and one at 8.
+fn intact() -> Vec<(String, Vec<u8>)> {
     let memory = MemoryStorage::new(0);
     memory.create_dir("/p".as_ref()).expect("created");
     let storage: Arc<dyn Storage> = Arc::new(memory.clone());
@@ -39,7 +39,7 @@ fn sound() -> Vec<(String, Vec<u8>)> {
 
 #[test]
 fn recovery_keeps_its_promises_on_arbitrary_bytes() {
-    let files = sound();
+    let files = intact();
     let files: Vec<(&str, Vec<u8>)> = files.iter().map(|(n, c)| (n.as_str(), c.clone())).collect();
     inputs::recover(&inputs::join(14, &files));
     inputs::recover(&[]);

@@ -37,7 +37,7 @@ fn begun_on(storage: Arc<dyn Storage>) -> (Arc<dyn Storage>, LogConfig, Log, Com
     let config = LogConfig { segment_size, ..small_config() };
     let mut log = Log::create(storage.clone(), DIR.as_ref(), config.clone()).expect("created");
     append(&mut log, 35);
-    let compaction = log.compact(30, 35, 0).expect("sound").expect("ready");
+    let compaction = log.compact(30, 35, 0).expect("valid").expect("ready");
     (storage, config, log, compaction)
 }
 
@@ -99,12 +99,12 @@ fn a_segment_that_was_just_rolled_gets_its_footer_before_it_is_compacted() {
             log.append(&[first_of_the_next.batch()]).expect("appended");
         }
         let end = if is_idle { 35 } else { 40 };
-        assert!(log.compact(end, end, 0).expect("sound").is_none(), "idle: {is_idle}");
+        assert!(log.compact(end, end, 0).expect("valid").is_none(), "idle: {is_idle}");
         if !is_idle {
             sync(&mut log);
         }
         run_background(&mut log);
-        let mut compaction = log.compact(end, end, 0).expect("sound").expect("ready");
+        let mut compaction = log.compact(end, end, 0).expect("valid").expect("ready");
         assert_eq!(compaction.step(usize::MAX, keep_last(5)).expect("written"), Step::Done);
         log.handle_compacted(&mut compaction);
         append(&mut log, 1);

@@ -1,5 +1,5 @@
 //! Every byte of the last 64 KiB flipped, and the file cut at every byte: below the mark nothing
-//! acknowledged is lost or invented without being reported, beyond it the sound prefix is kept.
+//! acknowledged is lost or invented without being reported, beyond it the intact prefix is kept.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -94,12 +94,12 @@ impl Victim {
         }
     }
 
-    /// The sound prefix stays, and nothing else.
+    /// The intact prefix stays, and nothing else.
     fn check_beyond_the_mark(&self, corrupted_at: usize, what: &str) {
         let (log, report) = self.open(0);
         assert!(report.faulty.is_empty(), "{what}: {report:?}");
         let mut position = 0;
-        let sound: Vec<Bytes> = self
+        let intact: Vec<Bytes> = self
             .batches
             .iter()
             .take_while(|b| {
@@ -108,7 +108,7 @@ impl Victim {
             })
             .map(Batch::to_bytes)
             .collect();
-        assert_eq!(read_all(&log.view(), 0, log.end()), sound, "{what}");
+        assert_eq!(read_all(&log.view(), 0, log.end()), intact, "{what}");
         let size = log.view().size() as usize;
         drop(log);
         let content = self.memory.content(&self.path).expect("read");
@@ -143,7 +143,7 @@ fn a_cut_below_the_mark_is_reported_wherever_it_is() {
 }
 
 #[test]
-fn beyond_the_mark_the_sound_prefix_is_kept() {
+fn beyond_the_mark_the_intact_prefix_is_kept() {
     let victim = Victim::new();
     for at in (victim.size - CHECKED_SIZE..victim.size).step_by(stride()) {
         let flipped = victim.image[at] ^ (1 << (at % 8));

@@ -308,7 +308,7 @@ fn retention_works_on_a_full_disk() {
 
 /// The mark may be a little behind what was acknowledged when the process ends.
 #[test]
-fn what_is_sound_behind_corruption_tells_how_far_the_log_went() {
+fn what_is_intact_behind_corruption_tells_how_far_the_log_went() {
     for (corrupted, bit) in [(1, 16), (1, 2), (2, 9)] {
         let memory = prepared(5);
         let storage: Arc<dyn Storage> = Arc::new(memory.clone());

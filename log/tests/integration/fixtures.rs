@@ -47,7 +47,7 @@ fn golden() -> Files {
 /// The same log untrimmed, in whose first segment compaction has left every third batch.
 fn compacted() -> Files {
     let (memory, mut log) = sixty_records();
-    let mut compaction = log.compact(COMPACTED, MARK, 0).expect("sound").expect("ready");
+    let mut compaction = log.compact(COMPACTED, MARK, 0).expect("valid").expect("ready");
     let judge = |header: &BatchHeader, _: &Bytes| match header.base_offset() % 15 {
         0 => Kept::All,
         _ => Kept::Nothing,
@@ -334,7 +334,7 @@ fn check_finds_the_corruption_and_changes_nothing() {
             (None, harmless.contains(&name) || unknown_end.contains(&name)),
         ] {
             let report = check_dir(&storage, dir.path(), mark).expect("checked");
-            assert_eq!(report.is_sound(), is_harmless, "{name}, {mark:?}: {report:?}");
+            assert_eq!(report.is_intact(), is_harmless, "{name}, {mark:?}: {report:?}");
             let is_told = !report.problems.is_empty();
             assert!(is_told || mark.is_none() && name == "missing-active", "{name}: {report:?}");
         }

@@ -63,7 +63,7 @@ fn journals() {
 fn wal_files() {
     let (mut replayed, mut refused) = (0, 0);
     for (number, content) in corpus("wal").into_iter().enumerate() {
-        assert!(checks::wal(&content), "the corpus is sound");
+        assert!(checks::wal(&content), "the corpus is intact");
         for seed in 0..3000 {
             let mut changed = content.clone();
             change(&mut changed, &mut Random::new(seed << 8 | number as u64));

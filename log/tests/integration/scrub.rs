@@ -200,7 +200,7 @@ fn what_the_device_cannot_read_is_corruption_to_readers() {
     let view = log.view();
     view.load(0, 1 << 20);
     let read = |from| view.read(from, 1 << 20, true, view.end());
-    assert_eq!(read(0).expect("sound").next_offset, 20);
+    assert_eq!(read(0).expect("valid").next_offset, 20);
     let error = read(20).expect_err("corrupt");
     assert!(matches!(&error, LogError::Corrupt { offsets, .. } if offsets.start == 20), "{error}");
     assert!(read(40).is_ok());
@@ -216,7 +216,7 @@ fn a_changed_leader_epoch_is_corruption_although_no_checksum_covers_it() {
     let position = BatchSpec::new(0, 10).body(vec![3; 1000]).batch().size() as u64;
     simulated.flip_bit(first, position + 14, 1).expect("flipped");
     let view = log.view();
-    assert_eq!(view.read(0, 1 << 20, true, view.end()).expect("sound").next_offset, 10);
+    assert_eq!(view.read(0, 1 << 20, true, view.end()).expect("valid").next_offset, 10);
     assert!(matches!(view.read(10, 100, true, view.end()), Err(LogError::Corrupt { .. })));
     assert!(log.is_intact(&(0..10)) && !log.is_intact(&(10..20)));
     while log.corrupt().is_empty() {

@@ -81,7 +81,7 @@ fn open_and_use(storage: &Arc<dyn Storage>, mark: u64) -> Option<(u64, u64)> {
                     let mut rest = run.clone();
                     while !rest.is_empty() {
                         let (batch, after) = Batch::parse(rest).expect("whole batches");
-                        batch.verify_crc().expect("only what is sound is read");
+                        batch.verify_crc().expect("only what is intact is read");
                         rest = after;
                     }
                 }

@@ -75,7 +75,7 @@ impl BatchSpec {
     }
 
     pub fn batch(&self) -> Batch {
-        let (batch, rest) = Batch::parse(self.bytes()).expect("a sound batch");
+        let (batch, rest) = Batch::parse(self.bytes()).expect("an intact batch");
         assert!(rest.is_empty());
         batch
     }

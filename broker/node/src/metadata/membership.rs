@@ -67,10 +67,10 @@ impl Membership {
 
     /// The inverse; `None` for anything but a membership.
     pub fn decode(text: &[u8]) -> Option<Membership> {
-        serde_json::from_slice(text).ok().filter(Membership::is_sound)
+        serde_json::from_slice(text).ok().filter(Membership::is_valid)
     }
 
-    pub(super) fn is_sound(&self) -> bool {
+    pub(super) fn is_valid(&self) -> bool {
         let is_set = |it: &[BrokerId]| it.len() <= SMALL_CLUSTER && it.is_sorted_by(|a, b| a < b);
         !self.voters.is_empty()
             && is_set(&self.voters)

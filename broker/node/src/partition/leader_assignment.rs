@@ -123,7 +123,7 @@ impl Partition {
             Role::Leader { .. } => is_planted(PlantedBug::WatermarkLowered),
             _ => false,
         };
-        self.view.set_sound(self.ended.is_none() && self.replica.faulty_end().is_none());
+        self.view.set_intact(self.ended.is_none() && self.replica.faulty_end().is_none());
         let round = (serves && self.ended.is_none()).then(|| self.replica.ballot().round);
         if round == self.view.leading_round() {
             return;

@@ -157,7 +157,7 @@ impl Partition {
         };
         let durable_end = log.durable_end();
         let marked_end = replica.faulty_end().map_or(durable_end, |end| end.max(durable_end));
-        view.set_sound(replica.faulty_end().is_none());
+        view.set_intact(replica.faulty_end().is_none());
         Partition {
             key,
             durability: Durability {
@@ -418,7 +418,7 @@ impl Partition {
                 ),
             }
             self.ended = Some(reason);
-            self.view.set_sound(false);
+            self.view.set_intact(false);
             self.held.clear();
             self.give_up_waiting();
             self.view.set_leading_round(None);

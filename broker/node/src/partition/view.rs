@@ -37,7 +37,7 @@ pub struct PartitionView {
     /// Followers that lag, while this replica leads.
     lagging: ArcSwap<Vec<NodeId>>,
     /// This replica is in service and lacks nothing that it may have accepted.
-    is_sound: AtomicBool,
+    is_intact: AtomicBool,
     /// How many ranges of offsets cannot be read.
     corrupt_count: AtomicU64,
     fence: ArcSwapOption<Fence>,
@@ -67,7 +67,7 @@ impl PartitionView {
             leading_round,
             in_sync_count: AtomicUsize::new(0),
             lagging: ArcSwap::default(),
-            is_sound: AtomicBool::new(false),
+            is_intact: AtomicBool::new(false),
             corrupt_count: AtomicU64::new(0),
             fence: ArcSwapOption::empty(),
             rejections: Mutex::default(),
@@ -174,12 +174,12 @@ impl PartitionView {
     }
 
     /// Whether this replica works and has all that it ever accepted.
-    pub fn is_sound(&self) -> bool {
-        self.is_sound.load(Ordering::Relaxed)
+    pub fn is_intact(&self) -> bool {
+        self.is_intact.load(Ordering::Relaxed)
     }
 
-    pub(super) fn set_sound(&self, is_sound: bool) {
-        self.is_sound.store(is_sound, Ordering::Relaxed);
+    pub(super) fn set_intact(&self, is_intact: bool) {
+        self.is_intact.store(is_intact, Ordering::Relaxed);
     }
 
     /// How many ranges of offsets this broker cannot read, as of a second ago.

@@ -237,9 +237,9 @@ mod tests {
             deleted_end: 0,
             rounds: Vec::new(),
         };
-        replica.handle_message(OTHER, Message::Promise(promise)).expect("sound");
+        replica.handle_message(OTHER, Message::Promise(promise)).expect("valid");
         replica.handle_written(WriteId(2));
-        replica.handle_message(OTHER, accepted(0)).expect("sound");
+        replica.handle_message(OTHER, accepted(0)).expect("valid");
         let proposal = Proposal { count: 3, size: 100, checksum: 0 };
         replica.handle_propose(&[proposal, proposal]).expect("a ready leader");
         assert_eq!(sent(&mut replica), [(0, 6)]);
@@ -247,7 +247,7 @@ mod tests {
             replica.handle_message(OTHER, accepted(inside)).expect("not refused");
             assert_eq!(sent(&mut replica), []);
         }
-        replica.handle_message(OTHER, accepted(3)).expect("sound");
+        replica.handle_message(OTHER, accepted(3)).expect("valid");
         assert_eq!(sent(&mut replica), [(3, 6)]);
     }
 }

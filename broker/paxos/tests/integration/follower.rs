@@ -60,7 +60,7 @@ fn with_log(end: u64) -> Replica {
 /// … that has promised ballot 5.
 fn promised(end: u64) -> Replica {
     let mut replica = with_log(end);
-    replica.handle_message(LEADER, prepare(b5())).expect("a sound message");
+    replica.handle_message(LEADER, prepare(b5())).expect("a valid message");
     settle(&mut replica);
     replica
 }
@@ -70,7 +70,7 @@ fn following(end: u64) -> Replica {
     let mut replica = promised(end);
     let prev_round = (end > 0).then_some(1);
     let message = Message::Adopt(adopt(end, prev_round, end, 1));
-    replica.handle_message(LEADER, message).expect("a sound message");
+    replica.handle_message(LEADER, message).expect("a valid message");
     settle(&mut replica);
     assert_eq!(replica.accepted_ballot(), b5());
     replica

@@ -88,7 +88,7 @@ impl<'a> Lookup<'a> {
         let key = view.key();
         let known = self.image.partition(TopicId::of(key), key.partition);
         let led = known.filter(|known| known.leader != self.context.broker().id());
-        match led.filter(|_| view.leading_round().is_none() && view.is_sound()) {
+        match led.filter(|_| view.leading_round().is_none() && view.is_intact()) {
             None => Ok(None),
             Some(led) => {
                 check_epoch(u32::try_from(current_leader_epoch).ok(), led.round)?;

@@ -44,10 +44,10 @@ fn find(
     request: &DescribeClientQuotasRequest,
 ) -> Result<Vec<EntryData>, Refusal> {
     let DescribeClientQuotasRequest { components, strict } = request;
-    let is_sound = |it: &ComponentData| {
+    let is_valid = |it: &ComponentData| {
         matches!((it.match_type, &it.match_name), (EXACT, Some(_)) | (DEFAULT | ANY, None))
     };
-    if !components.iter().all(is_sound) {
+    if !components.iter().all(is_valid) {
         return Err(invalid(
             "A filter needs a name if its match type is exact, and must not have one otherwise.",
         ));

@@ -548,9 +548,9 @@ mod tests {
             FrameDecoder::for_hello().decode(&mut buffer).expect("within limits").expect("whole")
         };
         let hello_frame = frame(hello.encode().expect("small"));
-        assert_eq!(Hello::decode(&hello_frame).expect("sound"), hello);
+        assert_eq!(Hello::decode(&hello_frame).expect("valid"), hello);
         assert!(HelloReply::decode(&hello_frame).is_err(), "another kind");
         let reply_frame = frame(reply.encode().expect("small"));
-        assert_eq!(HelloReply::decode(&reply_frame).expect("sound"), reply);
+        assert_eq!(HelloReply::decode(&reply_frame).expect("valid"), reply);
     }
 }

@@ -54,6 +54,6 @@ mod tests {
         for unknown in 0..10 * SUBJECTS {
             log_limiter.is_due(&unknown.to_string(), "garbage");
         }
-        assert!(log_limiter.0.lock().expect("sound").len() <= SUBJECTS);
+        assert!(log_limiter.0.lock().expect("valid").len() <= SUBJECTS);
     }
 }

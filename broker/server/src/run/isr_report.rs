@@ -52,7 +52,7 @@ fn look(broker: &Broker) -> IsrReport {
                 lagging.entry(node).or_default().push(replica);
             };
             let view = broker.directory().partition(topic.id, partition);
-            let Some(view) = view.filter(|view| view.is_sound()) else {
+            let Some(view) = view.filter(|view| view.is_intact()) else {
                 note(me);
                 continue;
             };

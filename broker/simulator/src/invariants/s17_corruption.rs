@@ -1,5 +1,5 @@
 //! S17: corruption never spreads, and a faulty replica never denies: it does not promise as if it
-//! had never held what it lost. A sound one does not call itself faulty, and none comes back with
+//! had never held what it lost. An intact one does not call itself faulty, and none comes back with
 //! more than it had: what was cut stays cut.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +11,7 @@ use crate::corruption::Target;
 use crate::violation::{Checked, demand};
 
 pub(crate) const NAME: &str = "S17 faulty never denies";
-const NAME_SOUND: &str = "S17 sound is not faulty";
+const NAME_INTACT: &str = "S17 intact is not faulty";
 const NAME_CUT: &str = "S17 cut stays cut";
 
 #[derive(Clone, Copy, Debug)]
@@ -111,7 +111,7 @@ impl Corruption {
         let excused = self.is_corrupt(node, key)
             || self.refused.contains(&node)
             || self.unfinished.contains(&(node, key));
-        demand(NAME_SOUND, durable.faulty_end.is_none() || excused, || {
+        demand(NAME_INTACT, durable.faulty_end.is_none() || excused, || {
             format!("{node} takes an intact {key} for corrupt: {durable:?}")
         })?;
         let Some(corrupted) = self.corrupted.get(&(node, key)) else { return Ok(()) };

@@ -151,7 +151,7 @@ impl Checked {
     /// Partitions with lost, wrong or unreadable records.
     pub(super) fn corrupt_count(&self) -> usize {
         let is_corrupt =
-            |report: &Result<DirReport, String>| !report.as_ref().is_ok_and(DirReport::is_sound);
+            |report: &Result<DirReport, String>| !report.as_ref().is_ok_and(DirReport::is_intact);
         self.partitions.iter().filter(|(_, report)| is_corrupt(report)).count()
     }
 
@@ -175,7 +175,7 @@ impl Checked {
                 Err(error) => writeln!(text, "{name} in {path}: cannot be read: {error}"),
                 Ok(report) => {
                     let count = |of: fn(&_) -> u64| -> u64 { report.segments.iter().map(of).sum() };
-                    let verdict = if report.is_sound() { "intact" } else { "CORRUPT" };
+                    let verdict = if report.is_intact() { "intact" } else { "CORRUPT" };
                     writeln!(
                         text,
                         "{name} in {path}: {verdict} offsets={}..{} segments={} batches={} size={}",
@@ -204,7 +204,7 @@ impl Checked {
             .map(|(path, report)| match report {
                 Err(error) => {
                     let name = names::of_directory(path);
-                    json!({ "partition": name, "directory": path, "sound": false, "error": error })
+                    json!({ "partition": name, "directory": path, "intact": false, "sound": false, "error": error })
                 }
                 Ok(report) => json_report(path, report),
             })
@@ -265,7 +265,9 @@ fn json_report(path: &Path, report: &DirReport) -> Value {
     json!({
         "partition": names::of_directory(path),
         "directory": path,
-        "sound": report.is_sound(),
+        "intact": report.is_intact(),
+        // The released name of the key.
+        "sound": report.is_intact(),
         "start_offset": report.start,
         "end_offset": report.end,
         "segments": segments,
@@ -327,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flipped_byte_before_sound_batches_is_corruption() {
+    fn a_flipped_byte_before_intact_batches_is_corruption() {
         let (directory, partition) = data_directory();
         flip(&partition, BATCH_SIZE - 3);
         let checked = check(directory.path()).expect("checked");
@@ -337,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn sound_batches_behind_a_corrupt_header_make_it_corruption() {
+    fn intact_batches_behind_a_corrupt_header_make_it_corruption() {
         for position in [0, 7, 8, 11, 16, 57] {
             let (directory, partition) = data_directory();
             flip(&partition, position);

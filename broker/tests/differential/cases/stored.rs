@@ -39,7 +39,7 @@ fn show_header(mut bytes: Bytes) -> String {
         return format!("{} bytes", bytes.len());
     }
     let size = usize::try_from(bytes.slice(8..).get_i32()).expect("a batch length") + 12;
-    let sound = bytes.slice(17..).get_u32() == crc_fast::crc32_iscsi(&bytes[21..size]);
+    let intact = bytes.slice(17..).get_u32() == crc_fast::crc32_iscsi(&bytes[21..size]);
     bytes.advance(21);
     let attributes = bytes.get_i16();
     let delta = bytes.get_i32();
@@ -49,7 +49,7 @@ fn show_header(mut bytes: Bytes) -> String {
     bytes.advance(14);
     let count = bytes.get_i32();
     format!(
-        "attributes {attributes} base {base:+} max {max} delta {delta} count {count} sound {sound}"
+        "attributes {attributes} base {base:+} max {max} delta {delta} count {count} intact {intact}"
     )
 }
 

@@ -214,7 +214,7 @@ fn halves_of_a_batch_keep_its_place_and_its_sequences() {
     append(&mut queue, 1, now);
     let later = take(&mut queue);
     whole.encode(synod_wire::batch::Compression::Gzip).expect("encoded");
-    let halves = whole.split(synod_wire::batch::Compression::Gzip).expect("sound").expect("two");
+    let halves = whole.split(synod_wire::batch::Compression::Gzip).expect("valid").expect("two");
     queue.handle_failed(whole.position(), halves, Failure::NotWritten, now);
     fail(&mut queue, later, Failure::NotWritten, now);
     queue.recover();

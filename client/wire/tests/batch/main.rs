@@ -1,4 +1,4 @@
-//! Record batches, sound and corrupt.
+//! Record batches, intact and corrupt.
 
 mod corrupt;
 mod oracle;

@@ -123,14 +123,14 @@ fn a_directory_from_before_there_were_ids_gets_one() {
     for newer in [NODE_IDENTITY, STARTS] {
         disk.remove_file(&root().join(newer)).expect("healthy");
     }
-    let claimed = claim(&disk).expect("old but sound");
+    let claimed = claim(&disk).expect("old but intact");
     assert!(claimed.is_alone());
     assert_eq!((claimed.directory(), claimed.start()), (NEW, 1));
-    let dir = claimed.open(ALONE).expect("old but sound");
+    let dir = claimed.open(ALONE).expect("old but intact");
     assert_eq!(dir.identity(), identity);
     drop(dir);
     disk.crash();
-    assert_eq!(claim(&disk).expect("sound").directory(), NEW, "the id stays");
+    assert_eq!(claim(&disk).expect("valid").directory(), NEW, "the id stays");
     assert_eq!(disk.content(&root().join(META)).expect("there"), old.as_bytes());
 }
 
@@ -232,7 +232,7 @@ fn a_directory_from_before_incarnation_histories_gets_one_and_keeps_it() {
     disk.install(&root().join(NODE_IDENTITY), node_identity).expect("healthy");
     let starts = include_bytes!("../../../tests/fixtures/data-dir/starts");
     disk.install(&root().join(STARTS), starts).expect("healthy");
-    let claim = || DataDir::claim(Arc::new(disk.clone()), root(), 1, NEW).expect("sound");
+    let claim = || DataDir::claim(Arc::new(disk.clone()), root(), 1, NEW).expect("valid");
     for number in 3..6 {
         let claimed = claim();
         assert_eq!(claimed.start(), number);

@@ -33,7 +33,7 @@ pub(super) struct Recovery<'a> {
     pub(super) mark: u64,
     pub(super) epochs: EpochHistory,
     /// The history's file is whole.
-    pub(super) epochs_sound: bool,
+    pub(super) epochs_intact: bool,
     /// Where it is not: offsets of batches whose epochs contradict one another.
     pub(super) contradicting: Vec<Range<u64>>,
     pub(super) report: RecoveryReport,
@@ -165,7 +165,7 @@ impl Recovery<'_> {
             // An end before the start is left for `recover_start`.
             if last.end() < self.mark && last.end() >= start {
                 let seen_end =
-                    last_sound_end(last, self.mark).map_err(LogError::io(last.path()))?;
+                    last_intact_end(last, self.mark).map_err(LogError::io(last.path()))?;
                 let faulty = last.end()..seen_end;
                 self.report.faulty.push(faulty.clone());
                 self.tail_faulty = Some(faulty);
@@ -431,7 +431,7 @@ impl Recovery<'_> {
     pub(super) fn recover_epochs(&mut self, start: u64, file: &EpochsFile) -> LogResult<()> {
         let end = self.segments.last().map_or(0, |s| s.end());
         let mut changed = self.epochs.truncate(end);
-        if !self.epochs_sound {
+        if !self.epochs_intact {
             self.report.epochs_rebuilt = true;
             changed = true;
             // Those that recovery came to end their segment.
@@ -445,7 +445,7 @@ impl Recovery<'_> {
         // Batches before the start, in the first segment, are still walked over.
         changed |= self.epochs.trim(self.segments.first().map_or(start, |s| s.base()));
         // A repair of a faulty tail needs its epochs. Nothing is appended before a cut drops them.
-        if changed && !(self.epochs_sound && self.tail_faulty.is_some()) {
+        if changed && !(self.epochs_intact && self.tail_faulty.is_some()) {
             file.replace(&self.epochs).map_err(LogError::io(file.path()))?;
         }
         Ok(())
@@ -457,9 +457,9 @@ impl Recovery<'_> {
         // A history that tells of nothing has lost its content where something was acknowledged.
         let was_acked = |(base, size): &(u64, u64)| *size > 0 && *base < self.mark;
         if self.epochs.entries().is_empty() && found.iter().any(was_acked) {
-            self.epochs_sound = false;
+            self.epochs_intact = false;
         }
-        if self.epochs_sound {
+        if self.epochs_intact {
             return Ok(());
         }
         let known = self.epochs.entries().last().map_or(0, |e| e.start);
@@ -476,7 +476,7 @@ impl Recovery<'_> {
                 let Frame::Batch(header) = walker.peek().map_err(LogError::io(segment.path()))?
                 else {
                     // What is readable behind corruption tells of epochs, too.
-                    if walker.offset() < next_base.unwrap_or(self.mark) && walker.find_sound() {
+                    if walker.offset() < next_base.unwrap_or(self.mark) && walker.find_intact() {
                         continue;
                     }
                     break;
@@ -496,7 +496,7 @@ impl Recovery<'_> {
     }
 }
 
-/// Notes the next batch's epoch in a history whose first `known_count` entries are sound. Returns
+/// Notes the next batch's epoch in a history whose first `known_count` entries are intact. Returns
 /// what cannot be relied upon if it contradicts the history.
 fn note_epoch(
     epochs: &mut EpochHistory,
@@ -506,13 +506,13 @@ fn note_epoch(
     let (epoch, mut faulty) = (header.leader_epoch(), header.base_offset()..header.end_offset());
     // Epochs never fall. Either this one is corrupt or a higher one before it, and nobody can tell
     // which: so the batches of both are given up.
-    let mut is_sound = true;
+    let mut is_intact = true;
     while let Some(last) = epochs.entries()[known_count..].last().copied()
         && last.leader_epoch > epoch
     {
         epochs.truncate(last.start);
         faulty.start = last.start;
-        is_sound = false;
+        is_intact = false;
     }
     let last = epochs.entries().last();
     let is_next = last.map_or(epoch >= 0, |last| {
@@ -521,16 +521,16 @@ fn note_epoch(
     if is_next {
         epochs.note(epoch, header.base_offset());
     }
-    (!is_next || !is_sound).then_some(faulty)
+    (!is_next || !is_intact).then_some(faulty)
 }
 
-/// Where the sound batches end that lie behind the corruption which ends a segment. The mark may be
+/// Where the intact batches end that lie behind the corruption which ends a segment. The mark may be
 /// a little behind what was acknowledged, and what is there tells of it. At least the mark.
-fn last_sound_end(segment: &Segment, mark: u64) -> io::Result<u64> {
+fn last_intact_end(segment: &Segment, mark: u64) -> io::Result<u64> {
     let file = segment.file()?;
     let mut walker = Walker::new(&*file, segment.size(), segment.end(), file.size());
     let mut end = mark;
-    while walker.find_sound() {
+    while walker.find_intact() {
         while let Frame::Batch(header) = walker.peek()? {
             walker.advance(&header);
         }

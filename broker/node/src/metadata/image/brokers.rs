@@ -92,7 +92,7 @@ impl MetadataImage {
     pub(super) fn set_membership(&mut self, membership: &Arc<Membership>) -> Applied {
         let is_newer = self.membership().is_none_or(|known| known.version < membership.version);
         ensure(
-            is_newer && membership.is_sound(),
+            is_newer && membership.is_valid(),
             "the membership must be valid and newer than the previous one",
         )?;
         Arc::make_mut(&mut self.brokers).retain(|id, _| membership.member(*id).is_some());

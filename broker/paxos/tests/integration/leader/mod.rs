@@ -66,7 +66,7 @@ fn candidate_with(config: ReplicaConfig, end: u64) -> Replica {
         ..Durable::default()
     };
     let mut replica = Replica::new(config, durable);
-    replica.handle_leader_assigned(b5(), set()).expect("a sound leader assignment");
+    replica.handle_leader_assigned(b5(), set()).expect("a valid leader assignment");
     settle(&mut replica);
     replica
 }

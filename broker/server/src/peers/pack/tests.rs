@@ -279,7 +279,7 @@ fn frames_of_other_connections_and_repeated_ones_are_refused() {
     let frame = encode(vec![message]);
     let unpack_one = |sequence: &mut Sequence| {
         let frame = FrameDecoder::for_messages().decode(&mut BytesMut::from(&frame[..]));
-        unpack(sequence, frame.expect("sound").expect("whole"))
+        unpack(sequence, frame.expect("valid").expect("whole"))
     };
     let mut sequence = Sequence::new(7);
     unpack_one(&mut sequence).expect("the first");
