@@ -109,7 +109,10 @@ async fn the_audit_log_has_a_line_for_each_decision_and_no_secret() {
     log_in(&mut bob, "bob", PASSWORD);
     let create = |name| bob.call(7, &new_topic_request(name, 1, &[])).topics[0].error_code;
     assert_eq!(["bob.a", "other"].map(create), [0, 29]);
-    until("both failures", async || site.read("audit").matches("login failed").count() == 2).await;
+    until("both failures", async || {
+        site.read("audit").matches("authentication failed").count() == 2
+    })
+    .await;
     let log = site.read("audit");
     let only = |wanted: Value| {
         let fits =
@@ -126,7 +129,7 @@ async fn the_audit_log_has_a_line_for_each_decision_and_no_secret() {
         json!({"message": "denied", "api": "CreateTopics", "operation": "create", "resource": "other"}),
     );
     let grant = only(json!({"message": "allowed", "principal": "User:bob", "resource": "bob.a"}));
-    only(json!({"change": format!("rule added: {}", grant["rule"].as_str().unwrap())}));
+    only(json!({"change": format!("ACL added: {}", grant["rule"].as_str().unwrap())}));
     assert_eq!(metric(&broker, "synod_authorization_denials_total"), 1);
     let all = log + &broker.stderr();
     assert!([PASSWORD, "stored_key", "\x1b"].iter().all(|it| !all.contains(it)), "{all}");

@@ -165,8 +165,8 @@ impl SecurityImage {
 impl fmt::Display for Change {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Change::AclAdded(acl) => write!(f, "rule added: {acl}"),
-            Change::AclRemoved(acl) => write!(f, "rule removed: {acl}"),
+            Change::AclAdded(acl) => write!(f, "ACL added: {acl}"),
+            Change::AclRemoved(acl) => write!(f, "ACL removed: {acl}"),
             Change::CredentialSet { user, credential } => {
                 write!(f, "{} password set: {user}", credential.mechanism)
             }

@@ -49,7 +49,7 @@ async fn operate(
 ) -> Result<Outlook, Refusal> {
     if !dry_run {
         let (principal, host) = (field(context.principal()), context.peer().ip());
-        tracing::info!(target: AUDIT, principal, %host, ?operation, "asked of the cluster");
+        tracing::info!(target: AUDIT, principal, %host, ?operation, "cluster operation requested");
     }
     let unverified = match operation {
         ClusterOperation::Replace(number) => unverified_beside(context, number).await,

@@ -23,7 +23,7 @@ pub(super) enum ConnectionError {
     )]
     OverQuota,
     /// With the mechanism.
-    #[error("login failed")]
+    #[error("authentication failed")]
     Login(&'static str, Failure),
 }
 

@@ -54,7 +54,7 @@ pub(super) fn note_login(context: &Context, mechanism: &str) {
     context.broker().metrics().security.logins.add(1);
     let (principal, listener) = (field(context.principal()), context.listener_name());
     let host = context.peer().ip();
-    tracing::debug!(target: AUDIT, principal, %host, listener, mechanism, "logged in");
+    tracing::debug!(target: AUDIT, principal, %host, listener, mechanism, "authenticated");
 }
 
 pub(super) struct Login<'a> {

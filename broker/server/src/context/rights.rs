@@ -151,8 +151,8 @@ impl Context {
         let rule = || match decision {
             None => "super user".to_owned(),
             Some(Decision::Rule(acl)) => acl.to_string(),
-            Some(Decision::NotAllowed) => "no rule allows it".to_owned(),
-            Some(Decision::NoRules) => "the resource has no rules".to_owned(),
+            Some(Decision::NotAllowed) => "no ACL allows it".to_owned(),
+            Some(Decision::NoRules) => "the resource has no ACLs".to_owned(),
         };
         macro_rules! audit {
             ($level:ident) => {

@@ -98,12 +98,12 @@ pub(super) fn note_login(
             metrics.logins.add(1);
             let principal = format!("User:{user}");
             let principal = field(&principal);
-            tracing::debug!(target: AUDIT, principal, %host, listener, mechanism, "logged in");
+            tracing::debug!(target: AUDIT, principal, %host, listener, mechanism, "authenticated");
         }
         Err(Failure { user, reason }) => {
             metrics.failed_logins.add(1);
             let (user, reason) = (field(user), field(reason));
-            tracing::info!(target: AUDIT, user, %host, listener, mechanism, reason, "login failed");
+            tracing::info!(target: AUDIT, user, %host, listener, mechanism, reason, "authentication failed");
         }
     }
     outcome.ok()
