@@ -125,10 +125,10 @@
 //! # How it is tested
 //!
 //! * `cargo test -p synod-paxos`: every handler one message at a time; golden transcripts
-//!   (`SYNOD_REWRITE=1` writes them again); liars; random schedules of loss, repetition, reordering,
-//!   cuts, crashes, corruption, trimming and changes of replicas, which then heal and have to make
-//!   progress (`SYNOD_SEEDS=n` runs more of them, `SYNOD_SEED=n SYNOD_TRACE=1` one of them); every
-//!   planted bug is found by those within 1,000 seeds.
+//!   (`SYNOD_REWRITE=1` writes them again); liars; random schedules of loss, repetition,
+//!   reordering, cuts, crashes, corruption, trimming and changes of replicas, which then heal and
+//!   have to make progress (`SYNOD_SEEDS=n` runs more of them, `SYNOD_SEED=n SYNOD_TRACE=1` one of
+//!   them); every planted bug is found by those within 1,000 seeds.
 //! * `.ci/test slow model::`: exhaustive within bounds: three replicas, competing ballots, two
 //!   batches, loss, reordering, a crash, corruption. `model::large` has larger bounds.
 //!

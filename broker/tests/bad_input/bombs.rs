@@ -48,7 +48,7 @@ fn batches_that_expand_to_gigabytes() {
 
 /// What counts is the size in the log, not the one on the wire.
 #[test]
-fn a_batch_that_grows_when_it_is_compressed_anew_is_held_against_the_limits() {
+fn a_batch_that_grows_when_it_is_compressed_again_is_held_against_the_limits() {
     const MESSAGE_TOO_LARGE: i16 = 10;
     const RECORD_LIST_TOO_LARGE: i16 = 18;
     let mut watched = Watched::start();

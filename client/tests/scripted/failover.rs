@@ -269,7 +269,7 @@ fn questions(world: &World) -> usize {
 }
 
 #[tokio::test]
-async fn records_that_an_unclean_election_took_back_are_read_anew() {
+async fn records_that_an_unclean_election_took_back_are_read_again() {
     for older in [true, false] {
         // Of nothing at all the leader knows no epoch: reading begins where the settings say.
         for kept in [5, 0] {

@@ -73,7 +73,7 @@ fn read_all(log: &Log) -> u64 {
 }
 
 #[test]
-fn an_index_that_is_written_anew_while_its_segment_fills_up_costs_no_batch() {
+fn an_index_that_is_written_again_while_its_segment_fills_up_costs_no_batch() {
     let disk = MemoryStorage::new(0);
     let mut log = log(&disk);
     (0..300).for_each(|_| append(&mut log));

@@ -327,8 +327,8 @@ impl Group {
         self.host.service().requests.has_capacity()
     }
 
-    /// Goes on with a replica whose files were opened again, after the last one had to stop. What is
-    /// applied stays applied: it was decided.
+    /// Goes on with a replica whose files were opened again, after the last one had to stop. What
+    /// is applied stays applied: it was decided.
     pub fn reopen(&mut self, opened: OpenedMetadata) {
         assert!(self.partition.has_ended(), "a replica in service is not replaced");
         self.partition = begin(opened, &self.replica);

@@ -423,8 +423,8 @@ impl Partition {
         false
     }
 
-    /// The log of an incarnation that ended is opened again while a WAL holds some of it. So its own
-    /// files take that over, and the mark tells of it.
+    /// The log of an incarnation that ended is opened again while a WAL holds some of it. So its
+    /// own files take that over, and the mark tells of it.
     pub(super) fn sync_ended_log(&mut self, effects: &mut Effects) -> Result<(), PartitionError> {
         if self.durability.cut.is_none() && !self.are_segments_synced() {
             let segment_synced_end = match self.log.sync_segments() {

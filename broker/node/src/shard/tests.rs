@@ -182,7 +182,7 @@ fn a_replica_that_waits_for_space_outlasts_metadata_older_than_its_promise() {
 }
 
 #[test]
-fn a_replica_that_is_opened_anew_outlasts_metadata_older_than_its_promise() {
+fn a_replica_that_is_opened_again_outlasts_metadata_older_than_its_promise() {
     let mut shard = stopped_after_a_promise();
     let opening = shard.reconciler.take_opening().next().expect("it is opened");
     shard.handle_image(&held_by(2, 6)).expect("followed");

@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_double_up_to_the_limit_and_begin_anew() {
+    fn pauses_double_up_to_the_limit_and_begin_again() {
         let mut backoff = Backoff::new(5);
         let mut full = DIAL_PAUSE;
         for _ in 0..20 {

@@ -204,7 +204,13 @@ impl Checked {
             .map(|(path, report)| match report {
                 Err(error) => {
                     let name = names::of_directory(path);
-                    json!({ "partition": name, "directory": path, "intact": false, "sound": false, "error": error })
+                    json!({
+                        "partition": name,
+                        "directory": path,
+                        "intact": false,
+                        "sound": false,
+                        "error": error,
+                    })
                 }
                 Ok(report) => json_report(path, report),
             })

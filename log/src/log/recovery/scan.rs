@@ -524,8 +524,8 @@ fn note_epoch(
     (!is_next || !is_intact).then_some(faulty)
 }
 
-/// Where the intact batches end that lie behind the corruption which ends a segment. The mark may be
-/// a little behind what was acknowledged, and what is there tells of it. At least the mark.
+/// Where the intact batches end that lie behind the corruption which ends a segment. The mark may
+/// be a little behind what was acknowledged, and what is there tells of it. At least the mark.
 fn last_intact_end(segment: &Segment, mark: u64) -> io::Result<u64> {
     let file = segment.file()?;
     let mut walker = Walker::new(&*file, segment.size(), segment.end(), file.size());

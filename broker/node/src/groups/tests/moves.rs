@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn sessions_begin_anew_after_a_move() {
+fn sessions_begin_again_after_a_move() {
     let mut lab = Lab::new();
     let members = lab.stable(2);
     lab.pass(9_500);

@@ -276,7 +276,7 @@ fn a_broker_that_stops_hands_over_first_and_is_not_taken_back() {
 }
 
 #[test]
-fn a_broker_tells_anew_what_it_understands() {
+fn a_broker_tells_again_what_it_understands() {
     let mut world = World::of(3);
     world.level = 0;
     (1..=3).for_each(|node| world.start(node));

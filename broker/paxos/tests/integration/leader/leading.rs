@@ -58,7 +58,7 @@ fn a_follower_that_accepted_unheard_counts_at_once() {
 }
 
 #[test]
-fn an_amnesiac_follower_is_prepared_anew() {
+fn an_amnesiac_follower_is_prepared_again() {
     let mut replica = leader();
     let nack = Message::Nack(Nack { ballot: b5(), promised: Ballot::ZERO });
     take(&mut replica, B, nack);
