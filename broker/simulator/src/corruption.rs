@@ -186,9 +186,9 @@ impl World {
         }
     }
 
-    /// Corrupts a sector of the WAL, or a bit. What stands there twice survives that; of all else a
-    /// minority of the replicas is corrupt at most, as in segments. Nothing vouches for the last
-    /// frame, if it stands there once: it is left alone.
+    /// Corrupts a sector of the WAL, or a bit. A frame with two copies or with parity survives
+    /// that; of all else a minority of the replicas is corrupt at most, as in segments. If the last
+    /// frame has neither, its corruption would look like a torn write, so it is left alone.
     fn corrupt_wal(&mut self, broker: usize, corruption: Corruption, place: u64) {
         let machine = &self.machines[broker];
         if machine.intact_wal.is_some() {
@@ -206,8 +206,8 @@ impl World {
         };
         let is_hit = |copy: &Range<u64>| copy.start < struck.end && struck.start < copy.end;
         let mut lost: BTreeMap<PartitionKey, u64> = BTreeMap::new();
-        for hit in frames.iter().filter(|it| it.path == frame.path && it.copies.iter().all(is_hit))
-        {
+        let unrepairable = frames.iter().filter(|it| it.path == frame.path && !it.has_parity);
+        for hit in unrepairable.filter(|it| it.copies.iter().all(is_hit)) {
             if hit.is_last {
                 return;
             }

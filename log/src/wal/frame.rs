@@ -28,7 +28,11 @@
 //! and the checksum of the frame before go on from one file to the other, so the header of a file
 //! vouches for the last frame of the file before it. Nothing of frames with smaller numbers than
 //! the floor counts any more.
+//!
+//! A frame that is written once may be followed by its [parity](super::parity). No field says so: a
+//! reader skips it like any other bytes between two frames.
 
+use super::parity::{self, BLOCK_SIZE};
 use crate::journal::{take, take_key, take_u32, take_u64};
 use crate::key::PartitionKey;
 
@@ -261,15 +265,25 @@ impl Summary {
         Summary::decode(seal, summary, directory)
     }
 
-    /// All that are intact anywhere in a range.
+    /// All that are intact anywhere in a range, each with the position of its frame.
     pub(super) fn search(
         file: &[u8],
         range: std::ops::Range<usize>,
         seal: Seal,
-    ) -> impl Iterator<Item = Summary> {
-        positions(file, range).filter_map(move |at| {
-            Summary::in_front(file, at, seal).or_else(|| Summary::behind(file, at, seal))
+    ) -> impl Iterator<Item = (usize, Summary)> {
+        positions(file, range).filter_map(move |at| match Summary::in_front(file, at, seal) {
+            Some(summary) => Some((at, summary)),
+            None => {
+                let summary = Summary::behind(file, at, seal)?;
+                Some(((at + 4 + SUMMARY_SIZE).checked_sub(summary.frame_size())?, summary))
+            }
         })
+    }
+
+    /// Restores the corrupt frame at `at` from the parity behind it, if there is one.
+    pub(super) fn repair(&self, file: &[u8], at: usize, seal: Seal) -> Option<Vec<u8>> {
+        let bytes = file.get(at..at + self.frame_size() + BLOCK_SIZE)?;
+        parity::repair(bytes, at, |frame| Frame::parse(frame, 0, seal).is_some())
     }
 }
 

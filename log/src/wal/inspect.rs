@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use super::frame::{FRAMES_START, Frame, Header, HeaderFound, Kind, SECTOR_SIZE, Seal, Summary};
+use super::parity::{self, BLOCK_SIZE};
 use super::replay::file_pairs;
 use crate::key::PartitionKey;
 use crate::storage::{Storage, read_file};
@@ -16,6 +17,8 @@ pub struct FrameFound {
     pub path: PathBuf,
     /// Where its intact copies lie.
     pub copies: Vec<Range<u64>>,
+    /// Parity follows it, which repairs one corrupt block.
+    pub has_parity: bool,
     /// Nothing behind it proves that it was ever synced.
     pub is_last: bool,
     /// Offsets of which batches in it count: not below a floor, and of no partition that a later
@@ -63,6 +66,7 @@ fn header(path: &Path, bytes: &[u8]) -> Option<FrameFound> {
     is_whole.then_some(FrameFound {
         path: path.to_owned(),
         copies,
+        has_parity: false,
         is_last: false,
         batches: Vec::new(),
         sequence: 0,
@@ -94,8 +98,9 @@ fn scan(path: &Path, bytes: &[u8], seal: Seal, found: &mut Vec<FrameFound>) {
             }
         }
         let Summary { sequence, floor, .. } = frame.summary;
+        let has_parity = bytes.get(at..end + BLOCK_SIZE).is_some_and(parity::is_intact);
         let (path, is_last) = (path.to_owned(), false);
-        found.push(FrameFound { path, copies, is_last, batches, sequence, floor });
-        at = end;
+        found.push(FrameFound { path, copies, has_parity, is_last, batches, sequence, floor });
+        at = if has_parity { end + BLOCK_SIZE } else { end };
     }
 }

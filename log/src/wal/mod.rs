@@ -25,6 +25,7 @@ mod error;
 mod frame;
 #[cfg(feature = "planted-bugs")]
 pub mod inspect;
+mod parity;
 mod recover;
 mod replay;
 mod round;

@@ -5,7 +5,7 @@
 //!
 //! * What follows the last intact frame is the torn rest of one write that nobody was told about,
 //!   or what an earlier use of the file left. It does not count. Where the last frame matters most,
-//!   it stands there twice, or an empty frame follows it before it is acknowledged.
+//!   it stands there twice, or has parity that repairs it.
 //! * Frames below the floor of any intact one count no more, corrupt or not.
 //! * A corrupt frame with an intact one behind it was acknowledged. A summary of it tells of which
 //!   partitions it was, and their logs are asked then; without one the file is refused.
@@ -17,7 +17,11 @@ use std::path::PathBuf;
 use bytes::Bytes;
 
 use super::error::WalError;
-use super::frame::{FORMAT, FRAMES_START, Frame, Header, HeaderFound, Kind, Line, Seal, Summary};
+use super::frame::{
+    FORMAT, FRAMES_START, Frame, Header, HeaderFound, Kind, Line, MAX_BATCHES_SIZE,
+    MAX_ENTRY_COUNT, Seal, Summary, most_size,
+};
+use super::parity::BLOCK_SIZE;
 use crate::key::PartitionKey;
 use crate::planted::{PlantedBug, is_planted};
 
@@ -123,8 +127,15 @@ impl Scan<'_> {
                 true => None,
                 false => Frame::search(&bytes, self.at, self.seal),
             };
-            let found = here.or_else(behind);
-            let Some((position, frame)) = found else { break };
+            let next = here.or_else(behind);
+            let is_missing = next.as_ref().is_none_or(|(_, it)| it.summary.sequence > sequence);
+            let upto = next.as_ref().map_or(bytes.len(), |(position, _)| *position);
+            let repaired = is_missing.then(|| self.repair(upto, sequence)).flatten();
+            let (source, next) = match &repaired {
+                Some((at, frame)) => (frame, Frame::parse(frame, 0, self.seal).map(|it| (*at, it))),
+                None => (&bytes, next),
+            };
+            let Some((position, frame)) = next else { break };
             let found = frame.summary.sequence;
             let end = position + frame.size();
             assert!(end > self.at, "no frame is taken twice");
@@ -140,7 +151,7 @@ impl Scan<'_> {
             }
             self.found.floor = self.found.floor.max(frame.summary.floor);
             for (line, batches) in frame.entries() {
-                self.note(found, line, Some(bytes.slice_ref(batches)));
+                self.note(found, line, Some(source.slice_ref(batches)));
             }
             // At its expected place it is the first copy, else perhaps the second.
             self.at = if position == self.at { frame.summary.end(position) } else { end };
@@ -159,6 +170,21 @@ impl Scan<'_> {
         }
     }
 
+    /// Restores the frame of this number, which lies before `upto`, from its parity. Also gives its
+    /// position.
+    fn repair(&self, upto: usize, sequence: u64) -> Option<(usize, Bytes)> {
+        let bytes = &self.file.bytes;
+        let upto = upto.min(self.at + most_size(MAX_ENTRY_COUNT, MAX_BATCHES_SIZE, 2) as usize);
+        let (position, frame) = Summary::search(bytes, self.at..upto, self.seal)
+            .filter(|(at, summary)| *at >= self.at && summary.sequence == sequence)
+            .find_map(|(at, summary)| Some((at, summary.repair(bytes, at, self.seal)?)))?;
+        tracing::warn!(
+            path = %self.file.path.display(), sequence,
+            "repaired a torn or corrupt frame of the shared WAL from its parity"
+        );
+        Some((position, frame.into()))
+    }
+
     fn note(&mut self, sequence: u64, line: Line, batches: Option<Bytes>) {
         match line.kind {
             Kind::Invalidation => drop(self.found.pieces.remove(&line.key)),
@@ -173,7 +199,7 @@ impl Scan<'_> {
     fn lose(&mut self, upto: usize, sequences: Range<u64>) {
         let range = self.at.min(upto)..upto;
         let found: BTreeMap<u64, Summary> = Summary::search(&self.file.bytes, range, self.seal)
-            .map(|summary| (summary.sequence, summary))
+            .map(|(_, summary)| (summary.sequence, summary))
             .collect();
         for sequence in sequences {
             let Some(summary) = found.get(&sequence) else {
@@ -195,12 +221,15 @@ impl Scan<'_> {
 
     /// A write that was torn lies inside the file all the same: the space was there before.
     fn refuse_if_cut(&self, sequence: u64) -> Result<(), WalError> {
-        let torn = Summary::in_front(&self.file.bytes, self.at, self.seal);
-        match torn.filter(|torn| torn.sequence == sequence) {
-            Some(torn) if torn.end(self.at) > self.file.bytes.len() => {
-                Err(self.corrupted("the file is truncated"))
-            }
-            _ => Ok(()),
+        let bytes = &self.file.bytes;
+        let is_cut = |at: usize| {
+            Summary::in_front(bytes, at, self.seal)
+                .is_some_and(|torn| torn.sequence == sequence && torn.end(at) > bytes.len())
+        };
+        // The frame before may have parity.
+        match is_cut(self.at) || is_cut(self.at + BLOCK_SIZE) {
+            true => Err(self.corrupted("the file is truncated")),
+            false => Ok(()),
         }
     }
 

@@ -17,8 +17,6 @@ pub struct WalRound {
     pub(super) path: PathBuf,
     pub(super) bytes: Vec<u8>,
     pub(super) position: u64,
-    /// An empty frame that follows once `bytes` are durable, or no bytes.
-    pub(super) proof: Vec<u8>,
 }
 
 /// What became of a [`WalRound`].
@@ -26,25 +24,14 @@ pub struct WalRound {
 #[must_use]
 pub struct WalDone {
     pub(super) result: LogResult<()>,
-    /// With an error, only the proof has failed.
-    pub(super) is_frame_durable: bool,
 }
 
 impl WalRound {
     /// Writes and syncs. A failure is final and is never tried again.
     pub fn run(self) -> WalDone {
-        let frame = self.write(&self.bytes, self.position);
-        let is_frame_durable = frame.is_ok();
-        let result = frame.and_then(|()| match &self.proof[..] {
-            [] => Ok(()),
-            proof => self.write(proof, self.position + self.bytes.len() as u64),
-        });
-        WalDone { result: result.map_err(LogError::io(&self.path)), is_frame_durable }
-    }
-
-    fn write(&self, bytes: &[u8], position: u64) -> io::Result<()> {
-        self.file.write_at(&[IoSlice::new(bytes)], position)?;
-        self.file.sync()
+        let written = self.file.write_at(&[IoSlice::new(&self.bytes)], self.position);
+        let result = written.and_then(|()| self.file.sync());
+        WalDone { result: result.map_err(LogError::io(&self.path)) }
     }
 }
 

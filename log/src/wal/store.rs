@@ -11,6 +11,7 @@ use super::frame::{
     FRAMES_START, Header, Kind, Line, Link, MAX_BATCHES_SIZE, MAX_ENTRY_COUNT, Seal, encode_frame,
     most_size,
 };
+use super::parity::{self, BLOCK_SIZE};
 use super::replay::MAX_FILE_SIZE;
 use super::round::{WalDone, WalPreparation, WalPrepared, WalRound};
 use super::segment_syncs::SegmentSyncs;
@@ -25,10 +26,6 @@ const PREPARE_STEP: u64 = 1 << 20;
 
 /// Most bytes of a file that are kept for invalidations.
 const MAX_INVALIDATION_RESERVE: u64 = 64 << 10;
-
-/// Most bytes of batches for which a second copy is cheaper than a second sync: what Kafka's Java
-/// client has in flight to one partition.
-const TWO_COPIES_SIZE: u64 = 80 << 10;
 
 /// The smallest size that a WAL works with, in bytes per file.
 pub const MIN_FILE_SIZE: u64 = 16 << 10;
@@ -82,9 +79,8 @@ struct Held {
 #[derive(Debug)]
 struct InFlight {
     items: Vec<Item>,
-    /// Where its frame goes, and where that ends.
+    /// Where its frame goes.
     place: Place,
-    behind: Place,
 }
 
 /// Where the next frame goes.
@@ -266,13 +262,13 @@ impl Wal {
     pub fn handle_done(&mut self, done: WalDone) -> LogResult<Vec<WalOutcome>> {
         let round = self.in_flight.take();
         assert!(round.is_some(), "only the round that is out comes back");
-        let Some(InFlight { items, place, behind }) = round else { return Ok(Vec::new()) };
-        assert!(self.place.sequence - behind.sequence <= 1, "one round is out at a time");
+        let Some(InFlight { items, place }) = round else { return Ok(Vec::new()) };
+        assert_eq!(self.place.sequence, place.sequence + 1, "one round is out at a time");
         match done.result {
             // Some file systems never overwrite in place. The next frame goes where this one would
             // have gone.
             Err(LogError::Shortage { .. }) => {
-                self.place = if done.is_frame_durable { behind } else { place };
+                self.place = place;
                 // A tick may have counted this frame as one that was written.
                 self.floor = self.floor.min(place.sequence);
                 self.told_floor = 0;
@@ -410,10 +406,9 @@ impl Wal {
         (items, lines, size)
     }
 
-    /// How many copies a frame gets, and whether an empty frame must prove that it was synced.
-    /// Without either, corruption of the last frame looks like a torn write, which is harmless only
-    /// if other brokers have its batches.
-    fn protection(&self, items: &[Item], batches_size: usize) -> (usize, bool) {
+    /// How many copies a frame gets, and whether it gets parity. Without either, corruption of the
+    /// last frame looks like a torn write, which is harmless only if other brokers have its batches.
+    fn protection(items: &[Item], batches_size: usize) -> (usize, bool) {
         let needs_two_copies = |item: &Item| match item {
             Item::Append(_, job) => job.small.as_ref().is_some_and(|it| it.needs_two_copies),
             Item::Invalidation(_) => true,
@@ -423,27 +418,27 @@ impl Wal {
         }
         let has_sole =
             items.iter().any(|it| matches!(it, Item::Append(_, job) if job.is_sole_copy()));
-        // A proof takes no more space than the second copy would have.
-        let most = (self.file_size / 256).clamp(most_size(0, 0, 2), TWO_COPIES_SIZE);
-        let is_small = batches_size as u64 <= most;
-        if has_sole && is_small { (2, false) } else { (1, has_sole) }
+        // Parity is the smaller from here on, and no block holds both summaries of the frame.
+        if has_sole && batches_size < BLOCK_SIZE { (2, false) } else { (1, has_sole) }
     }
 
     fn encode(&mut self, items: Vec<Item>, lines: &[Line], batches_size: usize) -> WalRound {
         assert_eq!(items.len(), lines.len(), "every item has its line");
-        let (copies, needs_proof) = self.protection(&items, batches_size);
+        let (copies, has_parity) = Self::protection(&items, batches_size);
         let slot = &mut self.slots[self.current];
         slot.generation = slot.generation.max(1);
         let seal = Seal { salt: self.salt, generation: slot.generation };
         let place = self.place;
         let Place { position, previous, sequence } = place;
-        let mut bytes = Vec::with_capacity(most_size(lines.len(), batches_size, copies) as usize);
+        let capacity = most_size(lines.len(), batches_size, copies) as usize + BLOCK_SIZE;
+        let mut bytes = Vec::with_capacity(capacity);
         let begins = position == FRAMES_START;
         if begins {
             bytes.extend_from_slice(&Header { seal, sequence, previous }.encode());
             assert_eq!(bytes.len() as u64, FRAMES_START, "the first frame follows the header");
         }
         let link = Link { previous, sequence, floor: self.floor, copies };
+        let from = bytes.len();
         let crc = encode_frame(&mut bytes, position, seal, link, lines, |out| {
             for item in &items {
                 if let Item::Append(_, job) = item {
@@ -451,17 +446,12 @@ impl Wal {
                 }
             }
         });
+        if has_parity {
+            parity::append(&mut bytes, from);
+        }
         let position = if begins { 0 } else { position };
         let end = position + bytes.len() as u64;
-        let behind = Place { position: end, previous: crc, sequence: sequence + 1 };
-        self.place = behind;
-        let mut proof = Vec::new();
-        if needs_proof {
-            let link = Link { previous: crc, sequence: sequence + 1, copies: 2, ..link };
-            let previous = encode_frame(&mut proof, end, seal, link, &[], |_| {});
-            let position = end + proof.len() as u64;
-            self.place = Place { position, previous, sequence: sequence + 2 };
-        }
+        self.place = Place { position: end, previous: crc, sequence: sequence + 1 };
         assert!(self.place.position <= slot.prepared_end, "a frame lies in prepared space");
         for line in lines {
             if let Kind::Batches { end, size, .. } = line.kind {
@@ -474,11 +464,11 @@ impl Wal {
         if !lines.is_empty() {
             self.last_filled = sequence;
         }
-        self.in_flight = Some(InFlight { items, place, behind });
+        self.in_flight = Some(InFlight { items, place });
         let path = file_path(&self.dir, self.shard, self.current);
         let file = slot.file.clone();
         let Some(file) = file else { unreachable!("a prepared slot has a file") };
-        WalRound { file, path, bytes, position, proof }
+        WalRound { file, path, bytes, position }
     }
 
     /// Space to prepare, if there soon is need of it and none is being prepared.

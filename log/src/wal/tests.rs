@@ -411,7 +411,7 @@ fn what_follows_a_full_disk_counts() {
     let _lost = wal.poll_round().expect("an invalidation");
     wal.tick();
     let full = LogError::io(dir)(io::ErrorKind::StorageFull.into());
-    let done = WalDone { result: Err(full), is_frame_durable: false };
+    let done = WalDone { result: Err(full) };
     assert!(wal.handle_done(done).expect("no failure").is_empty());
     let end = append_to_wal(&mut wal);
     let file = disk.content(&dir.join("0-0")).expect("the first file");

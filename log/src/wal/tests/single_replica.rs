@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::wal::WalRound;
+use crate::wal::parity::{self, BLOCK_SIZE};
 
 struct Lab {
     disk: MemoryStorage,
@@ -65,53 +66,82 @@ impl Lab {
     }
 }
 
-/// Batches that are too many to be written twice.
-const MANY: usize = 30;
+/// Batches that are enough for parity.
+const MANY: usize = 45;
 
 #[test]
 fn corrupt_sector_of_the_last_frame_is_never_taken_for_a_torn_write() {
-    for (count, needs_two_copies, survives) in
-        [(1, false, true), (MANY, true, true), (MANY, false, false)]
-    {
+    for (count, needs_two_copies) in [(1, false), (MANY, true), (MANY, false)] {
         let mut lab = Lab::new();
         let job = lab.append(count);
         lab.write(if needs_two_copies { job.with_two_copies() } else { job });
         let file = lab.file();
         let expected = read(&[&file]).expect("intact");
         assert_eq!(ends(&expected, 0), [lab.log.end()]);
-        let mut is_whole = true;
         for sector in (0..file.len()).step_by(SECTOR_SIZE) {
             let mut corrupted = file.clone();
             corrupted[sector..][..SECTOR_SIZE].fill(0);
             let found = read(&[&corrupted]).expect("a summary is left");
-            is_whole &= check(&found, &expected, &format!("{count} batches, sector at {sector}"));
+            assert_eq!(found, expected, "{count} batches, sector at {sector}");
         }
-        assert_eq!(is_whole, survives, "{count} batches");
+    }
+}
+
+/// Frames with parity, the first of which begins in the second block of the file.
+fn frames_with_parity(sizes: &[usize]) -> Writer {
+    let mut writer = Writer::new(SEAL, 1, 0);
+    writer.write(1, &[(1, 0, BLOCK_SIZE)]);
+    writer.write(1, &[(1, 1, 3 * BLOCK_SIZE - writer.bytes.len() - 1000)]);
+    writer.link.floor = writer.link.sequence;
+    for (base, size) in (0..).zip(sizes) {
+        let from = writer.bytes.len();
+        writer.write(1, &[(0, base, *size)]);
+        parity::append(&mut writer.bytes, from);
+    }
+    writer
+}
+
+#[test]
+fn parity_repairs_any_one_block() {
+    for size in (BLOCK_SIZE..2 * BLOCK_SIZE + 200).step_by(83) {
+        let file = frames_with_parity(&[size, 3 * BLOCK_SIZE, size]).file();
+        let expected = read(&[&file]).expect("intact");
+        assert_eq!(ends(&expected, 0), [1, 2, 3]);
+        for block in (BLOCK_SIZE..file.len()).step_by(BLOCK_SIZE) {
+            let mut corrupted = file.clone();
+            corrupted[block..file.len().min(block + BLOCK_SIZE)].fill(0xa5);
+            let found = read(&[&corrupted]).expect("a summary is left");
+            assert_eq!(found, expected, "frames of {size} bytes, block at {block}");
+        }
     }
 }
 
 #[test]
-fn frames_go_on_after_the_disk_was_full_for_a_proof() {
-    let mut lab = Lab::new();
-    let job = lab.append(MANY);
-    let first_end = job.end();
-    // The worst case: all of the proof is on the disk, although its write has failed.
-    let done = lab.round(job).run();
-    let full = LogError::io(Path::new("/wal"))(io::ErrorKind::StorageFull.into());
-    lab.finish(WalDone { result: Err(full), ..done });
-    assert_eq!(lab.log.segment_synced_end(), first_end, "the segment was synced instead");
-    let job = lab.append(1);
-    lab.write(job);
-    assert_eq!(ends(&read(&[&lab.file()]).expect("intact"), 0), [first_end, lab.log.end()]);
+fn frame_that_lacks_two_blocks_is_torn_if_it_is_the_last_and_else_reported() {
+    let mut file = frames_with_parity(&[5 * BLOCK_SIZE]).file();
+    file[4 * BLOCK_SIZE..6 * BLOCK_SIZE].fill(0);
+    assert_eq!(ends(&read(&[&file]).expect("torn"), 0), [0u64; 0]);
+    let mut file = frames_with_parity(&[5 * BLOCK_SIZE, BLOCK_SIZE]).file();
+    file[4 * BLOCK_SIZE..6 * BLOCK_SIZE].fill(0);
+    let pieces = &read(&[&file]).expect("reported")[&key(0)];
+    assert_eq!(pieces.iter().map(|it| it.batches.is_some()).collect::<Vec<_>>(), [false, true]);
+}
+
+#[test]
+fn file_that_ends_inside_a_frame_behind_parity_is_rejected() {
+    let bytes = frames_with_parity(&[BLOCK_SIZE, 3 * BLOCK_SIZE]).bytes;
+    let result = read(&[&bytes[..bytes.len() - 2 * BLOCK_SIZE]]);
+    assert!(matches!(result, Err(WalError::Damaged { .. })), "{result:?}");
 }
 
 #[test]
 fn segments_are_synced_long_before_the_file_is_full() {
     let mut lab = Lab::new();
-    let appends_until_sync = MIN_FILE_SIZE as usize / 4 / (MANY * corpus_batch().len()) + 1;
+    let count = 30;
+    let appends_until_sync = MIN_FILE_SIZE as usize / 4 / (count * corpus_batch().len()) + 1;
     for _ in 0..appends_until_sync {
         assert_eq!(lab.wal.poll_segment_sync(), None);
-        let job = lab.append(MANY);
+        let job = lab.append(count);
         lab.write(job);
     }
     assert_eq!(lab.wal.poll_segment_sync(), Some((key(0), lab.log.end())));

@@ -1,0 +1,54 @@
+//! Parity that repairs one corrupt block of a frame, at a fraction of the cost of a second copy.
+//!
+//! The parity follows its frame directly. Each of its bytes is the XOR of the frame's bytes that lie
+//! a multiple of the block size before it. So the XOR of all blocks of frame and parity is zero, and
+//! after one block has changed, it is that change. The frame's checksum shows which block it was.
+
+/// Size of the parity, and of the aligned blocks of the file that it can repair: what a file system
+/// or a device loses at once.
+pub(super) const BLOCK_SIZE: usize = 4096;
+
+/// Appends the parity of the frame at the end of `out`, which begins at `from`.
+pub(super) fn append(out: &mut Vec<u8>, from: usize) {
+    let mut parity = xor_of_blocks(&out[from..]);
+    parity.rotate_left((out.len() - from) % BLOCK_SIZE);
+    out.extend_from_slice(&parity);
+}
+
+/// Repairs a frame that is followed by its parity, and begins at `position` of its file.
+pub(super) fn repair(
+    bytes: &[u8],
+    position: usize,
+    is_intact: impl Fn(&[u8]) -> bool,
+) -> Option<Vec<u8>> {
+    let change = xor_of_blocks(bytes);
+    let mut frame = bytes[..bytes.len() - BLOCK_SIZE].to_vec();
+    let mut start = 0;
+    while start < frame.len() {
+        let block = start..frame.len().min(start + BLOCK_SIZE - (position + start) % BLOCK_SIZE);
+        let flip = |frame: &mut [u8]| {
+            block.clone().for_each(|at| frame[at] ^= change[at % BLOCK_SIZE]);
+        };
+        flip(&mut frame);
+        if is_intact(&frame) {
+            return Some(frame);
+        }
+        flip(&mut frame);
+        start = block.end;
+    }
+    None
+}
+
+/// Whether the bytes are a frame and its parity.
+#[cfg(feature = "planted-bugs")]
+pub(super) fn is_intact(bytes: &[u8]) -> bool {
+    xor_of_blocks(bytes) == [0; BLOCK_SIZE]
+}
+
+fn xor_of_blocks(bytes: &[u8]) -> [u8; BLOCK_SIZE] {
+    let mut sum = [0; BLOCK_SIZE];
+    for block in bytes.chunks(BLOCK_SIZE) {
+        sum.iter_mut().zip(block).for_each(|(sum, byte)| *sum ^= byte);
+    }
+    sum
+}
