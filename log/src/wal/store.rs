@@ -127,6 +127,8 @@ pub struct Wal {
     /// Number of the last frame that holds anything, and the floor that the last frame tells.
     last_filled: u64,
     told_floor: u64,
+    /// When the last frame was written, if it was written only once.
+    unconfirmed_since: Option<u64>,
     /// Somebody had to be refused for want of space that can be prepared.
     wanted: bool,
     disk_full: bool,
@@ -168,6 +170,7 @@ impl Wal {
             floor: 0,
             last_filled: 0,
             told_floor: 0,
+            unconfirmed_since: None,
             wanted: false,
             disk_full: false,
             ticks: 0,
@@ -225,11 +228,16 @@ impl Wal {
 
     /// The next round, unless one is out or nothing waits that has space. A frame without anything
     /// in it follows once nothing before is needed, or nothing in the other file, and says so: what
-    /// is corrupted or overwritten there afterwards is no loss.
+    /// is corrupted or overwritten there afterwards is no loss. One also follows a last frame that
+    /// has a single copy after a tick, to show that it was synced.
     pub fn poll_round(&mut self) -> Option<WalRound> {
         let last_filled = self.last_filled.max(1);
         let is_news = |floor: u64| self.floor >= floor && self.told_floor < floor;
-        let tells = is_news(last_filled + 1) || is_news(self.slots[self.current].first);
+        let slot = &self.slots[self.current];
+        let need = self.invalidation_reserve() + most_size(1, 0, 2);
+        let confirms = self.unconfirmed_since.is_some_and(|since| since < self.ticks)
+            && self.place.position + need <= slot.prepared_end;
+        let tells = is_news(last_filled + 1) || is_news(slot.first) || confirms;
         if self.in_flight.is_some() || self.waiting.is_empty() && !tells {
             return None;
         }
@@ -461,6 +469,7 @@ impl Wal {
             }
         }
         self.told_floor = self.floor;
+        self.unconfirmed_since = (copies == 1).then_some(self.ticks);
         if !lines.is_empty() {
             self.last_filled = sequence;
         }

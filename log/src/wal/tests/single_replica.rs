@@ -87,6 +87,22 @@ fn corrupt_sector_of_the_last_frame_is_never_taken_for_a_torn_write() {
     }
 }
 
+#[test]
+fn any_corruption_of_the_last_batches_is_reported_after_a_tick() {
+    let mut lab = Lab::new();
+    let job = lab.append(MANY);
+    lab.write(job);
+    assert!(lab.wal.poll_round().is_none());
+    lab.wal.tick();
+    let done = lab.wal.poll_round().expect("an empty frame").run();
+    lab.finish(done);
+    lab.wal.tick();
+    assert!(lab.wal.poll_round().is_none(), "one is enough");
+    let mut file = lab.file();
+    file[BLOCK_SIZE - 1000..BLOCK_SIZE + 1000].fill(0xa5);
+    assert_eq!(read(&[&file]).expect("reported")[&key(0)][0].batches, None);
+}
+
 /// Frames with parity, the first of which begins in the second block of the file.
 fn frames_with_parity(sizes: &[usize]) -> Writer {
     let mut writer = Writer::new(SEAL, 1, 0);
