@@ -94,11 +94,11 @@ impl Partition {
             return;
         }
         self.durability.mark.wanted = durable_end;
-        match self.durability.marks {
-            Marks::BeforeAnswers => {
-                effects.journal.push(JournalRecord::Mark { key: self.key, durable_end });
-            }
-            Marks::Lazy => effects.lazy_marks.push((self.key, durable_end)),
+        // No response waits for the mark of batches that the WAL holds.
+        if self.durability.marks == Marks::BeforeAnswers && durable_end > self.log.wal_end() {
+            effects.journal.push(JournalRecord::Mark { key: self.key, durable_end });
+        } else {
+            effects.lazy_marks.push((self.key, durable_end));
         }
     }
 

@@ -21,15 +21,18 @@ impl Wal {
         assert!(floor >= self.floor, "what no longer counts does not count again");
         self.floor = floor;
         if self.segment_syncs.is_idle() {
-            let ticks = self.ticks;
-            let is_due =
-                |slot: usize, held: &Held| slot != self.current || ticks - held.tick >= QUIET_TICKS;
-            let slots = self.slots.iter().enumerate();
-            let due = slots.flat_map(|(slot, it)| it.needed.iter().map(move |held| (slot, held)));
-            let due = due.filter(|(slot, (_, held))| is_due(*slot, held));
-            self.segment_syncs.begin(due.map(|(_, (key, _))| *key));
+            let keys = self.slots.iter().flat_map(|slot| slot.needed.keys().copied());
+            let due: Vec<PartitionKey> = keys.filter(|key| self.is_to_be_freed(*key)).collect();
+            self.segment_syncs.begin(due.into_iter());
         }
         self.check();
+    }
+
+    /// Whether a partition keeps the other file in use, or has been quiet for long.
+    fn is_to_be_freed(&self, key: PartitionKey) -> bool {
+        let is_quiet = |held: &Held| self.ticks - held.tick >= QUIET_TICKS;
+        self.slots[1 - self.current].needed.contains_key(&key)
+            || self.slots[self.current].needed.get(&key).is_some_and(is_quiet)
     }
 
     /// Requests a sync of a partition's segments as soon as it has enough to write.
@@ -64,7 +67,10 @@ impl Wal {
 
     /// The partitions whose marks are to be durable now, once all requested segment syncs are done.
     pub fn poll_marks(&mut self) -> Vec<PartitionKey> {
-        self.segment_syncs.poll_marks()
+        let mut synced = self.segment_syncs.poll_marks();
+        // The others' marks would cost a sync of the journal each, and free nothing yet.
+        synced.retain(|key| self.is_to_be_freed(*key));
+        synced
     }
 
     /// A partition's mark is durable in the journal: up to there no WAL is needed.
