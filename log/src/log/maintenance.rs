@@ -6,7 +6,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::jobs::{BackgroundDone, BackgroundJob, Work, WorkKind};
-use crate::log::{Covered, Log};
+use crate::log::Log;
+use crate::log::syncing::Covered;
 use crate::log_error::{LogError, LogResult};
 use crate::mutex::lock;
 use crate::segment::seal;
