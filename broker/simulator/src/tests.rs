@@ -243,6 +243,18 @@ fn a_failing_run_shrinks_to_a_command_that_fails_again() {
 }
 
 #[test]
+fn the_command_lines_of_the_manual_are_valid() {
+    let page = include_str!("../../../docs/internals/testing.md");
+    let lines: Vec<_> =
+        page.lines().filter(|it| it.starts_with("target/sweep/synod-sim")).collect();
+    assert!(!lines.is_empty(), "the page has no command line of the simulator");
+    for line in lines {
+        let words = line.split_whitespace().take_while(|word| *word != "#");
+        Arguments::try_parse_from(words).unwrap_or_else(|error| panic!("{line}: {error}"));
+    }
+}
+
+#[test]
 fn the_same_seed_is_the_same_run() {
     for seed in 0..10 {
         let trace = || {

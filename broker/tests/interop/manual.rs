@@ -9,12 +9,20 @@
 //! |---|---|
 //! | `<!-- test: interop -->` | the block runs, and needs kcat, etcdctl or kafka-python |
 //! | `<!-- test: NAME -->` | the Rust test NAME runs the block instead |
-//! | `<!-- test: none, REASON -->` | no test runs the block |
+//! | `<!-- test: with FILE -->` | the block runs in another shell, in a copy of the repository, after `stand_ins/FILE` |
+//!
+//! `systemd.sh` replaces systemd. `dry_run.sh` is for builds, test suites and benchmarks: the shell
+//! executes every line, but these programs only check their arguments. Packages, targets, features
+//! and profiles must exist, each test filter must select a test, and a benchmark's own parser must
+//! accept its flags. In both cases a Rust source file must name each `SYNOD_` variable that a block
+//! sets. `docs/internals/testing.md` lists the checks.
 //!
 //! `SYNOD_MANUAL_PAGE=docs/topics.md` runs only that page.
 
+use std::collections::BTreeSet;
 use std::env;
 use std::fs::{self, File};
+use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::Stdio;
 
@@ -27,11 +35,15 @@ const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 const SETUP: &str = r#"
 set -eEo pipefail
 PATH=$PATH:/usr/sbin:/sbin ip link set lo up
-mkdir home work
+mkdir work
 mount -t tmpfs none work
 cd work
 trap 'echo "line $LINENO failed" >&2' ERR
 trap '[ $? = 0 ] || find . -maxdepth 1 -name "*.log" -exec tail -v -n 15 {} +' EXIT
+if [ -e ../stand_ins ]; then
+    tar -C ~/repository --exclude={.git,target,synod-data} -c . | tar -x --no-same-owner
+    source ../stand_ins
+fi
 source ../page
 "#;
 
@@ -55,7 +67,7 @@ struct Block {
 }
 
 #[test]
-#[ignore = "interop: needs kcat, etcdctl, Python, curl, ip, and root or user namespaces"]
+#[ignore = "interop: needs kcat, etcdctl, Python, Java, curl, ip, and root or user namespaces"]
 fn the_commands_of_every_page_work() {
     let only = env::var("SYNOD_MANUAL_PAGE").ok();
     let mut pages = pages();
@@ -81,15 +93,39 @@ fn a_failed_command_or_missing_output_is_reported_with_its_line() {
 }
 
 #[test]
-fn every_block_of_commands_runs_or_names_its_test_or_gives_a_reason() {
-    let sources: String = files("rs").into_iter().map(|(_, text)| text).collect();
+#[ignore = "interop: needs Python, Java, ip, and root or user namespaces"]
+fn a_stale_command_fails_its_dry_run() {
+    for (command, expected) in [
+        ("cargo test --test integration no_such_test", "no_such_test selects no test"),
+        ("cargo test --test integration a_stale_command", "a_stale_command selects no test"),
+        ("cargo test --test tidy -- --ignored readme", "readme selects no test"),
+        ("cargo test --test stale", "there is no test target stale"),
+        ("cargo build -p stale", "there is no package stale"),
+        ("cargo build --features stale", "there is no feature stale"),
+        ("cargo build --profile stale", "has no [profile.stale]"),
+        ("cargo run -- serve --stale", "unexpected argument '--stale'"),
+        ("target/release/synod bench produce --stale", "unexpected argument '--stale'"),
+        ("benches/compare/compare --only stale", "unknown: stale"),
+        (".ci/fuzz log/fuzz 1 stale", "fuzz/stale: No such file"),
+        ("cargo test --test tidy | grep STALE", "page.md:2: the block failed"),
+        ("SYNOD_STALE=1 cargo test --test tidy", "page.md:2: nothing reads SYNOD_STALE"),
+    ] {
+        let text = format!("<!-- test: with dry_run.sh -->\n```sh\n{command}\n```\n");
+        let failure = run(&Page { path: "page.md".into(), blocks: blocks(&text) }).unwrap_err();
+        assert!(failure.contains(expected), "{command}: {failure}");
+    }
+}
+
+#[test]
+fn every_block_of_commands_runs_or_names_its_test() {
+    let sources = sources();
     let mut violations = Vec::new();
     for Page { path, blocks } in pages() {
         for Block { line, language, test, .. } in blocks {
             if ["", "bash", "shell", "console"].contains(&language.as_str()) {
                 violations.push(format!("{path}:{line}: use `sh` for commands, `text` for output"));
             }
-            if let Some(name) = test.filter(|it| it != "interop" && !it.starts_with("none, "))
+            if let Some(name) = test.filter(|it| it != "interop" && !it.starts_with("with "))
                 && !sources.contains(&format!("fn {name}()"))
             {
                 violations.push(format!("{path}:{line}: there is no test {name}"));
@@ -118,6 +154,10 @@ fn files(extension: &str) -> Vec<(String, String)> {
     }
     files.sort();
     files
+}
+
+fn sources() -> String {
+    files("rs").into_iter().map(|(_, text)| text).collect()
 }
 
 fn pages() -> Vec<Page> {
@@ -151,7 +191,19 @@ fn blocks(page: &str) -> Vec<Block> {
 impl Block {
     fn runs(&self) -> bool {
         ["sh", "python"].contains(&self.language.as_str())
-            && self.test.as_ref().is_none_or(|test| test == "interop")
+            && self.test.as_ref().is_none_or(|it| it == "interop" || it.starts_with("with "))
+    }
+
+    /// The name of the file with the block's stand-ins.
+    fn stand_ins(&self) -> Option<&str> {
+        self.test.as_ref()?.strip_prefix("with ")
+    }
+
+    /// The first `SYNOD_` variable that the block sets and no source file has as a string.
+    fn unknown_variable(&self) -> Option<&str> {
+        let names = self.text.split_whitespace().filter_map(|it| Some(it.split_once('=')?.0));
+        let mut names = names.filter(|name| name.starts_with("SYNOD_"));
+        names.find(|name| !sources().contains(&format!("\"{name}\"")))
     }
 
     /// The block as shell code, with as many lines as it has on the page.
@@ -175,14 +227,28 @@ impl Block {
 
 /// Runs the blocks of a page. The error has the page, the line and the output of the block.
 fn run(Page { path, blocks }: &Page) -> Result<(), String> {
-    let blocks: Vec<_> = blocks.iter().filter(|block| block.runs()).collect();
+    let blocks = || blocks.iter().filter(|block| block.runs());
+    // A stand-in would ignore the variable, where `synod` rejects it.
+    for block in blocks().filter(|block| block.stand_ins().is_some()) {
+        if let Some(name) = block.unknown_variable() {
+            return Err(format!("{path}:{}: nothing reads {name}", block.line));
+        }
+    }
+    let shells: BTreeSet<_> = blocks().map(Block::stand_ins).collect();
+    shells.into_iter().try_for_each(|stand_ins| {
+        let blocks: Vec<_> = blocks().filter(|block| block.stand_ins() == stand_ins).collect();
+        run_in_one_shell(path, &blocks)
+    })
+}
+
+fn run_in_one_shell(path: &str, blocks: &[&Block]) -> Result<(), String> {
     let mut script = String::new();
-    for block in &blocks {
+    for block in blocks {
         // The shell's line numbers are those of the page.
         script += &"\n".repeat(block.line - 1 - script.lines().count());
         script += &block.script();
     }
-    let (succeeded, output) = execute(&script, blocks.iter().any(|block| block.test.is_some()));
+    let (succeeded, output) = execute(&script, blocks);
     let separator = format!("{SEPARATOR}\n");
     let results: Vec<_> = blocks.iter().zip(output.split(&separator).skip(1)).collect();
     let Some((last, printed)) = results.last() else {
@@ -200,13 +266,18 @@ fn run(Page { path, blocks }: &Page) -> Result<(), String> {
 }
 
 /// Returns whether the script succeeded, and its stdout and stderr together.
-fn execute(script: &str, needs_clients: bool) -> (bool, String) {
+fn execute(script: &str, blocks: &[&Block]) -> (bool, String) {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let file = |name| directory.path().join(name);
     fs::write(file("page"), script).expect("a script");
+    fs::create_dir(file("home")).expect("a home directory");
     let mut shell = namespaces::bash(SETUP);
     shell.current_dir(&directory).env("HOME", file("home"));
-    if needs_clients {
+    if let Some(name) = blocks[0].stand_ins() {
+        let stand_ins = Path::new(ROOT).join("broker/tests/interop/stand_ins").join(name);
+        fs::copy(stand_ins, file("stand_ins")).expect("a file in stand_ins/");
+        link_inputs(&file("home"));
+    } else if blocks.iter().any(|block| block.test.is_some()) {
         let (kcat, etcdctl) = (install::kcat(), install::etcdctl());
         shell.env("PATH", namespaces::path_with(&[kcat.join("usr/bin"), etcdctl.join("usr/bin")]));
         shell.env("LD_LIBRARY_PATH", kcat.join(format!("usr/lib/{}-linux-gnu", env::consts::ARCH)));
@@ -217,4 +288,18 @@ fn execute(script: &str, needs_clients: bool) -> (bool, String) {
     let status = shell.status().expect("timeout and unshare are installed");
     let output = fs::read(file("output")).expect("the output");
     (status.success(), String::from_utf8_lossy(&output).into_owned())
+}
+
+/// Links the directories that the stand-ins use into the shell's home directory.
+fn link_inputs(home: &Path) {
+    let parent = |path| Path::new(path).parent().expect("a directory");
+    let jars = install::java();
+    for (name, directory) in [
+        ("repository", Path::new(ROOT)),
+        ("build", parent(env!("CARGO_BIN_EXE_synod"))),
+        ("toolchain", parent(env!("CARGO"))),
+        ("oracle", Path::new(jars.strip_suffix("/jars/*").expect("a class path"))),
+    ] {
+        symlink(directory, home.join(name)).expect("a link");
+    }
 }
