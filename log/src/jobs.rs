@@ -1,7 +1,7 @@
 //! Work that a log hands out to be run on another thread: syncs and background maintenance.
 //!
 //! A job owns all it needs and may run at any later time, in any order with other jobs of the same
-//! log except that a log has at most one [`SyncJob`] out. What it did is told to the log by handing
+//! log. What it did is told to the log by handing
 //! back its `Done`. A job that never runs delays things and breaks nothing.
 
 use std::fmt;
@@ -19,7 +19,7 @@ use crate::segment::seal;
 use crate::segment::{Fence, Segment};
 use crate::snapshots::{NewSnapshot, Snapshots};
 use crate::start::StartFile;
-use crate::storage::{Access, Storage, remove_if_there};
+use crate::storage::{Access, File, Storage, remove_if_there};
 
 /// Makes everything that was appended before it was polled durable. Blocks: run it on a thread that
 /// may wait for the device, then hand the result to
@@ -41,6 +41,8 @@ pub(crate) struct FileSync {
     /// Set where a name in the directory may not be durable.
     pub(crate) dir: Option<(Arc<dyn Storage>, PathBuf)>,
     pub(crate) epochs: Option<(Arc<EpochsFile>, EpochsExtension)>,
+    /// Another descriptor of the only segment, for a sync that overlaps others.
+    pub(crate) descriptor: Option<Arc<dyn File>>,
 }
 
 /// Batches that continue what is durable, few enough for the WAL.
@@ -60,7 +62,6 @@ pub(crate) struct SmallAppend {
 #[must_use]
 pub struct SyncDone {
     pub(crate) id: u64,
-    pub(crate) end: u64,
     /// A [WAL](crate::wal) holds it; the segments are not synced.
     pub(crate) via_wal: bool,
     pub(crate) result: LogResult<()>,
@@ -79,7 +80,7 @@ impl SyncJob {
 
     /// Syncs. A failure is final and is never tried again.
     pub fn run(self) -> SyncDone {
-        SyncDone { id: self.id, end: self.end, via_wal: false, result: self.files.run() }
+        SyncDone { id: self.id, via_wal: false, result: self.files.run() }
     }
 
     /// Whether a [WAL](crate::wal) may do it instead.
@@ -112,7 +113,7 @@ impl SyncJob {
 
     /// What a WAL has done.
     pub(crate) fn done_by_wal(self) -> SyncDone {
-        SyncDone { id: self.id, end: self.end, via_wal: true, result: Ok(()) }
+        SyncDone { id: self.id, via_wal: true, result: Ok(()) }
     }
 }
 
@@ -128,7 +129,10 @@ impl FileSync {
             storage.sync_dir(dir).map_err(LogError::io(dir))?;
         }
         for segment in &self.segments {
-            let mut synced = segment.sync();
+            let mut synced = match &self.descriptor {
+                Some(descriptor) => segment.sync_through(&**descriptor),
+                None => segment.sync(),
+            };
             if is_planted(PlantedBug::SyncRetried) {
                 synced = synced.or_else(|_| segment.sync());
             }

@@ -90,7 +90,8 @@ pub struct Log {
     /// How often names in the directory changed, and how many of those changes are durable.
     pub(crate) dir_changes: u64,
     pub(crate) durable_dir_changes: u64,
-    pub(crate) sync: Option<SyncInFlight>,
+    /// Oldest first.
+    pub(crate) syncs: Vec<SyncInFlight>,
     pub(crate) next_sync_id: u64,
     /// Nothing was synced since the log was opened: zeros in the file may be in memory only.
     pub(crate) sync_before_append: bool,

@@ -464,14 +464,28 @@ impl Segment {
         self.sync_file(&*self.open(Access::ReadWrite)?.file)
     }
 
+    /// The same through another descriptor, without waiting for a sync that is in progress. It
+    /// leaves the synced size as it is, since the segment may be truncated meanwhile.
+    pub(crate) fn sync_through(&self, descriptor: &dyn File) -> io::Result<()> {
+        let result = descriptor.sync();
+        self.note_sync(|| result)
+    }
+
     fn sync_file(&self, file: &dyn File) -> io::Result<()> {
+        self.note_sync(|| {
+            let size = self.size();
+            let result = file.sync();
+            self.synced_size.store(size, Ordering::Relaxed);
+            result
+        })
+    }
+
+    fn note_sync(&self, sync: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
         let mut failed = lock(&self.sync_failed);
         if *failed {
             return Err(io::Error::other("an earlier sync of the file failed"));
         }
-        let size = self.size();
-        let result = file.sync();
-        self.synced_size.store(size, Ordering::Relaxed);
+        let result = sync();
         *failed = result.is_err() && !is_planted(PlantedBug::SyncRetried);
         result
     }

@@ -63,6 +63,9 @@ pub(crate) const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 /// Syncs that take no longer may be done on a shard's own thread.
 pub(crate) const QUICK_SYNC: Duration = Duration::from_micros(300);
 
+/// If no sync is quicker than this, the syncs of a log may overlap.
+pub(crate) const SLOW_SYNC: Duration = Duration::from_millis(1);
+
 /// Most bytes that a sync may have to move to the device for it to be done there.
 pub(crate) const QUICK_SYNC_SIZE: usize = 128 << 10;
 

@@ -192,7 +192,7 @@ impl Machine {
         let broker = BrokerId(self.id.0);
         let mut leftovers = data_dir.partitions().unwrap_or_default();
         leftovers.retain(|key| *key != METADATA_KEY);
-        Shard::new(ShardParts {
+        let mut shard = Shard::new(ShardParts {
             place: Place { broker, incarnation, shard: 0, shard_count: 1 },
             configs: setting.configs(self.id, random.chance(80)),
             data_dir: data_dir.clone(),
@@ -206,7 +206,9 @@ impl Machine {
             control,
             directory: Arc::default(),
             metrics: Arc::default(),
-        })
+        });
+        shard.set_has_slow_syncs(random.chance(50));
+        shard
     }
 
     /// The first part of a start with the real controller: takes the disk. `fresh` is what a new

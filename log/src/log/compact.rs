@@ -158,7 +158,7 @@ impl Log {
 
     /// Seals the active segment: now if nothing is in progress, else with the next append.
     fn roll_soon(&mut self) -> LogResult<()> {
-        let is_idle = self.segment_synced_end == self.end() && self.sync.is_none();
+        let is_idle = self.segment_synced_end == self.end() && self.syncs.is_empty();
         if !is_idle {
             self.maintenance.roll_wanted = true;
             return Ok(());

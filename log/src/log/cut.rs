@@ -45,9 +45,7 @@ impl Log {
         *generation += 1;
         drop(generation);
         self.shared.note_truncation();
-        if let Some(sync) = &mut self.sync {
-            sync.void = true;
-        }
+        self.cancel_syncs();
         let cut = self.cut_behind(&segments[..=at], &segments[at + 1..], extent);
         self.shared.note_truncation();
         let done = cut.and_then(|()| self.rebuild_producers());
@@ -233,9 +231,7 @@ impl Log {
         }
         // From here on the old content is gone, whatever happens.
         *lock(&self.fence) += 1;
-        if let Some(sync) = &mut self.sync {
-            sync.void = true;
-        }
+        self.cancel_syncs();
         self.producers = inherited.map(|it| it.states).unwrap_or_default();
         *self.shared.transactions_mut() = Transactions::default();
         let begun = self.begin_empty(offset);

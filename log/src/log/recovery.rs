@@ -150,7 +150,7 @@ pub(crate) fn open(
         rolled: Vec::new(),
         dir_changes: 1,
         durable_dir_changes: 0,
-        sync: None,
+        syncs: Vec::new(),
         next_sync_id: 0,
         sync_before_append: found.segments.last().is_some_and(|(_, size)| *size > 0),
         stored_epoch_count: epochs.entries().partition_point(|e| e.start < durable_end),

@@ -7,14 +7,21 @@ use crate::log::Log;
 use crate::log::unsynced::Unsynced;
 use crate::log_error::{LogError, LogResult};
 use crate::segment::Segment;
+use crate::storage::Access;
 
-/// A sync job that has not come back.
+/// Most syncs of one log that are in flight.
+const MOST_SYNCS: usize = 4;
+
+/// A sync job whose result does not count yet.
 #[derive(Debug)]
 pub(crate) struct SyncInFlight {
     id: u64,
+    end: u64,
     covered: Covered,
     /// The log was truncated since: the job's end means nothing any more.
-    pub(crate) void: bool,
+    is_cancelled: bool,
+    /// Once it has succeeded, whether a WAL did it.
+    via_wal: Option<bool>,
 }
 
 /// What a sync of the log's own files covers besides batches.
@@ -30,16 +37,45 @@ pub(crate) struct Covered {
 impl Log {
     /// The next sync, unless one is out or everything is durable.
     pub fn poll_sync(&mut self) -> Option<SyncJob> {
-        let is_idle = self.sync.is_none() && !self.maintenance.sync_waits;
+        let is_idle = self.syncs.is_empty() && !self.maintenance.sync_waits;
         if self.poisoned || !is_idle || self.durable_end == self.end() {
             return None;
         }
         Some(self.begin_sync())
     }
 
+    /// Another sync beside those that are out, for what was appended since. On a slow device that
+    /// saves these batches the wait for two syncs. The jobs may run and come back in any order.
+    ///
+    /// The kernel reports a lost write once for each descriptor, and not to one that is opened
+    /// after that. So the job has its own descriptor, and counts only after all earlier jobs.
+    pub fn poll_overlapping_sync(&mut self) -> Option<SyncJob> {
+        let is_simple = self.rolled.is_empty()
+            && self.stored_epoch_count == self.epochs.entries().len()
+            && self.durable_dir_changes == self.dir_changes
+            && !self.active.is_open_until_synced();
+        let has_capacity = (1..MOST_SYNCS).contains(&self.syncs.len());
+        if self.poisoned || !is_simple || !has_capacity || self.unsynced.size() == 0 {
+            return None;
+        }
+        let descriptor = self.storage.open_file(self.active.path(), Access::ReadWrite).ok()?;
+        let mut job = self.begin_sync().without_wal();
+        job.files.descriptor = Some(descriptor);
+        Some(job)
+    }
+
+    /// Whether a sync job is out.
+    pub fn is_syncing(&self) -> bool {
+        !self.syncs.is_empty()
+    }
+
+    /// The jobs that are out will not move the durable end.
+    pub(crate) fn cancel_syncs(&mut self) {
+        self.syncs.iter_mut().for_each(|sync| sync.is_cancelled = true);
+    }
+
     fn begin_sync(&mut self) -> SyncJob {
         assert!(!self.poisoned, "after a failure no sync proves anything");
-        assert!(self.sync.is_none(), "one sync is out at a time");
         assert!(self.segment_synced_end < self.end(), "a sync has something to do");
         let id = self.next_sync_id;
         self.next_sync_id += 1;
@@ -52,7 +88,7 @@ impl Log {
             && !self.active.is_open_until_synced();
         let size = unsynced.size();
         let small = unsynced.into_small(self.durable_end).filter(|_| is_simple);
-        self.sync = Some(SyncInFlight { id, covered, void: false });
+        self.syncs.push(SyncInFlight { id, end, covered, is_cancelled: false, via_wal: None });
         SyncJob { id, end, size, files, small }
     }
 
@@ -69,7 +105,7 @@ impl Log {
         let dir = (dir_changes > self.durable_dir_changes)
             .then(|| (self.storage.clone(), self.dir.clone()));
         let covered = Covered { sealed: self.rolled.clone(), epoch_count, dir_changes };
-        (FileSync { segments, dir, epochs }, covered)
+        (FileSync { segments, dir, epochs, descriptor: None }, covered)
     }
 
     /// The log's own files are synced up to `end`.
@@ -100,31 +136,44 @@ impl Log {
     /// # Panics
     /// If the job was not polled from this log, or was handed back twice.
     pub fn handle_synced(&mut self, done: SyncDone) -> LogResult<u64> {
-        let in_flight = self.sync.take().filter(|s| s.id == done.id);
-        assert!(in_flight.is_some(), "only the job that is out comes back");
-        let Some(in_flight) = in_flight else { return Err(LogError::Poisoned) };
-        if let Err(error) = done.result {
-            // Resource exhaustion is found before anything is synced: the next job covers the same.
-            let is_short = matches!(error, LogError::Shortage { .. });
-            self.maintenance.sync_waits = is_short;
-            self.poisoned |= !is_short;
-            return Err(error);
+        let at = self.syncs.iter().position(|it| it.id == done.id && it.via_wal.is_none());
+        assert!(at.is_some(), "only a job that is out comes back");
+        let Some(at) = at else { return Err(LogError::Poisoned) };
+        match &done.result {
+            Ok(()) => self.syncs[at].via_wal = Some(done.via_wal),
+            Err(error) => {
+                // Resource exhaustion is found before anything is synced: the next job covers the
+                // same.
+                let is_short = matches!(error, LogError::Shortage { .. });
+                self.maintenance.sync_waits = is_short;
+                self.poisoned |= !is_short;
+                self.syncs.remove(at);
+            }
         }
-        self.refuse_if_poisoned()?;
-        if in_flight.void {
+        while !self.poisoned
+            && let Some(via_wal) = self.syncs.first().and_then(|it| it.via_wal)
+        {
+            let sync = self.syncs.remove(0);
+            self.note_synced(&sync, via_wal);
             self.check();
-            return Ok(self.durable_end);
         }
-        assert!(done.end >= self.durable_end && done.end <= self.end(), "a sync goes forward");
-        self.durable_end = done.end;
-        self.maintenance.note_wal_sync(done.via_wal);
-        if done.via_wal {
-            self.wal_end = done.end;
-        } else {
-            self.note_segments_synced(done.end, &in_flight.covered);
-        }
-        self.check();
+        done.result?;
+        self.refuse_if_poisoned()?;
         Ok(self.durable_end)
+    }
+
+    fn note_synced(&mut self, sync: &SyncInFlight, via_wal: bool) {
+        if sync.is_cancelled {
+            return;
+        }
+        assert!(sync.end >= self.durable_end && sync.end <= self.end(), "a sync goes forward");
+        self.durable_end = sync.end;
+        self.maintenance.note_wal_sync(via_wal);
+        if via_wal {
+            self.wal_end = sync.end;
+        } else {
+            self.note_segments_synced(sync.end, &sync.covered);
+        }
     }
 
     /// Makes everything durable in the log's own files, on this thread. A sync that is out comes
@@ -143,11 +192,13 @@ impl Log {
         if self.segment_synced_end == self.end() {
             return Ok(());
         }
-        let in_flight = self.sync.take();
+        self.cancel_syncs();
+        let in_flight = std::mem::take(&mut self.syncs);
         let job = self.begin_sync();
-        self.handle_synced(job.run())?;
+        let synced = self.handle_synced(job.run());
+        self.syncs = in_flight;
+        synced?;
         assert_eq!(self.segment_synced_end, self.end(), "all is synced to the segments");
-        self.sync = in_flight.map(|s| SyncInFlight { void: true, ..s });
         Ok(())
     }
 }

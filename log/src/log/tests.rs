@@ -6,7 +6,7 @@ use std::thread;
 
 use crate::batch::{Batch, HEADER_SIZE, MAGIC, checksum, field};
 use crate::config::LogConfig;
-use crate::jobs::{BackgroundJob, WorkKind};
+use crate::jobs::{BackgroundJob, SyncJob, WorkKind};
 use crate::log::Log;
 use crate::log_error::LogError;
 use crate::memory::{Fault, MemoryStorage};
@@ -129,4 +129,49 @@ fn an_index_may_be_stored_while_the_log_is_closed() {
         });
         assert!(stored.is_ok(), "seed {seed}");
     }
+}
+
+/// A synced log with three more batches, each with its own sync in flight.
+fn with_overlapping_syncs(disk: &MemoryStorage) -> (Log, [SyncJob; 3]) {
+    let mut log = log(disk);
+    append(&mut log);
+    assert!(log.poll_overlapping_sync().is_none(), "there is no sync to overlap");
+    sync(&mut log);
+    let jobs =
+        [Log::poll_sync, Log::poll_overlapping_sync, Log::poll_overlapping_sync].map(|poll| {
+            append(&mut log);
+            poll(&mut log).expect("there is news")
+        });
+    assert!(log.poll_overlapping_sync().is_none(), "all batches have a sync");
+    (log, jobs)
+}
+
+#[test]
+fn overlapping_sync_counts_only_after_the_earlier_ones() {
+    let (mut log, [first, second, third]) = with_overlapping_syncs(&MemoryStorage::new(0));
+    let ends = [third, first, second].map(|job| log.handle_synced(job.run()).expect("synced"));
+    assert_eq!(ends, [1, 2, 4]);
+    assert!(!log.is_syncing());
+}
+
+#[test]
+fn failure_of_one_overlapping_sync_lets_no_later_one_count() {
+    let disk = MemoryStorage::new(0);
+    let (mut log, [first, second, third]) = with_overlapping_syncs(&disk);
+    assert_eq!(log.handle_synced(first.run()).expect("synced"), 2);
+    assert_eq!(log.handle_synced(third.run()).expect("synced"), 2);
+    disk.schedule(disk.operation_count(), Fault::SyncError);
+    assert!(matches!(log.handle_synced(second.run()), Err(LogError::Io { .. })));
+    assert_eq!(log.durable_end(), 2);
+}
+
+#[test]
+fn overlapping_syncs_from_before_a_truncation_do_not_cover_later_batches() {
+    let (mut log, jobs) = with_overlapping_syncs(&MemoryStorage::new(0));
+    let done = jobs.map(SyncJob::run);
+    log.truncate(2).expect("a healthy disk");
+    (0..3).for_each(|_| append(&mut log));
+    assert_eq!(done.map(|done| log.handle_synced(done).expect("synced")), [2, 2, 2]);
+    sync(&mut log);
+    assert_eq!(log.durable_end(), 5);
 }

@@ -1,8 +1,9 @@
 //! Parity that repairs one corrupt block of a frame, at a fraction of the cost of a second copy.
 //!
-//! The parity follows its frame directly. Each of its bytes is the XOR of the frame's bytes that lie
-//! a multiple of the block size before it. So the XOR of all blocks of frame and parity is zero, and
-//! after one block has changed, it is that change. The frame's checksum shows which block it was.
+//! The parity follows its frame directly. Each of its bytes is the XOR of the frame's bytes that
+//! lie a multiple of the block size before it. So the XOR of all blocks of frame and parity is
+//! zero, and after one block has changed, it is that change. The frame's checksum shows which block
+//! it was.
 
 /// Size of the parity, and of the aligned blocks of the file that it can repair: what a file system
 /// or a device loses at once.

@@ -415,7 +415,8 @@ impl Wal {
     }
 
     /// How many copies a frame gets, and whether it gets parity. Without either, corruption of the
-    /// last frame looks like a torn write, which is harmless only if other brokers have its batches.
+    /// last frame looks like a torn write, which is harmless only if other brokers have its
+    /// batches.
     fn protection(items: &[Item], batches_size: usize) -> (usize, bool) {
         let needs_two_copies = |item: &Item| match item {
             Item::Append(_, job) => job.small.as_ref().is_some_and(|it| it.needs_two_copies),

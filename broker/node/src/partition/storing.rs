@@ -408,6 +408,13 @@ impl Partition {
         Some(if self.durability.marks == Marks::BeforeAnswers { job.as_sole_copy() } else { job })
     }
 
+    /// Another sync of the log's own files, beside those in flight.
+    pub fn poll_overlapping_sync(&mut self) -> Option<SyncJob> {
+        let job = self.ended.is_none().then(|| self.log.poll_overlapping_sync())??;
+        self.jobs_out += 1;
+        Some(job)
+    }
+
     /// Has the log's own files synced up to `end` in the background, as far as it is durable. True
     /// if nothing is left to be done.
     pub fn sync_segments_to(&mut self, end: u64, effects: &mut Effects) -> bool {

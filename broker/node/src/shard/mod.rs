@@ -142,6 +142,9 @@ pub struct Shard {
     /// Batches of this turn, by partition.
     appends: BTreeMap<PartitionKey, Vec<Produced>>,
     wal: Wal,
+    has_slow_syncs: bool,
+    /// The partition that may have several syncs in flight.
+    overlapped: Option<PartitionKey>,
     compactor: Compactor,
     copier: copying::Copier,
     sizes: sizes::Sizes,
@@ -168,6 +171,8 @@ impl Shard {
             reconciler: Reconciler::new(parts.recovered, parts.leftovers),
             appends: BTreeMap::new(),
             wal: parts.wal,
+            has_slow_syncs: false,
+            overlapped: None,
             compactor: Compactor::new(parts.compaction_turn),
             copier: copying::Copier::new(parts.copy_budgets),
             sizes: sizes::Sizes::default(),

@@ -11,7 +11,7 @@ use synod_log::key::PartitionKey;
 use synod_log::wal::{WalDone, WalOutcome};
 
 use super::{Shard, Sync, Work};
-use crate::limits::WAL_WAIT_MIN_SIZE;
+use crate::limits::{WAL_APPEND_MAX_SIZE, WAL_WAIT_MIN_SIZE};
 use crate::metadata_quorum::METADATA_KEY;
 use crate::partition::PartitionError;
 
@@ -38,14 +38,34 @@ impl Shard {
             job.is_wal_eligible() && (several || waits || job.is_sole_copy())
         };
         for (key, job) in jobs.extract_if(.., via_wal) {
+            self.overlapped.take_if(|it| *it == key);
             // Nobody repairs a single broker's metadata, and without it the broker cannot start.
             self.wal.add(key, if key == METADATA_KEY { job.with_two_copies() } else { job });
         }
         let syncs = &mut self.outputs.syncs;
         syncs.extend(self.wal.poll_round().map(Sync::Round));
         jobs.append(&mut self.wal.take_refused());
+        if let [(key, job)] = &jobs[..] {
+            let is_small = job.size() <= WAL_APPEND_MAX_SIZE as usize;
+            self.overlapped = (self.has_slow_syncs && is_small).then_some(*key);
+        }
         syncs.extend(jobs.drain(..).map(|(key, job)| Sync::Log(key, job)));
         self.outputs.work.extend(self.wal.poll_preparation().map(Work::Prepare));
+        self.overlap_syncs();
+    }
+
+    /// Says whether even a small sync takes the device long. A producer with few batches in flight
+    /// then gains more from overlapping syncs than they cost.
+    pub fn set_has_slow_syncs(&mut self, has_slow_syncs: bool) {
+        self.has_slow_syncs = has_slow_syncs;
+    }
+
+    fn overlap_syncs(&mut self) {
+        let Some(key) = self.overlapped.take().filter(|_| self.has_slow_syncs) else { return };
+        let Some((partition, _)) = self.partition(key) else { return };
+        let (job, is_syncing) = (partition.poll_overlapping_sync(), partition.log().is_syncing());
+        self.outputs.syncs.extend(job.map(|job| Sync::Log(key, job)));
+        self.overlapped = is_syncing.then_some(key);
     }
 
     /// A round is durable, or can never be.

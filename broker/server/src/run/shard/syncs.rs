@@ -12,7 +12,7 @@ use synod_log::sync::JobReport;
 
 use super::event_loop::EventLoop;
 use super::events::Event;
-use crate::limits::{QUICK_SYNC, QUICK_SYNC_SIZE};
+use crate::limits::{QUICK_SYNC, QUICK_SYNC_SIZE, SLOW_SYNC};
 use synod_node::partition::PartitionError;
 use synod_node::shard::Sync;
 
@@ -21,6 +21,8 @@ use synod_node::shard::Sync;
 pub(super) struct Syncs {
     /// How long they take lately; `None` before the first one.
     recent: Option<Duration>,
+    /// How long the quickest ones take lately, which load changes little.
+    quickest: Option<Duration>,
     /// When one was asked for last.
     asked: Option<Instant>,
     /// The only one of the turn, which may be done here.
@@ -35,6 +37,12 @@ impl Syncs {
     pub(super) fn note(&mut self, took: Duration) {
         self.out = self.out.saturating_sub(1);
         self.recent = Some(self.recent.map_or(took, |recent| (recent * 3 + took) / 4));
+        self.quickest = Some(self.quickest.map_or(took, |it| took.min(it + it / 64)));
+    }
+
+    /// Whether the device needs long even for its quickest syncs.
+    pub(super) fn are_slow(&self) -> bool {
+        self.quickest.is_some_and(|quickest| quickest >= SLOW_SYNC)
     }
 
     fn are_quick(&self) -> bool {
@@ -107,6 +115,18 @@ mod tests {
         assert!(syncs.are_rare(begun), "the first one");
         assert!(!syncs.are_rare(begun + took * 2));
         assert!(syncs.are_rare(begun + took * 5));
+    }
+
+    #[test]
+    fn syncs_are_slow_only_if_none_was_quick_for_long() {
+        let mut syncs = Syncs::default();
+        syncs.note(SLOW_SYNC / 4);
+        (0..20).for_each(|_| syncs.note(SLOW_SYNC * 10));
+        assert!(!syncs.are_slow());
+        (0..200).for_each(|_| syncs.note(SLOW_SYNC * 2));
+        assert!(syncs.are_slow());
+        syncs.note(SLOW_SYNC / 2);
+        assert!(!syncs.are_slow());
     }
 
     #[test]
