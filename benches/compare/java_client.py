@@ -16,9 +16,9 @@ import sys
 import tempfile
 import time
 from contextlib import ExitStack, suppress
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Any, Protocol, cast
 from unittest import mock
 
 import machine
@@ -58,11 +58,19 @@ CASES = {
 # The values of --kafka, and their variants in systems.py.
 KAFKA_VARIANTS = {"default": "", "synced": "synced"}
 
+# The values of --bare: `synod-ceiling sink` without storage, or with one of its layouts.
+BARE_LAYOUTS = ("none", "shared", "partitions", "wal")
+
+# What the client has in flight to one partition.
+WINDOW_SIZE = 80 << 10
+
 # Kafka is warm when no case has beaten its best throughput by WARM_GAIN for WARM_ROUNDS rounds.
 WARM_CASES = ("bulk-1", "tail-12", "small-12")
 WARM_GAIN = 1.03
 WARM_ROUNDS = 2
 WARM_RUN_SECONDS = 3.0
+
+SLOW_SYNC_LIBRARY = "slow_sync.so"
 
 # Longest wait for the brokers to remove a deleted topic's files.
 DELETE_SECONDS = 3.0
@@ -93,7 +101,9 @@ class Cluster(Protocol):
 class System:
     name: str
     cluster: Cluster
-    is_kafka: bool
+    is_kafka: bool = False
+    # It serves no fetches, so its cases run without their consumers.
+    is_bare: bool = False
     runs: dict[str, list[Figures]] = field(default_factory=dict)
 
 
@@ -135,6 +145,7 @@ class Client:
     def run(self, system: System, case: Case, seconds: float, *, sync: bool = True) -> Figures:
         """Runs a case on a new topic. Without `sync`, device bytes are not reported."""
         cluster = system.cluster
+        case = replace(case, consumers=0) if system.is_bare else case
         self.topic_count += 1
         options = asdict(case) | {
             "bootstrap": cluster.bootstrap,
@@ -192,28 +203,49 @@ def start_cluster(stack: ExitStack, kind: Any, *arguments: object) -> Cluster:
     return cluster
 
 
+def start_bare(stack: ExitStack, arguments: argparse.Namespace, layout: str, work: Path) -> Cluster:
+    sink: Any = start_cluster(stack, systems.System, f"bare-{layout}", work)
+    sink.brokers = arguments.brokers
+    store = ["--store", layout, "--dir", sink.directory, "--replicas", str(sink.brokers)]
+    sink.spawn("sink", [arguments.ceiling, "sink", *([] if layout == "none" else store)])
+    sink.wait_for("address", lambda: "\n" in sink.text("sink"))
+    sink.bootstrap = sink.text("sink").split()[-1]
+    return cast(Cluster, sink)
+
+
+def slow_sync_environment(delay_us: int, work: Path) -> dict[str, str]:
+    if not delay_us:
+        return {}
+    library, source = work / SLOW_SYNC_LIBRARY, HERE / "slow_sync.c"
+    subprocess.run(["cc", "-O2", "-shared", "-fPIC", "-o", library, source], check=True)
+    return {"LD_PRELOAD": str(library), "SYNC_DELAY_US": str(delay_us)}
+
+
 def start_systems(
-    stack: ExitStack, arguments: argparse.Namespace, jars: Path, work: Path
+    stack: ExitStack,
+    arguments: argparse.Namespace,
+    jars: Path,
+    work: Path,
+    environment: dict[str, str],
 ) -> list[System]:
-    library, environment = work / "slow_sync.so", {}
-    if arguments.sync_delay_us:
-        source = HERE / "slow_sync.c"
-        subprocess.run(["cc", "-O2", "-shared", "-fPIC", "-o", library, source], check=True)
-        environment = {"LD_PRELOAD": str(library), "SYNC_DELAY_US": str(arguments.sync_delay_us)}
     started = []
     with mock.patch.dict(os.environ, environment):
         for index, (name, binary) in enumerate(arguments.synod):
             progress(f"starting {name}")
             directory = work / str(index)
             cluster = start_cluster(stack, systems.Synod, directory, binary, arguments.brokers)
-            started.append(System(name, cluster, is_kafka=False))
+            started.append(System(name, cluster))
         for mode in arguments.kafka:
             progress(f"starting kafka-{mode}")
             options = (work, jars, arguments.brokers, KAFKA_VARIANTS[mode], None)
             cluster = start_cluster(stack, systems.Kafka, *options)
             started.append(System(f"kafka-{mode}", cluster, is_kafka=True))
+        for layout in arguments.bare:
+            cluster = start_bare(stack, arguments, layout, work)
+            started.append(System(f"bare-{layout}", cluster, is_bare=True))
     for system in started if environment else []:
-        if library.name not in Path(f"/proc/{system.cluster.processes[0].pid}/maps").read_text():
+        maps = Path(f"/proc/{system.cluster.processes[0].pid}/maps").read_text()
+        if SLOW_SYNC_LIBRARY not in maps:
             raise RuntimeError(f"{system.name}: --sync-delay-us needs a dynamically linked binary")
     return started
 
@@ -237,7 +269,7 @@ def warm_kafka(client: Client, system: System, limit: float) -> dict[str, float 
 
 
 def warm(client: Client, started: list[System], cases: list[str], limit: float) -> dict[str, Any]:
-    """Warms Kafka, and with it the client's JVM. Returns how each Kafka's warm-up ended."""
+    """Warms the brokers, and with them the client's JVM. Returns how each Kafka's warm-up ended."""
     if limit == 0:
         return {}
     report = {it.name: warm_kafka(client, it, limit) for it in started if it.is_kafka}
@@ -247,6 +279,11 @@ def warm(client: Client, started: list[System], cases: list[str], limit: float) 
         has_consumers = any(CASES[name].consumers for name in cases)
         for name in ["small-12", "fan-out-12"] if has_consumers else ["small-12"]:
             client.run(started[0], CASES[name], min(limit, 1.0))
+    for system in started:
+        if not system.is_kafka and not system.is_bare:
+            # A new broker zero-fills its WAL files, once.
+            progress(f"warming {system.name}")
+            client.run(system, CASES["bulk-12"], min(limit, WARM_RUN_SECONDS))
     return report
 
 
@@ -259,6 +296,15 @@ def measure(client: Client, started: list[System], name: str, runs: int, seconds
             system.runs.setdefault(name, []).append(figures)
             shown = [f"{COLUMNS[key]} {number(figures[key])}" for key in COLUMNS if figures[key]]
             progress(f"{name}, run {run + 1}/{runs}, {system.name}: {', '.join(shown)}")
+
+
+def measure_window(arguments: argparse.Namespace, work: Path, environment: dict[str, str]) -> Figures:
+    """Bare processes that commit one window at a time, without Kafka's protocol and client."""
+    options = f"--processes {arguments.brokers} --batch {WINDOW_SIZE} --window 1 --rate 1 --json"
+    command = [arguments.ceiling, "--dir", work, "--seconds", "1", *options.split()]
+    report = json.loads(subprocess.check_output(command, env=os.environ | environment))
+    rate = report["reached"][0]["megabytes_per_second"]
+    return dict.fromkeys(COLUMNS) | {"megabytes_per_second": rate}
 
 
 def medians(runs: list[Figures]) -> Figures:
@@ -311,6 +357,20 @@ def parse_arguments() -> argparse.Namespace:
         choices=KAFKA_VARIANTS,
         help="measure Kafka at its defaults, or with flush.messages=1; may be repeated",
     )
+    add(
+        "--bare",
+        action="append",
+        default=[],
+        choices=BARE_LAYOUTS,
+        help="measure a process that only writes and syncs in this layout; may be repeated",
+    )
+    add(
+        "--ceiling",
+        type=Path,
+        default=ROOT / "target/release/synod-ceiling",
+        metavar="BINARY",
+        help="use this program for --bare (target/release/synod-ceiling)",
+    )
     add("--brokers", type=int, choices=(1, 3), default=1, help="set brokers and replicas (1)")
     add("--runs", type=int, default=3, help="take medians of this many runs (3)")
     add("--seconds", type=float, default=4, help="measure this long, after 1 s of ramp-up (4)")
@@ -323,8 +383,11 @@ def parse_arguments() -> argparse.Namespace:
     if unknown := [name for name in arguments.cases if name not in CASES]:
         parser.error(f"unknown case {unknown[0]}; the cases are {', '.join(CASES)}")
     names = [name for name, _ in arguments.synod] + [f"kafka-{it}" for it in arguments.kafka]
+    names += [f"bare-{it}" for it in arguments.bare]
     if not names:
-        parser.error("select at least one system with --synod or --kafka")
+        parser.error("select at least one system with --synod, --kafka or --bare")
+    if arguments.bare and not os.access(arguments.ceiling, os.X_OK):
+        parser.error(f"{arguments.ceiling} is missing: cargo build --release -p synod-benches")
     if len(set(names)) < len(names):
         parser.error("two systems have the same name; name the builds with --synod NAME=BINARY")
     if arguments.runs <= 0 or arguments.seconds <= 0:
@@ -344,26 +407,27 @@ def compare(arguments: argparse.Namespace) -> dict[str, Any]:
         if not machine.read(work).device:
             progress(f"warning: /proc/diskstats has no device for {arguments.dir}: no device bytes")
         client = Client(stack, jars, work)
-        started = start_systems(stack, arguments, jars, work)
+        environment = slow_sync_environment(arguments.sync_delay_us, work)
+        started = start_systems(stack, arguments, jars, work, environment)
         warm_up = warm(client, started, arguments.cases, arguments.warm)
+        results = []
         for name in arguments.cases:
             measure(client, started, name, arguments.runs, arguments.seconds)
+            runs = {it.name: it.runs[name] for it in started}
+            if arguments.bare and name == "bulk-1":
+                count = range(arguments.runs)
+                runs["bare-window"] = [measure_window(arguments, work, environment) for _ in count]
+            for system, figures in runs.items():
+                results.append(
+                    {"case": name, "system": system, "median": medians(figures), "runs": figures}
+                )
     return {
         "brokers": arguments.brokers,
         "seconds": arguments.seconds,
         "sync_delay_us": arguments.sync_delay_us,
         "cases": {name: asdict(CASES[name]) for name in arguments.cases},
         "warm_up": warm_up,
-        "results": [
-            {
-                "case": name,
-                "system": it.name,
-                "median": medians(it.runs[name]),
-                "runs": it.runs[name],
-            }
-            for name in arguments.cases
-            for it in started
-        ],
+        "results": results,
     }
 
 

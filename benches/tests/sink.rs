@@ -12,9 +12,9 @@ struct Sink {
 }
 
 impl Sink {
-    fn start() -> Sink {
+    fn start(arguments: &[&str]) -> Sink {
         let mut command = Command::new(env!("CARGO_BIN_EXE_synod-ceiling"));
-        command.args(["sink", "--partitions", "3"]).stdout(Stdio::piped());
+        command.args(["sink", "--partitions", "3"]).args(arguments).stdout(Stdio::piped());
         let mut process = command.spawn().expect("the binary can be started");
         let mut line = String::new();
         let output = process.stdout.take().expect("piped");
@@ -33,12 +33,31 @@ impl Drop for Sink {
 
 #[tokio::test]
 async fn a_producer_takes_the_sink_for_a_broker() {
-    let sink = Sink::start();
+    let sink = Sink::start(&[]);
     let cluster = Cluster::connect(ClientConfig::new([&*sink.address])).await.expect("connected");
     let producer = Producer::new(cluster, ProducerConfig::default()).expect("valid settings");
     for number in 0..12 {
         let record = ProducerRecord::new("any").partition(number % 3).value("kept by nobody");
         let written = producer.send(record).await.expect("taken").await.expect("acknowledged");
         assert_eq!((written.partition, written.offset), (number % 3, Some(i64::from(number / 3))));
+    }
+}
+
+#[tokio::test]
+async fn a_majority_of_replicas_has_a_record_in_its_file_before_the_response() {
+    for (layout, file) in [("partitions", "2"), ("wal", "shared"), ("shared", "shared")] {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let path = dir.path().to_str().expect("UTF-8");
+        let sink = Sink::start(&["--store", layout, "--replicas", "3", "--dir", path]);
+        let cluster =
+            Cluster::connect(ClientConfig::new([&*sink.address])).await.expect("connected");
+        let producer = Producer::new(cluster, ProducerConfig::default()).expect("valid settings");
+        let record = ProducerRecord::new("any").partition(2).value("stored");
+        producer.send(record).await.expect("taken").await.expect("acknowledged");
+        let has_record = |replica: &u32| {
+            let bytes = std::fs::read(format!("{path}/replica-{replica}/{file}"));
+            bytes.unwrap_or_default().windows(6).take(200).any(|it| it == b"stored")
+        };
+        assert!((0..3).filter(has_record).count() >= 2, "{layout}");
     }
 }

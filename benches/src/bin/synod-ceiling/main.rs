@@ -11,6 +11,7 @@ mod majority;
 mod replica;
 mod sink;
 mod space;
+mod store;
 mod tls;
 
 use std::io::{self, Write};
@@ -64,7 +65,8 @@ struct Args {
 /// What else this program does.
 #[derive(Debug, Subcommand)]
 enum Role {
-    /// Acknowledge Kafka produce requests and store nothing, to measure a client's own limit
+    /// Acknowledge Kafka produce requests with the least possible work, to measure the limits of
+    /// a client and a disk
     Sink(sink::SinkArgs),
     /// Measure rustls alone, over loopback TCP
     Tls {

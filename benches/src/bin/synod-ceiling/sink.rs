@@ -1,9 +1,11 @@
-//! A broker that costs next to nothing: it answers producers and keeps nothing. What a client
-//! reaches with it, no broker can exceed on this machine.
+//! A broker that costs next to nothing: it responds to producers and keeps nothing, or only
+//! [writes and syncs](crate::store). No broker can exceed what a client reaches with it.
 
 use std::collections::HashMap;
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicI32, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 
@@ -11,6 +13,12 @@ use bytes::{Bytes, BytesMut};
 use clap::Args;
 use synod_client::wire::messages::api_versions::{
     ApiVersion, ApiVersionsRequest, ApiVersionsResponse,
+};
+use synod_client::wire::messages::create_topics::{
+    CreatableTopicResult, CreateTopicsRequest, CreateTopicsResponse,
+};
+use synod_client::wire::messages::delete_topics::{
+    DeletableTopicResult, DeleteTopicsRequest, DeleteTopicsResponse,
 };
 use synod_client::wire::messages::init_producer_id::{
     InitProducerIdRequest, InitProducerIdResponse,
@@ -30,6 +38,8 @@ use synod_client::wire::{
     encode_response,
 };
 
+use crate::store::{Change, Layout, Store};
+
 /// Largest request, as brokers have it by default.
 const MOST_SIZE: usize = 100 << 20;
 
@@ -45,30 +55,44 @@ pub(crate) struct SinkArgs {
     /// Address to listen on
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:0")]
     listen: SocketAddr,
-    /// Number of partitions of every topic
+    /// Number of partitions of every topic, until a client creates a topic with another
     #[arg(long, value_name = "N", default_value_t = 1,
         value_parser = clap::value_parser!(i32).range(1..=10_000))]
     partitions: i32,
+    /// Write the batches in this layout, and sync them before the response
+    #[arg(long, requires = "dir")]
+    store: Option<Layout>,
+    /// Directory for the files of --store
+    #[arg(long, value_name = "DIR", requires = "store")]
+    dir: Option<PathBuf>,
+    /// Number of copies that --store writes; the response waits for a majority
+    #[arg(long, value_name = "N", default_value_t = 1,
+        value_parser = clap::value_parser!(u8).range(1..=7))]
+    replicas: u8,
 }
 
-/// Next offset of each partition.
-type Ends = Arc<Mutex<HashMap<(Str, i32), i64>>>;
+/// What all connections share.
+struct Sink {
+    address: SocketAddr,
+    partitions: AtomicI32,
+    /// Next offset of each partition.
+    ends: Mutex<HashMap<(Str, i32), i64>>,
+    store: Option<Store>,
+}
 
 /// Serves until the process is ended.
 pub(crate) fn run(args: &SinkArgs) -> io::Result<()> {
+    let start = |(layout, dir): (_, &PathBuf)| Store::start(layout, dir, args.replicas.into());
+    let store = args.store.zip(args.dir.as_ref()).map(start).transpose()?;
     let listener = TcpListener::bind(args.listen)?;
     let address = listener.local_addr()?;
     writeln!(io::stdout(), "listening on {address}")?;
-    let ends = Ends::default();
+    let partitions = args.partitions.into();
+    let sink = Arc::new(Sink { address, partitions, ends: Mutex::default(), store });
     for socket in listener.incoming() {
-        let mut connection = Connection {
-            socket: socket?,
-            address,
-            partitions: args.partitions,
-            ends: ends.clone(),
-        };
+        let (socket, sink) = (Arc::new(socket?), sink.clone());
         thread::spawn(move || {
-            if let Err(error) = connection.serve() {
+            if let Err(error) = sink.serve(&socket) {
                 let _ = writeln!(io::stderr(), "synod-ceiling: a connection ended: {error}");
             }
         });
@@ -76,20 +100,14 @@ pub(crate) fn run(args: &SinkArgs) -> io::Result<()> {
     Ok(())
 }
 
-struct Connection {
-    socket: TcpStream,
-    address: SocketAddr,
-    partitions: i32,
-    ends: Ends,
-}
-
-impl Connection {
-    fn serve(&mut self) -> io::Result<()> {
-        self.socket.set_nodelay(true)?;
+impl Sink {
+    fn serve(&self, socket: &Arc<TcpStream>) -> io::Result<()> {
+        socket.set_nodelay(true)?;
+        let mut stream = &**socket;
         let mut buffer = BytesMut::new();
         loop {
             let mut length = [0; LENGTH_SIZE];
-            match self.socket.read_exact(&mut length) {
+            match stream.read_exact(&mut length) {
                 Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(()),
                 read => read?,
             }
@@ -98,17 +116,22 @@ impl Connection {
             buffer.clear();
             buffer.reserve(size);
             buffer.resize(size, 0);
-            self.socket.read_exact(&mut buffer)?;
-            let answer = self.answer(buffer.split().freeze()).map_err(io::Error::other)?;
-            if let Some(frame) = answer {
-                self.socket.write_all(&frame.into_segments().concat())?;
+            stream.read_exact(&mut buffer)?;
+            let mut change = Change::Append(Vec::new());
+            let frame = self.respond(buffer.split().freeze(), &mut change);
+            let frame = frame.map_err(io::Error::other)?;
+            let response = frame.map(|it| it.into_segments().concat()).unwrap_or_default();
+            match &self.store {
+                Some(store) => store.submit(change, socket.clone(), response),
+                None => stream.write_all(&response)?,
             }
         }
     }
 
-    fn answer(
-        &mut self,
+    fn respond(
+        &self,
         request: Bytes,
+        change: &mut Change,
     ) -> Result<Option<Frame>, Box<dyn std::error::Error + Send + Sync>> {
         let mut body = Reader::new(request);
         let header = RequestHeader::decode(&mut body)?;
@@ -116,6 +139,9 @@ impl Connection {
         let frame = match header.key() {
             ApiKey::PRODUCE => {
                 let request: ProduceRequest = decode_body(&mut body, version)?;
+                let partitions = request.topic_data.iter().flat_map(|it| &it.partition_data);
+                let batches = partitions.filter_map(|it| Some((it.index, it.records.clone()?)));
+                *change = Change::Append(batches.collect());
                 if request.acks == 0 {
                     return Ok(None);
                 }
@@ -128,6 +154,33 @@ impl Connection {
             ApiKey::LIST_OFFSETS => {
                 let request: ListOffsetsRequest = decode_body(&mut body, version)?;
                 encode_response(id, version, &self.offsets(request))?
+            }
+            ApiKey::CREATE_TOPICS => {
+                let request: CreateTopicsRequest = decode_body(&mut body, version)?;
+                let topics = request.topics.into_iter().map(|topic| {
+                    self.partitions.store(topic.num_partitions.clamp(1, 10_000), Relaxed);
+                    CreatableTopicResult { name: topic.name, ..Default::default() }
+                });
+                let topics = topics.collect();
+                encode_response(
+                    id,
+                    version,
+                    &CreateTopicsResponse { topics, ..Default::default() },
+                )?
+            }
+            ApiKey::DELETE_TOPICS => {
+                let request: DeleteTopicsRequest = decode_body(&mut body, version)?;
+                *change = Change::DeleteAll;
+                let names = request.topics.into_iter().map(|it| it.name);
+                let names = names.chain(request.topic_names.into_iter().map(Some));
+                let responses =
+                    names.map(|name| DeletableTopicResult { name, ..Default::default() });
+                let responses = responses.collect();
+                encode_response(
+                    id,
+                    version,
+                    &DeleteTopicsResponse { responses, ..Default::default() },
+                )?
             }
             ApiKey::API_VERSIONS => {
                 let is_known = ApiVersionsRequest::VERSIONS.contains(&version);
@@ -202,7 +255,7 @@ impl Connection {
         let topics =
             request.topics.unwrap_or_default().into_iter().map(|topic| MetadataResponseTopic {
                 name: topic.name,
-                partitions: (0..self.partitions).map(partition).collect(),
+                partitions: (0..self.partitions.load(Relaxed)).map(partition).collect(),
                 ..Default::default()
             });
         let broker = MetadataResponseBroker {
@@ -227,10 +280,13 @@ fn api_versions() -> ApiVersionsResponse {
         ApiVersion { api_key: M::KEY.0, min_version, max_version }
     }
     let api_keys = vec![
-        of::<ProduceRequest>(),
+        // Later versions name topics by id.
+        ApiVersion { max_version: 12, ..of::<ProduceRequest>() },
         of::<ListOffsetsRequest>(),
         of::<MetadataRequest>(),
         of::<ApiVersionsRequest>(),
+        of::<CreateTopicsRequest>(),
+        of::<DeleteTopicsRequest>(),
         of::<InitProducerIdRequest>(),
     ];
     ApiVersionsResponse { api_keys, ..Default::default() }
