@@ -133,6 +133,9 @@ pub struct Wal {
     wanted: bool,
     disk_full: bool,
     ticks: u64,
+    /// Bytes of batches since the last tick, and between the last two.
+    tick_size: u64,
+    last_tick_size: u64,
 }
 
 impl Slot {
@@ -174,6 +177,8 @@ impl Wal {
             wanted: false,
             disk_full: false,
             ticks: 0,
+            tick_size: 0,
+            last_tick_size: 0,
         }
     }
 
@@ -469,6 +474,7 @@ impl Wal {
                 *held = Held { since: held.since, size: held.size + u64::from(size), ..first };
             }
         }
+        self.tick_size += batches_size as u64;
         self.told_floor = self.floor;
         self.unconfirmed_since = (copies == 1).then_some(self.ticks);
         if !lines.is_empty() {

@@ -1,5 +1,7 @@
 //! Freeing a WAL's files: which partitions' segments are synced when.
 
+use std::ops::RangeInclusive;
+
 use super::{Held, Wal};
 use crate::key::PartitionKey;
 
@@ -7,14 +9,18 @@ use crate::key::PartitionKey;
 const QUIET_TICKS: u64 = 5;
 
 /// Bytes of one partition after which its segments are synced. A device flushes in order, so the
-/// rounds would wait behind a larger sync.
-const SEGMENT_SYNC_SIZE: u64 = 256 << 10;
+/// rounds would wait behind a larger sync. Under heavy load the number of syncs matters more.
+const SEGMENT_SYNC_SIZES: RangeInclusive<u64> = 256 << 10..=1 << 20;
+
+/// Within these bounds, the segments are synced about this often in a tick.
+const SEGMENT_SYNCS_PER_TICK: u64 = 32;
 
 impl Wal {
     /// Lets time pass: a full disk is tried again, and what has been quiet for long is synced to
     /// its segments.
     pub fn tick(&mut self) {
         self.ticks += 1;
+        self.last_tick_size = std::mem::take(&mut self.tick_size);
         self.disk_full = false;
         let needed = self.slots.iter().flat_map(|slot| slot.needed.values());
         let floor = needed.map(|held| held.since).min().unwrap_or(self.place.sequence);
@@ -37,8 +43,10 @@ impl Wal {
 
     /// Requests a sync of a partition's segments as soon as it has enough to write.
     pub(super) fn sync_segments_if_due(&mut self, key: PartitionKey) {
+        let (least, most) = SEGMENT_SYNC_SIZES.into_inner();
+        let size = (self.last_tick_size / SEGMENT_SYNCS_PER_TICK).clamp(least, most);
         if let Some(held) = self.slots[self.current].needed.get_mut(&key)
-            && held.size >= SEGMENT_SYNC_SIZE.min(self.file_size / 4)
+            && held.size >= size.min(self.file_size / 4)
         {
             held.size = 0;
             self.segment_syncs.begin([key].into_iter());
