@@ -25,6 +25,8 @@ const SNAPSHOT_PRODUCER_SIZE: u64 = 160;
 /// From this size of a sync on, in bytes, preparing space costs more than it saves: the device
 /// writes everything twice, to spare each sync the file's growth.
 const BULK_SYNC_SIZE: u64 = 64 << 10;
+/// The same without a WAL, which is turned off to save writes: a full batch of the Java client.
+const BULK_SYNC_SIZE_WITHOUT_WAL: u64 = 15 << 10;
 
 /// Where nobody reads a log, its page cache is given back in pieces of this many bytes, smaller
 /// ones if segments are small. One piece stays: who reads it next was not far behind.
@@ -396,7 +398,9 @@ impl Log {
         }
         let size = self.active.size();
         let maintenance = &mut self.maintenance;
-        let bulk = maintenance.sync_size >= BULK_SYNC_SIZE;
+        let has_wal = self.config.carry_max_size > 0;
+        let bulk_size = if has_wal { BULK_SYNC_SIZE } else { BULK_SYNC_SIZE_WITHOUT_WAL };
+        let bulk = maintenance.sync_size >= bulk_size;
         if size == 0
             || bulk
             || maintenance.used_wal
