@@ -68,6 +68,14 @@ impl crate::DataDir {
     }
 }
 
+impl crate::check::DirReport {
+    /// Former name of [`is_intact`](Self::is_intact).
+    #[deprecated(since = "0.2.0", note = "renamed to `is_intact`")]
+    pub fn is_sound(&self) -> bool {
+        self.is_intact()
+    }
+}
+
 impl crate::SyncJob {
     /// Former name of [`Self::is_wal_eligible`].
     #[deprecated(since = "0.2.0", note = "renamed to `is_wal_eligible`")]
@@ -249,13 +257,5 @@ mod tests {
         }
         let full = std::io::ErrorKind::StorageFull.into();
         assert!(crate::is_shortage(&full) && crate::error::is_shortage(&full));
-    }
-}
-
-impl crate::check::DirReport {
-    /// Former name of [`is_intact`](Self::is_intact).
-    #[deprecated(since = "0.2.0", note = "renamed to `is_intact`")]
-    pub fn is_sound(&self) -> bool {
-        self.is_intact()
     }
 }
