@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 use std::ops::{Deref, DerefMut};
 use std::path::Path;
+use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
@@ -19,6 +20,8 @@ use synod_wire::{ErrorCode, Str};
 use tempfile::TempDir;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep};
+
+const BINARY: &str = env!("CARGO_BIN_EXE_synod");
 
 /// How long a cluster may take to start, heal or be read before the test fails. It catches one that
 /// never does; how long it took is printed.
@@ -76,6 +79,24 @@ impl TestCluster {
         TestCluster::launch(directory, broker_count, &[]).await
     }
 
+    /// As [`TestCluster::start_in`], without a WAL and with syncs that are 2 ms slower, so that
+    /// they overlap. The files that make them slower go to `tools`.
+    pub(crate) async fn start_slow(directory: &Path, tools: &Path, count: u32) -> TestCluster {
+        let source = concat!(env!("CARGO_MANIFEST_DIR"), "/../benches/compare/slow_sync.c");
+        let (library, script) = (tools.join("slow_sync.so"), tools.join("synod"));
+        // A shell writes the script: a file that this process has open cannot be executed.
+        let build = r#"cc -shared -fPIC -o "$1" "$0" &&
+            printf '#!/bin/sh\nLD_PRELOAD="%s" SYNC_DELAY_US=2000 exec "%s" "$@"\n' "$1" "$3" >"$2" &&
+            chmod +x "$2""#;
+        let mut shell = Command::new("sh");
+        shell.args(["-c", build, source]).args([&library, &script]).arg(BINARY);
+        assert!(shell.status().expect("a shell").success(), "cannot build {source}");
+        let args = ["--set=storage.wal_size=0"];
+        let mut cluster = TestCluster::prepare_binary(&script, directory, count, &args).await;
+        cluster.start_all(WAIT_TIMEOUT).unwrap_or_else(|error| panic!("{error}"));
+        cluster
+    }
+
     async fn launch(directory: &Path, broker_count: u32, args: &[&str]) -> TestCluster {
         let mut cluster = TestCluster::prepare(directory, broker_count, args).await;
         let started = Instant::now();
@@ -90,9 +111,18 @@ impl TestCluster {
 
     /// A cluster of which no broker runs yet.
     pub(crate) async fn prepare(directory: &Path, broker_count: u32, args: &[&str]) -> TestCluster {
+        TestCluster::prepare_binary(Path::new(BINARY), directory, broker_count, args).await
+    }
+
+    async fn prepare_binary(
+        binary: &Path,
+        directory: &Path,
+        broker_count: u32,
+        args: &[&str],
+    ) -> TestCluster {
         let machine = MACHINE.acquire().await.expect("it is never closed");
         let setup = Setup {
-            binary: env!("CARGO_BIN_EXE_synod").into(),
+            binary: binary.into(),
             directory: directory.join("brokers"),
             broker_count,
             args: log_args().into_iter().chain(args.iter().map(OsString::from)).collect(),

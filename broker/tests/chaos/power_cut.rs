@@ -15,10 +15,13 @@ use crate::chaos::figures::Figures;
 use crate::chaos::variable;
 use crate::support::random::seeded_random;
 
-async fn run(broker_count: u32) {
+async fn run(broker_count: u32, has_slow_syncs: bool) {
     let mut random = seeded_random();
-    let disk = Disk::new();
-    let mut cluster = TestCluster::start_in(&disk.path(), broker_count).await;
+    let (disk, tools) = (Disk::new(), tempfile::tempdir().expect("a temporary directory"));
+    let mut cluster = match has_slow_syncs {
+        true => TestCluster::start_slow(&disk.path(), tools.path(), broker_count).await,
+        false => TestCluster::start_in(&disk.path(), broker_count).await,
+    };
     let replicas = broker_count.min(3) as i16;
     let small = [("segment.bytes", "1048576")];
     let partitions = cluster.create_with(&[("exact", 4), ("plain", 1)], replicas, &small).await;
@@ -56,11 +59,17 @@ async fn run(broker_count: u32) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "root: needs loop devices, mkfs.ext4 and python3"]
 async fn power_cut_of_one_broker() {
-    run(1).await;
+    run(1, false).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "root: needs loop devices, mkfs.ext4 and python3"]
 async fn power_cut_of_three_brokers() {
-    run(3).await;
+    run(3, false).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "root: needs loop devices, mkfs.ext4 and python3"]
+async fn power_cut_of_three_brokers_with_overlapping_syncs() {
+    run(3, true).await;
 }
