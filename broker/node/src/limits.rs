@@ -105,6 +105,10 @@ pub const SHARD_BLOCKING_THREADS: usize = 4;
 /// Partitions whose files one thread opens before it tells of them.
 pub const MOST_OPENED: usize = 256;
 
+/// Most records in one submission to the journal, which takes 1 MiB at a time: 28,339 of the
+/// longest kind. One turn can have a promise for every partition.
+pub const JOURNAL_SUBMISSION: usize = 16 << 10;
+
 /// Time between two checks of a sealed segment by one shard: with segments of 1 GiB a slow read of
 /// some 17 MB/s.
 pub const SCRUB_INTERVAL: Duration = Duration::from_secs(60);

@@ -44,7 +44,7 @@ impl Journal {
 
     pub(crate) fn submit(&mut self, records: Vec<JournalRecord>) {
         let submitted = self.queue.submit(records, None);
-        assert!(submitted.is_ok(), "a turn's records fit one frame");
+        assert!(submitted.is_ok(), "a submission fits one frame");
     }
 
     pub(crate) fn submit_lazy(

@@ -376,9 +376,9 @@ impl Process {
     /// Begins what the turn asked for.
     pub(crate) fn flush(&mut self, now: Micros) -> Flushed {
         let mut flushed = Flushed::default();
-        let outputs = std::mem::take(self.shard.outputs());
-        if !outputs.journal.is_empty() {
-            self.journal.submit(outputs.journal);
+        let mut outputs = std::mem::take(self.shard.outputs());
+        for records in outputs.take_journal() {
+            self.journal.submit(records);
         }
         self.journal.submit_lazy(outputs.lazy_marks, now);
         flushed.journal_began = self.journal.begin(now);

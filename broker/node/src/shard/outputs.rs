@@ -6,6 +6,7 @@ use synod_paxos::NodeId;
 
 use super::{Shard, Sync, Work};
 use crate::controller::ControllerRequest;
+use crate::limits::JOURNAL_SUBMISSION;
 use crate::messages::{ControlMessage, PartitionMessage};
 use crate::partition::ReplicaFaults;
 use crate::partition::{Outgoing, PartitionError};
@@ -31,6 +32,13 @@ pub struct Outputs {
     pub requests: Vec<ControllerRequest>,
     /// All that is wrong with the replicas of this shard, each second or so.
     pub faults: Option<ReplicaFaults>,
+}
+
+impl Outputs {
+    /// Takes the journal records, in order, in submissions that each fit one write.
+    pub fn take_journal(&mut self) -> Vec<Vec<JournalRecord>> {
+        std::mem::take(&mut self.journal).chunks(JOURNAL_SUBMISSION).map(<[_]>::to_vec).collect()
+    }
 }
 
 impl Shard {

@@ -2,7 +2,7 @@ use std::io;
 use std::path::Path;
 
 use synod_log::identity::ClusterId;
-use synod_log::journal::{Ballot, PersistedPromise};
+use synod_log::journal::{Ballot, JournalQueue, LAZY_DELAY, PersistedPromise};
 use synod_log::{LogConfig, MemoryStorage, data_dir::ClusterClaim, storage::Storage};
 use synod_paxos::NodeId;
 
@@ -126,6 +126,27 @@ fn what_could_not_be_removed_is_in_the_way_until_it_is_gone() {
     shard.handle_done(Done::Deleted(KEY, Ok(()))).expect("removed");
     shard.reconciler.open(KEY, LogConfig::default(), Copies::Several);
     assert_eq!(shard.reconciler.take_opening().count(), 1);
+}
+
+#[test]
+fn turn_with_more_promises_than_fit_one_journal_write_submits_all_in_order() {
+    let promise = |partition| JournalRecord::Vow {
+        key: PartitionKey { partition, ..KEY },
+        vow: PersistedPromise::default(),
+    };
+    let promises: Vec<_> = (0..100_000).map(promise).collect();
+    let mut journal = JournalQueue::<()>::new(LAZY_DELAY);
+    let at_once = journal.submit(promises.clone(), None);
+    assert!(matches!(at_once, Err((JournalError::TooLarge { .. }, _))));
+
+    let mut shard = shard();
+    shard.effects.journal.clone_from(&promises);
+    shard.end_turn(Now::default()).expect("a healthy disk");
+    let submissions = shard.outputs().take_journal();
+    assert!(submissions.concat() == promises);
+    for records in submissions {
+        journal.submit(records, None).expect("it fits one write");
+    }
 }
 
 /// Metadata in which the shard's broker is registered, and this one alone has [`KEY`].

@@ -33,10 +33,6 @@ use synod_node::state_log::Now;
 /// From when monotonic time counts. Shards share budgets, so they share the clock.
 static STARTED: LazyLock<Instant> = LazyLock::new(Instant::now);
 
-/// Most records in one submission to the journal, which takes 1 MiB at a time: 28,339 of the
-/// longest kind. One turn of a startup can have a promise for every partition.
-const JOURNAL_SUBMISSION: usize = 16 << 10;
-
 /// What an event loop is made of.
 #[derive(Debug)]
 pub(in crate::run) struct EventLoopParts {
@@ -227,10 +223,10 @@ impl EventLoop {
             outputs.control_messages.drain(..).for_each(|(to, it)| control.send(to, it));
         }
         outputs.requests.drain(..).for_each(|request| self.broker.controller().offer(request));
-        for records in std::mem::take(&mut outputs.journal).chunks(JOURNAL_SUBMISSION) {
-            let (events, submitted) = (self.events.clone(), records.to_vec());
+        for records in outputs.take_journal() {
+            let (events, submitted) = (self.events.clone(), records.clone());
             self.storage.journal.submit(
-                records.to_vec(),
+                records,
                 Some(Box::new(move |result| events.push(Event::Journaled(submitted, result)))),
             );
         }
