@@ -1,27 +1,52 @@
 //! A map by topic id whose copies are cheap to make, to change and to compare.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::TopicId;
 
-type Bucket<T> = BTreeMap<TopicId, Arc<T>>;
+/// Bits of an id that choose a child of a branch.
+const BRANCH_BITS: u32 = 2;
+const BRANCH_SIZE: usize = 1 << BRANCH_BITS;
 
-/// Values in the order of their ids, in one bucket for each first byte. Copies share the buckets
-/// that neither has changed, so [`TopicMap::changes_since`] can skip them, which it could not with
-/// a persistent tree. Ids are random, so a bucket holds about 1/256 of the topics.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TopicMap<T>(Arc<BTreeMap<u8, Arc<Bucket<T>>>>);
+/// Most entries in a leaf.
+const LEAF_SIZE: usize = 8;
+
+/// Values in the order of their ids, in a trie. Copies share the nodes that neither has changed, so
+/// [`TopicMap::changes_since`] can skip them, which it could not with a balanced tree. Ids are
+/// random, so the trie is shallow. Nodes are small, because a change copies those on its path.
+#[derive(Clone, Debug)]
+pub struct TopicMap<T>(Option<Arc<Node<T>>>);
+
+#[derive(Clone, Debug)]
+enum Node<T> {
+    /// Sorted by id.
+    Leaf(Vec<(TopicId, Arc<T>)>),
+    Branch([TopicMap<T>; BRANCH_SIZE]),
+}
 
 impl<T> Default for TopicMap<T> {
     fn default() -> Self {
-        Self(Arc::default())
+        Self(None)
     }
 }
 
+impl<T: Clone + PartialEq> PartialEq for TopicMap<T> {
+    fn eq(&self, other: &Self) -> bool {
+        self.iter().eq(other.iter())
+    }
+}
+
+impl<T: Clone + Eq> Eq for TopicMap<T> {}
+
 impl<T: Clone> TopicMap<T> {
     pub fn get(&self, id: TopicId) -> Option<&Arc<T>> {
-        self.0.get(&id.bytes()[0])?.get(&id)
+        let (mut map, mut depth) = (self, 0);
+        loop {
+            match map.0.as_deref()? {
+                Node::Leaf(entries) => return entries.iter().find(|it| it.0 == id).map(|it| &it.1),
+                Node::Branch(children) => (map, depth) = (&children[child(id, depth)], depth + 1),
+            }
+        }
     }
 
     pub fn contains(&self, id: TopicId) -> bool {
@@ -29,7 +54,7 @@ impl<T: Clone> TopicMap<T> {
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (TopicId, &Arc<T>)> + Clone {
-        self.0.values().flat_map(|bucket| bucket.iter().map(|(id, value)| (*id, value)))
+        self.unshared_entries(None)
     }
 
     pub fn values(&self) -> impl Iterator<Item = &Arc<T>> + Clone {
@@ -39,37 +64,92 @@ impl<T: Clone> TopicMap<T> {
     /// The value counts as changed from now on.
     pub fn edit(&mut self, id: TopicId) -> Option<&mut T> {
         self.get(id)?;
-        self.bucket_mut(id).get_mut(&id).map(Arc::make_mut)
+        let entry = self.leaf_mut(id, 0).iter_mut().find(|it| it.0 == id);
+        entry.map(|it| Arc::make_mut(&mut it.1))
     }
 
     pub fn insert(&mut self, id: TopicId, value: T) {
-        self.bucket_mut(id).insert(id, Arc::new(value));
+        let entries = self.leaf_mut(id, 0);
+        match entries.binary_search_by_key(&id, |it| it.0) {
+            Ok(at) => entries[at].1 = Arc::new(value),
+            Err(at) => entries.insert(at, (id, Arc::new(value))),
+        }
     }
 
     pub fn remove(&mut self, id: TopicId) -> Option<Arc<T>> {
-        self.get(id)?;
-        let bucket = self.bucket_mut(id);
-        let value = bucket.remove(&id);
-        if bucket.is_empty() {
-            Arc::make_mut(&mut self.0).remove(&id.bytes()[0]);
-        }
-        value
+        let value = self.get(id)?.clone();
+        self.remove_at(id, 0);
+        Some(value)
     }
 
     /// The values that `other` does not share: it has none for their ids, or another one.
     pub fn changes_since<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a Arc<T>> {
-        self.0.iter().flat_map(|(byte, bucket)| {
-            let theirs = other.0.get(byte);
-            let changed = (!is_shared(bucket, theirs)).then_some(&**bucket).into_iter().flatten();
-            let changed =
-                changed.filter(move |(id, it)| !is_shared(it, theirs.and_then(|all| all.get(id))));
-            changed.map(|(_, value)| value)
-        })
+        let entries = self.unshared_entries(other.0.as_ref());
+        entries.filter(|(id, value)| !is_shared(value, other.get(*id))).map(|(_, value)| value)
     }
 
-    fn bucket_mut(&mut self, id: TopicId) -> &mut Bucket<T> {
-        Arc::make_mut(Arc::make_mut(&mut self.0).entry(id.bytes()[0]).or_default())
+    /// The entries of the leaves that the trie with the root `other` does not share.
+    fn unshared_entries<'a>(
+        &'a self,
+        other: Option<&'a Arc<Node<T>>>,
+    ) -> impl Iterator<Item = (TopicId, &'a Arc<T>)> + Clone {
+        let mut stack = vec![(self, other)];
+        let leaves = std::iter::from_fn(move || {
+            loop {
+                let (map, other) = stack.pop()?;
+                match map.0.as_ref().filter(|node| !is_shared(node, other)).map(|node| &**node) {
+                    Some(Node::Leaf(entries)) => return Some(entries),
+                    Some(Node::Branch(children)) => {
+                        let pair = |at: usize| match other.map(|node| &**node) {
+                            Some(Node::Branch(others)) => (&children[at], others[at].0.as_ref()),
+                            _ => (&children[at], None),
+                        };
+                        stack.extend((0..BRANCH_SIZE).rev().map(pair));
+                    }
+                    None => {}
+                }
+            }
+        });
+        leaves.flat_map(|entries| entries.iter().map(|(id, value)| (*id, value)))
     }
+
+    /// The leaf for an id, copied if it is shared, with space for one more entry.
+    fn leaf_mut(&mut self, id: TopicId, depth: u32) -> &mut Vec<(TopicId, Arc<T>)> {
+        let node = Arc::make_mut(self.0.get_or_insert_with(|| Arc::new(Node::Leaf(Vec::new()))));
+        if let Node::Leaf(entries) = node
+            && entries.len() == LEAF_SIZE
+        {
+            let mut children: [Self; BRANCH_SIZE] = Default::default();
+            for (id, value) in entries.drain(..) {
+                children[child(id, depth)].leaf_mut(id, depth + 1).push((id, value));
+            }
+            *node = Node::Branch(children);
+        }
+        match node {
+            Node::Leaf(entries) => entries,
+            Node::Branch(children) => children[child(id, depth)].leaf_mut(id, depth + 1),
+        }
+    }
+
+    /// Removes an entry, and the nodes that this leaves empty.
+    fn remove_at(&mut self, id: TopicId, depth: u32) {
+        self.0.take_if(|node| match Arc::make_mut(node) {
+            Node::Leaf(entries) => {
+                entries.retain(|it| it.0 != id);
+                entries.is_empty()
+            }
+            Node::Branch(children) => {
+                children[child(id, depth)].remove_at(id, depth + 1);
+                children.iter().all(|it| it.0.is_none())
+            }
+        });
+    }
+}
+
+/// The child of a branch at this depth that holds an id.
+fn child(id: TopicId, depth: u32) -> usize {
+    let rest = u128::from_be_bytes(id.bytes()) << (depth * BRANCH_BITS);
+    (rest >> (u128::BITS - BRANCH_BITS)) as usize
 }
 
 fn is_shared<T>(one: &Arc<T>, other: Option<&Arc<T>>) -> bool {
@@ -78,6 +158,8 @@ fn is_shared<T>(one: &Arc<T>, other: Option<&Arc<T>>) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use synod_log::random::Random;
 
     use super::*;
@@ -87,11 +169,12 @@ mod tests {
         let mut random = Random::new(1);
         let (mut map, mut model) = (TopicMap::default(), BTreeMap::new());
         let mut values = 0..;
-        for _ in 0..300 {
+        for _ in 0..1000 {
             let (old, old_model) = (map.clone(), model.clone());
             for value in values.by_ref().take(random.index(4)) {
                 let mut bytes = [random.below(4) as u8; 16];
-                bytes[1] = random.below(3) as u8;
+                // Long common prefixes, so that leaves are split down to the last bits.
+                bytes[15] = random.below(40) as u8;
                 let id = TopicId::from_bytes(bytes);
                 if random.chance(40) {
                     assert_eq!(map.remove(id).map(|it| *it), model.remove(&id));
@@ -107,11 +190,13 @@ mod tests {
                 [(&map, &model, &old, &old_model), (&old, &old_model, &map, &model)]
             {
                 assert!(one.iter().map(|(id, it)| (id, **it)).eq(one_model.clone()));
+                assert!(one_model.iter().all(|(id, it)| one.get(*id).map(|it| &**it) == Some(it)));
+                assert_eq!(one == other, one_model == other_model);
                 let changed = one_model.iter().filter(|(id, it)| other_model.get(id) != Some(it));
                 assert!(one.changes_since(other).map(|it| &**it).eq(changed.map(|(_, it)| it)));
             }
         }
         model.keys().for_each(|id| drop(map.remove(*id)));
-        assert_eq!(map, TopicMap::default(), "no empty bucket remains");
+        assert!(map.0.is_none(), "no empty node remains");
     }
 }
