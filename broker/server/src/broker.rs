@@ -246,8 +246,12 @@ impl Broker {
 
     /// The settings in force for a topic.
     pub(crate) fn topic_config(&self, image: &MetadataImage, topic: &TopicImage) -> TopicConfig {
-        let view = ConfigView { image, statics: &self.parts.statics, broker: self.id() };
-        TopicConfig::new(topic, &view)
+        TopicConfig::new(topic, &self.config_view(image))
+    }
+
+    /// The settings of this broker in an image.
+    pub(crate) fn config_view<'a>(&'a self, image: &'a MetadataImage) -> ConfigView<'a> {
+        ConfigView { image, statics: &self.parts.statics, broker: self.id() }
     }
 
     /// How many connections clients may have, in all and from one address.

@@ -125,7 +125,7 @@ impl Setting {
         let internal = self.internal_topic.clone();
         let fenced = Arc::new(TopicConfig { fence_lock: Some(LOCK.into()), ..(*internal).clone() });
         let topic = move |_: &MetadataImage, topic: &TopicImage| {
-            TopicConfig::clone(match &*topic.name {
+            Arc::clone(match &*topic.name {
                 COMPACTED_TOPIC => &compacted,
                 OFFSETS_TOPIC | TRANSACTIONS_TOPIC | KV_TOPIC => &internal,
                 FENCED_TOPIC => &fenced,

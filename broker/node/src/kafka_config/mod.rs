@@ -8,7 +8,9 @@ pub mod config_key;
 pub mod config_view;
 mod dynamic_config_table;
 pub mod topic_config;
+mod topic_config_cache;
 pub mod topic_config_table;
 
 pub use config_view::{ConfigView, StaticConfigs};
 pub use topic_config::{CompactionConfig, TimestampType, TopicConfig};
+pub use topic_config_cache::TopicConfigCache;

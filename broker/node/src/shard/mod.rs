@@ -114,7 +114,7 @@ impl Place {
 }
 
 /// The settings in force for a topic.
-pub type TopicConfigs = dyn Fn(&MetadataImage, &TopicImage) -> TopicConfig + Send;
+pub type TopicConfigs = dyn FnMut(&MetadataImage, &TopicImage) -> Arc<TopicConfig> + Send;
 
 /// How partitions behave.
 pub struct Configs {

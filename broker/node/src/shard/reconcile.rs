@@ -187,7 +187,7 @@ impl Shard {
         image: &MetadataImage,
         topic: &TopicImage,
     ) -> Result<(), PartitionError> {
-        let config = Arc::new((self.configs.topic)(image, topic));
+        let config = (self.configs.topic)(image, topic);
         for (index, partition) in (0u32..).zip(&topic.partitions) {
             let key = topic.id.partition(index);
             if !self.place.owns(key) {
@@ -293,7 +293,7 @@ impl Shard {
                 return Ok(None);
             }
         };
-        let config = Arc::new((self.configs.topic)(&image, topic));
+        let config = (self.configs.topic)(&image, topic);
         let metrics = self.metrics.topic(&topic.name);
         let shard = self.place.shard;
         let view = PartitionView::new(key, shard, log.view(), config.clone(), metrics);

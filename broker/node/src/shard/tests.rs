@@ -78,10 +78,8 @@ fn shard() -> Shard {
             broker: Arc::default(),
             topic: Box::new(|image, topic| {
                 let statics = StaticConfigs::new(&Config::default()).expect("defaults");
-                TopicConfig::new(
-                    topic,
-                    &ConfigView { image, statics: &statics, broker: BrokerId(1) },
-                )
+                let view = ConfigView { image, statics: &statics, broker: BrokerId(1) };
+                Arc::new(TopicConfig::new(topic, &view))
             }),
             replica: replica_config(NodeId(1)),
             wal_for_single_appends: false,

@@ -25,6 +25,7 @@ use crate::handles::shard::ToShard;
 use crate::limits::{REPLICA_TICK, SHARD_TURN};
 use crate::peers::{Contacts, Links};
 use crate::run::storage::Storage;
+use synod_node::kafka_config::TopicConfigCache;
 use synod_node::metadata_quorum::Control;
 use synod_node::partition::{PartitionError, replica_config};
 use synod_node::shard::{Configs, Done, Place, Shard, ShardParts, Work};
@@ -85,10 +86,10 @@ impl EventLoop {
             shard: index,
             shard_count: broker.shard_count(),
         };
-        let topics = broker.clone();
+        let (topics, mut cache) = (broker.clone(), TopicConfigCache::default());
         let configs = Configs {
             broker: broker.config().clone(),
-            topic: Box::new(move |image, topic| topics.topic_config(image, topic)),
+            topic: Box::new(move |image, topic| cache.get(topic, &topics.config_view(image))),
             replica: replica_config(NodeId(broker.id().0)),
             wal_for_single_appends: false,
         };
