@@ -229,7 +229,7 @@ impl Compaction {
             }
             output.is_installed = true;
             new.adopt(output.extent());
-            *lock(&new.checked) = Some((self.generation, output.checked.clone()));
+            *lock(&new.checked) = Some((self.generation, Box::new(output.checked.clone())));
             // A cut that waits for the fence has to find the files that are there now.
             lock(&self.rewritten).push(Rewritten { old, new: new.clone() });
         }

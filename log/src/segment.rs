@@ -63,7 +63,7 @@ pub(crate) struct Segment {
     /// be durable before a batch follows.
     stale_end: AtomicU64,
     /// What was checked of it ahead of sealing, and before which cuts of the log.
-    pub(crate) checked: Mutex<Option<(u64, Checked)>>,
+    pub(crate) checked: Mutex<Option<(u64, Box<Checked>)>>,
     /// Written before the last sync.
     synced_size: AtomicU64,
     /// Up to here the page cache was given back to the system.

@@ -1,6 +1,5 @@
 //! Which partitions this broker hosts.
 
-use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use arc_swap::ArcSwap;
@@ -8,8 +7,8 @@ use arc_swap::ArcSwap;
 use crate::metadata::{TopicId, TopicMap};
 use crate::partition::PartitionView;
 
-/// The partitions of one topic that are hosted here, by index.
-type Hosted = HashMap<u32, Arc<PartitionView>>;
+/// The partitions of one topic that are hosted here, sorted by index.
+type Hosted = Vec<(u32, Arc<PartitionView>)>;
 
 /// All partitions hosted here: written by shards as they open and close partitions, read by every
 /// request without a lock.
@@ -23,7 +22,9 @@ pub struct Directory {
 impl Directory {
     /// The view of one partition, if it is hosted here and open.
     pub fn partition(&self, topic: TopicId, index: u32) -> Option<Arc<PartitionView>> {
-        self.topics.load().get(topic)?.get(&index).cloned()
+        let topics = self.topics.load();
+        let hosted = topics.get(topic)?;
+        Some(hosted[position(hosted, index).ok()?].1.clone())
     }
 
     /// All open partitions, grouped by topic.
@@ -42,13 +43,18 @@ impl Directory {
         for view in opened {
             let (topic, index) = (TopicId::of(view.key()), view.key().partition);
             match topics.edit(topic) {
-                Some(hosted) => drop(hosted.insert(index, view)),
-                None => topics.insert(topic, [(index, view)].into()),
+                Some(hosted) => match position(hosted, index) {
+                    Ok(at) => hosted[at].1 = view,
+                    Err(at) => hosted.insert(at, (index, view)),
+                },
+                None => topics.insert(topic, vec![(index, view)]),
             }
         }
         for (topic, index) in closed {
-            if let Some(hosted) = topics.edit(topic) {
-                hosted.remove(&index);
+            if let Some(hosted) = topics.edit(topic)
+                && let Ok(at) = position(hosted, index)
+            {
+                hosted.remove(at);
                 if hosted.is_empty() {
                     topics.remove(topic);
                 }
@@ -56,4 +62,8 @@ impl Directory {
         }
         self.topics.store(Arc::new(topics));
     }
+}
+
+fn position(hosted: &Hosted, index: u32) -> Result<usize, usize> {
+    hosted.binary_search_by_key(&index, |(index, _)| *index)
 }

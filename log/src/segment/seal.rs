@@ -148,13 +148,13 @@ pub(crate) fn check_ahead(
         return Ok(());
     }
     result?;
-    *lock(&segment.checked) = Some((generation, checked));
+    *lock(&segment.checked) = Some((generation, Box::new(checked)));
     Ok(())
 }
 
 fn known(segment: &Segment, generation: u64) -> Option<Checked> {
     let known = lock(&segment.checked);
-    known.as_ref().filter(|(of, _)| *of == generation).map(|(_, checked)| checked.clone())
+    known.as_ref().filter(|(of, _)| *of == generation).map(|(_, checked)| Checked::clone(checked))
 }
 
 /// Checks the first `size` bytes, from where [`check_ahead`] ended if the index has the rest.

@@ -478,6 +478,9 @@ impl MetadataImage {
     fn create_partition(&mut self, topic: TopicId, index: u32, image: &PartitionImage) -> Applied {
         let partitions = &mut self.topic_mut(topic)?.partitions;
         ensure(index as usize == partitions.len(), "partitions must be created in order")?;
+        if partitions.is_empty() {
+            partitions.reserve_exact(1);
+        }
         partitions.push(image.clone());
         self.loads.add(image);
         Ok(())

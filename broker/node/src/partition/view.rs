@@ -1,7 +1,7 @@
 //! What every thread may see of a partition: its decided log and where it stands.
 
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use synod_log::LogView;
@@ -18,6 +18,8 @@ use crate::topic_metrics::TopicMetrics;
 
 /// Not leading; leader rounds are never negative.
 const NOT_LEADING: i64 = -1;
+
+static NONE_LAGGING: LazyLock<Arc<Vec<NodeId>>> = LazyLock::new(Arc::default);
 
 /// The shared view of one partition hosted here. The owning shard writes it; fetches and offset
 /// look-ups read it from any thread without a lock.
@@ -66,7 +68,7 @@ impl PartitionView {
             stable_end,
             leading_round,
             in_sync_count: AtomicUsize::new(0),
-            lagging: ArcSwap::default(),
+            lagging: ArcSwap::new(NONE_LAGGING.clone()),
             is_intact: AtomicBool::new(false),
             corrupt_count: AtomicU64::new(0),
             fence: ArcSwapOption::empty(),
