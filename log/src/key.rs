@@ -1,16 +1,33 @@
 //! Which partition a directory or a journal record belongs to.
 
+use std::cmp::Ordering;
 use std::fmt;
 use std::str::FromStr;
 
 /// A partition's identity on disk: the topic's id, not its name, so that a topic that was deleted
 /// and created again is a different one.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct PartitionKey {
     /// The topic's id.
     pub topic: [u8; 16],
     /// Index of the partition in its topic, from 0.
     pub partition: u32,
+}
+
+/// By the topic's bytes, then by index. The derived order is the same, but calls `memcmp`.
+impl Ord for PartitionKey {
+    #[inline]
+    fn cmp(&self, other: &Self) -> Ordering {
+        let numbers = |key: &Self| (u128::from_be_bytes(key.topic), key.partition);
+        numbers(self).cmp(&numbers(other))
+    }
+}
+
+impl PartialOrd for PartitionKey {
+    #[inline]
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
 }
 
 /// Shown, and named on disk, as 32 hexadecimal digits, a dash and the partition: `…4f-12`.

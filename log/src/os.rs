@@ -81,16 +81,16 @@ impl Storage for OsStorage {
         let mut entries = Vec::new();
         for found in fs::read_dir(path)? {
             let found = found?;
-            let metadata = match found.metadata() {
-                Ok(metadata) => metadata,
+            // Only a file costs a system call: the directory has the kinds of its entries.
+            let described = found.file_type().and_then(|kind| match kind {
+                _ if kind.is_file() => Ok((EntryKind::File, found.metadata()?.len())),
+                _ if kind.is_dir() => Ok((EntryKind::Directory, 0)),
+                _ => Ok((EntryKind::Other, 0)),
+            });
+            let (kind, size) = match described {
                 // Removed by somebody else since the directory was read.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
-                Err(error) => return Err(error),
-            };
-            let (kind, size) = match metadata.file_type() {
-                kind if kind.is_file() => (EntryKind::File, metadata.len()),
-                kind if kind.is_dir() => (EntryKind::Directory, 0),
-                _ => (EntryKind::Other, 0),
+                described => described?,
             };
             entries.push(Entry { name: lossy(&found.file_name()), kind, size });
         }

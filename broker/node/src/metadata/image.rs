@@ -294,9 +294,8 @@ impl MetadataImage {
     /// data go, wherever it is found.
     #[must_use]
     pub fn has_deleted(&self, topic: TopicId) -> bool {
-        let is_deleted = self.deleted.contains(&topic);
         !self.topics.contains(topic)
-            && (is_deleted || is_planted(PlantedBug::OrphanDirectoryDeleted))
+            && (self.deleted.contains(&topic) || is_planted(PlantedBug::OrphanDirectoryDeleted))
     }
 
     fn apply_record(&mut self, record: &MetadataRecord) -> Applied {

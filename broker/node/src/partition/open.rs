@@ -105,7 +105,8 @@ pub fn open_partitions(
     journal: &mut dyn FnMut(JournalRecord) -> Result<(), JournalError>,
 ) -> Vec<Opened> {
     let is_there = |key| data_dir.storage().exists(&data_dir.partition_path(key)).unwrap_or(true);
-    let is_new = |it: &&ToOpen| it.past.journaled.mark == 0 && !is_there(it.key);
+    let is_new =
+        |it: &&ToOpen| it.past.journaled == PartitionDurable::default() && !is_there(it.key);
     let new: HashSet<PartitionKey> = partitions.iter().filter(is_new).map(|it| it.key).collect();
     let created = match new.is_empty() {
         true => Ok(()),
@@ -192,8 +193,11 @@ fn open_log(
     let device = data_dir.storage().clone();
     let path = data_dir.partition_path(key);
     let mut lost_end = mark;
-    if device.exists(&path)? {
-        let (mut log, report) = Log::open(device.clone(), &path, config.clone(), mark)?;
+    let opened = match Log::open(device.clone(), &path, config.clone(), mark) {
+        Err(_) if !device.exists(&path)? => None,
+        opened => Some(opened?),
+    };
+    if let Some((mut log, report)) = opened {
         // They may have been repaired since, or out of reach for that moment only.
         past.corrupt.iter().for_each(|range| log.verify(range));
         if !report.is_clean() {

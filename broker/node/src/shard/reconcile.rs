@@ -170,9 +170,7 @@ impl Shard {
         gone.for_each(|topic| self.drop_topic(topic));
         self.forget_deleted(image);
         let base = if defaults_changed { &MetadataImage::default() } else { &*old };
-        let mut changed: Vec<_> = image.topics_changed_since(base).collect();
-        changed.sort_unstable_by_key(|topic| &topic.name);
-        for topic in changed {
+        for topic in image.topics_changed_since(base) {
             self.reconcile_topic(image, topic)?;
         }
         self.drop_leftovers(image);
