@@ -15,7 +15,7 @@ use synod_log::key::PartitionKey;
 use synod_paxos::{Ballot, NodeId, Replica, ReplicaSet};
 
 use super::{Shard, Work};
-use crate::limits::{MOST_OPENED, SHARD_BLOCKING_THREADS};
+use crate::limits::{MOST_OPENED, OPENING_PARTITIONS, SHARD_BLOCKING_THREADS};
 use crate::metadata::membership::nodes;
 use crate::metadata::{
     BrokerId, MetadataImage, PartitionImage, ReplicaChange, TopicId, TopicImage, named,
@@ -107,11 +107,17 @@ impl Reconciler {
     }
 
     /// What the turn wants opened, many at a time: what they cost together is then done once.
+    /// Beyond [`OPENING_PARTITIONS`], the rest is left to later turns.
     pub(super) fn take_opening(&mut self) -> impl Iterator<Item = Vec<ToOpen>> + '_ {
         let size = self.to_open.len().div_ceil(SHARD_BLOCKING_THREADS).clamp(1, MOST_OPENED);
         std::iter::from_fn(move || {
-            let some = self.to_open.split_off(self.to_open.len().saturating_sub(size));
-            (!some.is_empty()).then_some(some)
+            if self.to_open.is_empty() {
+                self.to_open.shrink_to_fit();
+                return None;
+            }
+            let in_flight = self.opening.len().saturating_sub(self.to_open.len());
+            let rest = self.to_open.len().saturating_sub(size);
+            (in_flight < OPENING_PARTITIONS).then(|| self.to_open.split_off(rest))
         })
     }
 
