@@ -77,8 +77,8 @@ pub use crate::journal::{
     OpenedJournal, PartitionDurable, PersistedPromise,
 };
 pub use crate::key::PartitionKey;
-pub use crate::log::Log;
 pub use crate::log::recovery::RecoveryReport;
+pub use crate::log::{LazyLog, Log};
 pub use crate::log_error::{Corruption, LogError};
 pub use crate::memory::MemoryStorage;
 pub use crate::mmap::merge_freed_memory_at_once;

@@ -29,6 +29,7 @@
 mod append;
 mod compact;
 mod cut;
+mod lazy;
 mod maintenance;
 pub mod recovery;
 mod repair;
@@ -41,6 +42,7 @@ mod tests;
 mod unsynced;
 
 pub use compact::Dirt;
+pub use lazy::LazyLog;
 pub use salvage::Salvaged;
 
 use std::io;
@@ -115,6 +117,8 @@ pub struct Log {
     pub(crate) rewritten: Arc<Mutex<Vec<Rewritten>>>,
     /// Its files were [repaired](Log::repair): what memory holds of them is outdated.
     pub(crate) is_repaired: bool,
+    /// It was one empty segment when it was opened, and no write was attempted since.
+    pub(crate) is_blank: bool,
     pub(crate) poisoned: bool,
 }
 

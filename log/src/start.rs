@@ -26,6 +26,11 @@ pub(crate) struct StartFile {
 }
 
 impl StartFile {
+    /// For a directory that has no such file.
+    pub(crate) fn absent(storage: &Arc<dyn Storage>, dir: &Path) -> Self {
+        Self { storage: storage.clone(), path: dir.join(NAME), durable: Mutex::default() }
+    }
+
     /// Reads the file.
     ///
     /// # Errors

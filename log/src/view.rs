@@ -3,7 +3,7 @@
 use std::io;
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, LazyLock, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use bytes::Bytes;
 
@@ -18,10 +18,14 @@ use crate::transactions::{AbortedTransaction, Transactions};
 /// reported by those who read it next.
 const CORRUPTION_REPORTS: usize = 16;
 
+/// Shared by all blank logs.
+static NO_SEGMENTS: LazyLock<Arc<Vec<Arc<Segment>>>> = LazyLock::new(Arc::default);
+static NO_EPOCHS: LazyLock<Arc<EpochHistory>> = LazyLock::new(Arc::default);
+
 /// What the owner of a log shares with its readers.
 #[derive(Debug)]
 pub(crate) struct Shared {
-    /// Never empty; ascending; the last one is active.
+    /// Ascending; the last one is active. Empty only while a blank log is unloaded.
     segments: RwLock<Arc<Vec<Arc<Segment>>>>,
     epochs: RwLock<Arc<EpochHistory>>,
     transactions: RwLock<Transactions>,
@@ -38,11 +42,26 @@ impl Shared {
         Self {
             segments: RwLock::new(Arc::new(segments)),
             epochs: RwLock::new(Arc::new(epochs)),
-            transactions: RwLock::default(),
             start: AtomicU64::new(start),
+            ..Self::blank()
+        }
+    }
+
+    /// For a log that has never held a batch, and is not loaded.
+    pub(crate) fn blank() -> Self {
+        Self {
+            segments: RwLock::new(NO_SEGMENTS.clone()),
+            epochs: RwLock::new(NO_EPOCHS.clone()),
+            transactions: RwLock::default(),
+            start: AtomicU64::new(0),
             generation: AtomicU64::new(0),
             corrupted: Mutex::default(),
         }
+    }
+
+    /// Drops the empty segment of a blank log. Readers find no batch either way.
+    pub(crate) fn unload(&self) {
+        *self.segments.write().unwrap_or_else(PoisonError::into_inner) = NO_SEGMENTS.clone();
     }
 
     pub(crate) fn segments(&self) -> Arc<Vec<Arc<Segment>>> {
@@ -172,7 +191,7 @@ impl LogView {
 
     /// How many segments there are.
     pub fn segment_count(&self) -> usize {
-        self.shared.segments().len()
+        self.shared.segments().len().max(1)
     }
 
     /// The leader epochs of the log's batches.

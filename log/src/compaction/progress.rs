@@ -39,6 +39,11 @@ pub(crate) struct ProgressFile {
 }
 
 impl ProgressFile {
+    /// For a directory that has no such file.
+    pub(crate) fn absent(storage: &Arc<dyn Storage>, dir: &Path) -> Self {
+        Self { storage: storage.clone(), path: dir.join(NAME), durable: Mutex::default() }
+    }
+
     /// Reads the file. Also returns whether it is there and corrupt.
     pub(crate) fn open(storage: &Arc<dyn Storage>, dir: &Path) -> LogResult<(Self, bool)> {
         let path = dir.join(NAME);

@@ -218,6 +218,7 @@ impl Log {
         if offset < end {
             return Err(LogError::OutOfRange { offset, held: self.start()..end });
         }
+        self.is_blank = false;
         let inherited = ProducerStates::decode(producers).filter(|it| it.offset == offset);
         if inherited.is_some() {
             // Durable before the new start is: nobody sends it again to a log that begins there.

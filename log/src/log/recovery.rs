@@ -86,9 +86,16 @@ struct Found {
     leftovers: Vec<String>,
     /// Base offsets of segments that were being deleted, ascending.
     deleted: Vec<u64>,
+    /// Entries of any kind, segments included.
+    entry_count: usize,
 }
 
 impl Found {
+    /// Whether there is nothing but, perhaps, an empty first segment.
+    fn is_blank(&self) -> bool {
+        self.entry_count == self.segments.len() && matches!(self.segments[..], [] | [(0, 0)])
+    }
+
     fn holds_nothing(&self) -> bool {
         self.segments.iter().all(|(_, size)| *size == 0)
     }
@@ -102,7 +109,24 @@ pub(crate) fn open(
     mark: u64,
 ) -> LogResult<(Log, RecoveryReport)> {
     let mark = if is_planted(PlantedBug::TornTailBelowMark) { 0 } else { mark };
-    let mut found = find(&*storage, dir)?;
+    let found = find(&*storage, dir)?;
+    if mark > 0 || !found.is_blank() {
+        return recover(storage, dir, config, mark, found);
+    }
+    let log = Log::blank(&storage, dir, config, Arc::new(Shared::blank()));
+    if found.segments.is_empty() {
+        storage.create_file(log.active.path()).map_err(LogError::io(dir))?;
+    }
+    Ok((log, RecoveryReport::default()))
+}
+
+fn recover(
+    storage: Arc<dyn Storage>,
+    dir: &Path,
+    config: LogConfig,
+    mark: u64,
+    mut found: Found,
+) -> LogResult<(Log, RecoveryReport)> {
     let start_file = StartFile::open(&storage, dir)?;
     let epochs_file = EpochsFile::at(&storage, dir);
     let (progress, is_progress_lost) = ProgressFile::open(&storage, dir)?;
@@ -167,6 +191,7 @@ pub(crate) fn open(
         is_compacting: false,
         rewritten: Arc::default(),
         is_repaired: false,
+        is_blank: false,
         poisoned: false,
     };
     log.rolled = log.undurable_segments();
@@ -203,6 +228,7 @@ fn begin_maintenance(unsealed: &[Arc<Segment>], durable_end: u64) -> Maintenance
 fn find(storage: &dyn Storage, dir: &Path) -> LogResult<Found> {
     let mut found = Found::default();
     for entry in storage.list(dir).map_err(LogError::io(dir))? {
+        found.entry_count += 1;
         if entry.kind != EntryKind::File {
             continue;
         }
