@@ -98,6 +98,11 @@ impl Core {
         self.config.planted(bug)
     }
 
+    pub(crate) fn shrink_to_fit(&mut self) {
+        self.outputs.shrink_to_fit();
+        self.writes.shrink_to_fit();
+    }
+
     // ---- outputs -----------------------------------------------------------------------------
 
     pub(crate) fn emit(&mut self, output: Output) {

@@ -298,6 +298,11 @@ impl Replica {
         self.core.has_output()
     }
 
+    /// Frees the spare capacity of its queues, for a replica that is expected to stay idle.
+    pub fn shrink_to_fit(&mut self) {
+        self.core.shrink_to_fit();
+    }
+
     // ---- dispatch ----------------------------------------------------------------------------
 
     /// A candidate's or leader's message, for the acceptor.

@@ -77,6 +77,10 @@ impl WriteStream {
         &self.synced
     }
 
+    pub(crate) fn shrink_to_fit(&mut self) {
+        self.pending.shrink_to_fit();
+    }
+
     pub(crate) fn check(&self) {
         let unwritten = self.issued - self.written;
         assert_eq!(self.pending.len() as u64, unwritten, "an unwritten write has an effect");

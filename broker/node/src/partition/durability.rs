@@ -3,13 +3,14 @@
 use synod_log::journal::{PartitionDurable, PersistedPromise};
 
 use super::Marks;
+use super::on_demand::OnDemand;
 use super::storing::{Mark, WaitingCut};
 use super::writes::WriteStream;
 
 /// The durable side of a replica: its writes in order, and what the journal knows of it.
 #[derive(Debug)]
 pub(super) struct Durability {
-    pub(super) writes: WriteStream,
+    pub(super) writes: OnDemand<WriteStream>,
     pub(super) marks: Marks,
     pub(super) mark: Mark,
     /// The cut that waits.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use synod_log::{Log, LogConfig, LogError};
 use synod_paxos::{NodeId, ReplicaConfig};
 
-use super::{Effects, EndReason, LeaderAssignment, Marks, Partition, PartitionError};
+use super::{Effects, EndReason, LeaderAssignment, Marks, OnDemand, Partition, PartitionError};
 use crate::config::Config;
 use crate::kafka_config::TopicConfig;
 use crate::limits::{
@@ -58,6 +58,23 @@ impl Partition {
             && self.durability.writes.is_idle()
             && self.log.segment_synced_end() == self.log.end()
             && (is_empty || !self.view.config().compact)
+    }
+
+    /// Frees the memory that an [idle](Partition::is_idle) replica does not need.
+    pub fn shrink(&mut self) {
+        debug_assert!(self.is_idle(), "only empty queues are dropped");
+        self.answers = OnDemand::default();
+        self.transit = OnDemand::default();
+        self.durability.writes = OnDemand::default();
+        self.held.shrink_to_fit();
+        self.replica.shrink_to_fit();
+        self.log.unload();
+    }
+
+    /// Whether the log is in memory.
+    #[cfg(test)]
+    pub fn is_log_loaded(&self) -> bool {
+        self.log.is_loaded()
     }
 
     /// Accounts for the ticks and the retention that it missed while it was idle.

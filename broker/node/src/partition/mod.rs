@@ -22,6 +22,7 @@ mod leader_assignment;
 #[cfg(any(test, feature = "simulator"))]
 pub mod lone;
 mod maintenance;
+mod on_demand;
 pub mod open;
 mod outputs;
 mod payload;
@@ -48,7 +49,7 @@ use std::sync::Arc;
 use synod_log::journal::{self, JournalError, PartitionDurable, PersistedPromise};
 use synod_log::key::PartitionKey;
 use synod_log::sync::JobPanicked;
-use synod_log::{Log, LogError, ProducerState};
+use synod_log::{LazyLog, Log, LogError, ProducerState};
 use synod_paxos::{Ballot, Message, NodeId, Replica, Role, WriteId};
 
 use crate::memory::Charge;
@@ -68,6 +69,7 @@ pub use fault::{ReplicaFault, ReplicaFaults};
 use in_sync::InSync;
 use leader_assignment::LeaderAssignment;
 pub use maintenance::{first_batch_base, log_config, replica_config};
+use on_demand::OnDemand;
 pub use open::{Copies, OpenError, Past, recover};
 use payload::InTransit;
 pub use status::ReplicaStatus;
@@ -75,7 +77,6 @@ use storing::Mark;
 pub use transactions::Verified;
 pub use view::PartitionView;
 pub use waiters::Registration;
-use writes::WriteStream;
 
 /// When a write to the log counts as durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -113,17 +114,17 @@ pub struct Ended {
 #[derive(Debug)]
 pub struct Partition {
     key: PartitionKey,
-    log: Log,
+    log: LazyLog,
     replica: Replica,
     view: Arc<PartitionView>,
     durability: Durability,
     /// From here on the log cannot be read; to be cut before anything is written to it.
     unreadable_from: Option<u64>,
-    transit: InTransit,
+    transit: OnDemand<InTransit>,
     /// Messages that wait for a write. Lost ones are repeated, so there may be a bound.
     held: VecDeque<(WriteId, NodeId, Message)>,
     /// Clients that wait.
-    answers: Answers,
+    answers: OnDemand<Answers>,
     leader_assignment: Option<LeaderAssignment>,
     in_sync: InSync,
     producer_charge: Option<Charge>,
@@ -161,7 +162,7 @@ impl Partition {
         Partition {
             key,
             durability: Durability {
-                writes: WriteStream::default(),
+                writes: OnDemand::default(),
                 marks,
                 mark: Mark::new(marked_end),
                 cut: None,
@@ -170,9 +171,9 @@ impl Partition {
                 journaled_start: replica.deleted_end(),
             },
             unreadable_from: (!readable).then_some(replica.log_end()),
-            transit: InTransit::default(),
+            transit: OnDemand::default(),
             held: VecDeque::new(),
-            answers: Answers::default(),
+            answers: OnDemand::default(),
             leader_assignment: None,
             in_sync: InSync::new(view.config().min_in_sync_replicas),
             producer_charge: None,
@@ -183,7 +184,7 @@ impl Partition {
             has_warned: false,
             ticks: 0,
             missed_retention: false,
-            log,
+            log: log.into(),
             replica,
             view,
         }
@@ -354,7 +355,8 @@ impl Partition {
             self.show_decided();
             self.trim_deleted()?;
             self.raise_mark(effects);
-            let Some(write) = self.durability.writes.complete(self.synced_end()) else { break };
+            let synced_end = self.synced_end();
+            let Some(write) = self.durability.writes.complete(synced_end) else { break };
             self.replica.handle_written(write);
             self.release(write, effects);
         }
@@ -393,7 +395,8 @@ impl Partition {
             self.jobs_out += 1;
         }
         // Other replicas read from the leader alone, and so do most consumers.
-        self.log.set_has_readers(self.role() != Role::Follower);
+        let has_readers = self.role() != Role::Follower;
+        self.log.set_has_readers(has_readers);
         while let Some(job) = self.log.poll_background() {
             effects.background.push((self.key, job));
             self.jobs_out += 1;
@@ -455,7 +458,7 @@ impl Partition {
     pub fn close(mut self) -> Log {
         self.view.close();
         self.give_up_waiting();
-        self.log
+        self.log.into_inner()
     }
 }
 

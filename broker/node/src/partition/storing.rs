@@ -339,7 +339,8 @@ impl Partition {
     /// leaves a log that ends early, never one that begins in the middle of an overruled batch.
     fn restart_log(&mut self, at: u64) -> Result<(), LogError> {
         if self.log.end() > at {
-            self.log.truncate(self.first_boundary()?)?;
+            let end = self.first_boundary()?;
+            self.log.truncate(end)?;
         }
         let producers = self.transit.producer_snapshots.take(at);
         self.log.restart_at(at, &producers)

@@ -270,6 +270,9 @@ impl Shard {
                     if let Some((partition, effects)) = self.partition(key) {
                         partition.handle_journaled(record, effects)?;
                     }
+                    if let JournalRecord::Vow { .. } = record {
+                        self.partitions.set_aside_if_unused(key);
+                    }
                 }
                 Ok(())
             }

@@ -1,9 +1,10 @@
 //! A shard's open replicas, with the idle ones apart, so that they cost no time.
 //!
 //! Ticks and periodic checks look at the *active* replicas only. A replica that [is
-//! idle](Partition::is_idle) is set aside after a check. It becomes active again as soon as it is
-//! borrowed for a change, or when it is its turn to be checked.
+//! idle](Partition::is_idle) is set aside after a check, and frees what memory it can. It becomes
+//! active again as soon as it is borrowed for a change, or when it is its turn to be checked.
 
+use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::ops::Bound::{Excluded, Unbounded};
@@ -87,10 +88,25 @@ impl Partitions {
         }
     }
 
+    /// Sets a replica aside without a check if it is idle and has never had a record. Otherwise
+    /// thousands that begin to lead within a second would all have their full size at once.
+    pub(super) fn set_aside_if_unused(&mut self, key: PartitionKey) {
+        if let Entry::Occupied(entry) = self.active.entry(key)
+            && entry.get().log().end() == 0
+            && entry.get().is_idle()
+        {
+            let mut partition = entry.remove();
+            partition.shrink();
+            self.idle.insert(key, (partition, self.counts));
+        }
+    }
+
     /// Sets the idle replicas aside.
     pub(super) fn end_check(&mut self) {
-        let idle = self.active.extract_if(|_, partition| partition.is_idle());
-        self.idle.extend(idle.map(|(key, partition)| (key, (partition, self.counts))));
+        for (key, mut partition) in self.active.extract_if(|_, partition| partition.is_idle()) {
+            partition.shrink();
+            self.idle.insert(key, (partition, self.counts));
+        }
         // A scan takes time for the whole table, which stays large after a startup.
         if self.active.capacity() > 64 * self.active.len().max(64) {
             self.active.shrink_to_fit();

@@ -110,7 +110,7 @@ impl Shard {
 
     /// Has one segment of one partition checked, of each partition in turn.
     pub fn scrub(&mut self) {
-        let filled = self.replicas().filter(|it| it.log().end() > 0);
+        let filled = self.replicas().filter(|it| it.view().log_end() > 0);
         let mut keys: Vec<PartitionKey> = filled.map(Partition::key).collect();
         keys.sort_unstable();
         let scrubbed = self.clock.scrubbed;

@@ -84,18 +84,39 @@ fn idle_replicas_take_appends_and_apply_retention_in_turn() {
     let count = 2 * IDLE_CHECKS + 1;
     let mut driven = Driven::leading(count as u32);
     let active = |driven: &Driven| driven.shard.partitions.active().count();
-    assert_eq!(active(&driven), count);
-    driven.pass_seconds(1);
+    assert_eq!(active(&driven), 0, "they have never had a record");
+    // Each is checked once.
+    driven.pass_seconds(3);
     assert_eq!(active(&driven), 0);
     driven.append_to_all();
     assert_eq!(active(&driven), count);
 
-    // Retention was applied in the first second, and is due again after its interval.
+    // Retention was due in the first second, and is due again after its interval.
     driven.pass_seconds(2);
+    assert_eq!(active(&driven), 0);
     driven.now.mono_ms += RETENTION_INTERVAL.as_millis() as u64;
     let expired = [1, 1, 1].map(|seconds| {
         driven.pass_seconds(seconds);
         driven.shard.replicas().filter(|it| it.log().start() == 1).count()
     });
     assert_eq!(expired, [IDLE_CHECKS, 2 * IDLE_CHECKS, count]);
+}
+
+#[test]
+fn unused_replicas_keep_their_logs_unloaded_until_the_first_append() {
+    let mut driven = Driven::leading(3);
+    let loaded = |driven: &Driven| driven.shard.replicas().filter(|it| it.is_log_loaded()).count();
+    assert_eq!(loaded(&driven), 0);
+    driven.pass_seconds(1);
+    driven.shard.scrub();
+    assert!(driven.shard.replicas().all(|it| it.is_ready() && it.status().fault().is_none()));
+    assert_eq!(loaded(&driven), 0, "checks and status requests leave them unloaded");
+
+    driven.append_to_all();
+    driven.pass_seconds(1);
+    assert_eq!(loaded(&driven), 3);
+    for view in driven.shard.replicas().map(Partition::view) {
+        let read = view.log().read(0, 1000, true, view.high_watermark()).expect("readable");
+        assert_eq!(read.next_offset, 1);
+    }
 }
