@@ -455,10 +455,10 @@ impl Partition {
     }
 
     /// Ends this incarnation's service: whoever waits hears that the outcome is unknown.
-    pub fn close(mut self) -> Log {
+    pub fn close(mut self) -> LazyLog {
         self.view.close();
         self.give_up_waiting();
-        self.log.into_inner()
+        self.log
     }
 }
 

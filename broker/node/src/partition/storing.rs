@@ -457,7 +457,7 @@ impl Partition {
     pub fn stop(self) -> Result<Option<(PartitionKey, u64)>, LogError> {
         let (key, mark, is_cut) =
             (self.key, self.durability.mark.wanted, self.durability.cut.is_some());
-        let end = self.close().close()?;
+        let end = self.close().into_inner().close()?;
         Ok((end > mark && !is_cut).then_some((key, end)))
     }
 }

@@ -173,7 +173,7 @@ impl Shard {
         let defaults_changed = old.default_configs() != image.default_configs()
             || old.broker_configs(me) != image.broker_configs(me);
         let gone = old.topics_changed_since(image).filter(|it| image.topic_by_id(it.id).is_none());
-        gone.for_each(|topic| self.drop_topic(topic));
+        self.drop_topics(gone.map(|topic| &**topic));
         self.forget_deleted(image);
         let base = if defaults_changed { &MetadataImage::default() } else { &*old };
         for topic in image.topics_changed_since(base) {
@@ -350,22 +350,24 @@ impl Shard {
         Ok(())
     }
 
-    /// Closes the partitions of a deleted topic and removes their files.
-    fn drop_topic(&mut self, topic: &TopicImage) {
-        let keys = (0..).zip(&topic.partitions).map(|(index, _)| topic.id.partition(index));
-        let is_here = |key: &PartitionKey| {
-            self.partitions.get(key).is_some() || !self.reconciler.may_open(*key)
-        };
-        let keys: Vec<PartitionKey> = keys.filter(is_here).collect();
-        self.hosts.topic_deleted(topic.id.bytes());
-        self.directory.update([], keys.iter().map(|key| (topic.id, key.partition)));
+    /// Closes the partitions of deleted topics and removes their files.
+    fn drop_topics<'a>(&mut self, topics: impl Iterator<Item = &'a TopicImage>) {
+        let mut keys = Vec::new();
+        for topic in topics {
+            keys.extend((0..).zip(&topic.partitions).map(|(index, _)| topic.id.partition(index)));
+            self.hosts.topic_deleted(topic.id.bytes());
+            self.metrics.forget(&topic.name);
+        }
+        keys.retain(|key| self.partitions.get(key).is_some() || !self.reconciler.may_open(*key));
+        if !keys.is_empty() {
+            self.directory.update([], keys.iter().map(|key| (TopicId::of(*key), key.partition)));
+        }
         for key in keys {
             if let Some(partition) = self.partitions.remove(&key) {
                 drop(partition.close());
             }
             self.release(key);
         }
-        self.metrics.forget(&topic.name);
     }
 
     /// Forgets a partition that is closed and no longer this broker's, and has its files removed.
