@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use crate::epochs::{DecodedEpochs, ENTRY_SIZE, EpochHistory};
 use crate::error::is_resource_exhausted;
+use crate::file_names::join;
 use crate::log_error::{LogError, LogResult};
 use crate::mutex::lock;
 use crate::storage::{Access, Storage, read_file, replace_file};
@@ -36,7 +37,7 @@ pub(crate) struct EpochsExtension {
 
 impl EpochsFile {
     pub(crate) fn at(storage: &Arc<dyn Storage>, dir: &Path) -> Self {
-        Self { storage: storage.clone(), path: dir.join(NAME), generation: Mutex::default() }
+        Self { storage: storage.clone(), path: join(dir, NAME), generation: Mutex::default() }
     }
 
     pub(crate) fn path(&self) -> &Path {

@@ -1,5 +1,7 @@
 //! What a log's files are called.
 
+use std::path::{Path, PathBuf};
+
 /// Ending of a segment's data file.
 pub(crate) const LOG_SUFFIX: &str = ".log";
 /// Ending of a segment's index file.
@@ -8,6 +10,14 @@ pub(crate) const INDEX_SUFFIX: &str = ".index";
 /// Name of a file that belongs to `offset`.
 pub(crate) fn file_name(offset: u64, suffix: &str) -> String {
     format!("{offset:020}{suffix}")
+}
+
+/// As [`Path::join`], which allocates twice and leaves spare capacity. For paths that are kept.
+pub(crate) fn join(dir: &Path, name: &str) -> PathBuf {
+    let mut path = PathBuf::with_capacity(dir.as_os_str().len() + 1 + name.len());
+    path.push(dir);
+    path.push(name);
+    path
 }
 
 /// The offset in a name made by [`file_name`].

@@ -11,7 +11,7 @@ use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use bytes::Bytes;
 
 use crate::error::is_resource_exhausted;
-use crate::file_names::{INDEX_SUFFIX, file_name};
+use crate::file_names::{INDEX_SUFFIX, file_name, join};
 use crate::index_block::{
     BLOCK_ENTRY_COUNT, BLOCK_SIZE, FOOTER_SIZE, Footer, IndexEntry, decode_block, encode_block,
     first_entry,
@@ -57,7 +57,7 @@ impl Index {
     pub(crate) fn new(storage: &Arc<dyn Storage>, dir: &Path, base: u64, interval: u32) -> Self {
         Self {
             storage: storage.clone(),
-            path: dir.join(file_name(base, INDEX_SUFFIX)),
+            path: join(dir, &file_name(base, INDEX_SUFFIX)),
             base,
             interval: u64::from(interval),
             inner: RwLock::default(),

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 
 use crate::batch::{Batch, HEADER_SIZE};
-use crate::file_names::{LOG_SUFFIX, file_name};
+use crate::file_names::{LOG_SUFFIX, file_name, join};
 use crate::index::Index;
 use crate::log_error::LogResult;
 use crate::mutex::lock;
@@ -123,7 +123,7 @@ impl Segment {
     ) -> Self {
         Self {
             base,
-            path: dir.join(file_name(base, LOG_SUFFIX)),
+            path: join(dir, &file_name(base, LOG_SUFFIX)),
             storage: storage.clone(),
             file: Mutex::default(),
             index: Index::new(storage, dir, base, index_interval),

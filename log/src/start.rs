@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use crate::fields::{Fields, decode_either, encode_twice};
+use crate::file_names::join;
 use crate::log_error::{LogError, LogResult};
 use crate::mutex::lock;
 use crate::storage::{Storage, read_file, replace_file};
@@ -28,7 +29,7 @@ pub(crate) struct StartFile {
 impl StartFile {
     /// For a directory that has no such file.
     pub(crate) fn absent(storage: &Arc<dyn Storage>, dir: &Path) -> Self {
-        Self { storage: storage.clone(), path: dir.join(NAME), durable: Mutex::default() }
+        Self { storage: storage.clone(), path: join(dir, NAME), durable: Mutex::default() }
     }
 
     /// Reads the file.
@@ -36,7 +37,7 @@ impl StartFile {
     /// # Errors
     /// [`LogError::StartUnknown`] if both copies are corrupt, and what the storage reports.
     pub(crate) fn open(storage: &Arc<dyn Storage>, dir: &Path) -> LogResult<Self> {
-        let path = dir.join(NAME);
+        let path = join(dir, NAME);
         let start = match storage.exists(&path).map_err(LogError::io(&path))? {
             false => 0,
             true => {

@@ -41,18 +41,15 @@ pub struct TopicMetrics {
 
 /// The counters of all topics, by name.
 #[derive(Debug, Default)]
-pub struct TopicsMetrics(RwLock<BTreeMap<String, Arc<TopicMetrics>>>);
+pub struct TopicsMetrics(RwLock<BTreeMap<Arc<str>, Arc<TopicMetrics>>>);
 
 impl TopicsMetrics {
     /// The counters of a topic, made at the first call. Keep the `Arc`: the lookup locks.
     ///
     /// Call it for topics that exist only: each name is kept until [`TopicsMetrics::forget`].
-    pub fn topic(&self, name: &str) -> Arc<TopicMetrics> {
-        if let Some(topic) = self.0.read().unwrap_or_else(PoisonError::into_inner).get(name) {
-            return topic.clone();
-        }
+    pub fn topic(&self, name: impl Into<Arc<str>>) -> Arc<TopicMetrics> {
         let mut topics = self.0.write().unwrap_or_else(PoisonError::into_inner);
-        topics.entry(name.to_owned()).or_default().clone()
+        topics.entry(name.into()).or_default().clone()
     }
 
     /// Drops the counters of a deleted topic.
@@ -61,7 +58,7 @@ impl TopicsMetrics {
     }
 
     /// All of them.
-    pub fn all(&self) -> BTreeMap<String, Arc<TopicMetrics>> {
+    pub fn all(&self) -> BTreeMap<Arc<str>, Arc<TopicMetrics>> {
         self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use crate::fields::{Fields, decode_either, encode_twice};
+use crate::file_names::join;
 use crate::log_error::{LogError, LogResult};
 use crate::mutex::lock;
 use crate::storage::{Storage, read_file, replace_file};
@@ -41,12 +42,12 @@ pub(crate) struct ProgressFile {
 impl ProgressFile {
     /// For a directory that has no such file.
     pub(crate) fn absent(storage: &Arc<dyn Storage>, dir: &Path) -> Self {
-        Self { storage: storage.clone(), path: dir.join(NAME), durable: Mutex::default() }
+        Self { storage: storage.clone(), path: join(dir, NAME), durable: Mutex::default() }
     }
 
     /// Reads the file. Also returns whether it is there and corrupt.
     pub(crate) fn open(storage: &Arc<dyn Storage>, dir: &Path) -> LogResult<(Self, bool)> {
-        let path = dir.join(NAME);
+        let path = join(dir, NAME);
         let decoded = match storage.exists(&path).map_err(LogError::io(&path))? {
             false => Some(Progress::default()),
             true => decode(&read_file(&**storage, &path, 4096).map_err(LogError::io(&path))?),

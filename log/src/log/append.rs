@@ -93,6 +93,7 @@ impl Log {
     }
 
     pub(crate) fn reserve_epochs(&mut self, batches: &[Batch]) -> LogResult<()> {
+        // This is the first write of every append, staged or not.
         self.is_blank = false;
         let mut latest = self.epochs.latest();
         let mut count = self.epochs.entries().len();

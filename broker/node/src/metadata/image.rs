@@ -186,6 +186,11 @@ impl MetadataImage {
         self.names.values().filter_map(|id| self.topics.get(*id))
     }
 
+    /// All topics, ordered by id, which is several times faster than by name.
+    pub fn topics_by_id(&self) -> impl Iterator<Item = &Arc<TopicImage>> {
+        self.topics.values()
+    }
+
     /// The topics that `other` does not have, or may have in another state.
     pub fn topics_changed_since<'a>(
         &'a self,

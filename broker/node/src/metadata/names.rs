@@ -40,7 +40,7 @@ pub fn note(record: &MetadataRecord) {
 /// Learns the names of all topics at once.
 pub fn learn(image: &MetadataImage) {
     let mut names = NAMES.write().unwrap_or_else(PoisonError::into_inner);
-    names.extend(image.topics().map(|topic| (topic.id, topic.name.clone())));
+    names.extend(image.topics_by_id().map(|topic| (topic.id, topic.name.clone())));
 }
 
 /// The partition for people: by its topic's name, or by its id where that has none (any more).

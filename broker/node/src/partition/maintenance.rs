@@ -66,7 +66,7 @@ impl Partition {
         self.answers = OnDemand::default();
         self.transit = OnDemand::default();
         self.durability.writes = OnDemand::default();
-        self.held.shrink_to_fit();
+        self.held = OnDemand::default();
         self.replica.shrink_to_fit();
         self.log.unload();
     }

@@ -122,7 +122,7 @@ pub struct Partition {
     unreadable_from: Option<u64>,
     transit: OnDemand<InTransit>,
     /// Messages that wait for a write. Lost ones are repeated, so there may be a bound.
-    held: VecDeque<(WriteId, NodeId, Message)>,
+    held: OnDemand<VecDeque<(WriteId, NodeId, Message)>>,
     /// Clients that wait.
     answers: OnDemand<Answers>,
     leader_assignment: Option<LeaderAssignment>,
@@ -172,7 +172,7 @@ impl Partition {
             },
             unreadable_from: (!readable).then_some(replica.log_end()),
             transit: OnDemand::default(),
-            held: VecDeque::new(),
+            held: OnDemand::default(),
             answers: OnDemand::default(),
             leader_assignment: None,
             in_sync: InSync::new(view.config().min_in_sync_replicas),

@@ -1,6 +1,6 @@
 //! Long polls that wait for a partition to grow.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::Waker;
@@ -15,7 +15,7 @@ pub struct Waiters {
 #[derive(Debug, Default)]
 struct Parked {
     next_id: u64,
-    by_id: HashMap<u64, Waker>,
+    by_id: BTreeMap<u64, Waker>,
 }
 
 /// Keeps a long poll registered with one partition until it is dropped.
@@ -54,7 +54,8 @@ impl Waiters {
         parked.by_id.remove(&id);
         self.count.store(parked.by_id.len(), Ordering::SeqCst);
         if parked.by_id.is_empty() {
-            parked.by_id.shrink_to_fit();
+            // An empty map keeps its last node.
+            parked.by_id = BTreeMap::new();
         }
     }
 }

@@ -298,7 +298,7 @@ impl Shard {
             }
         };
         let config = (self.configs.topic)(&image, topic);
-        let metrics = self.metrics.topic(&topic.name);
+        let metrics = self.metrics.topic(topic.name.clone());
         let shard = self.place.shard;
         let view = PartitionView::new(key, shard, log.view(), config.clone(), metrics);
         let view = Arc::new(view);

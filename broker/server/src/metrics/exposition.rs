@@ -128,7 +128,7 @@ impl Metrics {
             .topics()
             .all()
             .iter()
-            .filter(|(name, _)| !omitted.topics.contains(name.as_str()))
+            .filter(|(name, _)| !omitted.topics.contains(*name))
             .map(|(name, topic)| (label("topic", name), topic.clone()))
             .collect();
         type Pick = fn(&TopicMetrics) -> u64;

@@ -329,7 +329,7 @@ fn large_exposition_keeps_its_limit_and_the_series_that_matter() {
     // Their names sort before those of the real ones.
     let names = (0..2000).map(|number| Arc::<str>::from(format!("a-{number:04}")));
     for (index, name) in names.enumerate() {
-        metrics.topics().topic(&name);
+        metrics.topics().topic(&*name);
         let (topic, log) = (name.clone(), Some(LogSnapshot::default()));
         snapshot.partitions.insert(index, PartitionSnapshot { topic, log, ..partition.clone() });
         let empty = GroupSnapshot { group: name, member_count: 0, ..group.clone() };
