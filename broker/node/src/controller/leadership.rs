@@ -24,7 +24,7 @@ impl<'a> Leadership<'a> {
         let able = image.brokers().filter(|it| !it.lost && connectivity.is_up(it));
         let able = able.map(|broker| broker.id).collect();
         let mut counts = BTreeMap::new();
-        for partition in image.topics().flat_map(|topic| &topic.partitions) {
+        for partition in image.topics_by_id().flat_map(|topic| &topic.partitions) {
             *counts.entry(partition.leader).or_default() += 1;
         }
         Self { image, connectivity, able, counts }

@@ -94,7 +94,7 @@ pub fn register_broker(image: &MetadataImage, request: &RegisterBroker) -> Answe
         level: request.level,
     }];
     if registered.is_some_and(|incarnation| incarnation != request.incarnation)
-        && image.topics().flat_map(|topic| &topic.partitions).any(|p| p.leader == broker)
+        && image.topics_by_id().flat_map(|topic| &topic.partitions).any(|p| p.leader == broker)
     {
         records.push(MetadataRecord::LeadershipRenewed { broker });
     }

@@ -43,5 +43,5 @@ pub fn should_yield(image: &MetadataImage, connectivity: &Connectivity) -> bool 
             && leadership.choose(replicas, Some(leader)).is_none()
             && replicas.iter().any(|other| *other != leader && could_lead(other, replicas))
     };
-    image.topics().flat_map(|topic| &topic.partitions).any(waits)
+    image.topics_by_id().flat_map(|topic| &topic.partitions).any(waits)
 }
