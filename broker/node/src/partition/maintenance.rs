@@ -71,8 +71,7 @@ impl Partition {
         self.log.unload();
     }
 
-    /// Whether the log is in memory.
-    #[cfg(test)]
+    /// Whether the log is in memory. If not, it has nothing to be maintained.
     pub fn is_log_loaded(&self) -> bool {
         self.log.is_loaded()
     }
@@ -81,6 +80,13 @@ impl Partition {
     pub fn catch_up(&mut self, ticks: u64, missed_retention: bool) {
         self.ticks += ticks;
         self.missed_retention |= missed_retention;
+    }
+
+    /// Forgets rejected batches that will not be retried any more.
+    pub fn expire_rejections(&self) {
+        let expiration = self.view.config().producer_expiration.as_millis();
+        let expiration_ms = u64::try_from(expiration).unwrap_or(u64::MAX);
+        self.view.rejections().expire(self.ticks * TICK_MS, expiration_ms, self.view.log_end());
     }
 
     /// Ages segments and producers; with `retain` also drops what is too old or too much.
@@ -98,9 +104,7 @@ impl Partition {
         }
         // Ticks that a pause swallowed only make the log remember producers for longer.
         self.log.tick(self.ticks * TICK_MS);
-        let expiration = self.view.config().producer_expiration.as_millis();
-        let expiration_ms = u64::try_from(expiration).unwrap_or(u64::MAX);
-        self.view.rejections().expire(self.ticks * TICK_MS, expiration_ms, self.log.end());
+        self.expire_rejections();
         self.charge_producers();
         self.view.set_corrupt_count(self.log.corrupt().len());
         if self.has_new_corruption() && self.has_peers() {

@@ -77,13 +77,20 @@ impl Partitions {
     }
 
     /// Activates the next `count` idle replicas for a check. With `retain`, the others apply
-    /// retention when it is their turn.
+    /// retention when it is their turn. Those whose log is not loaded are checked in place.
     pub(super) fn begin_check(&mut self, count: usize, retain: bool) {
         self.counts.retentions += u64::from(retain);
         let later = self.idle.range((self.checked.map_or(Unbounded, Excluded), Unbounded));
         let due = later.chain(&self.idle).take(count.min(self.idle.len()));
         for key in due.map(|(key, _)| *key).collect::<Vec<_>>() {
-            self.activate(&key);
+            match self.idle.get_mut(&key) {
+                Some((partition, then)) if !partition.is_log_loaded() => {
+                    partition.catch_up(self.counts.ticks - then.ticks, false);
+                    partition.expire_rejections();
+                    *then = self.counts;
+                }
+                _ => _ = self.activate(&key),
+            }
             self.checked = Some(key);
         }
     }
