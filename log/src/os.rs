@@ -2,10 +2,11 @@
 
 mod remains;
 
-use std::ffi::OsStr;
 use std::fs;
 use std::io::{self, IoSlice, Read as _};
+use std::mem::MaybeUninit;
 use std::ops::Range;
+use std::os::fd::OwnedFd;
 use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, OpenOptionsExt as _};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -13,7 +14,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
-use rustix::fs::{Advice, FallocateFlags};
+use rustix::fs::{Advice, AtFlags, FallocateFlags, FileType, Mode, OFlags, RawDir, RawDirEntry};
 
 use crate::descriptors;
 use crate::error::{LockError, is_resource_exhausted};
@@ -28,6 +29,9 @@ static ZEROS: [u8; ZERO_SIZE] = [0; ZERO_SIZE];
 
 /// Bytes read at a time where a range cannot be brought into memory by its mapping.
 const LOAD_SIZE: usize = 128 * 1024;
+
+/// Bytes of directory entries that are read at a time.
+const LIST_SIZE: usize = 16 * 1024;
 
 /// Parts that the system takes in one vectored write (`IOV_MAX`).
 const PARTS_PER_WRITE: usize = 1024;
@@ -78,21 +82,15 @@ impl Storage for OsStorage {
     }
 
     fn list(&self, path: &Path) -> io::Result<Vec<Entry>> {
-        let mut entries = Vec::new();
-        for found in fs::read_dir(path)? {
-            let found = found?;
-            // Only a file costs a system call: the directory has the kinds of its entries.
-            let described = found.file_type().and_then(|kind| match kind {
-                _ if kind.is_file() => Ok((EntryKind::File, found.metadata()?.len())),
-                _ if kind.is_dir() => Ok((EntryKind::Directory, 0)),
-                _ => Ok((EntryKind::Other, 0)),
-            });
-            let (kind, size) = match described {
-                // Removed by somebody else since the directory was read.
-                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
-                described => described?,
-            };
-            entries.push(Entry { name: lossy(&found.file_name()), kind, size });
+        // Unlike `fs::read_dir`, this needs no `fstat` and no large allocation for each directory.
+        let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
+        let dir = rustix::fs::open(path, flags, Mode::empty())?;
+        let mut buffer = [MaybeUninit::uninit(); LIST_SIZE];
+        let (mut found, mut entries) = (RawDir::new(&dir, &mut buffer), Vec::new());
+        while let Some(entry) = found.next().transpose()? {
+            if ![c".", c".."].contains(&entry.file_name()) {
+                entries.extend(describe(&dir, &entry)?);
+            }
         }
         entries.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(entries)
@@ -150,8 +148,22 @@ impl Storage for OsStorage {
     }
 }
 
-fn lossy(name: &OsStr) -> String {
-    name.to_string_lossy().into_owned()
+/// `None` if the entry was removed since its directory was read.
+fn describe(dir: &OwnedFd, entry: &RawDirEntry<'_>) -> io::Result<Option<Entry>> {
+    let name = entry.file_name();
+    let (kind, size) = match entry.file_type() {
+        FileType::Directory => (EntryKind::Directory, 0),
+        _ => match rustix::fs::statat(dir, name, AtFlags::SYMLINK_NOFOLLOW) {
+            Ok(stat) => match FileType::from_raw_mode(stat.st_mode) {
+                FileType::RegularFile => (EntryKind::File, stat.st_size.unsigned_abs()),
+                FileType::Directory => (EntryKind::Directory, 0),
+                _ => (EntryKind::Other, 0),
+            },
+            Err(rustix::io::Errno::NOENT) => return Ok(None),
+            Err(error) => return Err(error.into()),
+        },
+    };
+    Ok(Some(Entry { name: name.to_string_lossy().into_owned(), kind, size }))
 }
 
 /// Reads the process id that the lock's holder noted.

@@ -122,7 +122,7 @@ impl Log {
             // The first sync covers the names of its files.
             dir_changes: 1,
             durable_dir_changes: 0,
-            sync: None,
+            syncs: Vec::new(),
             next_sync_id: 0,
             sync_before_append: false,
             epochs: EpochHistory::default(),
