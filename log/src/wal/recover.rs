@@ -170,16 +170,16 @@ impl Scan<'_> {
         }
     }
 
-    /// Restores the frame of this number, which lies before `upto`, from its parity. Also gives its
-    /// position.
+    /// Restores the first frame from this number on that lies before `upto` and that its parity can
+    /// repair. The corrupt block may hold earlier frames too. Also gives the frame's position.
     fn repair(&self, upto: usize, sequence: u64) -> Option<(usize, Bytes)> {
         let bytes = &self.file.bytes;
         let upto = upto.min(self.at + most_size(MAX_ENTRY_COUNT, MAX_BATCHES_SIZE, 2) as usize);
         let (position, frame) = Summary::search(bytes, self.at..upto, self.seal)
-            .filter(|(at, summary)| *at >= self.at && summary.sequence == sequence)
+            .filter(|(at, summary)| *at >= self.at && summary.sequence >= sequence)
             .find_map(|(at, summary)| Some((at, summary.repair(bytes, at, self.seal)?)))?;
         tracing::warn!(
-            path = %self.file.path.display(), sequence,
+            path = %self.file.path.display(), position,
             "repaired a torn or corrupt frame of the shared WAL from its parity"
         );
         Some((position, frame.into()))

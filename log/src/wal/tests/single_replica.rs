@@ -103,7 +103,7 @@ fn any_corruption_of_the_last_batches_is_reported_after_a_tick() {
     assert_eq!(read(&[&file]).expect("reported")[&key(0)][0].batches, None);
 }
 
-/// Frames with parity, the first of which begins in the second block of the file.
+/// Frames with parity. The first shares the third block with a frame that no longer counts.
 fn frames_with_parity(sizes: &[usize]) -> Writer {
     let mut writer = Writer::new(SEAL, 1, 0);
     writer.write(1, &[(1, 0, BLOCK_SIZE)]);
@@ -120,14 +120,16 @@ fn frames_with_parity(sizes: &[usize]) -> Writer {
 #[test]
 fn parity_repairs_any_one_block() {
     for size in (BLOCK_SIZE..2 * BLOCK_SIZE + 200).step_by(83) {
-        let file = frames_with_parity(&[size, 3 * BLOCK_SIZE, size]).file();
-        let expected = read(&[&file]).expect("intact");
-        assert_eq!(ends(&expected, 0), [1, 2, 3]);
-        for block in (BLOCK_SIZE..file.len()).step_by(BLOCK_SIZE) {
-            let mut corrupted = file.clone();
-            corrupted[block..file.len().min(block + BLOCK_SIZE)].fill(0xa5);
-            let found = read(&[&corrupted]).expect("a summary is left");
-            assert_eq!(found, expected, "frames of {size} bytes, block at {block}");
+        for sizes in [&[size][..], &[size, 3 * BLOCK_SIZE, size]] {
+            let file = frames_with_parity(sizes).file();
+            let expected = read(&[&file]).expect("intact");
+            assert_eq!(ends(&expected, 0).len(), sizes.len());
+            for block in (BLOCK_SIZE..file.len()).step_by(BLOCK_SIZE) {
+                let mut corrupted = file.clone();
+                corrupted[block..file.len().min(block + BLOCK_SIZE)].fill(0xa5);
+                let found = read(&[&corrupted]).expect("a summary is left");
+                assert!(found == expected, "frames of {sizes:?} bytes, block at {block}");
+            }
         }
     }
 }
@@ -153,7 +155,7 @@ fn file_that_ends_inside_a_frame_behind_parity_is_rejected() {
 #[test]
 fn segments_are_synced_long_before_the_file_is_full() {
     let mut lab = Lab::new();
-    let count = 30;
+    let count = 21;
     let appends_until_sync = MIN_FILE_SIZE as usize / 4 / (count * corpus_batch().len()) + 1;
     for _ in 0..appends_until_sync {
         assert_eq!(lab.wal.poll_segment_sync(), None);
