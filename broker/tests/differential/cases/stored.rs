@@ -49,7 +49,7 @@ fn show_header(mut bytes: Bytes) -> String {
     bytes.advance(14);
     let count = bytes.get_i32();
     format!(
-        "attributes {attributes} base {base:+} max {max} delta {delta} count {count} intact {intact}"
+        "attributes {attributes} base {base:+} max {max} delta {delta} count {count} sound {intact}"
     )
 }
 

@@ -84,8 +84,8 @@ impl Trial {
         // A row that names the wrong rights would be recorded as well as one that is right.
         let ((_, allowed), refused) = self.answers[first..].split_last().expect("answers");
         let decides = needs.is_empty() || refused.iter().all(|(_, answer)| answer != allowed);
-        let intact = decides && !allowed.contains("AuthorizationFailed");
-        assert!(intact, "these rights do not decide: {:#?}", &self.answers[first..]);
+        let is_decisive = decides && !allowed.contains("AuthorizationFailed");
+        assert!(is_decisive, "these rights do not decide: {:#?}", &self.answers[first..]);
     }
 
     /// Asks once with each of these sets of rules, in their order.

@@ -52,8 +52,8 @@ fn wal_append_is_acked_before_its_durability_mark() {
     for (_, job) in std::mem::take(&mut harness.effects.background) {
         harness.partition.handle_background(job.run(), &mut harness.effects).expect("log");
     }
-    let mark = JournalRecord::Mark { key: KEY, durable_end: 3 };
-    assert_eq!(harness.effects.journal, [mark]);
+    assert_eq!(harness.effects.journal, [], "no response waits for the mark");
+    assert_eq!(harness.effects.lazy_marks, [(KEY, 3)]);
     assert!(harness.partition.sync_segments_to(3, &mut harness.effects), "it is done");
 }
 
