@@ -235,6 +235,10 @@ def start_systems(
             directory = work / str(index)
             cluster = start_cluster(stack, systems.Synod, directory, binary, arguments.brokers)
             started.append(System(name, cluster))
+            if arguments.without_wal:
+                variant = (directory, binary, arguments.brokers, "nowal")
+                cluster = start_cluster(stack, systems.Synod, *variant)
+                started.append(System(f"{name}-without-wal", cluster))
         for mode in arguments.kafka:
             progress(f"starting kafka-{mode}")
             options = (work, jars, arguments.brokers, KAFKA_VARIANTS[mode], None)
@@ -350,6 +354,7 @@ def parse_arguments() -> argparse.Namespace:
         metavar="[NAME=]BINARY",
         help="measure this build; may be repeated",
     )
+    add("--without-wal", action="store_true", help="measure each build with its WAL off too")
     add(
         "--kafka",
         action="append",
