@@ -197,7 +197,8 @@ impl World {
         let frames = inspect::frames(&*machine.storage, Path::new("/data/carrier"));
         let frames = frames.unwrap_or_default();
         // Few frames have parity, and the last of them is the one that needs it most.
-        let chosen = frames.iter().rposition(|it| it.has_parity).filter(|_| place % 4 > 0);
+        let chosen =
+            frames.iter().rposition(|it| it.has_parity).filter(|_| !place.is_multiple_of(4));
         let chosen = chosen.unwrap_or(place as usize % frames.len().max(1));
         let Some(frame) = frames.get(chosen).filter(|it| !it.copies.is_empty()) else { return };
         let copy = &frame.copies[(place >> 16) as usize % frame.copies.len()];
