@@ -302,7 +302,9 @@ def measure(client: Client, started: list[System], name: str, runs: int, seconds
             progress(f"{name}, run {run + 1}/{runs}, {system.name}: {', '.join(shown)}")
 
 
-def measure_window(arguments: argparse.Namespace, work: Path, environment: dict[str, str]) -> Figures:
+def measure_window(
+    arguments: argparse.Namespace, work: Path, environment: dict[str, str]
+) -> Figures:
     """Bare processes that commit one window at a time, without Kafka's protocol and client."""
     options = f"--processes {arguments.brokers} --batch {WINDOW_SIZE} --window 1 --rate 1 --json"
     command = [arguments.ceiling, "--dir", work, "--seconds", "1", *options.split()]
