@@ -445,7 +445,7 @@ fn segment_with(directory: &Path, wanted: &[u8]) -> PathBuf {
     segments.find(holds).expect("a segment")
 }
 
-/// One changed byte in a batch's header hides the intact batches behind it: whoever looks says so.
+/// One changed byte in a batch's header hides the intact batches behind it, which must be reported.
 #[test]
 fn corruption_before_intact_batches_is_told_by_all_who_look() {
     let mut broker = Broker::start();

@@ -1,5 +1,5 @@
-//! What a replica that begins its log again takes over from whoever sends it the rest: the
-//! producers that its log tells nothing of.
+//! Producer states that a replica receives from a peer when it restarts its log at a later offset.
+//! They cannot be rebuilt from the batches that follow.
 //!
 //! A log may begin behind what was trimmed. Whoever gets it from there on cannot replay the earlier
 //! batches, and would take one of them that is sent again for news. So a replica that may have to
