@@ -7,6 +7,16 @@ use thiserror::Error;
 
 const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
+/// The index of each byte in [`ALPHABET`].
+const SEXTETS: [Option<u8>; 256] = {
+    let (mut sextets, mut index) = ([None; 256], 0);
+    while index < ALPHABET.len() {
+        sextets[ALPHABET[index] as usize] = Some(index as u8);
+        index += 1;
+    }
+    sextets
+};
+
 /// Characters of the text form: 128 bits at 6 bits each, rounded up.
 const TEXT_SIZE: usize = 22;
 
@@ -70,7 +80,7 @@ impl FromStr for Uuid {
         }
         let mut bits = 0u128;
         for (index, byte) in text.bytes().enumerate() {
-            let sextet = ALPHABET.iter().position(|&c| c == byte).ok_or(InvalidUuid)? as u128;
+            let sextet = u128::from(SEXTETS[usize::from(byte)].ok_or(InvalidUuid)?);
             let shift = 122 - 6 * index as i32;
             if shift >= 0 {
                 bits |= sextet << shift;
