@@ -1,6 +1,7 @@
 //! What a journal's records add up to.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 
 use super::record::{Ballot, JournalRecord, PersistedPromise};
 use crate::key::PartitionKey;
@@ -33,6 +34,9 @@ impl PartitionDurable {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Regression(pub(super) JournalRecord);
 
+/// The partitions as they were before each change.
+type Undo = Vec<(PartitionKey, Option<PartitionDurable>)>;
+
 /// The sum of all records.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct State {
@@ -48,10 +52,7 @@ impl State {
         let mut undo = Vec::new();
         let (incarnation, closed) = (self.incarnation, self.closed);
         for record in records {
-            if let Some(key) = record.key() {
-                undo.push((key, self.partitions.get(&key).copied()));
-            }
-            if !self.apply_one(record) {
+            if !self.apply_one(record, &mut undo) {
                 for (key, before) in undo.into_iter().rev() {
                     match before {
                         Some(before) => self.partitions.insert(key, before),
@@ -66,29 +67,23 @@ impl State {
         Ok(())
     }
 
-    fn apply_one(&mut self, record: &JournalRecord) -> bool {
+    fn apply_one(&mut self, record: &JournalRecord, undo: &mut Undo) -> bool {
         self.closed = false;
         match *record {
             JournalRecord::Vow { key, vow: promise } => {
-                let known = self.partitions.get(&key).and_then(|known| known.vow);
-                let known = known.unwrap_or_default();
+                let known = self.edit(key, undo).vow.replace(promise).unwrap_or_default();
                 let forward =
                     promise.promised >= known.promised && promise.accepted >= known.accepted;
                 if !forward || promise.accepted > promise.promised {
                     return false;
                 }
-                self.partitions.entry(key).or_default().vow = Some(promise);
             }
-            JournalRecord::Mark { key, durable_end } => {
-                self.partitions.entry(key).or_default().mark = durable_end;
-            }
+            JournalRecord::Mark { key, durable_end } => self.edit(key, undo).mark = durable_end,
             JournalRecord::Start { key, offset } => {
-                let start = &mut self.partitions.entry(key).or_default().start;
+                let start = &mut self.edit(key, undo).start;
                 *start = offset.max(*start);
             }
-            JournalRecord::Forget { key } => {
-                self.partitions.remove(&key);
-            }
+            JournalRecord::Forget { key } => undo.push((key, self.partitions.remove(&key))),
             JournalRecord::Incarnation(number) => {
                 if number <= self.incarnation {
                     return false;
@@ -98,6 +93,12 @@ impl State {
             JournalRecord::Closed => self.closed = true,
         }
         true
+    }
+
+    fn edit(&mut self, key: PartitionKey, undo: &mut Undo) -> &mut PartitionDurable {
+        let entry = self.partitions.entry(key);
+        undo.push((key, if let Entry::Occupied(it) = &entry { Some(*it.get()) } else { None }));
+        entry.or_default()
     }
 
     /// Records that add up to this state, for a rewrite.
