@@ -462,12 +462,14 @@ impl MetadataImage {
     /// One round more for every partition that `broker` leads; all or none.
     fn renew_leadership(&mut self, broker: BrokerId) -> Applied {
         let led = |partition: &PartitionImage| partition.leader == broker;
-        let exhausted = |p: &PartitionImage| led(p) && p.round >= MAX_ROUND;
-        let (before, offset) = (self.topics.clone(), self.end);
-        let mut partitions = before.values().flat_map(|topic| &topic.partitions);
-        ensure(!partitions.any(exhausted), "a partition's leader epochs are exhausted")?;
-        for topic in before.values().filter(|topic| topic.partitions.iter().any(led)) {
-            for partition in self.topic_mut(topic.id)?.partitions.iter_mut().filter(|p| led(p)) {
+        let (mut topics, offset) = (Vec::new(), self.end);
+        for (id, topic) in self.topics.iter() {
+            let round = topic.partitions.iter().filter(|p| led(p)).map(|p| p.round).max();
+            ensure(round < Some(MAX_ROUND), "a partition's leader epochs are exhausted")?;
+            topics.extend(round.map(|_| id));
+        }
+        for id in topics {
+            for partition in self.topic_mut(id)?.partitions.iter_mut().filter(|p| led(p)) {
                 partition.round += 1;
                 partition.since = offset;
             }
@@ -569,7 +571,7 @@ impl StateMachine for MetadataImage {
             let begun = |cluster| MetadataRecord::SnapshotBegun { cluster: Box::new(cluster) };
             now.cluster().map(begun).into_iter().collect()
         });
-        let topics: Vec<TopicId> = self.topics.values().map(|topic| topic.id).collect();
+        let topics: Vec<TopicId> = self.topics.iter().map(|(id, _)| id).collect();
         let topics = topics.into_iter().map(|id| -> Restate<Self> {
             Box::new(move |now| {
                 let topic = now.topic_by_id(id).map(|it| Box::new(TopicImage::clone(it)));

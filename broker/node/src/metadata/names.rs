@@ -39,8 +39,8 @@ pub fn note(record: &MetadataRecord) {
 
 /// Learns the names of all topics at once.
 pub fn learn(image: &MetadataImage) {
-    let mut names = NAMES.write().unwrap_or_else(PoisonError::into_inner);
-    names.extend(image.topics_by_id().map(|topic| (topic.id, topic.name.clone())));
+    let mut names = image.topics_by_id().map(|topic| (topic.id, topic.name.clone())).collect();
+    NAMES.write().unwrap_or_else(PoisonError::into_inner).append(&mut names);
 }
 
 /// The partition for people: by its topic's name, or by its id where that has none (any more).

@@ -470,8 +470,12 @@ impl Shard {
     pub fn carried_out(&mut self) -> Option<u64> {
         let partitions = &self.partitions;
         let is_coming = |p: &Partition| !p.is_ready() && p.can_become_ready();
-        self.reconciler.unready.retain(|key| partitions.get(key).is_some_and(is_coming));
-        let is_done = self.reconciler.opening.is_empty() && self.reconciler.unready.is_empty();
+        // One that is not ready decides the result, so a turn does not look at all of them.
+        let unready = &mut self.reconciler.unready;
+        while unready.first().is_some_and(|key| !partitions.get(key).is_some_and(is_coming)) {
+            unready.pop_first();
+        }
+        let is_done = self.reconciler.opening.is_empty() && unready.is_empty();
         is_done.then(|| self.reconciler.image.end())
     }
 }
