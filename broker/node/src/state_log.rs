@@ -104,6 +104,17 @@ pub trait StateMachine: Clone + Default + Send + 'static {
         None
     }
 
+    /// A quick, low estimate of the bytes of a snapshot.
+    fn snapshot_size(&self) -> u64 {
+        0
+    }
+
+    /// The work of applying a record that changes much more than it says, in bytes of ordinary
+    /// records. It brings the next snapshot forward.
+    fn replay_cost(&self, _: &Self::Record) -> u64 {
+        0
+    }
+
     /// Whether nothing is missing of the snapshot that the replay began with.
     fn is_whole(&self) -> bool {
         true

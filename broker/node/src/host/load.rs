@@ -101,7 +101,6 @@ fn load<S: StateMachine>(view: &PartitionView, mut applied: AppliedState<S>) -> 
             break;
         }
     }
-    applied.measure();
     applied
 }
 

@@ -7,6 +7,7 @@
 mod brokers;
 mod loads;
 mod salvage;
+mod state_machine;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
@@ -28,7 +29,6 @@ use super::{
 };
 use crate::planted::{PlantedBug, is_planted};
 use crate::security::SecurityImage;
-use crate::state_log::{EncodedRecord, Parts, Restate, StateError, StateMachine};
 
 /// Settings that were set dynamically: name to canonical value.
 pub type ConfigMap = BTreeMap<String, String>;
@@ -547,48 +547,6 @@ pub(super) fn partition_image(
 
 pub(super) fn ensure(condition: bool, reason: &'static str) -> Applied {
     if condition { Ok(()) } else { Err(reason) }
-}
-
-impl StateMachine for MetadataImage {
-    type Record = MetadataRecord;
-
-    fn apply(&mut self, offset: u64, record: &MetadataRecord) -> Result<(), StateError> {
-        Ok(self.apply(offset, record)?)
-    }
-
-    fn encode(record: &MetadataRecord) -> EncodedRecord {
-        EncodedRecord { key: None, value: Some(record.encode()) }
-    }
-
-    fn decode(record: &EncodedRecord) -> Result<MetadataRecord, StateError> {
-        let value = record.value.as_deref().ok_or("metadata record without a value")?;
-        Ok(MetadataRecord::decode(value)?)
-    }
-
-    /// The cluster, then each topic, user, rule and quota, then the word that none is missing.
-    fn parts(&self) -> Option<Parts<MetadataImage>> {
-        let cluster: Restate<Self> = Box::new(|now| {
-            let begun = |cluster| MetadataRecord::SnapshotBegun { cluster: Box::new(cluster) };
-            now.cluster().map(begun).into_iter().collect()
-        });
-        let topics: Vec<TopicId> = self.topics.iter().map(|(id, _)| id).collect();
-        let topics = topics.into_iter().map(|id| -> Restate<Self> {
-            Box::new(move |now| {
-                let topic = now.topic_by_id(id).map(|it| Box::new(TopicImage::clone(it)));
-                topic.map(|topic| MetadataRecord::TopicSnapshot { topic }).into_iter().collect()
-            })
-        });
-        // What holds no longer was changed by a record since the snapshot began.
-        let security = self.security.changes().into_iter().map(|it| -> Restate<Self> {
-            Box::new(move |now| now.security.holds(&it).then(|| it.into()).into_iter().collect())
-        });
-        let end: Restate<Self> = Box::new(|_| vec![MetadataRecord::SnapshotEnded]);
-        Some(Box::new([cluster].into_iter().chain(topics).chain(security).chain([end])))
-    }
-
-    fn is_whole(&self) -> bool {
-        !self.is_partial
-    }
 }
 
 #[cfg(test)]

@@ -1,7 +1,6 @@
 //! The state of a log up to some offset.
 
 use super::batches::Run;
-use super::snapshot::small_log_size;
 use super::{EncodedRecord, StateError, StateMachine};
 
 /// A state, and which records were applied to it.
@@ -12,10 +11,10 @@ pub struct AppliedState<S> {
     start: u64,
     /// First offset that is not applied.
     pub(super) end: u64,
-    /// Bytes of the records that a replay from the log's start would have to pass.
+    /// The work of a replay from the log's start, in bytes of records.
     pub(super) size: u64,
-    /// How many of them a snapshot would take.
-    pub(super) live_size: u64,
+    /// Bytes of the last snapshot that this replica wrote; 0 before the first.
+    pub(super) snapshot_size: u64,
 }
 
 impl<S: StateMachine> AppliedState<S> {
@@ -27,7 +26,7 @@ impl<S: StateMachine> AppliedState<S> {
 
     /// Of a log that begins at `start`, `state` is the state up to `end`.
     pub fn restored(state: S, start: u64, end: u64) -> Self {
-        Self { state, start, end, size: 0, live_size: 0 }
+        Self { state, start, end, size: 0, snapshot_size: 0 }
     }
 
     /// First offset that is not applied.
@@ -73,7 +72,7 @@ impl<S: StateMachine> AppliedState<S> {
             let record = S::decode(encoded)?;
             self.state.apply(offset, &record)?;
             self.end = offset + 1;
-            self.size += encoded.size() as u64;
+            self.size += encoded.size() as u64 + self.state.replay_cost(&record);
             see(record);
         }
         Ok(())
@@ -99,15 +98,5 @@ impl<S: StateMachine> AppliedState<S> {
     /// The same state as if nothing had stood between its end and `start`.
     pub fn beyond_gap(self, start: u64) -> Self {
         Self { start, end: start, size: 0, ..self }
-    }
-
-    /// Reckons what a snapshot would take, if that may matter. Looks at the whole state.
-    pub fn measure(&mut self) {
-        if self.size > small_log_size()
-            && let Some(parts) = self.state.parts()
-        {
-            let records = parts.flat_map(|restate| restate(&self.state));
-            self.live_size = records.map(|record| S::encode(&record).size() as u64).sum();
-        }
     }
 }

@@ -75,7 +75,8 @@ impl<S: StateMachine> Snapshot<S> {
 
     /// Whether it is time for one.
     pub(super) fn is_due(applied: &AppliedState<S>) -> bool {
-        applied.size > small_log_size() + WASTE_FACTOR * applied.live_size
+        let live_size = applied.snapshot_size.max(applied.state.snapshot_size());
+        applied.size > small_log_size() + WASTE_FACTOR * live_size
     }
 
     /// The records that come next, to stand at the end of `applied`, behind which nothing is in
@@ -106,7 +107,7 @@ impl<S: StateMachine> Snapshot<S> {
         begun.size += size as u64;
         if records.is_empty() {
             applied.size -= begun.before_size;
-            applied.live_size = begun.size;
+            applied.snapshot_size = begun.size;
             return Err(begun.from);
         }
         Ok(records)

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::metadata::IncarnationId;
+use crate::state_log::StateMachine;
 
 const T: TopicId = TopicId::from_bytes([1; 16]);
 const ABSENT: TopicId = TopicId::from_bytes([2; 16]);

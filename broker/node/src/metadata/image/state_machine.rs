@@ -1,0 +1,118 @@
+//! The image as the state of a replicated log: the encoding of its records, and its snapshots.
+
+use super::{MetadataImage, TopicImage};
+use crate::metadata::{MetadataRecord, TopicId};
+use crate::state_log::{EncodedRecord, Parts, Restate, StateError, StateMachine};
+
+/// Bytes of a snapshot for a topic with a short name and no settings, and for each partition.
+const TOPIC_SIZE: usize = 100;
+const PARTITION_SIZE: usize = 50;
+
+/// Changing a partition in memory takes about as long as replaying this many bytes.
+const VISIT_COST: u64 = 16;
+
+/// ACLs, users and quotas take up to this many times as much memory as their records.
+const SECURITY_MEMORY_FACTOR: u64 = 4;
+
+impl StateMachine for MetadataImage {
+    type Record = MetadataRecord;
+
+    fn apply(&mut self, offset: u64, record: &MetadataRecord) -> Result<(), StateError> {
+        Ok(self.apply(offset, record)?)
+    }
+
+    fn encode(record: &MetadataRecord) -> EncodedRecord {
+        EncodedRecord { key: None, value: Some(record.encode()) }
+    }
+
+    fn decode(record: &EncodedRecord) -> Result<MetadataRecord, StateError> {
+        let value = record.value.as_deref().ok_or("metadata record without a value")?;
+        Ok(MetadataRecord::decode(value)?)
+    }
+
+    /// The cluster, then each topic, user, rule and quota, then the word that none is missing.
+    fn parts(&self) -> Option<Parts<MetadataImage>> {
+        let cluster: Restate<Self> = Box::new(|now| {
+            let begun = |cluster| MetadataRecord::SnapshotBegun { cluster: Box::new(cluster) };
+            now.cluster().map(begun).into_iter().collect()
+        });
+        let topics: Vec<TopicId> = self.topics.iter().map(|(id, _)| id).collect();
+        let topics = topics.into_iter().map(|id| -> Restate<Self> {
+            Box::new(move |now| {
+                let topic = now.topic_by_id(id).map(|it| Box::new(TopicImage::clone(it)));
+                topic.map(|topic| MetadataRecord::TopicSnapshot { topic }).into_iter().collect()
+            })
+        });
+        // What holds no longer was changed by a record since the snapshot began.
+        let security = self.security.changes().into_iter().map(|it| -> Restate<Self> {
+            Box::new(move |now| now.security.holds(&it).then(|| it.into()).into_iter().collect())
+        });
+        let end: Restate<Self> = Box::new(|_| vec![MetadataRecord::SnapshotEnded]);
+        Some(Box::new([cluster].into_iter().chain(topics).chain(security).chain([end])))
+    }
+
+    fn snapshot_size(&self) -> u64 {
+        let topics = self.topic_count() * TOPIC_SIZE + self.partition_count() * PARTITION_SIZE;
+        topics as u64 + self.security.size() / SECURITY_MEMORY_FACTOR
+    }
+
+    fn replay_cost(&self, record: &MetadataRecord) -> u64 {
+        match record {
+            MetadataRecord::LeadershipRenewed { .. } => self.partition_count() as u64 * VISIT_COST,
+            _ => 0,
+        }
+    }
+
+    fn is_whole(&self) -> bool {
+        !self.is_partial
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::metadata::BrokerId;
+    use crate::state_log::{AppliedState, StateLog, set_small_log_size};
+
+    const BROKER: BrokerId = BrokerId(1);
+
+    /// Decides the records, and then a snapshot if one is due. Returns the bytes of that snapshot.
+    fn decide(log: &mut StateLog<MetadataImage>, records: &[MetadataRecord]) -> usize {
+        let records: Vec<_> = records.iter().map(MetadataImage::encode).collect();
+        log.handle_decided(log.end(), &records).unwrap().send();
+        log.keep_short();
+        let mut size = 0;
+        while let Some(proposal) = log.poll_proposal() {
+            log.handle_decided(proposal.base_offset, &proposal.records).unwrap().send();
+            size += proposal.records.iter().flat_map(|it| &it.value).flatten().count();
+        }
+        size
+    }
+
+    #[test]
+    fn restarts_of_a_broker_with_many_topics_lead_to_a_snapshot_but_creating_them_does_not() {
+        set_small_log_size(10_000);
+        let mut log = StateLog::new(AppliedState::default());
+        log.handle_leading();
+        decide(&mut log, &[MetadataRecord::ClusterFormed { cluster_id: "c".into(), version: 0 }]);
+        for number in 2..1002u128 {
+            let (topic, leader) = (TopicId::from_bytes(number.to_le_bytes()), BROKER);
+            let replicas = vec![leader];
+            let records = [
+                MetadataRecord::TopicCreated { topic, name: format!("topic-{number}") },
+                MetadataRecord::PartitionCreated {
+                    topic,
+                    partition: 0,
+                    replicas,
+                    leader,
+                    round: 1,
+                },
+            ];
+            assert_eq!(decide(&mut log, &records), 0, "the log holds no waste");
+        }
+        let restart = [MetadataRecord::LeadershipRenewed { broker: BROKER }];
+        let size = (0..10).map(|_| decide(&mut log, &restart)).find(|size| *size > 0);
+        let (size, estimate) = (size.expect("a snapshot") as u64, log.state().snapshot_size());
+        assert!((estimate..2 * estimate).contains(&size), "{size} bytes, estimated {estimate}");
+    }
+}
