@@ -54,7 +54,7 @@ pub(super) struct ConfigArgs {
     /// Listen address for the key-value store (etcd API) [default: disabled]
     #[arg(long, value_name = "HOST:PORT")]
     kv_listen: Option<String>,
-    /// Initial brokers of the cluster; use the same list on each of them
+    /// Initial brokers of the cluster, the same on each; a broker with another id joins them
     #[arg(long, value_name = "ID@HOST:PORT,...")]
     cluster: Option<String>,
     /// Join a running cluster through these peer addresses; without --node-id, an id is assigned

@@ -188,13 +188,13 @@ pub(super) static SETTINGS: &[Setting] = &[
     setting!(kv_listen, "Listen address for the key-value store (etcd API). Unset: disabled."),
     setting!(
         cluster,
-        "Initial brokers of the cluster; use the same list on each of them. Unset: a single \
-         broker."
+        "Initial brokers of the cluster; use the same list on each of them. A broker whose \
+         node_id is not in the list joins through them. Unset: a single broker."
     ),
     Setting {
         key: "join",
         doc: "Peer addresses of a running cluster, which a broker with an empty data directory \
-             joins.",
+             joins. The only broker of a `cluster` list forms a cluster if none of them is in one.",
         expected: || <Vec<Seed>>::EXPECTED.to_owned(),
         set: |config, text| {
             let mut seeds = <Option<Vec<Seed>>>::read(text)?.into_iter().flatten();

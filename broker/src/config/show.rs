@@ -126,7 +126,7 @@ type Row<'a> = (String, Option<toml::Value>, &'a Source);
 fn rows(loaded @ Loaded { config, sources }: &Loaded) -> impl Iterator<Item = Row<'_>> {
     let is_in_force = move |key| match key {
         // A broker that joins chooses `peer_listen` at startup.
-        "peer_listen" => config.join.is_none() || sources.contains_key(key),
+        "peer_listen" => !config.joins() || sources.contains_key(key),
         _ if config.listeners.is_empty() => true,
         // Beside named listeners, `listen` has no default.
         "listen" => sources.contains_key(key) && loaded.replaced_listen().is_none(),

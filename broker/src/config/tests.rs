@@ -323,6 +323,15 @@ fn relations_between_settings_are_checked() {
     expect("advertise = '[::]:9092'", "expected a host and port that clients can connect to");
     expect("advertise = 'a:0'", "expected a host and port that clients can connect to");
     loaded(&file("listen = 'a:0'\npeer_listen = 'a:0'"));
+    let list = "cluster = '2@b:1,3@c:1'";
+    expect(list, "includes this broker's node_id 1, or node_id set to an unused id");
+    for key in ["peer_listen", "peer_advertise"] {
+        expect(
+            &format!("{list}\nnode_id = 4\n{key} = 'c:1'"),
+            "node_id = \"4\": expected 3, the id",
+        );
+    }
+    expect(&format!("{list}\nnode_id = 4\njoin = 'b:1'"), "no value when cluster lists several");
 }
 
 #[test]

@@ -1,6 +1,8 @@
 //! Who may take part in a cluster, with real processes: every wrong start gets a clear error on the
 //! right side, nobody wrong ever votes, and the cluster goes on.
 
+mod joining;
+
 use std::fs;
 use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -66,15 +68,21 @@ impl Place {
 
     /// On an empty directory a member says that it must not vote and what would help, and waits.
     fn waits(&self, node: u32, dir: &str, peer: &str) {
+        let args =
+            ["--node-id", &node.to_string(), "--cluster", &self.list(), "--peer-listen", peer];
+        self.logs(dir, &args, &["the node_id is taken", &format!("synod cluster replace {node}")]);
+    }
+
+    /// A broker with these arguments logs these lines, and does not become ready.
+    fn logs(&self, dir: &str, args: &[&str], expected: &[&str]) {
         let mut command = Command::new("timeout");
         command.args(["60", "env", "-i", env!("CARGO_BIN_EXE_synod")]);
         command.args(["serve", "--data-dir"]).arg(self.dir(dir));
-        command.args(["--node-id", &node.to_string(), "--cluster", &self.list()]);
-        command.args(["--listen=127.0.0.1:0", "--http-listen=127.0.0.1:0", "--peer-listen", peer]);
+        command.args(["--listen=127.0.0.1:0", "--http-listen=127.0.0.1:0"]).args(args);
         let mut child =
             command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it runs");
         let mut lines = BufReader::new(child.stderr.take().expect("a pipe")).lines();
-        for words in ["the node_id is taken", &format!("synod cluster replace {node}")] {
+        for words in expected {
             assert!(lines.any(|line| line.expect("text").contains(words)), "no {words:?}");
         }
         kill_process(Pid::from_child(&child), Signal::TERM).expect("it is there");

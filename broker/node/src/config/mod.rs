@@ -50,7 +50,8 @@ pub struct Config {
     pub http_listen: HostPort,
     /// Where etcd's clients connect. `None`: nowhere.
     pub kv_listen: Option<HostPort>,
-    /// The brokers that found the cluster, identical on each. `None`: this broker alone.
+    /// The brokers that found the cluster, identical on each; any other broker joins through them.
+    /// `None`: this broker alone.
     pub cluster: Option<Cluster>,
     /// A broker of the running cluster that an empty directory is to become part of.
     pub join: Option<Seed>,
@@ -272,6 +273,11 @@ impl Config {
         self.join.iter().chain(&self.join_fallbacks)
     }
 
+    /// Whether this broker never forms a cluster, but joins one: through `cluster`, or `join`.
+    pub fn joins(&self) -> bool {
+        self.own_voter().is_none() && (self.cluster.is_some() || self.join.is_some())
+    }
+
     /// Voters of the metadata group: 1 without a `cluster`.
     pub fn voter_count(&self) -> usize {
         self.cluster.as_ref().map_or(1, |cluster| cluster.voters().len())
@@ -337,23 +343,7 @@ impl Config {
             problems
                 .push(("groups.max_session_timeout", "at least groups.min_session_timeout".into()));
         }
-        if self.cluster.is_some() && self.own_voter().is_none() {
-            let node_id = self.node_id;
-            problems
-                .push(("cluster", format!("a list that includes this broker's node_id {node_id}")));
-        }
-        let is_named = |seed: &Seed| seed.node_id.is_some() && self.chosen.contains(&"node_id");
-        match &self.join {
-            Some(_) if self.cluster.is_some() => {
-                problems.push(("join", "no value when cluster is set".into()))
-            }
-            Some(_) if self.peers.tls != PeerTls::Off && !self.seeds().all(is_named) => {
-                let expected =
-                    "ID@HOST:PORT, with node_id set, since a broker's certificate names its id";
-                problems.push(("join", expected.into()));
-            }
-            _ => {}
-        }
+        problems.extend(self.check_cluster().into_iter().chain(self.check_join()));
         if self.peer_advertise.as_ref().is_some_and(|it| it.port() == 0 || it.is_unspecified()) {
             problems.push(("peer_advertise", "a host and port that brokers can connect to".into()));
         }
@@ -387,5 +377,35 @@ impl Config {
         }
         problems.extend(self.check_kv().map(|lacks| ("kv_listen", lacks.into())));
         problems
+    }
+
+    /// A broker that is not in the list must not look like one that is.
+    fn check_cluster(&self) -> Option<(&'static str, String)> {
+        let voters = self.cluster.as_ref().filter(|_| self.joins())?.voters();
+        if !self.chosen.contains(&"node_id") {
+            let expected = format!(
+                "a list that includes this broker's node_id {}, or node_id set to an unused id to \
+                 join these brokers",
+                self.node_id
+            );
+            return Some(("cluster", expected));
+        }
+        let listen = self.chosen.contains(&"peer_listen").then_some(&self.peer_listen);
+        let own = self.peer_advertise.as_ref().or(listen)?;
+        let id = voters.iter().find(|it| it.address == *own)?.node_id;
+        Some(("node_id", format!("{id}, the id that cluster gives to this broker's address {own}")))
+    }
+
+    fn check_join(&self) -> Option<(&'static str, String)> {
+        self.join.as_ref()?;
+        let is_named = |seed: &Seed| seed.node_id.is_some() && self.chosen.contains(&"node_id");
+        let expected = if self.voter_count() > 1 {
+            "no value when cluster lists several brokers"
+        } else if self.peers.tls != PeerTls::Off && !self.seeds().all(is_named) {
+            "ID@HOST:PORT, with node_id set, since a broker's certificate names its id"
+        } else {
+            return None;
+        };
+        Some(("join", expected.into()))
     }
 }

@@ -59,6 +59,7 @@ fn place(
         Some(number) => membership.numbered(number.cast_signed()),
         None => neighbour.or_else(|| find(&|it| it.directory.is_none())),
     });
+    let was_member = membership.released.iter().any(|id| Some(id.number()) == request.number);
     match (meant, neighbour) {
         // Once it is registered, whoever asks in its name is a copy from before that.
         (Some(it), _)
@@ -73,7 +74,7 @@ fn place(
         (None, Some(it)) => {
             Err(refused(format!("{} is already the address of broker {}", it.address, it.id)))
         }
-        _ if request.only_replaces => {
+        _ if request.only_replaces && !was_member => {
             Err(refused("the cluster has no broker with this id: start it with --join"))
         }
         _ if membership.members.len() >= MOST_MEMBERS => {

@@ -366,7 +366,7 @@ pub struct Admit {
     pub directory: String,
     /// Where other brokers are to reach it.
     pub address: String,
-    /// It takes the place of a directory that was given up, or none.
+    /// It takes the place of a directory that was replaced or decommissioned, or none.
     pub only_replaces: bool,
 }
 

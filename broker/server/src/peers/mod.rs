@@ -59,6 +59,7 @@ pub use tunnel::Tunnel;
 
 use std::sync::Arc;
 
+use futures_util::future::join_all;
 use synod_log::identity::{ClusterId, DirectoryId, IncarnationHistory, InitialMembership};
 use synod_log::journal::Journal;
 use synod_node::messages::Incarnation;
@@ -207,6 +208,15 @@ impl Peers {
         only_replaces: bool,
     ) -> Result<(ClusterId, Membership), String> {
         admission::apply(&self.registry, seed, only_replaces).await
+    }
+
+    /// Whether any of these brokers responds as a member of a formed cluster.
+    pub(crate) async fn finds_cluster(&self, seeds: &[Seed]) -> bool {
+        let registry = &self.registry;
+        let probes = seeds.iter().map(|it| {
+            dial::probe(&it.address, registry.own(), it.node_id.unwrap_or(0), &registry.security)
+        });
+        join_all(probes).await.iter().flatten().any(|reply| reply.from.cluster.is_some())
     }
 
     /// This broker with its directory.

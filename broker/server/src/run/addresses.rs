@@ -77,7 +77,7 @@ impl PeerAddresses {
             }
         } else if listen.is_unspecified() && told.is_none() {
             let for_clients = config.advertise.clone();
-            let others = if config.join.is_none() && for_clients.is_some() { &[] } else { others };
+            let others = if !config.joins() && for_clients.is_some() { &[] } else { others };
             own = route_to(others, listen.ip(), health).await.or(for_clients).unwrap_or(own);
         }
         PeerAddresses { listen, advertise: told.unwrap_or(own.with_port(0)) }

@@ -43,7 +43,7 @@ impl Entry {
     /// The directory is not this broker's, or a socket is taken.
     pub(super) async fn open(config: Config) -> Result<Entry, ServeError> {
         let config = Arc::new(config);
-        if config.voter_count() == 2 {
+        if config.voter_count() == 2 && !config.joins() {
             tracing::warn!(
                 "a cluster of 2 brokers is unavailable while either is down; use 3 to tolerate one \
                  failure"
@@ -60,7 +60,7 @@ impl Entry {
         tokio::spawn(security.watcher.run(metrics.clone()));
         let health = Health::new();
         let directory = DirectoryId(random_id()?);
-        let is_allotted = config.join.is_some() && !config.chosen.contains(&"node_id");
+        let is_allotted = config.joins() && !config.chosen.contains(&"node_id");
         let node = if is_allotted { DataDir::UNNUMBERED } else { config.node_id };
         let claim = || DataDir::claim(Arc::new(OsStorage), &config.data_dir, node, directory);
         let mut entries = std::fs::read_dir(&config.data_dir).into_iter().flatten();
@@ -102,7 +102,7 @@ impl Entry {
 
     /// Whether this broker needs others to become ready.
     pub(super) fn waits(&self) -> bool {
-        self.config.join.is_some() || self.peers.membership().members.len() > 1
+        self.config.joins() || self.peers.membership().members.len() > 1
     }
 
     /// Makes this broker durably a part of its cluster: waits for all founders if that is still to
@@ -112,18 +112,25 @@ impl Entry {
     /// The other brokers and this one do not fit together.
     pub(super) async fn join_cluster(&mut self) -> Result<(), ServeError> {
         if self.claimed.initial_membership().is_none() && !self.claimed.is_alone() {
-            let seeds: Vec<Seed> = self.config.seeds().cloned().collect();
-            if !seeds.is_empty() {
+            let seeds = seeds(&self.config);
+            if self.config.joins() {
+                if let Some(list) = &self.config.cluster {
+                    let id = self.config.node_id;
+                    tracing::info!("node_id {id} is not in the cluster list; joining {list}");
+                }
                 self.apply(&seeds, false).await?;
-            } else if let Some(list) = founders(&self.config).cloned() {
-                self.form(&list).await?;
+            } else if founders(&self.config).is_some() {
+                self.form(&seeds).await?;
+            } else if self.peers.finds_cluster(&seeds).await {
+                // The only founder has lost its directory, and must not form a second cluster.
+                self.apply(&seeds, true).await?;
             }
         }
         Arc::make_mut(&mut self.config).node_id = self.claimed.node_id();
         Ok(())
     }
 
-    async fn form(&mut self, list: &Cluster) -> Result<(), ServeError> {
+    async fn form(&mut self, others: &[Seed]) -> Result<(), ServeError> {
         let report = |text| self.health.set(Readiness::Starting(text));
         match self.peers.form(&report).await {
             Ok(initial_membership) => {
@@ -135,11 +142,7 @@ impl Entry {
             Err(FormationError::Misfit(text)) => Err(ServeError::Cluster(text)),
             Err(FormationError::Formed(text)) => {
                 tracing::warn!("{text}");
-                let others = list.voters().iter().filter(|it| it.node_id != self.config.node_id);
-                let seeds: Vec<_> = others
-                    .map(|it| Seed { node_id: Some(it.node_id), address: it.address.clone() })
-                    .collect();
-                self.apply(&seeds, true).await
+                self.apply(others, true).await
             }
         }
     }
@@ -189,9 +192,9 @@ fn meet_peers(
 
 /// The peer addresses of the cluster's other brokers, as far as settings and directory know them.
 fn other_brokers(config: &Config, used: Option<&ClaimedDir>) -> Result<Vec<HostPort>, ServeError> {
-    let listed = founders(config).into_iter().flat_map(Cluster::voters);
-    let listed = listed.filter(|it| it.node_id != config.node_id).map(|it| it.address.clone());
-    let configured = config.seeds().map(|it| it.address.clone()).chain(listed);
+    // The brokers that may have joined the only founder need not exist.
+    let must_exist = config.joins() || founders(config).is_some();
+    let configured = seeds(config).into_iter().filter(|_| must_exist).map(|it| it.address);
     let membership = used.map(membership_of).transpose()?.flatten();
     let Some((membership, own)) = membership.zip(used.map(id_of)) else {
         return Ok(configured.collect());
@@ -202,9 +205,17 @@ fn other_brokers(config: &Config, used: Option<&ClaimedDir>) -> Result<Vec<HostP
     Ok(configured.chain(members).filter(|_| membership.members.len() > 1).collect())
 }
 
-/// The list of the founders, if there are several.
+/// The other brokers that `cluster` and `join` name.
+fn seeds(config: &Config) -> Vec<Seed> {
+    let listed = config.cluster.iter().flat_map(Cluster::voters);
+    let listed = listed.map(|it| Seed { node_id: Some(it.node_id), address: it.address.clone() });
+    let is_own = |it: &Seed| config.cluster.is_some() && it.node_id == Some(config.node_id);
+    listed.chain(config.seeds().cloned()).filter(|it| !is_own(it)).collect()
+}
+
+/// The list of the founders, if this broker is one of several.
 fn founders(config: &Config) -> Option<&Cluster> {
-    config.cluster.as_ref().filter(|cluster| cluster.voters().len() > 1)
+    config.cluster.as_ref().filter(|cluster| cluster.voters().len() > 1 && !config.joins())
 }
 
 /// A directory is of one cluster for ever, and until its membership changes it consists of its
@@ -212,9 +223,10 @@ fn founders(config: &Config) -> Option<&Cluster> {
 fn check_membership(claimed: &ClaimedDir, config: &Config) -> Result<(), ServeError> {
     let reason = match (founders(config), claimed.initial_membership()) {
         _ if claimed.current_membership().is_some() => return Ok(()),
-        (None, None) if config.join.is_some() && claimed.is_alone() => {
+        (None, None) if config.joins() && claimed.is_alone() => {
             "it belongs to a single-broker cluster, which other brokers can join but which cannot \
-             join another: start the broker without --join, or with an empty directory"
+             join another: start the broker without --join and --cluster, or with an empty \
+             directory"
                 .to_owned()
         }
         (None, None) => return Ok(()),

@@ -76,7 +76,7 @@ fn warn_of_gaps(config: &Config) {
     }
     let is_guarded = acl.enabled || config.listeners.iter().any(|it| it.protocol.has_sasl());
     if is_guarded
-        && (config.voter_count() > 1 || config.join.is_some())
+        && (config.voter_count() > 1 || config.joins())
         && config.peers.tls != PeerTls::Require
     {
         tracing::warn!(
