@@ -16,6 +16,7 @@ mod observe;
 mod observe_groups;
 mod open;
 mod recovery;
+mod removed;
 mod repair;
 mod report;
 mod runtime;
@@ -47,7 +48,6 @@ use crate::peers::calls::Calls;
 use crate::peers::{ControlLinks, Inbound, Peers, Received};
 use entry::Entry;
 pub use error::ServeError;
-use error::report_removed;
 use kv_port::KvPort;
 use lags::{LagMonitor, Lags};
 use listeners::{Bound, endpoints};
@@ -87,6 +87,12 @@ pub fn run(config: Config, hangup: Hangup) -> Result<(), ServeError> {
 
 async fn serve(config: Config, hangup: Hangup) -> Result<(), ServeError> {
     let mut stop = StopSignals::new(hangup)?;
+    if removed::is_idle(&config) {
+        return tokio::select! {
+            idle = removed::idle(&config) => idle,
+            () = stop.received() => Ok(()),
+        };
+    }
     let mut entry = tokio::select! {
         entry = Entry::open(config) => entry?,
         () = stop.received() => return Ok(()),
@@ -100,15 +106,14 @@ async fn serve(config: Config, hangup: Hangup) -> Result<(), ServeError> {
         () = stop.received() => return Ok(()),
     };
     let (peers, starts) = (entry.peers.clone(), entry.claimed.starts().clone());
-    let path = entry.claimed.path().to_owned();
+    let (path, config) = (entry.claimed.path().to_owned(), entry.config.clone());
     let served = tokio::select! {
         served = async { joined?; take_part(entry, new_users, stop).await } => served,
         () = peers.outdated() => Ok(()),
         () = peers.released() => Ok(()),
     };
     if peers.released().now_or_never().is_some() {
-        report_removed(peers.id());
-        return Ok(());
+        removed::end(peers.id(), &config);
     }
     let Some(known) = peers.newer_copy() else { return served };
     // Not another word in the name of a broker that has gone on elsewhere.

@@ -247,6 +247,11 @@ pub(super) static SETTINGS: &[Setting] = &[
         "Whether replicas are rebalanced automatically when brokers are added or load is uneven."
     ),
     setting!(
+        idle_after_decommission,
+        "Whether a decommissioned broker stays idle and serves its health endpoints instead of \
+         exiting. Set it if the supervisor restarts every process that exits, as Kubernetes does."
+    ),
+    setting!(
         upgrade_delay,
         Duration::ZERO..=DAY * 365,
         "How long all brokers must run a newer release before the cluster version is raised, \

@@ -23,7 +23,7 @@ use crate::support::wire::{
 };
 
 /// Status and body of a GET.
-fn get(address: &str, path: &str) -> (u16, String) {
+pub(super) fn get(address: &str, path: &str) -> (u16, String) {
     let mut stream = TcpStream::connect(address).expect("the HTTP port takes connections");
     stream.set_read_timeout(Some(READ_TIMEOUT)).expect("a time-out");
     let request = format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");

@@ -77,6 +77,8 @@ pub struct Config {
     pub broker_replacement_delay: Duration,
     /// Whether the cluster evens out its load without being asked.
     pub auto_rebalance: bool,
+    /// Whether the process of a decommissioned broker keeps running, and serves only HTTP.
+    pub idle_after_decommission: bool,
     /// How long all brokers run a newer version before the cluster uses it. Zero: for ever.
     pub upgrade_delay: Duration,
     /// Which of the settings that the cluster would choose the operator has chosen.
@@ -171,6 +173,7 @@ impl Default for Config {
             join_fallbacks: Vec::new(),
             peer_advertise: None,
             auto_rebalance: true,
+            idle_after_decommission: false,
             upgrade_delay: DAY,
             chosen: Vec::new(),
             rack: None,

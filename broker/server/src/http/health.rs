@@ -11,6 +11,8 @@ pub enum Readiness {
     Ready,
     /// Running, but not able to serve: why.
     Impaired(String),
+    /// Removed from the cluster, which no longer needs it: why.
+    Decommissioned(String),
     /// On its way out.
     Stopping,
 }

@@ -84,6 +84,7 @@ async fn healthz() -> &'static str {
 async fn readyz(State(broker): State<Broker>) -> (StatusCode, String) {
     let reason = match broker.health.readiness() {
         Readiness::Ready => return (StatusCode::OK, "ready\n".into()),
+        Readiness::Decommissioned(why) => return (StatusCode::OK, format!("idle: {why}\n")),
         Readiness::Starting(what) => format!("starting: {what}\n"),
         Readiness::Impaired(why) => format!("impaired: {why}\n"),
         Readiness::Stopping => "stopping\n".into(),

@@ -10,8 +10,8 @@ use synod_log::identity::{DirectoryId, InitialMembership};
 use synod_log::os::OsStorage;
 
 use super::ServeError;
-use super::addresses::{PeerAddresses, local_address, retry};
-use super::listeners::Listeners;
+use super::addresses::{PeerAddresses, retry};
+use super::listeners::{Listeners, start_http};
 use crate::http::{Health, HttpServer, Readiness};
 use crate::metrics::Metrics;
 use crate::node_identity::{id_of, membership_of, record_admission};
@@ -66,17 +66,7 @@ impl Entry {
         let mut entries = std::fs::read_dir(&config.data_dir).into_iter().flatten();
         let used = entries.next().map(|_| claim()).transpose()?;
         // HTTP comes first, so that probes are answered while the broker waits for DNS.
-        let http = HttpServer::start_with(
-            &local_address(&config.http_listen, "http_listen", &health).await,
-            metrics.clone(),
-            health.clone(),
-            security.http,
-        )
-        .map_err(|source| ServeError::Listen {
-            address: config.http_listen.to_string(),
-            setting: "http_listen",
-            source,
-        })?;
+        let http = start_http(&config, &metrics, &health, security.http).await?;
         let others = other_brokers(&config, used.as_ref())?;
         let peer = PeerAddresses::choose(&config, &others, &health).await;
         let listeners =

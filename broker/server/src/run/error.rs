@@ -7,13 +7,7 @@ use synod_log::journal::JournalOpenError;
 use synod_log::wal::WalError;
 
 use crate::limits::START_TIMEOUT;
-use synod_node::metadata::{AdminError, BrokerId};
-
-/// Says why a removed or replaced broker ends. That is not an error: a supervisor that restarts
-/// failed processes would start it again for ever.
-pub(super) fn report_removed(broker: BrokerId) {
-    eprintln!("synod: {}", AdminError::released(broker));
-}
+use synod_node::metadata::AdminError;
 
 /// Why a broker did not start, or did not stop in order.
 #[derive(Debug, thiserror::Error)]

@@ -8,9 +8,10 @@ use futures_util::future::OptionFuture;
 
 use super::ServeError;
 use super::addresses::local_address;
-use crate::http::Health;
+use crate::http::{Health, HttpServer};
+use crate::metrics::Metrics;
 use crate::peers::Peers;
-use crate::security;
+use crate::security::{self, HttpSecurity};
 use synod_node::config::{Config, HostPort, ListenerConfig};
 use synod_node::metadata::record::{Endpoint, Listener};
 
@@ -75,6 +76,19 @@ fn bind(
     listener.set_nonblocking(true).map_err(failed)?;
     let bound = listener.local_addr().map_err(failed)?;
     Ok((listener, bound))
+}
+
+pub(super) async fn start_http(
+    config: &Config,
+    metrics: &Arc<Metrics>,
+    health: &Health,
+    security: HttpSecurity,
+) -> Result<HttpServer, ServeError> {
+    let setting = "http_listen";
+    let address = local_address(&config.http_listen, setting, health).await;
+    HttpServer::start_with(&address, metrics.clone(), health.clone(), security).map_err(|source| {
+        ServeError::Listen { address: config.http_listen.to_string(), setting, source }
+    })
 }
 
 /// Where the broker says that it can be reached.

@@ -2,7 +2,10 @@
 
 use std::{fs, thread};
 
-use super::{Kept, Place, refused, synod, unhealthy};
+use synod_broker::demo::port::Port;
+
+use super::{Kept, Place, refused, says, synod, unhealthy};
+use crate::operations::http::get;
 use crate::support::broker::Broker;
 
 /// Starts a broker that is not in the list.
@@ -69,4 +72,26 @@ fn only_founder_with_an_empty_directory_forms_no_second_cluster() {
     synod(&joined[0], &["cluster", "replace", "1"], "");
     founder.restart();
     records.check(&founder);
+}
+
+#[test]
+fn decommissioned_founder_idles_unready_and_rejoins_with_an_empty_directory() {
+    let place = Place::new();
+    let mut brokers = place.start_all();
+    let mut records = Kept::write(&brokers[0]);
+    let _fourth = join(&place, "4", &place.list());
+    brokers[2].terminate();
+    let http = Port::reserve().expect("a free port");
+    let http = http.address().to_string();
+    let args = ["--set=idle_after_decommission=true", "--http-listen", &http];
+    brokers[2] = place.try_start(3, &place.dir("3"), &args).expect("started");
+    synod(&brokers[0], &["cluster", "decommission", "3"], "");
+    says(&brokers[2], &["serves no clients"]);
+    let (status, reason) = get(&http, "/readyz");
+    assert!(status == 503 && reason.contains("decommissioned"), "{status} {reason}");
+    assert!(brokers[2].terminate().0.success());
+    fs::remove_dir_all(place.dir("3")).expect("removed");
+    brokers[2] = place.start(3);
+    assert_healthy(&brokers[2], 4);
+    records.check(&brokers[2]);
 }

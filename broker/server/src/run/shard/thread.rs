@@ -17,9 +17,8 @@ use crate::broker::Broker;
 use crate::clients::{self, Accepted};
 use crate::limits::{LONG_TURN, SHARD_BLOCKING_THREADS};
 use crate::peers::Introduced;
-use crate::run::error::report_removed;
-use crate::run::runtime;
 use crate::run::storage::Storage;
+use crate::run::{removed, runtime};
 use synod_node::metadata::AdminError;
 use synod_node::partition::PartitionError;
 
@@ -65,12 +64,11 @@ impl ShardThread {
                 local.spawn_local(read_peers(introduced, broker.clone()));
                 local.spawn_local(serve_connections(accepted, broker.clone(), serving));
                 let shard = async move { EventLoop::new(parts()).run().await };
-                let shard = local.spawn_local(timed(broker, shard));
+                let shard = local.spawn_local(timed(broker.clone(), shard));
                 match runtime.block_on(local.run_until(shard)) {
                     Ok(Ok(())) => {}
                     Ok(Err(PartitionError::Refused(it))) if it == AdminError::released(id) => {
-                        report_removed(id);
-                        std::process::exit(0)
+                        removed::end(id, broker.config())
                     }
                     // Nothing has failed but the start.
                     Ok(Err(error @ PartitionError::Refused(_))) => end(&error.to_string()),
