@@ -10,6 +10,7 @@ mod config;
 mod demo;
 mod log;
 mod man;
+mod node_label;
 mod output;
 mod serve;
 mod version;
@@ -73,6 +74,9 @@ enum Command {
     },
     /// Print a manual page
     Man(man::ManArgs),
+    /// Print a label of a Kubernetes node
+    #[command(hide = true)]
+    NodeLabel(node_label::NodeLabelArgs),
     /// Print the version, the commit and the supported cluster versions
     Version(version::VersionArgs),
 }
@@ -110,6 +114,7 @@ impl Command {
             Command::Log(command) => command.run(),
             Command::Completions { shell } => completions::print(shell),
             Command::Man(args) => args.run(Cli::command()),
+            Command::NodeLabel(args) => args.run(),
             Command::Version(args) => args.run(),
         }
     }
