@@ -204,21 +204,24 @@ pub(crate) fn etcd() -> PathBuf {
     dir.join("etcd")
 }
 
-/// Installs conda-forge's build of the Kubernetes API server. Returns its path.
-pub(crate) fn kube_apiserver() -> PathBuf {
-    const PACKAGE: &str = "kubernetes-server=1.34.3";
-    let dir = once("kube-apiserver", PACKAGE, |dir| {
-        let hint = "micromamba cannot install kube-apiserver (is micromamba on the PATH, and \
+/// Installs conda-forge's builds of Kubernetes and Helm. Returns the folder of their programs.
+pub(crate) fn kubernetes() -> PathBuf {
+    const PACKAGES: &str =
+        "kubernetes-server=1.34.3 kubernetes-client=1.34.3 kubernetes-helm=4.2.0";
+    const PROGRAMS: &str = "kube-apiserver kube-controller-manager kube-scheduler kubectl helm";
+    once("kubernetes", &[PACKAGES, PROGRAMS].concat(), |dir| {
+        let hint = "micromamba cannot install Kubernetes (is micromamba on the PATH, and \
             conda-forge reachable?)";
         let work = dir.join("micromamba");
         let mut micromamba = Command::new("micromamba");
         micromamba.args(["create", "--yes", "--quiet", "--no-deps", "--override-channels"]);
         micromamba.args(["--channel", "conda-forge", "--prefix"]).arg(work.join("env"));
-        run(micromamba.arg("--root-prefix").arg(work.join("root")).arg(PACKAGE), hint);
-        fs::copy(work.join("env/bin/kube-apiserver"), dir.join("kube-apiserver")).expect(PACKAGE);
+        run(micromamba.arg("--root-prefix").arg(work.join("root")).args(PACKAGES.split(' ')), hint);
+        for program in PROGRAMS.split(' ') {
+            fs::copy(work.join("env/bin").join(program), dir.join(program)).expect(program);
+        }
         fs::remove_dir_all(work).expect("the rest can be removed");
-    });
-    dir.join("kube-apiserver")
+    })
 }
 
 /// Unpacks packages in the versions that this machine's distribution has now.

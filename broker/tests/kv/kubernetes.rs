@@ -50,7 +50,7 @@ const SCRIPT: &str = r#"
 #[test]
 #[ignore = "interop: needs kube-apiserver and curl"]
 fn kube_apiserver_restarts_with_more_than_64_mib_of_secrets() {
-    let binary = install::kube_apiserver();
+    let binary = install::kubernetes().join("kube-apiserver");
     let (broker, _) = start(&["--set=kv.watch_progress_interval=5s"]);
     let port = Port::reserve().expect("a free port");
     let variables = format!("binary='{}' port={}", binary.display(), port.address().port());

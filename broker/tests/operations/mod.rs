@@ -6,5 +6,6 @@ mod cli;
 mod cluster_identity;
 mod deploy;
 pub(crate) mod http;
+mod kubernetes;
 mod lag;
 mod machines;

@@ -1,0 +1,28 @@
+# The bootstrap address.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "synod.name" . }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "synod.labels" . | nindent 4 }}
+spec:
+  selector: {{- include "synod.selector" . | nindent 4 }}
+  ports:
+    - {name: kafka, port: 9092, targetPort: kafka}
+---
+# A DNS name for each broker. Brokers must find each other before they are ready, and a broker that
+# is not ready still serves clients.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "synod.name" . }}-brokers
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "synod.labels" . | nindent 4 }}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {{- include "synod.selector" . | nindent 4 }}
+  ports:
+    - {name: kafka, port: 9092, targetPort: kafka}
+    - {name: peer, port: 9192, targetPort: peer}
+    - {name: http, port: 9644, targetPort: http}
