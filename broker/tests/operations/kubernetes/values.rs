@@ -55,6 +55,7 @@ fn valid_values_lint_and_render_settings_that_the_broker_accepts() {
         helm(&["lint", "--strict", "--kube-version", version], values).expect(values);
         let manifests = render(version, values).expect(values);
         assert!(manifests.contains(present) && !manifests.contains(absent), "{values}{manifests}");
+        assert!(manifests.contains(concat!("image: \"synod:", env!("CARGO_PKG_VERSION"), '"')));
         assert!(settings(&manifests).idle_after_decommission);
     }
 }
