@@ -33,6 +33,7 @@ mod produce;
 mod profile;
 #[doc(hidden)]
 pub mod progress;
+mod properties;
 mod quota;
 mod recover;
 mod replace;
@@ -62,6 +63,7 @@ pub use kv::{KvCommand, LeaseCommand, LockArgs, StoreArgs, StoreCommand};
 pub use output::escaped_json;
 pub use produce::ProduceArgs;
 pub use profile::ProfileArgs;
+pub use properties::{Property, read_properties};
 pub use quota::QuotaCommand;
 pub use replace::replace_file;
 pub use toml_text::{text_of_toml, toml_error};

@@ -4,22 +4,17 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use synod_security::encoding::text_of_file;
 use synod_wire::security::{Mechanism, Protocol};
 
 use super::settings::{Settings, Source};
+use crate::cli::properties::{read_properties, unescaped};
 
 /// Only librdkafka has these, and to it a backslash is a character like any other.
 const VERBATIM: [&str; 2] = ["sasl.username", "sasl.password"];
 
 pub(super) fn settings(file: &[u8]) -> Result<Settings, String> {
-    // Java's own encoding for these files is Latin-1.
-    let text =
-        text_of_file(file).unwrap_or_else(|_| file.iter().copied().map(char::from).collect());
-    if text.contains('\0') {
-        return Err("not a text file; save it as UTF-8".into());
-    }
-    let all = Properties::parse(&text);
+    let entries = read_properties(file, &VERBATIM)?.into_iter();
+    let all = Properties(entries.map(|it| (it.key, it.value)).collect());
     let brokers = all.first(&["bootstrap.servers", "metadata.broker.list"]).map(|list| {
         let addresses = list.split(',').filter_map(|it| it.trim().rsplit("://").next());
         addresses.filter(|address| !address.is_empty()).map(str::to_owned).collect()
@@ -47,28 +42,6 @@ pub(super) fn settings(file: &[u8]) -> Result<Settings, String> {
 struct Properties(BTreeMap<String, String>);
 
 impl Properties {
-    /// As `java.util.Properties` reads them.
-    fn parse(text: &str) -> Self {
-        let text = text.replace("\r\n", "\n");
-        let mut lines = text.split(['\n', '\r']).map(str::trim);
-        let mut all = BTreeMap::new();
-        while let Some(line) = lines.find(|it| !it.is_empty() && !it.starts_with(['#', '!'])) {
-            let end = line.find(|c: char| c == '=' || c == ':' || c.is_whitespace());
-            let (key, rest) = line.split_at(end.unwrap_or(line.len()));
-            let rest = rest.trim_start();
-            let mut value = rest.strip_prefix(['=', ':']).unwrap_or(rest).to_owned();
-            if !VERBATIM.contains(&key) {
-                while value.bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 1 {
-                    value.pop();
-                    value.push_str(lines.next().unwrap_or_default());
-                }
-                value = unescaped(&value);
-            }
-            all.insert(key.to_owned(), value.trim().to_owned());
-        }
-        Self(all)
-    }
-
     fn first(&self, keys: &[&str]) -> Option<String> {
         keys.iter().filter_map(|key| self.0.get(*key)).find(|value| !value.is_empty()).cloned()
     }
@@ -131,28 +104,6 @@ fn options(mut rest: &str) -> Option<BTreeMap<String, String>> {
         options.insert(before.split_whitespace().last()?.to_owned(), unescaped(value));
     }
     Some(options)
-}
-
-fn unescaped(text: &str) -> String {
-    // Two of Java's `\uXXXX` may make one character.
-    let mut units = Vec::new();
-    let mut chars = text.chars();
-    while let Some(c) = chars.next() {
-        let c = match (c == '\\').then(|| chars.next()).flatten() {
-            Some('n') => '\n',
-            Some('r') => '\r',
-            Some('t') => '\t',
-            Some('f') => '\x0c',
-            Some('u') => {
-                let digits: String = chars.by_ref().take(4).collect();
-                units.push(u16::from_str_radix(&digits, 16).unwrap_or(0xfffd));
-                continue;
-            }
-            other => other.unwrap_or(c),
-        };
-        units.extend_from_slice(c.encode_utf16(&mut [0; 2]));
-    }
-    String::from_utf16_lossy(&units)
 }
 
 #[cfg(test)]
