@@ -2,6 +2,7 @@
 
 mod addresses;
 mod calls;
+mod drain;
 mod entry;
 mod error;
 mod hand_over;
@@ -69,6 +70,9 @@ use synod_node::metadata_quorum::{
 };
 use synod_node::shard::shard_of;
 use synod_node::transactions::Ended;
+
+/// The line of Kafka's log that Testcontainers waits for.
+const KAFKA_READY: &str = "Transitioning from RECOVERY to RUNNING\n";
 
 /// Installs the program's handler of SIGHUP.
 type Hangup = fn() -> BoxFuture<'static, ()>;
@@ -138,6 +142,7 @@ async fn take_part(
     let server = Server::start(entry)?;
     let ready = async {
         server.wait_ready().await?;
+        drain::drain_if_configured(&server.broker).await;
         new_users.create(&server.broker).await.map_err(ServeError::Security)
     };
     let ready = tokio::select! {
@@ -268,7 +273,7 @@ impl Server {
             ended_transactions,
             contacts: peers.contacts(),
         }));
-        let endpoints = endpoints(&peers, &listeners, http.local_addr());
+        let endpoints = endpoints(&config, &peers, &listeners, http.local_addr());
         let (group, metadata) =
             group_parts(&broker, &storage, &peers, (incarnation, endpoints), publisher)?;
         peers.follow(image.clone());
@@ -393,9 +398,10 @@ impl Server {
             // Last, since it may have spaces.
             std::path::absolute(data_dir).as_deref().unwrap_or(data_dir).display()
         );
+        let kafka_line = if self.broker.config().kafka_environment { KAFKA_READY } else { "" };
         let mut stdout = std::io::stdout().lock();
         // Whoever started the broker may have closed its output; clients are served all the same.
-        let _ = stdout.write_all(line.as_bytes()).and_then(|()| stdout.flush());
+        let _ = write!(stdout, "{line}{kafka_line}").and_then(|()| stdout.flush());
         tracing::info!("{}", line.trim_end());
     }
 

@@ -1,5 +1,6 @@
 //! `synod config …`
 
+use super::import::ImportArgs;
 use super::output;
 use super::serve::ConfigArgs;
 use crate::config::{show_default, show_effective, show_json};
@@ -21,17 +22,23 @@ pub(super) enum ConfigCommand {
     /// Print a commented configuration file with all default values
     #[command(after_help = "Example:\n  synod config show-default > synod.toml")]
     ShowDefault,
+    /// Convert Kafka's server.properties, and report what became of each key
+    Import(ImportArgs),
 }
 
 impl ConfigCommand {
     pub(super) fn run(self) -> ExitCode {
         match self {
             ConfigCommand::ShowDefault => output::print(show_default().as_bytes()),
+            ConfigCommand::Import(args) => args.run(),
             ConfigCommand::Check { flags, json } => match flags.load() {
-                Ok(loaded) if json => {
-                    output::print(format!("{:#}\n", show_json(&loaded)).as_bytes())
+                Ok(loaded) => {
+                    loaded.warnings.iter().for_each(|it| eprintln!("synod: warning: {it}"));
+                    match json {
+                        true => output::print(format!("{:#}\n", show_json(&loaded)).as_bytes()),
+                        false => output::print(show_effective(&loaded).as_bytes()),
+                    }
                 }
-                Ok(loaded) => output::print(show_effective(&loaded).as_bytes()),
                 Err(problems) => output::refuse_all(&problems),
             },
         }

@@ -8,6 +8,7 @@ mod cert;
 mod completions;
 mod config;
 mod demo;
+mod import;
 mod log;
 mod man;
 mod node_label;
@@ -49,7 +50,7 @@ enum Command {
     Serve(serve::ServeArgs),
     /// Demonstrate failover on a temporary three-broker cluster
     Demo(demo::DemoArgs),
-    /// Validate a configuration, or print the default one
+    /// Validate a configuration, print the default one, or import Kafka's
     #[command(subcommand)]
     Config(config::ConfigCommand),
     #[command(flatten)]

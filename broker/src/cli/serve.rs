@@ -1,9 +1,10 @@
 //! `synod serve`, and the flags that it shares with `synod config check`.
 
 use super::output;
-use crate::config::{Layers, Loaded, Problem};
+use crate::config::{Layers, Loaded, Problem, Source, import_hint};
 use crate::logging;
 use clap::Args;
+use std::path::Path;
 use std::process::ExitCode;
 use synod_client::cli::text_of_file;
 use synod_server::ServeError;
@@ -17,6 +18,9 @@ Examples:
 
 When the broker accepts clients, it prints its addresses in one line on stdout:
   synod ready node=1 kafka=127.0.0.1:9092 peer=127.0.0.1:9192 http=... data=...";
+
+/// Where users of Kafka's image mount their configuration.
+const MOUNTED_PROPERTIES: &str = "/mnt/shared/config/server.properties";
 
 /// Arguments of `serve`.
 #[derive(Debug, Args)]
@@ -93,6 +97,9 @@ impl ServeArgs {
             Ok(loaded) => loaded,
             Err(problems) => return output::refuse_all(&problems),
         };
+        if let Some(reason) = unusable_kafka_files(&loaded) {
+            return output::refuse_all(&[reason]);
+        }
         let filter = std::env::var("SYNOD_LOG").ok();
         if let Err(error) = logging::start(&loaded.config, filter.as_deref()) {
             return output::refuse_all(&[error]);
@@ -100,6 +107,7 @@ impl ServeArgs {
         if let Some(at) = loaded.replaced_listen() {
             tracing::warn!("listen ({at}) is ignored: listeners replaces it; remove the setting");
         }
+        loaded.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
         match synod_server::run(loaded.config, || Box::pin(synod_client::hangup::received())) {
             Ok(()) => ExitCode::SUCCESS,
             // What the operator wrote is wrong: a supervisor need not try again.
@@ -111,12 +119,34 @@ impl ServeArgs {
     }
 }
 
+/// Finds files of Apache Kafka that the operator may expect this broker to read. It runs before the
+/// broker creates anything in the data directory.
+fn unusable_kafka_files(Loaded { config, sources, .. }: &Loaded) -> Option<String> {
+    if config.data_dir.join("meta.properties").exists() {
+        return Some(format!(
+            "{} holds Apache Kafka's data (meta.properties), which Synod cannot read; set data_dir \
+             to an empty directory, and copy the topics from a running Kafka",
+            config.data_dir.display()
+        ));
+    }
+    let has_file = sources.values().any(|it| matches!(it, Source::File { .. }));
+    (config.kafka_environment && !has_file && Path::new(MOUNTED_PROPERTIES).exists()).then(|| {
+        format!(
+            "Synod does not read {MOUNTED_PROPERTIES}; convert it with `synod config import`, and \
+             name the result in SYNOD_CONFIG"
+        )
+    })
+}
+
 impl ConfigArgs {
     /// Merges flags, environment, file and defaults.
     pub(super) fn load(self) -> Result<Loaded, Vec<Problem>> {
         let mut env = Vec::new();
         let mut problems = Vec::new();
         for (name, value) in std::env::vars_os() {
+            if let Some(name) = name.to_str().filter(|name| name.starts_with("KAFKA_")) {
+                env.push((name.to_owned(), value.to_string_lossy().into_owned()));
+            }
             let Some(name) = name.to_str().filter(|name| name.starts_with("SYNOD_")) else {
                 continue;
             };
@@ -135,7 +165,9 @@ impl ConfigArgs {
                 Ok(text) => Some((path, text)),
                 Err(error) => {
                     let what = format!("the configuration file {path:?}");
-                    problems.push(Problem::Unreadable { what, reason: error.to_string() });
+                    let mut reason = error.to_string();
+                    reason.extend(std::fs::read(&path).ok().and_then(|it| import_hint(&path, &it)));
+                    problems.push(Problem::Unreadable { what, reason });
                     None
                 }
             },

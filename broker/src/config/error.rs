@@ -54,7 +54,19 @@ pub enum Problem {
         /// The words that a Kafka tool would get; they name setting, value and what is expected.
         reason: String,
     },
+    /// A key of Kafka's that cannot be applied.
+    KafkaKey {
+        /// Where it stands.
+        at: Source,
+        /// The key.
+        key: String,
+        /// Why not, and what to do.
+        reason: String,
+    },
 }
+
+/// Longest value that a problem quotes, in characters.
+const QUOTED_LENGTH: usize = 80;
 
 impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -72,6 +84,7 @@ impl fmt::Display for Problem {
                 write!(f, "{at}: {key} = {value:?}: expected {expected}")
             }
             Problem::BadTopicDefault { at, reason } => write!(f, "{at}: topic_defaults: {reason}"),
+            Problem::KafkaKey { at, key, reason } => write!(f, "{at}: Kafka's {key}: {reason}"),
         }
     }
 }
@@ -88,10 +101,24 @@ impl fmt::Display for ConfigError {
 
 impl std::error::Error for ConfigError {}
 
+/// A value as a problem shows it: of bounded length; `{:?}` escapes it.
+pub(super) fn quoted(text: &str) -> String {
+    match text.char_indices().nth(QUOTED_LENGTH) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text.to_owned(),
+    }
+}
+
 /// The known key nearest to `wrong`, if one is near enough to be what was meant.
 pub(super) fn nearest<'a>(wrong: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let wrong = wrong.to_ascii_lowercase().replace('-', "_");
     let wrong_leaf = leaf(&wrong);
+    // A key with another unit is another setting: retention.bytes does not replace retention.days.
+    let unit = |key: &str| key.rsplit(['.', '_']).next().unwrap_or_default().to_owned();
+    let known = known.filter(|key| {
+        !["ms", "minutes", "hours", "bytes"].contains(&&*unit(key))
+            || edit_distance(&unit(&wrong), &unit(key)) <= 1
+    });
     let scored = known.map(|key| {
         // The right name in the wrong section, or in none, is one step away.
         let whole = edit_distance(&wrong, key);
@@ -112,7 +139,7 @@ fn leaf(key: &str) -> &str {
 }
 
 /// Insertions, deletions, substitutions and swaps of neighbours that turn `a` into `b`.
-fn edit_distance(a: &str, b: &str) -> usize {
+pub(super) fn edit_distance(a: &str, b: &str) -> usize {
     strsim::osa_distance(&a.chars().take(64).collect::<String>(), b)
 }
 

@@ -1,11 +1,13 @@
-//! Merges the layers: defaults, file, environment, flags; each later one wins.
+//! Merges the layers: defaults, file, Kafka's variables, ours, flags; each later one wins.
 
-use super::error::nearest;
+use super::error::{nearest, quoted};
+use super::kafka::{self, Entry, Outcome, Status, UNRESOLVED, environment};
 use super::listeners::{self, LISTS, Listeners};
 use super::settings::{self, ALIASES, SETTINGS, TOPIC_DEFAULTS};
-use super::{ByteSize, Config, ConfigError, Problem};
+use super::{ByteSize, Config, ConfigError, HostPort, Problem};
 use std::collections::BTreeMap;
 use std::fmt;
+use std::net::{Ipv4Addr, SocketAddr};
 use synod_client::cli::{text_of_toml, toml_error};
 use synod_node::kafka_config::topic_config_table::{TOPIC_KEYS, topic_key};
 use toml::de::{DeTable, DeValue};
@@ -44,7 +46,7 @@ impl fmt::Display for Source {
 pub struct Layers {
     /// The configuration file: its path as the operator named it, and its text.
     pub file: Option<(String, String)>,
-    /// The environment. Only variables that begin with `SYNOD_` are looked at.
+    /// The environment. Only variables that begin with `SYNOD_` or `KAFKA_` are looked at.
     pub env: Vec<(String, String)>,
     /// Flags: the flag with its dashes, the setting's key, the value.
     pub flags: Vec<(String, String, String)>,
@@ -57,6 +59,8 @@ pub struct Loaded {
     pub config: Config,
     /// Origin of each key that does not have its default.
     pub sources: BTreeMap<String, Source>,
+    /// What the operator should know about Kafka's keys and variables.
+    pub warnings: Vec<String>,
 }
 
 impl Loaded {
@@ -81,11 +85,21 @@ const OTHER_VARIABLES: [&str; 8] = [
     "SYNOD_LOCK_TOKEN",
 ];
 
-/// Prefix of the broker's environment variables.
-const PREFIX: &str = "SYNOD_";
+/// Variables that images, compose files and install scripts set for their own use.
+const PACKAGING_VARIABLES: [&str; 9] = [
+    "SYNOD_VERSION",
+    "SYNOD_COMMIT",
+    "SYNOD_SHA256",
+    "SYNOD_IMAGE",
+    "SYNOD_IMAGE_TAG",
+    "SYNOD_TAG",
+    "SYNOD_HOME",
+    "SYNOD_UID",
+    "SYNOD_GID",
+];
 
-/// Longest value that a problem quotes, in characters.
-const QUOTED_LENGTH: usize = 80;
+/// Prefix of the broker's environment variables.
+pub(super) const PREFIX: &str = "SYNOD_";
 
 impl Layers {
     /// Merges and checks all layers.
@@ -101,17 +115,39 @@ impl Layers {
     /// # Errors
     /// As [`Layers::load`].
     pub fn load_with_memory(&self, total: Option<ByteSize>) -> Result<Loaded, ConfigError> {
+        let mut merge = self.merge(total, &[]);
+        if merge.config.kafka_environment {
+            merge = self.merge(total, &environment::translate(&self.env));
+            merge.container_defaults();
+        } else {
+            merge.warnings.extend(environment::unread(&self.env));
+        }
+        merge.finish()
+    }
+
+    fn merge(&self, total: Option<ByteSize>, kafka_variables: &[Outcome]) -> Merge {
         let mut merge = Merge::default();
         merge.config.memory.total = total;
         if let Some((path, text)) = &self.file {
             merge.file(path, text);
         }
+        merge.end_layer();
+        merge.kafka_variables(kafka_variables);
         merge.env(&self.env);
+        merge.end_layer();
         for (flag, key, value) in &self.flags {
             merge.set(key, value, Source::Flag(flag.clone()));
         }
-        merge.finish()
+        merge.end_layer();
+        merge
     }
+}
+
+/// What is wrong with the translated settings of a whole node.
+pub(super) fn check(outcomes: &[Outcome]) -> Vec<Problem> {
+    let mut merge = Merge::default();
+    outcomes.iter().for_each(|it| merge.apply(it));
+    merge.finish().err().map_or(Vec::new(), |error| error.problems)
 }
 
 #[derive(Default)]
@@ -120,6 +156,10 @@ struct Merge {
     listeners: Listeners,
     sources: BTreeMap<String, Source>,
     problems: Vec<Problem>,
+    warnings: Vec<String>,
+    /// The keys of Kafka's in the current layer. They are translated together, since one may take
+    /// precedence over another.
+    kafka_keys: Vec<Entry>,
 }
 
 impl Merge {
@@ -142,20 +182,89 @@ impl Merge {
         }
         let (own_key, own_value) = settings::translate(key, value);
         let Some(setting) = settings::find(own_key) else {
-            let mut known = known_keys();
-            if let Some((name, _)) = key.strip_prefix("listener.").and_then(|it| it.split_once('.'))
-            {
-                known.extend(listeners::keys().map(|key| format!("listener.{name}.{key}")));
-            }
-            let nearest = nearest(key, known.iter().map(String::as_str)).map(str::to_owned);
-            self.problems.push(Problem::UnknownKey { at, key: quoted(key), nearest });
-            return;
+            return self.not_a_setting(key, value, at);
         };
         match (setting.set)(&mut self.config, &own_value) {
             Ok(()) => {
                 self.sources.insert(setting.key.to_owned(), at);
             }
             Err(_) => self.bad_value(key, value, (setting.expected)(), at),
+        }
+    }
+
+    fn not_a_setting(&mut self, key: &str, value: &str, at: Source) {
+        if let Some(key) = key.strip_prefix(UNRESOLVED) {
+            let reason = format!("{}; then delete this line", value.replace(char::is_control, " "));
+            return self.problems.push(Problem::KafkaKey { at, key: quoted(key), reason });
+        }
+        if kafka::is_key(key) {
+            return self.kafka_keys.push(Entry { key: quoted(key), value: value.into(), at });
+        }
+        let mut known = known_keys();
+        if let Some((name, _)) = key.strip_prefix("listener.").and_then(|it| it.split_once('.')) {
+            known.extend(listeners::keys().map(|key| format!("listener.{name}.{key}")));
+        }
+        let nearest = kafka::misspelt(key)
+            .or_else(|| nearest(key, known.iter().map(String::as_str)))
+            .map(str::to_owned);
+        self.problems.push(Problem::UnknownKey { at, key: quoted(key), nearest });
+    }
+
+    /// Applies the layer's keys of Kafka's, unless it has our key for the same setting too. One
+    /// that has no effect is an error, like any other key that is not a setting.
+    fn end_layer(&mut self) {
+        let entries = std::mem::take(&mut self.kafka_keys);
+        for (mut outcome, entry) in kafka::translate_keys(&entries).into_iter().zip(&entries) {
+            let is_same_layer = |at: &Source| match (at, &entry.at) {
+                (Source::Env(name), Source::Env(_)) => name.starts_with(PREFIX),
+                (at, own) => std::mem::discriminant(at) == std::mem::discriminant(own),
+            };
+            outcome.settings.retain(|it| !self.sources.get(&it.0).is_some_and(is_same_layer));
+            match outcome.status {
+                Status::Translated | Status::Overridden => self.apply(&outcome),
+                _ => self.reject(&outcome, "remove the key"),
+            }
+        }
+    }
+
+    fn kafka_variables(&mut self, outcomes: &[Outcome]) {
+        for outcome @ Outcome { key, at, note, .. } in outcomes {
+            self.apply(outcome);
+            match outcome.status {
+                Status::Unresolved => self.reject(outcome, "correct or remove the variable"),
+                Status::Ignored => self.warnings.push(format!("{at}: ignoring {key}: {note}")),
+                _ => {}
+            }
+        }
+    }
+
+    fn apply(&mut self, outcome: &Outcome) {
+        for (key, value) in &outcome.settings {
+            self.set(key, value, outcome.at.clone());
+        }
+        if outcome.status == Status::Translated && !outcome.note.is_empty() {
+            self.warnings.push(format!("{}: {}: {}", outcome.at, outcome.key, outcome.note));
+        }
+    }
+
+    fn reject(&mut self, Outcome { key, at, note, .. }: &Outcome, advice: &str) {
+        let reason = format!("{} ({advice})", note.trim_end_matches('.'));
+        self.problems.push(Problem::KafkaKey { at: at.clone(), key: key.clone(), reason });
+    }
+
+    /// The defaults of `kafka_environment`.
+    fn container_defaults(&mut self) {
+        let is_unset = |key: &str| !self.sources.contains_key(key);
+        let everywhere =
+            |it: &HostPort| SocketAddr::from((Ipv4Addr::UNSPECIFIED, it.port())).into();
+        if is_unset("listen") && !self.listeners.are_named {
+            self.config.listen = everywhere(&self.config.listen);
+        }
+        if is_unset("http_listen") {
+            self.config.http_listen = everywhere(&self.config.http_listen);
+        }
+        if is_unset("data_dir") {
+            self.config.data_dir = "/var/lib/synod".into();
         }
     }
 
@@ -172,7 +281,8 @@ impl Merge {
         match DeTable::parse(text) {
             Ok(table) => self.table("", table.get_ref(), &at),
             Err(error) => {
-                let (position, reason) = toml_error(text, &error);
+                let (position, mut reason) = toml_error(text, &error);
+                reason.extend(kafka::import_hint(path, text.as_bytes()));
                 self.problems.push(Problem::Syntax { at: at(position), reason });
             }
         }
@@ -222,7 +332,9 @@ impl Merge {
         for (name, value) in ours {
             let at = Source::Env(name.clone());
             let key = by_name.get(name).map(ToString::to_string);
-            match key.or_else(|| listeners::key_of_variable(name)) {
+            let of_kafka = || Some(environment::key_of(&name[PREFIX.len()..]));
+            let key = key.or_else(|| listeners::key_of_variable(name));
+            match key.or_else(|| of_kafka().filter(|it| kafka::is_key(it))) {
                 Some(key) => self.set(&key, value, at),
                 None => {
                     // Compared as keys, so that the prefix they share makes nothing look near.
@@ -253,7 +365,7 @@ impl Merge {
         }
         self.problems.extend(of_listeners);
         if self.problems.is_empty() {
-            Ok(Loaded { config: self.config, sources: self.sources })
+            Ok(Loaded { config: self.config, sources: self.sources, warnings: self.warnings })
         } else {
             Err(ConfigError { problems: self.problems })
         }
@@ -278,28 +390,24 @@ fn is_superseded(name: &str, variables: &[(String, String)]) -> bool {
     })
 }
 
-/// Variables with our prefix that others set: the client commands', and those that Kubernetes
-/// gives to every container beside a service called `synod` or `synod-…`. Each such service has a
-/// variable `…_SERVICE_HOST`; without one, `SYNOD_HTTP_PORT` is a misspelt setting.
+/// Variables with our prefix that others set.
 fn is_foreign(name: &str, variables: &[(String, String)]) -> bool {
-    let mut services = variables.iter().filter_map(|(name, _)| name.strip_suffix("_SERVICE_HOST"));
-    let is_of_service = |service| {
-        name.strip_prefix(service).is_some_and(|rest| {
-            ["_PORT", "_SERVICE_HOST", "_SERVICE_PORT"].iter().any(|it| rest.starts_with(it))
-        })
-    };
     OTHER_VARIABLES.contains(&name)
-        || services.any(is_of_service)
+        || PACKAGING_VARIABLES.contains(&name)
+        || is_of_kubernetes(name, variables)
         || name.starts_with("SYNOD_CLIENT_")
         || name == "SYNOD_PORT"
         || name.starts_with("SYNOD_PORT_")
         || name.starts_with("SYNOD_SERVICE_")
 }
 
-/// A value as a problem shows it: of bounded length; `{:?}` escapes it.
-fn quoted(text: &str) -> String {
-    match text.char_indices().nth(QUOTED_LENGTH) {
-        Some((end, _)) => format!("{}…", &text[..end]),
-        None => text.to_owned(),
-    }
+/// Whether Kubernetes gives this variable to every container beside a service. Each service has a
+/// variable `…_SERVICE_HOST`; without one, `SYNOD_HTTP_PORT` is a misspelt setting.
+pub(super) fn is_of_kubernetes(name: &str, variables: &[(String, String)]) -> bool {
+    let mut services = variables.iter().filter_map(|(name, _)| name.strip_suffix("_SERVICE_HOST"));
+    services.any(|service| {
+        name.strip_prefix(service).is_some_and(|rest| {
+            ["_PORT", "_SERVICE_HOST", "_SERVICE_PORT"].iter().any(|it| rest.starts_with(it))
+        })
+    })
 }

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use synod_wire::security::Protocol;
 
+use super::layers::PREFIX;
 use super::settings::{self, Setting};
 use super::{ClientAuth, Config, ListenerConfig, Problem, Source};
 
@@ -42,7 +43,10 @@ impl Written {
     fn replaces(&self, other: &Written) -> bool {
         let wins = match other.at {
             Source::Flag(_) => false,
-            Source::Env(_) => matches!(self.at, Source::Env(_) | Source::Flag(_)),
+            Source::Env(_) => match &self.at {
+                Source::Env(name) => name.starts_with(PREFIX),
+                at => matches!(at, Source::Flag(_)),
+            },
             Source::File { .. } | Source::Default => true,
         };
         wins && self.key == LISTS[0].0 && other.key == "listen"
@@ -56,7 +60,7 @@ type Values = BTreeMap<&'static str, Written>;
 pub(super) struct Listeners {
     by_name: BTreeMap<String, Values>,
     /// Whether there is more than `listen` and `advertise`.
-    are_named: bool,
+    pub(super) are_named: bool,
 }
 
 impl Listeners {

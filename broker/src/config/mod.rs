@@ -5,6 +5,7 @@
 //! value means the same and fails with the same words wherever it was written.
 
 mod error;
+mod kafka;
 mod layers;
 mod listeners;
 mod memory;
@@ -13,6 +14,8 @@ mod show;
 mod values;
 
 pub use error::{ConfigError, Problem};
+pub(crate) use kafka::import_hint;
+pub use kafka::{Import, Outcome, Status, describe_kafka_keys};
 pub use layers::{Layers, Loaded, Source};
 pub(crate) use memory::available_memory;
 pub use show::{Description, describe_settings, show_default, show_effective, show_json};

@@ -258,6 +258,16 @@ pub(super) static SETTINGS: &[Setting] = &[
          which prevents a rollback. 0: only on `synod cluster upgrade`."
     ),
     setting!(
+        start_drained,
+        "Whether this broker drains itself at every startup, so that it gets replicas only when \
+         there are too few other brokers."
+    ),
+    setting!(
+        kafka_environment,
+        "Whether the broker stands in for Kafka's container image: it reads KAFKA_* variables, \
+         listens on all addresses, and keeps its data in /var/lib/synod by default."
+    ),
+    setting!(
         limits.frame_size,
         ByteSize(KIB)..=ByteSize(synod_node::limits::FRAME_SIZE_CEILING as u64),
         "Maximum request size. A client that announces a larger request is disconnected."

@@ -4,6 +4,9 @@ use super::settings::{ALIASES, KAFKA_KEYS, SETTINGS, Setting, TOPIC_DEFAULTS};
 use super::{ByteSize, Config, ListenerConfig, Loaded, Source, listeners};
 use std::fmt::Write;
 
+/// Settings whose default changes with `join`, `listeners` or `kafka_environment`.
+const UNPINNED: [&str; 4] = ["node_id", "listen", "http_listen", "data_dir"];
+
 /// The documentation of one setting.
 #[derive(Clone, Debug)]
 pub struct Description {
@@ -69,7 +72,7 @@ pub fn show_default() -> String {
         for alias in setting.aliases {
             let _ = writeln!(text, "# Also accepted under its earlier name, {alias}.");
         }
-        let is_comment = setting.is_default_derived || ["node_id", "listen"].contains(&setting.key);
+        let is_comment = setting.is_default_derived || UNPINNED.contains(&setting.key);
         let _ = match setting.default {
             Some(value) if is_comment => writeln!(text, "# {name} = {value}"),
             Some(value) => writeln!(text, "{name} = {value}"),
@@ -123,7 +126,7 @@ pub fn show_json(loaded: &Loaded) -> serde_json::Value {
 /// A key, the value in force, and where that comes from.
 type Row<'a> = (String, Option<toml::Value>, &'a Source);
 
-fn rows(loaded @ Loaded { config, sources }: &Loaded) -> impl Iterator<Item = Row<'_>> {
+fn rows(loaded @ Loaded { config, sources, .. }: &Loaded) -> impl Iterator<Item = Row<'_>> {
     let is_in_force = move |key| match key {
         // A broker that joins chooses `peer_listen` at startup.
         "peer_listen" => !config.joins() || sources.contains_key(key),

@@ -26,7 +26,7 @@ fn problems(layers: &Layers) -> Vec<String> {
 
 #[test]
 fn nothing_written_gives_the_documented_defaults() {
-    let Loaded { config, sources } = loaded(&Layers::default());
+    let Loaded { config, sources, .. } = loaded(&Layers::default());
     assert_eq!(config, Config::default());
     assert!(sources.is_empty());
     assert_eq!(config.listen.to_string(), "127.0.0.1:9092");
@@ -56,7 +56,7 @@ fn flags_win_over_environment_over_file_over_default() {
             layers.flags = vec![("--node-id".into(), "node_id".into(), "30".into())];
             expected = (30, Some(Source::Flag("--node-id".into())));
         }
-        let Loaded { config, sources } = loaded(&layers);
+        let Loaded { config, sources, .. } = loaded(&layers);
         assert_eq!((config.node_id, sources.get("node_id").cloned()), expected, "{present:03b}");
     }
 }

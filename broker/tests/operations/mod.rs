@@ -6,6 +6,7 @@ mod cli;
 mod cluster_identity;
 mod deploy;
 pub(crate) mod http;
+mod kafka_config;
 mod kubernetes;
 mod lag;
 mod machines;

@@ -28,6 +28,11 @@ fn the_configuration_reference_is_current() {
 }
 
 #[test]
+fn the_table_of_kafka_keys_is_current() {
+    check("migrating-from-kafka.md", &[("kafka-keys", settings::kafka_keys())]);
+}
+
+#[test]
 fn the_cli_reference_is_current() {
     let sections =
         [("commands-without-json", commands::without_json()), ("commands", commands::all())];

@@ -1,6 +1,6 @@
 //! The broker's settings, and those with Kafka's names.
 
-use synod_broker::config::{Description, describe_settings};
+use synod_broker::config::{Description, describe_kafka_keys, describe_settings};
 use synod_node::kafka_config::broker_config_table::BrokerKey;
 use synod_node::kafka_config::config_key::{ConfigKey, Effect, Rule};
 use synod_node::kafka_config::topic_config_table::{FENCE_LOCK, TOPIC_KEYS};
@@ -40,17 +40,31 @@ fn broker_row(setting: &Description) -> [String; 5] {
     ]
 }
 
-/// The names that the broker accepts, and those under which DescribeConfigs shows the setting. The
-/// documentation of the latter names the key.
+/// The keys of Kafka's that become this setting, and those under which DescribeConfigs shows it.
+/// The documentation of the latter names the key.
 fn kafka_names(setting: &Description) -> Vec<&'static str> {
     let mentions = [format!("({})", setting.key), format!("Overrides {}.", setting.key)];
     let all = BrokerKey::all().into_iter();
     let shown = all.filter(|key| mentions.iter().any(|mention| key.doc().contains(mention)));
     let mut names: Vec<_> = shown.map(|key| key.name()).collect();
-    names.extend(&setting.kafka_aliases);
+    let rows = describe_kafka_keys().into_iter();
+    names.extend(rows.filter(|row| row.1.as_deref() == Some(setting.key)).flat_map(|row| row.0));
     names.sort_unstable();
     names.dedup();
     names
+}
+
+/// The keys that become a setting, and then the others.
+pub(crate) fn kafka_keys() -> String {
+    let (settings, others): (Vec<_>, Vec<_>) =
+        describe_kafka_keys().into_iter().partition(|row| row.1.is_some());
+    let tables = [settings, others].map(|rows| {
+        let rows = rows.into_iter();
+        let rows =
+            rows.map(|(keys, setting, remark)| [codes(keys), codes(setting), prose(&remark)]);
+        table(["Kafka's key", "Synod's setting", "remark"], rows)
+    });
+    tables.concat()
 }
 
 pub(crate) fn dynamic() -> String {

@@ -81,6 +81,10 @@ pub struct Config {
     pub idle_after_decommission: bool,
     /// How long all brokers run a newer version before the cluster uses it. Zero: for ever.
     pub upgrade_delay: Duration,
+    /// Whether this broker drains itself at every startup.
+    pub start_drained: bool,
+    /// Whether this broker stands in for Kafka's container image.
+    pub kafka_environment: bool,
     /// Which of the settings that the cluster would choose the operator has chosen.
     pub chosen: Vec<&'static str>,
     /// Bounds that keep memory and descriptors in check.
@@ -175,6 +179,8 @@ impl Default for Config {
             auto_rebalance: true,
             idle_after_decommission: false,
             upgrade_delay: DAY,
+            start_drained: false,
+            kafka_environment: false,
             chosen: Vec::new(),
             rack: None,
             replica_selector_class: None,

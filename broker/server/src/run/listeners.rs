@@ -92,11 +92,16 @@ pub(super) async fn start_http(
 }
 
 /// Where the broker says that it can be reached.
-pub(super) fn endpoints(peers: &Peers, listeners: &Listeners, http: SocketAddr) -> Vec<Endpoint> {
+pub(super) fn endpoints(
+    config: &Config,
+    peers: &Peers,
+    listeners: &Listeners,
+    http: SocketAddr,
+) -> Vec<Endpoint> {
     let is_local =
         |it: &Bound| it.address.ip().is_loopback() && it.listener.config.advertise.is_none();
     let has_remote_peers = peers.membership().members.len() > 1 && !peers.address().is_loopback();
-    if has_remote_peers && listeners.kafka.iter().all(is_local) {
+    if has_remote_peers && !config.start_drained && listeners.kafka.iter().all(is_local) {
         tracing::warn!(
             "this broker listens for clients only on loopback, so clients on other machines \
              cannot use the partitions that it leads; set --listen, for example to 0.0.0.0:9092"
