@@ -60,6 +60,14 @@ pub(crate) struct BrokerStatus {
     pub(crate) maintenance: bool,
 }
 
+impl BrokerStatus {
+    /// Whether it stands in for a dedicated controller: drained, and without a listener for
+    /// clients.
+    pub(crate) fn serves_no_clients(&self) -> bool {
+        self.drained && self.broker.kafka.is_empty()
+    }
+}
+
 /// One attempt to lead a partition.
 ///
 /// ```

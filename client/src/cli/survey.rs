@@ -100,12 +100,16 @@ impl Survey {
         let warnings = registered.iter().flatten().flat_map(warnings).collect();
         let brokers = match registered {
             Ok(registered) => {
-                let looks = registered.into_iter().map(async |BrokerStatus { broker, .. }| {
-                    let answer = admin.replicas_and_fault(broker.id).await;
+                let looks = registered.into_iter().map(async |status| {
+                    let RegisteredBroker { id, lost, older_copy, .. } = status.broker;
+                    if status.serves_no_clients() && !lost {
+                        let answer = Ok(None);
+                        return (id, Surveyed { lost, older_copy, metadata_fault: None, answer });
+                    }
+                    let answer = admin.replicas_and_fault(id).await;
                     let metadata_fault = answer.as_ref().ok().and_then(|(_, fault)| *fault);
                     let answer = answer.map(|(replicas, _)| Some(replicas.into_iter().collect()));
                     let answer = answer.map_err(|error| error.to_string());
-                    let RegisteredBroker { id, lost, older_copy, .. } = broker;
                     (id, Surveyed { lost, older_copy, metadata_fault, answer })
                 });
                 join_all(looks).await
@@ -302,7 +306,7 @@ impl Survey {
 
 fn warnings(status: &BrokerStatus) -> impl Iterator<Item = Problem> {
     let id = status.broker.id;
-    let drained = status.drained.then(|| {
+    let drained = (status.drained && !status.serves_no_clients()).then(|| {
         let detail = format!(
             "drained, so it gets no replicas; to undo this, run synod cluster undrain {id}"
         );
