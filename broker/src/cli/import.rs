@@ -16,7 +16,7 @@ use crate::config::{Import, Outcome, Source, Status};
 const EXAMPLES: &str = "\
 Examples:
   synod config import server.properties
-  synod config import server.properties --output /etc/synod/synod.toml --force --json
+  synod config import server.properties --output node1.toml --force --json
 
 Exit code 1 means that the file was written, but that a broker rejects it until
 you have resolved the keys that the report marks.";

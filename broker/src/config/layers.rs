@@ -115,9 +115,9 @@ impl Layers {
     /// # Errors
     /// As [`Layers::load`].
     pub fn load_with_memory(&self, total: Option<ByteSize>) -> Result<Loaded, ConfigError> {
-        let mut merge = self.merge(total, &[]);
+        let mut merge = self.merge(total, Vec::new());
         if merge.config.kafka_environment {
-            merge = self.merge(total, &environment::translate(&self.env));
+            merge = self.merge(total, environment::translate(&self.env));
             merge.container_defaults();
         } else {
             merge.warnings.extend(environment::unread(&self.env));
@@ -125,7 +125,7 @@ impl Layers {
         merge.finish()
     }
 
-    fn merge(&self, total: Option<ByteSize>, kafka_variables: &[Outcome]) -> Merge {
+    fn merge(&self, total: Option<ByteSize>, kafka_variables: Vec<Outcome>) -> Merge {
         let mut merge = Merge::default();
         merge.config.memory.total = total;
         if let Some((path, text)) = &self.file {
@@ -222,16 +222,22 @@ impl Merge {
             outcome.settings.retain(|it| !self.sources.get(&it.0).is_some_and(is_same_layer));
             match outcome.status {
                 Status::Translated | Status::Overridden => self.apply(&outcome),
-                _ => self.reject(&outcome, "remove the key"),
+                Status::NotNeeded | Status::Ignored => self.reject(&outcome, "remove the key"),
+                Status::Unresolved => self.reject(&outcome, "correct or replace the key"),
             }
         }
     }
 
-    fn kafka_variables(&mut self, outcomes: &[Outcome]) {
-        for outcome @ Outcome { key, at, note, .. } in outcomes {
-            self.apply(outcome);
+    fn kafka_variables(&mut self, outcomes: Vec<Outcome>) {
+        for mut outcome in outcomes {
+            if outcome.key == kafka::ROLES {
+                // The defaults of a role do not override the file.
+                outcome.settings.retain(|it| !self.sources.contains_key(&it.0));
+            }
+            self.apply(&outcome);
+            let Outcome { key, at, note, .. } = &outcome;
             match outcome.status {
-                Status::Unresolved => self.reject(outcome, "correct or remove the variable"),
+                Status::Unresolved => self.reject(&outcome, "correct or remove the variable"),
                 Status::Ignored => self.warnings.push(format!("{at}: ignoring {key}: {note}")),
                 _ => {}
             }

@@ -14,9 +14,10 @@ const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/kafk
 /// The exit code, stdout and stderr of `synod config ARGS` in a directory.
 fn config(directory: &Path, args: &str) -> (i32, String, String) {
     let mut command = command_at("", &["config"]);
-    let output = command.args(args.split(' ')).current_dir(directory).output().unwrap();
-    let [stdout, stderr] = [output.stdout, output.stderr].map(|it| String::from_utf8(it).unwrap());
-    (output.status.code().unwrap(), stdout, stderr)
+    let output = command.args(args.split(' ')).current_dir(directory).output().expect("it runs");
+    let [stdout, stderr] =
+        [output.stdout, output.stderr].map(|it| String::from_utf8(it).expect("text"));
+    (output.status.code().expect("it exits"), stdout, stderr)
 }
 
 #[test]
@@ -138,11 +139,12 @@ fn dedicated_controllers_admit_brokers_and_get_no_replicas() {
          node d 4 broker $clients; node e 5 broker $clients
          ready a b c d e
          export SYNOD_BROKERS=d:19092
-         on e synod topic create orders -p 6 --replication-factor 2
+         on e synod cluster health --wait=60
+         on e synod topic create orders -p 6
          for p in $(seq 0 5); do echo $p | on e synod produce orders -p $p; done
          stop a
          [ $(on e synod consume orders -o beginning -e | wc -l) = 6 ]
          on e synod topic describe orders --json | tr -d ' \n' > described
-         [ $(grep -oE '"replicas":\[(4,5|5,4)\]' described | wc -l) = 6 ]"#
+         [ $(grep -oE '"replicas":\[[45]\]' described | wc -l) = 6 ]"#
     ));
 }

@@ -15,6 +15,7 @@ pub use import::Import;
 pub(super) use import::UNRESOLVED;
 pub(crate) use import::import_hint;
 pub(super) use keys::{is_key, translate as translate_keys};
+pub(super) use node::ROLES;
 pub use table::describe_kafka_keys;
 pub(super) use table::misspelt;
 

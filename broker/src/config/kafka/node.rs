@@ -14,7 +14,7 @@ use crate::config::HostPort;
 const LISTENERS: &str = "listeners";
 const ADVERTISED: &str = "advertised.listeners";
 const PROTOCOLS: &str = "listener.security.protocol.map";
-const ROLES: &str = "process.roles";
+pub(in crate::config) const ROLES: &str = "process.roles";
 const VOTERS: &str = "controller.quorum.voters";
 const BOOTSTRAP: &str = "controller.quorum.bootstrap.servers";
 const PEER_NAMES: [&str; 2] = ["controller.listener.names", "control.plane.listener.name"];
@@ -67,11 +67,20 @@ pub(super) fn translate(entries: &[Entry], outcomes: &mut [Outcome]) {
         node.skip(ROLES, Unresolved, "expected broker, controller or both");
     }
     let (listeners, advertised) = node.listeners();
+    let has_peer_listener = listeners.iter().any(|it| node.is_peer_listener(&it.name));
+    if roles.contains(&"controller") && !has_peer_listener {
+        node.skip(PEER_NAMES[0], Unresolved, "expected the name of one of the listeners");
+    }
     let is_alone = node.quorum(roles == ["broker"], listeners.iter().chain(&advertised));
     let is_secured = node.peer_port(&listeners, is_alone && roles != ["controller"]);
     match roles == ["controller"] {
         true => node.dedicated_controller(is_secured),
         false => node.client_listeners(&listeners, &advertised),
+    }
+    if roles.len() == 1 {
+        // Kafka's default. Ours counts dedicated controllers as brokers, and would put replicas
+        // there.
+        node.add_default("default_replication_factor", "1");
     }
 }
 
@@ -109,6 +118,13 @@ impl<'a> Node<'a> {
             }
             outcome.status = Translated;
             outcome.settings.push((setting.into(), value.into()));
+        }
+    }
+
+    /// Adds a setting that follows from the node's role, unless another key sets it.
+    fn add_default(&mut self, setting: &str, value: &str) {
+        if !self.outcomes.iter().flat_map(|it| &it.settings).any(|it| it.0 == setting) {
+            self.add(&[ROLES], setting, value);
         }
     }
 
@@ -279,10 +295,7 @@ impl<'a> Node<'a> {
         self.add(&[ROLES], LISTENERS, "CONTROLLER://127.0.0.1:0");
         self.add(&[ROLES], PROTOCOLS, &format!("CONTROLLER:{protocol}"));
         // It does not know the brokers' retention, and may hold replicas while they are too few.
-        let retention = "topic_defaults.retention.ms";
-        if !self.outcomes.iter().flat_map(|it| &it.settings).any(|it| it.0 == retention) {
-            self.add(&[ROLES], retention, "-1");
-        }
+        self.add_default("topic_defaults.retention.ms", "-1");
         self.warn(ROLES, "this node is a drained broker; Synod needs no dedicated controllers");
     }
 }

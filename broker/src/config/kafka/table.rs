@@ -99,7 +99,7 @@ static ROWS: &[(&str, Rule)] = &[
         "authorizer.class.name",
         Guard(
             is_built_in_authorizer,
-            "Synod enforces Kafka's ACLs but loads no custom authorizer: set acl.enabled, and \
+            "Synod enforces Kafka's ACLs but loads no custom authorizer; set acl.enabled, and \
              express the policy as ACLs",
         ),
     ),
@@ -264,7 +264,7 @@ static ROWS: &[(&str, Rule)] = &[
     ),
     (
         "log.message.timestamp.difference.max.ms",
-        Ignored("use topic_defaults.message.timestamp.before.max.ms and .after.max.ms"),
+        Ignored("use log.message.timestamp.before.max.ms and its .after.max.ms"),
     ),
     (
         "log.dir.failure.timeout.ms alter.log.dirs.* replica.alter.log.dirs.*",
@@ -395,8 +395,10 @@ pub fn describe_kafka_keys() -> Vec<(Vec<&'static str>, Option<String>, String)>
             Node(text) => (None, format!("Translated: {text}")),
             NotNeeded(text) => (None, format!("Not needed: {text}")),
             Ignored(text) | IgnoredUnless("", text) => (None, format!("Ignored: {text}")),
-            IgnoredUnless(value, text) => (None, format!("Ignored unless {value}: {text}")),
-            Guard(_, text) => (alias, format!("Unresolved if Synod cannot honour it: {text}")),
+            IgnoredUnless(value, text) => {
+                (None, format!("Not needed if {value}, else ignored: {text}"))
+            }
+            Guard(_, text) => (alias, format!("Some values are unresolved: {text}")),
         };
         (keys, setting, remark)
     };

@@ -207,6 +207,9 @@ fn a_secured_cluster_stays_secured() {
         (PeerTls::Off, "127.0.0.1:9093")
     );
 
+    let misnamed = import(&secured.replace("names=KRAFT", "names=KRAFTS"));
+    assert_eq!(misnamed.outcomes[3].status, Status::Unresolved, "KRAFT must not serve clients");
+
     let incomplete = import(&secured.replace("ssl.keystore.location", "#"));
     assert!(!incomplete.is_complete());
     assert!(incomplete.problems.iter().any(|it| it.to_string().starts_with("server.properties:5")));
@@ -332,6 +335,9 @@ fn kafkas_variables_win_over_container_defaults_and_the_file_but_not_over_ours()
     assert_eq!(with_file(&ours), "/ours PLAINTEXT/PLAINTEXT/a:2");
     let ours = format!("{kafkas} SYNOD_LISTENERS=SASL_PLAINTEXT://a:3");
     assert_eq!(with_file(&ours), "/kafka SASL_PLAINTEXT/SASL_PLAINTEXT/a:3");
+    let broker = image("KAFKA_PROCESS_ROLES=broker").env;
+    let replicated = Layers { env: broker, ..file("default_replication_factor = 3") };
+    assert_eq!(load(&replicated).config.default_replication_factor, 3);
     let advertised = with_file("KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://mq1:4");
     assert_eq!(advertised, "/file PLAINTEXT/PLAINTEXT/0.0.0.0:4>mq1:4");
 }
