@@ -32,7 +32,7 @@ Examples:
   synod serve --listen 0.0.0.0:9092 --advertise mq1.lan:9092
   echo hello | synod produce greetings
   synod consume greetings -o beginning -e
-  synod topic create orders --partitions 6 --config retention.ms=86400000
+  synod topic create orders --partitions 6 --config retention.ms=7d
   synod config check --config synod.toml";
 
 /// A message-queue broker that speaks the Kafka protocol, and its tools.

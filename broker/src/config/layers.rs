@@ -8,7 +8,7 @@ use super::{ByteSize, Config, ConfigError, HostPort, Problem};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::{Ipv4Addr, SocketAddr};
-use synod_client::cli::{text_of_toml, toml_error};
+use synod_client::cli::{plain_setting_value, text_of_toml, toml_error};
 use synod_node::kafka_config::topic_config_table::{TOPIC_KEYS, topic_key};
 use toml::de::{DeTable, DeValue};
 
@@ -165,13 +165,14 @@ struct Merge {
 impl Merge {
     fn set(&mut self, key: &str, value: &str, at: Source) {
         if let Some(row) = key.strip_prefix(TOPIC_DEFAULTS).and_then(topic_key) {
-            match row.canonical(value) {
+            let plain = plain_setting_value(row.name, value);
+            match plain.and_then(|it| row.canonical(&it).map_err(|error| error.to_string())) {
                 Ok(value) => {
                     self.config.topic_defaults.insert(row.name.to_owned(), value);
                     self.sources.insert(key.to_owned(), at);
                 }
                 Err(error) => {
-                    let reason = error.to_string().escape_debug().to_string();
+                    let reason = error.escape_debug().to_string();
                     self.problems.push(Problem::BadTopicDefault { at, reason });
                 }
             }

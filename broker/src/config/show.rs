@@ -84,7 +84,7 @@ pub fn show_default() -> String {
          # [listener.secure]\n# address = \"0.0.0.0:9093\"\n# protocol = \"SASL_SSL\"\n\
          \n[topic_defaults]\n\n\
          # Defaults for Kafka's topic settings, for example:\n\
-         # retention.ms = 604800000\n# segment.bytes = 1073741824\n",
+         # retention.ms = \"7d\"\n# segment.bytes = \"1GiB\"\n",
     );
     text
 }

@@ -258,6 +258,15 @@ fn topic_defaults_are_judged_by_the_topic_settings_own_rules() {
 }
 
 #[test]
+fn topic_defaults_take_the_units_of_their_settings() {
+    let text = "[topic_defaults]\nretention.ms = '7d'\nsegment.bytes = '1GiB'";
+    let defaults = loaded(&file(text)).config.topic_defaults;
+    assert_eq!(defaults.into_values().collect::<Vec<_>>(), ["604800000", "1073741824"]);
+    let problems = problems(&file("[topic_defaults]\nretention.bytes = '7d'"));
+    assert!(problems[0].starts_with("synod.toml:2: topic_defaults: retention.bytes takes a size"));
+}
+
+#[test]
 fn join_takes_several_addresses() {
     let first = loaded(&file("join = ['a:9192', '2@[::1]:9192']"));
     let seeds: Vec<_> = first.config.seeds().map(Seed::to_string).collect();

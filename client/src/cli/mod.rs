@@ -45,6 +45,7 @@ mod toml_text;
 mod topic;
 mod topic_run;
 mod transaction;
+mod units;
 mod user;
 
 use std::process::ExitCode;
@@ -72,6 +73,7 @@ pub use toml_text::{text_of_toml, toml_error};
 pub use toml_text::toml_error as mistake_in_toml;
 pub use topic::TopicCommand;
 pub use transaction::TransactionCommand;
+pub use units::plain_setting_value;
 pub use user::UserCommand;
 
 /// A command that talks to a cluster.

@@ -5,6 +5,7 @@ use clap::{Args, Subcommand};
 use super::complete;
 use super::connect::AdminArgs;
 use super::moves::MoveArgs;
+use super::units::parse_setting;
 
 /// What to do with topics.
 #[derive(Debug, Subcommand)]
@@ -48,7 +49,7 @@ pub struct CreateArgs {
         value_parser = clap::value_parser!(i16).range(1..)
     )]
     pub replicas: Option<i16>,
-    /// Topic setting, such as retention.ms=86400000; may be repeated
+    /// Topic setting, such as retention.ms=7d or segment.bytes=1GiB; may be repeated
     #[arg(short, long, value_name = "NAME=VALUE", value_parser = parse_setting)]
     pub config: Vec<(String, String)>,
     /// Succeed if the topic already exists
@@ -88,7 +89,7 @@ pub struct AlterArgs {
     /// Topic name
     #[arg(add = complete::topics())]
     pub topic: String,
-    /// Set a setting to this value; may be repeated
+    /// Change a setting, such as retention.ms=7d or segment.bytes=1GiB; may be repeated
     #[arg(short, long, value_name = "NAME=VALUE", value_parser = parse_setting)]
     pub set: Vec<(String, String)>,
     /// Reset a setting to its default; may be repeated
@@ -175,16 +176,8 @@ Example file:
   replicas = 3
   [topic.orders]
   partitions = 12
-  config.retention.ms = 86400000
+  config.retention.ms = '7d'
 
 Topics that are not in the file are neither changed nor deleted. For topics in
 the file, omitted settings are reset to their defaults. If any change is
 invalid, nothing is changed.";
-
-/// `NAME=VALUE`, the value may be empty.
-fn parse_setting(text: &str) -> Result<(String, String), String> {
-    match text.split_once('=') {
-        Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
-        _ => Err("expected NAME=VALUE".into()),
-    }
-}

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use toml::de::{DeTable, DeValue};
 
-use crate::cli::{text_of_toml, toml_error};
+use crate::cli::{plain_setting_value, text_of_toml, toml_error};
 
 /// Most characters of a wrong value that a message repeats.
 const QUOTED_LENGTH: usize = 40;
@@ -152,18 +152,20 @@ impl Reader<'_> {
                 DeValue::Table(inner) => {
                     self.configs(section, &format!("{name}."), inner, topic);
                 }
-                value_of => match text_of_toml(value_of) {
-                    Some(text) => {
-                        topic.configs.insert(name, text);
+                other => {
+                    let plain = match text_of_toml(other) {
+                        Some(text) => plain_setting_value(&name, &text),
+                        None => Err(format!("{name} must be a string, a number or a boolean")),
+                    };
+                    match plain {
+                        Ok(plain) => {
+                            topic.configs.insert(name, plain);
+                        }
+                        Err(reason) => {
+                            self.problem(value.span().start, format!("{section}.config.{reason}"));
+                        }
                     }
-                    None => {
-                        let reason = "must be a string, a number or a boolean";
-                        self.problem(
-                            value.span().start,
-                            format!("{section}.config.{name} {reason}"),
-                        );
-                    }
-                },
+                }
             }
         }
     }
@@ -237,6 +239,7 @@ mod tests {
             ("[topic]\na = 3", "t:2: topic.a must be a section"),
             ("[topic.a]\nconfig = 3", "t:2: topic.a.config must be a table"),
             ("[topic.a]\nconfig.x = 2020-01-01", "t:2: topic.a.config.x must be"),
+            ("[topic.a]\nconfig.flush.ms = '1MB'", "t:2: topic.a.config.flush.ms takes a duration"),
             ("[topic.a]\n[topic.a]", "t:2: "),
             ("\n\n[topic.a", "t:3: "),
         ];
