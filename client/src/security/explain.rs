@@ -20,8 +20,8 @@ pub(crate) fn handshake(address: &str, tls: &Tls, error: &io::Error) -> Error {
         // A broker that stops or is full hangs up too, so this is worth another try.
         let reason = match error.kind() {
             ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe => {
-                "the connection was closed during the TLS handshake; the port probably does not \
-                 use TLS"
+                "the connection was closed during the TLS handshake: the broker is starting, \
+                 stopping or at its connection limit, or the port does not use TLS"
                     .into()
             }
             _ => error.to_string().into(),
