@@ -14,6 +14,8 @@ pub(super) async fn examine(admin: &Admin, broker: i32) -> Vec<Finding> {
         Ok(entries) => {
             let setting = entries.into_iter().find(|entry| entry.name == SETTING);
             let text = setting.and_then(|entry| entry.value).unwrap_or_default();
+            // The broker reports its configured addresses, in which port 0 means any free port.
+            let text = text.replace(":0 ", " ");
             text.split_terminator("; ").map(|it| finding(Status::Warning, it.into())).collect()
         }
         Err(error) => vec![finding(Status::Unknown, error.to_string())],
