@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use clap::Args;
 use serde::Serialize;
+use synod_wire::ErrorCode;
 
 use super::cluster::bytes;
 use super::connect::{AdminArgs, parse_timeout};
@@ -122,7 +123,10 @@ pub(super) async fn run(
         Operation::Replace(id) => check_copies(&admin, id).await?,
         _ => {}
     }
-    let mut outlook = admin.operate(&operation, args.dry_run).await?;
+    let mut outlook = match admin.operate(&operation, args.dry_run).await {
+        Err(error) if is_already_so(&error) => admin.operate(&Operation::Look, true).await?,
+        outlook => outlook?,
+    };
     let is_done = |it: &Outlook| match operation {
         Operation::BeginMaintenance(_) => it.leaderships == 0,
         Operation::Vote(id, votes) => it.voters.contains(&id) == votes,
@@ -218,8 +222,13 @@ fn drain_goes_on(failure: Failure, id: i32) -> Failure {
     ))
 }
 
+/// Whether the broker already is a voter, or already is excluded from voting, as requested.
+fn is_already_so(error: &crate::Error) -> bool {
+    matches!(error.code(), Some(ErrorCode::DUPLICATE_VOTER | ErrorCode::VOTER_NOT_FOUND))
+}
+
 fn is_refusal(error: &crate::Error) -> bool {
-    error.code() == Some(synod_wire::ErrorCode::INVALID_REQUEST)
+    error.code() == Some(ErrorCode::INVALID_REQUEST)
 }
 
 /// Rejects a `replace` while another copy is corrupt, since older controllers do not check that.
