@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use synod_client::cli::{Access, Connect};
+use synod_client::cli::{Access, Connect, plain_setting_value};
 use synod_client::producer::{Acks, ProducerConfig};
 use synod_client::{ClientConfig, Compression};
 
@@ -233,7 +233,7 @@ pub(crate) fn parse_seconds(text: &str) -> Result<Duration, String> {
 
 fn parse_setting(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
-        Some((key, value)) => Ok((key.trim().to_owned(), value.to_owned())),
+        Some((key, value)) => Ok((key.trim().to_owned(), plain_setting_value(key.trim(), value)?)),
         None => Err("expected KEY=VALUE, such as retention.ms=60000".into()),
     }
 }

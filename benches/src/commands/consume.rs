@@ -101,7 +101,8 @@ async fn read(
     name: &str,
     args: &ConsumeArgs,
 ) -> Result<ConsumeReport, BenchError> {
-    let partitions = cluster.topic(name, false).await?.partitions.len();
+    let topic = synod_client::cli::suggesting(cluster, name, cluster.topic(name, false).await);
+    let partitions = topic.await?.partitions.len();
     let ends = ends(cluster, name, partitions as u32).await?;
     let all = ends.keys().cloned().map(|partition| (partition, Start::Beginning));
     let config = ConsumerConfig::default()

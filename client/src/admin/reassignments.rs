@@ -60,14 +60,23 @@ impl Admin {
         partitions: &[TopicPartition],
         replicas: Option<&[i32]>,
     ) -> Result<PerPartition<()>, Error> {
-        let partition = |partition_index| ReassignablePartition {
+        self.reassign_each(partitions, |_| replicas.map(<[i32]>::to_vec)).await
+    }
+
+    /// As [`Admin::reassign`], with different replicas for each partition.
+    pub(crate) async fn reassign_each(
+        &self,
+        partitions: &[TopicPartition],
+        replicas: impl Fn(&TopicPartition) -> Option<Vec<i32>>,
+    ) -> Result<PerPartition<()>, Error> {
+        let partition = |topic: &str, partition_index| ReassignablePartition {
             partition_index,
-            replicas: replicas.map(<[i32]>::to_vec),
+            replicas: replicas(&TopicPartition::new(topic, partition_index)),
             ..ReassignablePartition::default()
         };
         let topics = by_topic(partitions.iter()).into_iter().map(|topic| ReassignableTopic {
+            partitions: topic.partitions.iter().map(|it| partition(&topic.topic, *it)).collect(),
             name: topic.topic,
-            partitions: topic.partitions.into_iter().map(partition).collect(),
             ..ReassignableTopic::default()
         });
         let request = AlterPartitionReassignmentsRequest {

@@ -28,6 +28,7 @@ pub enum AclCommand {
     /// Add ACLs that deny operations; they take precedence over ACLs that allow them
     Deny(AddArgs),
     /// List all ACLs, or those that apply to the filters, including wildcard and prefixed ACLs
+    #[command(visible_alias = "ls")]
     List(ListArgs),
     /// Delete the ACLs that match the filters exactly
     Delete(DeleteArgs),
@@ -127,7 +128,11 @@ pub(super) async fn run(command: AclCommand) -> Result<(), Failure> {
 impl AddArgs {
     async fn add(&self, permission: Permission) -> Result<Vec<Acl>, Failure> {
         let rules = self.rules(permission).map_err(Failure::Usage)?;
-        self.admin.admin().await?.create_acls(&rules).await?;
+        let admin = self.admin.admin().await?;
+        admin.create_acls(&rules).await?;
+        for topic in self.named.topic.iter().filter(|it| !self.named.prefixed && *it != "*") {
+            super::topic_names::warn_if_mistyped(admin.cluster(), topic).await;
+        }
         Ok(rules)
     }
 

@@ -19,6 +19,7 @@ use crate::admin::LogDir;
 #[derive(Debug, Subcommand)]
 pub enum ClusterCommand {
     /// Show the cluster id, controller, brokers and disk usage
+    #[command(aliases = ["status", "metadata"])]
     Info(InfoArgs),
     /// List all brokers, including offline ones, with addresses, incarnations, replicas and leaders
     Brokers(BrokersArgs),

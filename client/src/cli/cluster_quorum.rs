@@ -7,6 +7,7 @@ use serde::Serialize;
 use super::cluster::{BrokersArgs, PaxosArgs};
 use super::output::{Failure, complain, print_json, print_table, shown};
 use super::survey::METADATA_TOPIC;
+use super::topic_names::did_you_mean;
 use crate::admin::{Admin, BrokerStatus, ReplicaRole, ReplicaStatus};
 use crate::cluster::TopicPartition;
 
@@ -134,7 +135,10 @@ pub(super) async fn paxos(args: PaxosArgs) -> Result<(), Failure> {
     if let Some(topic) = &args.topic {
         sets.retain(|at, _| &*at.topic == topic.as_str());
         if sets.is_empty() {
-            return Err(Failure::failed(format!("there is no topic {topic}")));
+            let known = topics.iter().map(|it| &*it.name).chain([METADATA_TOPIC]);
+            let suggestion = did_you_mean(topic, known).map(|it| format!("; {it}"));
+            let suggestion = suggestion.unwrap_or_default();
+            return Err(Failure::failed(format!("there is no topic {topic}{suggestion}")));
         }
     }
     let lines: Vec<PaxosLine<'_>> =

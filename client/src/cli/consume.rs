@@ -12,6 +12,7 @@ use super::format::Format;
 use super::json;
 use super::output::{Failure, escaped_json};
 use super::progress::Progress;
+use super::topic_names::{Patterns, suggesting};
 use super::{complete, place, stop};
 use crate::cluster::{self, TopicPartition};
 use crate::consumer::{
@@ -40,6 +41,10 @@ pub struct ConsumeArgs {
         conflicts_with = "topic"
     )]
     pub topic_option: Option<String>,
+    /// Treat the names as regular expressions that must match a whole topic name. With --group,
+    /// topics that are created later are read too
+    #[arg(short, long)]
+    pub regex: bool,
     /// Join this consumer group and resume from its committed offsets; -o sets where a new group
     /// starts
     #[arg(
@@ -64,6 +69,9 @@ pub struct ConsumeArgs {
         allow_hyphen_values = true
     )]
     pub offset: String,
+    /// Start at the beginning, which is the default
+    #[arg(long, conflicts_with = "offset")]
+    pub from_beginning: bool,
     /// Exit at the end of all partitions instead of waiting for more records
     #[arg(short = 'e', long)]
     pub exit: bool,
@@ -71,7 +79,7 @@ pub struct ConsumeArgs {
     #[arg(long, value_name = "OFFSET", allow_hyphen_values = true, conflicts_with = "group")]
     pub until: Option<String>,
     /// Stop after this many records
-    #[arg(short = 'c', long, value_name = "N")]
+    #[arg(short = 'c', long, short_alias = 'n', aliases = ["num", "max-messages"], value_name = "N")]
     pub count: Option<u64>,
     /// Output format: %t topic, %p partition, %o offset, %T timestamp, %k key, %K key size, %s
     /// value, %S value size, %h headers, %% percent sign, \n \r \t \xNN
@@ -90,7 +98,7 @@ pub struct ConsumeArgs {
     #[arg(short = 'Z', long)]
     pub null: bool,
     /// Isolation level: whether to read records of open and aborted transactions
-    #[arg(long, value_enum, default_value = "read-committed")]
+    #[arg(long, alias = "isolation-level", value_enum, default_value = "read-committed")]
     pub isolation: Isolation,
     #[allow(missing_docs)]
     #[command(flatten)]
@@ -126,8 +134,13 @@ pub(super) async fn run(args: ConsumeArgs) -> Result<(), Failure> {
     let stop = args.until.as_deref().map(place::parse).transpose().map_err(Failure::Usage)?;
     let isolation = cluster::Isolation::from(args.isolation);
     let first = args.topic.iter().chain(&args.topic_option);
-    let topics: BTreeSet<&str> = first.chain(&args.more_topics).map(String::as_str).collect();
+    let mut names: Vec<String> = first.chain(&args.more_topics).cloned().collect();
+    let patterns = args.regex.then(|| Patterns::new(&names)).transpose()?;
     let cluster = args.access.cluster(&args.connect).await?;
+    if let Some(patterns) = &patterns {
+        names = patterns.some_matches(&cluster).await?;
+    }
+    let topics: BTreeSet<&str> = names.iter().map(String::as_str).collect();
     let mut partitions = Vec::new();
     for topic in &topics {
         partitions.extend(partitions_of(&cluster, topic, &args.partition).await?);
@@ -153,7 +166,10 @@ pub(super) async fn run(args: ConsumeArgs) -> Result<(), Failure> {
         Some(group) => {
             let config = as_member(config, group, start, args.count)?;
             let mut consumer = Consumer::new(cluster, config)?;
-            consumer.subscribe(topics)?;
+            match &patterns {
+                Some(patterns) => consumer.subscribe_pattern(patterns.as_str()).await?,
+                None => consumer.subscribe(topics)?,
+            }
             consumer
         }
     };
@@ -285,7 +301,7 @@ async fn partitions_of(
     topic: &str,
     named: &[i32],
 ) -> Result<Vec<TopicPartition>, Failure> {
-    let topic = cluster.topic(topic, false).await?;
+    let topic = suggesting(cluster, topic, cluster.topic(topic, false).await).await?;
     for &partition in named {
         if topic.partition(partition).is_none() {
             let count = topic.partitions.len();

@@ -1,44 +1,76 @@
 //! How far the copies of moving replicas have come.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use futures_util::future::join_all;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use super::cluster::bytes;
 use super::deadline::Deadline;
 use super::output::{Failure, complain};
 use super::progress::Progress;
+use super::sizes::Sizes;
 use super::stuck::explain;
 use crate::admin::{Admin, ClusterOperation, Outlook, PlannedMove};
-use crate::cluster::TopicPartition;
-
-/// A broker that takes longer to tell its sizes counts as having nothing yet.
-const ANSWER_TIME: Duration = Duration::from_secs(2);
 
 /// Looks over which the rate is taken.
 const LOOKS: usize = 20;
 
 /// Bytes that adding replicas hold.
 #[derive(Debug, Default)]
-pub(super) struct Copied(BTreeMap<(TopicPartition, i32), u64>);
+pub(super) struct Copied(Sizes);
 
 impl Copied {
     pub(super) async fn ask(admin: &Admin, outlook: &Outlook) -> Copied {
         let running = outlook.moves.iter().filter(|it| it.running && it.stuck.is_none());
         let brokers: BTreeSet<i32> = running.flat_map(|it| &it.adding).copied().collect();
-        let asked = brokers.into_iter().map(async |id| {
-            let dirs =
-                timeout(ANSWER_TIME, admin.log_dirs(id)).await.into_iter().flatten().flatten();
-            dirs.flat_map(|dir| dir.replicas).map(move |it| ((it.partition, id), it.size))
-        });
-        Copied(join_all(asked).await.into_iter().flatten().collect())
+        Copied(Sizes::request(admin, brokers).await)
     }
 
     pub(super) fn of(&self, it: &PlannedMove) -> u64 {
-        let held = |id: &i32| self.0.get(&(TopicPartition::new(&*it.topic, it.partition), *id));
+        let held = |id: &i32| self.0.of_replica(&it.topic, it.partition, *id);
         it.adding.iter().filter_map(held).sum::<u64>().min(it.bytes)
+    }
+}
+
+/// Shows the progress of reassignments, and reports once each reason why one is stuck.
+pub(super) struct Meter {
+    progress: Progress,
+    /// Recent times, the latest first, with the bytes that were left.
+    looks: VecDeque<(Instant, u64)>,
+    most_work: u64,
+    reasons: BTreeSet<String>,
+}
+
+impl Meter {
+    pub(super) fn new(is_shown: bool) -> Self {
+        let progress = Progress::new_if(is_shown, "", None);
+        Self { progress, looks: VecDeque::new(), most_work: 0, reasons: BTreeSet::new() }
+    }
+
+    /// Updates the progress line, and returns its text.
+    pub(super) async fn show(&mut self, admin: &Admin, outlook: &mut Outlook) -> String {
+        let copied = Copied::ask(admin, outlook).await;
+        explain(admin, outlook).await;
+        let left = outlook.bytes.saturating_sub(outlook.moves.iter().map(|it| copied.of(it)).sum());
+        self.looks.push_front((Instant::now(), left));
+        self.looks.truncate(LOOKS);
+        let rate =
+            self.looks.back().map_or(0.0, |(at, then)| {
+                then.saturating_sub(left) as f64 / at.elapsed().as_secs_f64()
+            }) as u64;
+        for it in &outlook.moves {
+            if let Some(reason) =
+                it.stuck.as_ref().filter(|reason| self.reasons.insert(reason.to_string()))
+            {
+                self.progress.clear();
+                complain(&format!("{}-{} is blocked: {reason}", it.topic, it.partition));
+            }
+        }
+        let (text, work) = (summary(outlook, left, rate), left + outlook.move_count as u64);
+        self.most_work = work.max(self.most_work);
+        self.progress.show_part(self.most_work - work, self.most_work, &text);
+        text
     }
 }
 
@@ -50,35 +82,14 @@ pub(super) async fn follow(
     is_shown: bool,
     is_done: impl Fn(&Outlook) -> bool,
 ) -> Result<Outlook, Failure> {
-    let (deadline, mut progress) = (Deadline::new(limit), Progress::new_if(is_shown, "", None));
-    let (mut looks, mut all, mut reasons) = (VecDeque::new(), 0, BTreeSet::new());
+    let (deadline, mut meter) = (Deadline::new(limit), Meter::new(is_shown));
     while !is_done(&outlook) {
-        let copied = Copied::ask(admin, &outlook).await;
-        explain(admin, &mut outlook).await;
-        let left = outlook.bytes.saturating_sub(outlook.moves.iter().map(|it| copied.of(it)).sum());
-        looks.push_front((Instant::now(), left));
-        looks.truncate(LOOKS);
-        let rate = looks
-            .back()
-            .map_or(0.0, |(at, then)| then.saturating_sub(left) as f64 / at.elapsed().as_secs_f64())
-            as u64;
-        let text = summary(&outlook, left, rate);
+        let text = meter.show(admin, &mut outlook).await;
         if deadline.is_over() {
             return Err(Failure::failed(format!(
                 "not finished yet: {text}; see synod cluster reassignments"
             )));
         }
-        for it in &outlook.moves {
-            if let Some(reason) =
-                it.stuck.as_ref().filter(|reason| reasons.insert(reason.to_string()))
-            {
-                progress.clear();
-                complain(&format!("{}-{} is blocked: {reason}", it.topic, it.partition));
-            }
-        }
-        let work = left + outlook.move_count as u64;
-        all = work.max(all);
-        progress.show_part(all - work, all, &text);
         deadline.pause().await;
         outlook = admin.operate(&ClusterOperation::Look, true).await?;
     }

@@ -1,19 +1,26 @@
 //! The command line of `synod group …`
 
+use std::time::Duration;
+
 use clap::{Args, Subcommand};
 
 use super::complete;
-use super::connect::AdminArgs;
+use super::connect::{AdminArgs, parse_timeout};
+use super::place;
+use crate::consumer::Start;
 
 /// What to do with consumer groups.
 #[derive(Debug, Subcommand)]
 pub enum GroupCommand {
     /// List consumer groups
+    #[command(visible_alias = "ls")]
     List(ListArgs),
     /// Show a group's members, and its lag in records and seconds
+    #[command(visible_alias = "lag")]
     Describe(DescribeArgs),
     /// Reset the committed offsets of an empty group
-    #[command(override_usage = "synod group reset [OPTIONS] <--to-*|--shift <N>> <GROUP>")]
+    #[command(visible_alias = "seek")]
+    #[command(override_usage = "synod group reset [OPTIONS] <--to*|--shift <N>> <GROUP>")]
     Reset(ResetArgs),
     /// Delete empty groups and their committed offsets
     Delete(DeleteArgs),
@@ -34,6 +41,13 @@ pub struct DescribeArgs {
     /// Group ids
     #[arg(required = true, add = complete::groups())]
     pub groups: Vec<String>,
+    /// Refresh the output until interrupted; with --json, print one line for each refresh
+    #[arg(short, long)]
+    pub watch: bool,
+    /// Seconds between two refreshes
+    #[arg(long, value_name = "SECONDS", default_value = "2", requires = "watch")]
+    #[arg(value_parser = parse_timeout)]
+    pub interval: Duration,
     #[command(flatten)]
     pub(super) admin: AdminArgs,
 }
@@ -47,6 +61,9 @@ pub struct ResetArgs {
     /// Topics to reset, as TOPIC or TOPIC:0,1 [default: all with committed offsets]
     #[arg(short = 't', long = "topic", value_name = "TOPIC[:N,…]", add = complete::topics())]
     pub topics: Vec<String>,
+    /// Comma-separated topics to reset, in rpk's syntax
+    #[arg(long = "topics", value_name = "TOPICS", value_delimiter = ',', hide = true)]
+    pub topic_list: Vec<String>,
     #[command(flatten)]
     pub(super) to: ResetTo,
     /// Show the new offsets without committing them
@@ -60,6 +77,9 @@ pub struct ResetArgs {
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
 pub(super) struct ResetTo {
+    /// Reset to start, end, or a time: seconds or milliseconds since 1970, or as for --to-datetime
+    #[arg(long, value_name = "POSITION", value_parser = parse_position, allow_hyphen_values = true)]
+    pub to: Option<Start>,
     /// Reset to the earliest offset
     #[arg(long)]
     pub to_earliest: bool,
@@ -76,6 +96,18 @@ pub(super) struct ResetTo {
     /// Shift by this many records, backwards if negative
     #[arg(long, visible_alias = "shift-by", value_name = "N", allow_hyphen_values = true)]
     pub shift: Option<i64>,
+}
+
+/// As in rpk, a bare number is a time. One that is too short for that is probably an offset.
+fn parse_position(text: &str) -> Result<Start, String> {
+    let position = match place::parse(text) {
+        Ok(Start::Offset(number @ 1_000_000_000..)) => place::parse(&format!("@{number}")),
+        other => other,
+    };
+    match position {
+        Ok(position @ (Start::Beginning | Start::End | Start::Timestamp(_))) => Ok(position),
+        _ => Err("expected start, end or a time; for an offset, use --to-offset".into()),
+    }
 }
 
 /// Arguments of `group delete`.

@@ -11,10 +11,11 @@ use super::group::{
 };
 use super::group_lag::{Lag, lags};
 use super::output::{Failure, all_well, print, print_table, shown};
+use super::{topic_names, watch};
 use crate::Error;
 use crate::admin::{Admin, GroupDescription, GroupMember};
 use crate::cluster::{Isolation, OffsetSpec, PerPartition, TopicPartition};
-use crate::consumer::CommittedOffset;
+use crate::consumer::{CommittedOffset, Start};
 
 pub(super) async fn run(command: GroupCommand) -> Result<(), Failure> {
     match command {
@@ -98,16 +99,23 @@ struct Place {
 
 async fn describe(args: DescribeArgs) -> Result<(), Failure> {
     let admin = args.admin.admin().await?;
-    let mut described = Vec::new();
-    for group in &args.groups {
-        let description = existing(&admin, group).await?;
-        let offsets = admin.group_offsets_now(group).await?;
-        let assigned = description.members.iter().flat_map(|member| &member.assignment);
-        let all: BTreeSet<_> = offsets.keys().chain(assigned).cloned().collect();
-        let lags = lags(admin.cluster(), &all, &offsets).await?;
-        described.push(combine(description, &offsets, lags));
+    let sample = async || {
+        let mut described = Vec::new();
+        for group in &args.groups {
+            let description = existing(&admin, group).await?;
+            let offsets = admin.group_offsets_now(group).await?;
+            let assigned = description.members.iter().flat_map(|member| &member.assignment);
+            let all: BTreeSet<_> = offsets.keys().chain(assigned).cloned().collect();
+            let lags = lags(admin.cluster(), &all, &offsets).await?;
+            described.push(combine(description, &offsets, lags));
+        }
+        Ok(described)
+    };
+    let plain = |described: &Vec<Described>| described.iter().try_for_each(print_described);
+    match args.watch {
+        true => watch::run(args.interval, args.admin.json, sample, plain).await,
+        false => args.admin.show(&sample().await?, plain),
     }
-    args.admin.show(&described, |described| described.iter().try_for_each(print_described))
 }
 
 /// A group that exists, or the failure to say so.
@@ -206,8 +214,9 @@ async fn reset(args: ResetArgs) -> Result<(), Failure> {
     let admin = args.admin.admin().await?;
     let group = &args.group;
     let offsets = admin.group_offsets_now(group).await?;
-    let partitions = match args.topics.is_empty() {
-        false => named(&admin, &args.topics).await?,
+    let topics = [args.topics, args.topic_list].concat();
+    let partitions = match topics.is_empty() {
+        false => named(&admin, &topics).await?,
         true if offsets.is_empty() => {
             let reason =
                 format!("group {group} has no committed offsets: specify topics with --topic");
@@ -259,7 +268,11 @@ async fn targets(
         each.collect::<Result<BTreeMap<_, _>, Failure>>()
     };
     let (firsts, ends) = (find(OffsetSpec::Beginning).await?, find(OffsetSpec::End).await?);
-    let times = match to.to_datetime {
+    let time = match to.to {
+        Some(Start::Timestamp(time)) => Some(time),
+        _ => to.to_datetime,
+    };
+    let times = match time {
         Some(time) => find(OffsetSpec::Timestamp(time)).await?,
         None => BTreeMap::new(),
     };
@@ -268,11 +281,9 @@ async fn targets(
         let first = firsts.get(partition).copied().flatten().unwrap_or(0);
         let end = ends.get(partition).copied().flatten().unwrap_or(first);
         let wanted = match to {
-            ResetTo { to_earliest: true, .. } => first,
+            ResetTo { to_earliest: true, .. } | ResetTo { to: Some(Start::Beginning), .. } => first,
             ResetTo { to_offset: Some(offset), .. } => *offset,
-            ResetTo { to_datetime: Some(_), .. } => {
-                times.get(partition).copied().flatten().unwrap_or(end)
-            }
+            _ if time.is_some() => times.get(partition).copied().flatten().unwrap_or(end),
             ResetTo { shift: Some(shift), .. } => match offsets.get(partition) {
                 Some(committed) => committed.offset.saturating_add(*shift),
                 None => {
@@ -343,7 +354,7 @@ async fn named(admin: &Admin, topics: &[String]) -> Result<BTreeSet<TopicPartiti
                 (name, Some(numbers.map_err(bad)?))
             }
         };
-        let topic = admin.topic(name).await?;
+        let topic = topic_names::find(admin.cluster(), name).await?;
         let all = topic.partitions.iter().map(|partition| partition.index);
         for number in numbers.unwrap_or_else(|| all.collect()) {
             if topic.partition(number).is_none() {

@@ -28,6 +28,7 @@ mod moves;
 mod operate;
 mod output;
 mod place;
+mod placement;
 mod principal;
 mod produce;
 mod profile;
@@ -35,18 +36,23 @@ mod profile;
 pub mod progress;
 mod properties;
 mod quota;
+mod reassign;
 mod recover;
 mod replace;
+mod sizes;
 mod stop;
 mod stuck;
 mod survey;
 mod time;
 mod toml_text;
 mod topic;
+mod topic_alter;
+mod topic_names;
 mod topic_run;
 mod transaction;
 mod units;
 mod user;
+mod watch;
 
 use std::process::ExitCode;
 
@@ -72,6 +78,8 @@ pub use toml_text::{text_of_toml, toml_error};
 #[doc(hidden)]
 pub use toml_text::toml_error as mistake_in_toml;
 pub use topic::TopicCommand;
+#[doc(hidden)]
+pub use topic_names::suggesting;
 pub use transaction::TransactionCommand;
 pub use units::plain_setting_value;
 pub use user::UserCommand;
@@ -80,14 +88,14 @@ pub use user::UserCommand;
 #[derive(Debug, Subcommand)]
 pub enum ClientCommand {
     /// Create, inspect, change and delete topics
-    #[command(subcommand)]
+    #[command(subcommand, alias = "topics")]
     Topic(TopicCommand),
     /// Produce records, one per line of standard input or of a file
     Produce(ProduceArgs),
     /// Consume records and print them
     Consume(ConsumeArgs),
     /// List, inspect, reset and delete consumer groups
-    #[command(subcommand)]
+    #[command(subcommand, alias = "groups")]
     Group(GroupCommand),
     /// List, inspect and abort transactions
     #[command(subcommand)]

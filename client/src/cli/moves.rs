@@ -7,12 +7,11 @@ use clap::Args;
 use serde::Serialize;
 
 use super::cluster::bytes;
-use super::complete;
 use super::connect::{AdminArgs, parse_timeout};
 use super::copying::{Copied, follow, ids};
-use super::deadline::Deadline;
-use super::output::{Failure, complain, print, print_table};
+use super::output::{Failure, print, print_table};
 use super::stuck::explain;
+use super::{complete, reassign, topic_names};
 use crate::admin::{Admin, ClusterOperation, Outlook, PlannedMove, Reassignment};
 use crate::cluster::TopicPartition;
 
@@ -24,7 +23,7 @@ Examples:
   synod topic reassign orders -p 0 --to 4,2,3 --wait
   synod topic reassign orders --cancel      # while replicas are being copied
 
-To change the replication factor, list more or fewer brokers than before.")]
+To change only the number of replicas, use synod topic alter.")]
 pub struct MoveArgs {
     /// Topic name
     #[arg(add = complete::topics())]
@@ -76,32 +75,23 @@ struct Moved {
 
 pub(super) async fn change(args: MoveArgs) -> Result<(), Failure> {
     let admin = args.admin.admin().await?;
+    let subject = match &args.partition[..] {
+        [] => format!("topic {}", args.topic),
+        [only] => format!("partition {only} of topic {}", args.topic),
+        several => format!("each of the partitions {} of topic {}", ids(several), args.topic),
+    };
     let mut partitions = args.partition;
     if partitions.is_empty() {
-        let topic = admin.topic(&args.topic).await?;
+        let topic = topic_names::find(admin.cluster(), &args.topic).await?;
         partitions.extend(topic.partitions.iter().map(|partition| partition.index));
     }
-    let named: Vec<TopicPartition> =
-        partitions.iter().map(|index| TopicPartition::new(&*args.topic, *index)).collect();
     let replicas = (!args.cancel).then_some(args.to);
-    for result in admin.reassign(&named, replicas.as_deref()).await?.into_values() {
-        result?;
-    }
+    let target = |index: &i32| (TopicPartition::new(&*args.topic, *index), replicas.clone());
+    let targets = partitions.iter().map(target).collect();
+    let started = reassign::start(&admin, &targets).await;
+    topic_names::suggesting(admin.cluster(), &args.topic, started).await?;
     if let Some(limit) = args.wait {
-        let (deadline, mut reasons) = (Deadline::new(limit), BTreeSet::new());
-        while admin.reassignments().await?.iter().any(|it| named.contains(&it.partition)) {
-            for reason in why_stuck(&admin, &named).await {
-                if reasons.insert(reason.clone()) {
-                    complain(&reason);
-                }
-            }
-            if deadline.is_over() {
-                let message =
-                    "the reassignment is still in progress: see synod cluster reassignments";
-                return Err(Failure::failed(message));
-            }
-            deadline.pause().await;
-        }
+        reassign::wait(&admin, &targets, limit, !args.admin.json).await?;
     }
     let moved = Moved { topic: args.topic, partitions, replicas };
     args.admin.show(&moved, |moved| {
@@ -112,18 +102,8 @@ pub(super) async fn change(args: MoveArgs) -> Result<(), Failure> {
                 "is being reassigned to {ids:?}; synod cluster reassignments shows the progress"
             ),
         };
-        print(&format!("topic {} {what}\n", moved.topic))
+        print(&format!("{subject} {what}\n"))
     })
-}
-
-/// One line for each of these partitions that is stuck. Apache Kafka does not report that.
-async fn why_stuck(admin: &Admin, named: &[TopicPartition]) -> Vec<String> {
-    let mut outlook = admin.operate(&ClusterOperation::Look, true).await.unwrap_or_default();
-    outlook.moves.retain(|it| named.contains(&TopicPartition::new(&*it.topic, it.partition)));
-    explain(admin, &mut outlook).await;
-    let line =
-        |it: PlannedMove| Some(format!("{}-{} is blocked: {}", it.topic, it.partition, it.stuck?));
-    outlook.moves.into_iter().filter_map(line).collect()
 }
 
 #[derive(Serialize)]

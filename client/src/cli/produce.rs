@@ -16,6 +16,7 @@ use super::input::{Cut, Input, MAX_RECORD_SIZE, Piece};
 use super::json::{self, Given};
 use super::output::Failure;
 use super::progress::Progress;
+use super::topic_names::{suggestion, warn_if_mistyped};
 use super::{complete, stop};
 use crate::producer::{Acks, Delivery, Producer, ProducerConfig, ProducerRecord, Receipt};
 
@@ -94,7 +95,10 @@ pub(super) async fn run(args: ProduceArgs) -> Result<(), Failure> {
     let cut = cut(&args)?;
     let config = producer_config(&args)?;
     let input = Input::open(args.file.as_deref())?;
-    let producer = Producer::new(args.access.cluster(&args.connect).await?, config)?;
+    let cluster = args.access.cluster(&args.connect).await?;
+    let topic = args.topic.as_deref().or(args.topic_option.as_deref()).unwrap_or_default();
+    warn_if_mistyped(&cluster, topic).await;
+    let producer = Producer::new(cluster.clone(), config)?;
     let in_bytes = input.size.filter(|_| args.count.is_none());
     let progress = progress(&args, in_bytes);
     let pieces = input
@@ -113,7 +117,10 @@ pub(super) async fn run(args: ProduceArgs) -> Result<(), Failure> {
     producer.close().await;
     drop(source);
     match sent.failure(&place(&args)) {
-        Some(reason) => Err(Failure::Failed(reason)),
+        Some(mut reason) => {
+            reason.extend(suggestion(&cluster, topic).await.map(|it| format!("; {it}")));
+            Err(Failure::Failed(reason))
+        }
         // Who types ends the input like that.
         None if is_interrupted && !is_typed(&args) => Err(interrupted(sent.written, "")),
         None => Ok(()),

@@ -45,6 +45,7 @@ enum Action {
         settings: Box<Settings>,
     },
     /// List all profiles
+    #[command(visible_alias = "ls")]
     List,
     /// Show a profile
     Show {

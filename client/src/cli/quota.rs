@@ -40,6 +40,7 @@ pub enum QuotaCommand {
     /// Set quotas for a user, a client id, both, or an IP address
     Set(SetArgs),
     /// List all quotas, or those of the specified user, client id or IP address
+    #[command(visible_alias = "ls")]
     List(Whose),
     /// Delete quotas
     Delete(DeleteArgs),

@@ -1,10 +1,14 @@
 //! `synod topic …`
 
+use std::time::Duration;
+
 use clap::{Args, Subcommand};
 
 use super::complete;
-use super::connect::AdminArgs;
+use super::connect::{AdminArgs, parse_timeout};
+use super::consume::ConsumeArgs;
 use super::moves::MoveArgs;
+use super::produce::ProduceArgs;
 use super::units::parse_setting;
 
 /// What to do with topics.
@@ -12,15 +16,18 @@ use super::units::parse_setting;
 pub enum TopicCommand {
     /// Create topics
     Create(CreateArgs),
-    /// List topics
+    /// List topics and their sizes
+    #[command(visible_alias = "ls")]
     List(ListArgs),
     /// Show the partitions, leaders, offsets and settings of topics
     Describe(DescribeArgs),
-    /// Change the settings of a topic
+    /// Change the settings or the replication factor of a topic
+    #[command(alias = "alter-config")]
+    #[command(override_usage = "synod topic alter [OPTIONS] <--set|--unset|-r> <TOPIC>")]
     Alter(AlterArgs),
     /// Add partitions to a topic
     AddPartitions(AddPartitionsArgs),
-    /// Reassign partitions to other brokers, or change the replication factor
+    /// Reassign partitions to other brokers
     #[command(name = "reassign", alias = "move")]
     Move(MoveArgs),
     /// Delete topics and all their records
@@ -29,6 +36,12 @@ pub enum TopicCommand {
     Trim(TrimArgs),
     /// Create and update topics from a file, after showing the changes for confirmation
     Apply(ApplyArgs),
+    /// Produce records; the same as synod produce
+    #[command(hide = true)]
+    Produce(ProduceArgs),
+    /// Consume records; the same as synod consume
+    #[command(hide = true)]
+    Consume(ConsumeArgs),
 }
 
 /// Arguments of `topic create`.
@@ -50,7 +63,8 @@ pub struct CreateArgs {
     )]
     pub replicas: Option<i16>,
     /// Topic setting, such as retention.ms=7d or segment.bytes=1GiB; may be repeated
-    #[arg(short, long, value_name = "NAME=VALUE", value_parser = parse_setting)]
+    #[arg(short, long, alias = "topic-config")]
+    #[arg(value_name = "NAME=VALUE", value_parser = parse_setting)]
     pub config: Vec<(String, String)>,
     /// Succeed if the topic already exists
     #[arg(long, visible_alias = "if-not-exist")]
@@ -61,7 +75,16 @@ pub struct CreateArgs {
 
 /// Arguments of `topic list`.
 #[derive(Debug, Args)]
+#[command(after_help = "\
+SIZE counts one replica of each partition. It is unknown without the Describe
+permission on the cluster, or if all replicas of a partition are offline.")]
 pub struct ListArgs {
+    /// Topics to list [default: all]
+    #[arg(value_name = "TOPIC", add = complete::topics())]
+    pub topics: Vec<String>,
+    /// Treat the names as regular expressions that must match a whole topic name
+    #[arg(short, long, requires = "topics")]
+    pub regex: bool,
     /// Include internal topics
     #[arg(short, long)]
     pub internal: bool,
@@ -75,6 +98,9 @@ pub struct DescribeArgs {
     /// Topics to describe [default: all]
     #[arg(value_name = "TOPIC", add = complete::topics())]
     pub topics: Vec<String>,
+    /// Treat the names as regular expressions that must match a whole topic name
+    #[arg(short, long, requires = "topics")]
+    pub regex: bool,
     /// Include settings that have their default value
     #[arg(short, long)]
     pub all: bool,
@@ -84,17 +110,37 @@ pub struct DescribeArgs {
 
 /// Arguments of `topic alter`.
 #[derive(Debug, Args)]
-#[group(id = "change", required = true, multiple = true, args = ["set", "unset"])]
+#[group(id = "change", required = true, multiple = true, args = ["set", "unset", "replicas"])]
+#[command(after_help = "\
+Examples:
+  synod topic alter orders --set retention.ms=7d --unset retention.bytes
+  synod topic alter orders --replication-factor 3 --wait
+  synod topic alter --regex 'logs-.*' --set retention.bytes=10GiB")]
 pub struct AlterArgs {
     /// Topic name
     #[arg(add = complete::topics())]
     pub topic: String,
+    /// Treat the name as a regular expression; shows the matching topics and asks for confirmation
+    #[arg(long)]
+    pub regex: bool,
     /// Change a setting, such as retention.ms=7d or segment.bytes=1GiB; may be repeated
-    #[arg(short, long, value_name = "NAME=VALUE", value_parser = parse_setting)]
+    #[arg(short, long, alias = "config", value_name = "NAME=VALUE", value_parser = parse_setting)]
     pub set: Vec<(String, String)>,
     /// Reset a setting to its default; may be repeated
-    #[arg(short, long, value_name = "NAME")]
+    #[arg(short, long, aliases = ["delete", "delete-config"], value_name = "NAME")]
     pub unset: Vec<String>,
+    /// Add or remove replicas until each partition has this many, in as many racks as possible
+    #[arg(short, long = "replication-factor", visible_alias = "replicas", value_name = "N")]
+    #[arg(value_parser = clap::value_parser!(i16).range(1..))]
+    pub replicas: Option<i16>,
+    /// Show progress until the replication factor is reached, for at most SECONDS (one day if
+    /// omitted). The change continues if the command is interrupted
+    #[arg(long, value_name = "SECONDS", num_args = 0..=1, require_equals = true)]
+    #[arg(default_missing_value = "86400", value_parser = parse_timeout)]
+    pub wait: Option<Duration>,
+    /// Do not ask for confirmation; required with --regex if there is no terminal
+    #[arg(short, long)]
+    pub yes: bool,
     /// Validate the changes without applying them
     #[arg(long)]
     pub dry_run: bool,
@@ -125,10 +171,13 @@ pub struct DeleteArgs {
     /// Topics to delete
     #[arg(required = true, value_name = "TOPIC", add = complete::topics())]
     pub topics: Vec<String>,
-    /// Succeed if the topic does not exist
+    /// Treat the names as regular expressions that must match a whole topic name
+    #[arg(short, long, requires = "topics")]
+    pub regex: bool,
+    /// Succeed if the topic does not exist, or if no topic matches
     #[arg(long)]
     pub if_exists: bool,
-    /// Do not ask for confirmation; the prompt appears only on a terminal
+    /// Do not ask for confirmation; required with --regex if there is no terminal
     #[arg(short, long)]
     pub yes: bool,
     #[command(flatten)]

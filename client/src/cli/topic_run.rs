@@ -1,6 +1,7 @@
 //! What `synod topic …` does.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde::Serialize;
@@ -8,17 +9,17 @@ use synod_wire::ErrorCode;
 
 use super::apply;
 use super::ask;
+use super::cluster::bytes;
 use super::each::{Outcome, for_each};
 use super::output::{Failure, all_well, complain, print, print_table, shown, warn};
+use super::sizes::Sizes;
 use super::topic::{
-    AddPartitionsArgs, AlterArgs, CreateArgs, DeleteArgs, DescribeArgs, ListArgs, TopicCommand,
-    TrimArgs,
+    AddPartitionsArgs, CreateArgs, DeleteArgs, DescribeArgs, ListArgs, TopicCommand, TrimArgs,
 };
-use super::{moves, place, time};
+use super::topic_names::{self, Patterns, suggesting};
+use super::{consume, moves, place, produce, time, topic_alter};
 use crate::Error;
-use crate::admin::{
-    Admin, ConfigChange, ConfigEntry, ConfigResource, ConfigSource, NewTopic, ReplicaCompaction,
-};
+use crate::admin::{Admin, ConfigEntry, ConfigResource, ConfigSource, NewTopic, ReplicaCompaction};
 use crate::cluster::{
     FoundOffset, Isolation, OffsetSpec, Partition, PerPartition, Topic, TopicPartition,
 };
@@ -29,12 +30,14 @@ pub(super) async fn run(command: TopicCommand) -> Result<(), Failure> {
         TopicCommand::Create(args) => create(args).await,
         TopicCommand::List(args) => list(args).await,
         TopicCommand::Describe(args) => describe(args).await,
-        TopicCommand::Alter(args) => alter(args).await,
+        TopicCommand::Alter(args) => topic_alter::run(args).await,
         TopicCommand::AddPartitions(args) => add_partitions(args).await,
         TopicCommand::Move(args) => moves::change(args).await,
         TopicCommand::Delete(args) => delete(args).await,
         TopicCommand::Trim(args) => trim(args).await,
         TopicCommand::Apply(args) => apply::run(args).await,
+        TopicCommand::Produce(args) => produce::run(args).await,
+        TopicCommand::Consume(args) => consume::run(args).await,
     }
 }
 
@@ -72,12 +75,21 @@ async fn create(args: CreateArgs) -> Result<(), Failure> {
 }
 
 async fn delete(args: DeleteArgs) -> Result<(), Failure> {
+    let patterns = args.regex.then(|| Patterns::new(&args.topics)).transpose()?;
     let question = format!("Delete {} and all records?", args.topics.join(", "));
-    if !args.yes && ask::is_possible() && !ask::is_agreed(&question)? {
+    if !args.regex && !args.yes && ask::is_possible() && !ask::is_agreed(&question)? {
         return Err(Failure::failed("nothing was deleted"));
     }
     let admin = args.admin.admin().await?;
-    for_each(args.admin.json, "topic", &args.topics, |name| {
+    let names = match patterns {
+        Some(patterns) if args.if_exists => patterns.matches(admin.cluster()).await?,
+        Some(patterns) => patterns.some_matches(admin.cluster()).await?,
+        None => args.topics,
+    };
+    if args.regex && !args.yes && !names.is_empty() {
+        topic_names::confirm("delete", &names)?;
+    }
+    for_each(args.admin.json, "topic", &names, |name| {
         let admin = &admin;
         async move {
             match admin.delete_topic(&name).await {
@@ -88,7 +100,7 @@ async fn delete(args: DeleteArgs) -> Result<(), Failure> {
                 {
                     Ok(Outcome::Missing)
                 }
-                Err(error) => Err(error),
+                Err(error) => suggesting(admin.cluster(), &name, Err(error)).await,
             }
         }
     })
@@ -101,26 +113,54 @@ struct ListedTopic<'a> {
     partitions: usize,
     replicas: usize,
     internal: bool,
+    /// Bytes of one replica of each partition.
+    size: Option<u64>,
+}
+
+/// The topics that `list` and `describe` show: those named, those that match, or all.
+async fn selected(
+    admin: &Admin,
+    names: &[String],
+    is_regex: bool,
+    includes_internal: bool,
+) -> Result<Vec<Arc<Topic>>, Failure> {
+    let mut topics = Vec::new();
+    if is_regex || names.is_empty() {
+        let patterns = is_regex.then(|| Patterns::new(names)).transpose()?;
+        topics = admin.topics().await?;
+        topics.retain(|topic| includes_internal || !topic.is_internal);
+        topics.retain(|topic| patterns.as_ref().is_none_or(|it| it.is_match(&topic.name)));
+    } else {
+        for name in names {
+            topics.push(topic_names::find(admin.cluster(), name).await?);
+        }
+    }
+    Ok(topics)
 }
 
 async fn list(args: ListArgs) -> Result<(), Failure> {
-    let topics = args.admin.admin().await?.topics().await?;
+    let admin = args.admin.admin().await?;
+    let topics = selected(&admin, &args.topics, args.regex, args.internal).await?;
+    let partitions = topics.iter().flat_map(|topic| &topic.partitions);
+    let online = partitions.flat_map(|it| it.replicas.iter().filter(|id| !it.offline.contains(id)));
+    let sizes = Sizes::request(&admin, online.copied().collect::<BTreeSet<_>>()).await;
     let listed: Vec<_> = topics
         .iter()
-        .filter(|topic| args.internal || !topic.is_internal)
         .map(|topic| ListedTopic {
             name: &topic.name,
             partitions: topic.partitions.len(),
             replicas: topic.partitions.first().map_or(0, |partition| partition.replicas.len()),
             internal: topic.is_internal,
+            size: sizes.of_topic(topic),
         })
         .collect();
     args.admin.show(&listed, |listed| {
         let row = |topic: &ListedTopic<'_>| {
-            [topic.name.to_owned(), topic.partitions.to_string(), topic.replicas.to_string()]
+            let (partitions, replicas) = (topic.partitions.to_string(), topic.replicas.to_string());
+            [topic.name.to_owned(), partitions, replicas, bytes(topic.size)]
         };
         let rows: Vec<_> = listed.iter().map(row).collect();
-        print_table(["TOPIC", "PARTITIONS", "REPLICAS"], &rows)
+        print_table(["TOPIC", "PARTITIONS", "REPLICAS", "SIZE"], &rows)
     })
 }
 
@@ -157,13 +197,9 @@ struct DescribedConfig {
 
 async fn describe(args: DescribeArgs) -> Result<(), Failure> {
     let admin = args.admin.admin().await?;
-    let mut topics = Vec::new();
-    if args.topics.is_empty() {
-        topics = admin.topics().await?;
-        topics.retain(|topic| !topic.is_internal);
-    }
-    for name in &args.topics {
-        topics.push(admin.topic(name).await?);
+    let topics = selected(&admin, &args.topics, args.regex, false).await?;
+    if args.regex && topics.is_empty() {
+        return Err(Patterns::new(&args.topics)?.no_match());
     }
     let mut described = Vec::new();
     for topic in topics {
@@ -312,42 +348,19 @@ fn print_compaction(topic: &DescribedTopic) -> Result<(), Failure> {
     print_table(["PARTITION", "COMPACTED-TO", "DIRTY", "LAST-RUN"], &rows)
 }
 
-async fn alter(args: AlterArgs) -> Result<(), Failure> {
-    let admin = args.admin.admin().await?;
-    let set = args.set.into_iter().map(|(name, value)| ConfigChange::Set(name, value));
-    let changes: Vec<_> = set.chain(args.unset.into_iter().map(ConfigChange::Unset)).collect();
-    let topic = ConfigResource::Topic(args.topic.clone());
-    admin.alter_config(&topic, &changes, args.dry_run).await?;
-    let altered = Altered { topic: args.topic, settings: changes.len(), dry_run: args.dry_run };
-    args.admin.show(&altered, |altered| {
-        let done = if altered.dry_run { "would change" } else { "changed" };
-        print(&format!("{done} {} of topic {}\n", settings(altered.settings), altered.topic))
-    })
-}
-
-#[derive(Serialize)]
-struct Altered {
-    topic: String,
-    settings: usize,
-    dry_run: bool,
-}
-
-fn settings(count: usize) -> String {
-    if count == 1 { "1 setting".into() } else { format!("{count} settings") }
-}
-
 async fn add_partitions(args: AddPartitionsArgs) -> Result<(), Failure> {
     let admin = args.admin.admin().await?;
     let total = match (args.to, args.num) {
         (Some(total), _) => total,
         (None, added) => {
-            let now = admin.topic(&args.topic).await?.partitions.len();
+            let now = topic_names::find(admin.cluster(), &args.topic).await?.partitions.len();
             let now = i32::try_from(now).unwrap_or(i32::MAX);
             let too_many = || Failure::usage("the total number of partitions is too large");
             now.checked_add(added.unwrap_or(0)).ok_or_else(too_many)?
         }
     };
-    admin.create_partitions(&args.topic, total).await?;
+    let created = admin.create_partitions(&args.topic, total).await;
+    suggesting(admin.cluster(), &args.topic, created).await?;
     let grown = Grown { topic: args.topic, partitions: total };
     args.admin.show(&grown, |grown| {
         print(&format!("topic {} now has {} partitions\n", grown.topic, grown.partitions))
@@ -377,7 +390,7 @@ fn trim_point(text: &str) -> Result<Start, Failure> {
 async fn trim(args: TrimArgs) -> Result<(), Failure> {
     let point = trim_point(&args.offset)?;
     let admin = args.admin.admin().await?;
-    let topic = admin.topic(&args.topic).await?;
+    let topic = topic_names::find(admin.cluster(), &args.topic).await?;
     let mut partitions = args.partition;
     if partitions.is_empty() {
         partitions.extend(topic.partitions.iter().map(|partition| partition.index));

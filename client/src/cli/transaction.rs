@@ -8,6 +8,7 @@ use synod_wire::security::Escaped;
 
 use super::connect::AdminArgs;
 use super::output::{Failure, print, print_table, shown};
+use super::topic_names;
 use crate::admin::{HangingTransaction, TransactionDescription};
 use crate::cluster::TopicPartition;
 
@@ -15,6 +16,7 @@ use crate::cluster::TopicPartition;
 #[derive(Debug, Subcommand)]
 pub enum TransactionCommand {
     /// List transactional ids and the state of their latest transaction
+    #[command(visible_alias = "ls")]
     List(ListArgs),
     /// Show how long a transaction has been open, and its partitions
     Describe(DescribeArgs),
@@ -196,6 +198,7 @@ struct Aborted {
 async fn abort(args: AbortArgs) -> Result<(), Failure> {
     let admin = args.admin.admin().await?;
     if let (Some(topic), Some(partition)) = (args.topic, args.partition) {
+        topic_names::find(admin.cluster(), &topic).await?;
         let partition = TopicPartition::new(topic, partition);
         let aborted = admin.abort_hanging_transactions(partition.clone()).await?;
         if aborted.is_empty() {

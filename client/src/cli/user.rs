@@ -38,6 +38,7 @@ pub enum UserCommand {
     /// Create a user, or change a user's password
     Create(CreateArgs),
     /// List the users that have a password
+    #[command(visible_alias = "ls")]
     List(AdminArgs),
     /// Delete users; their ACLs and quotas are kept
     Delete(DeleteArgs),

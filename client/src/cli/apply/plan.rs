@@ -123,7 +123,7 @@ fn impossible(wanted: &WantedTopic, found: &Topic) -> Option<String> {
     let other = wanted.replicas.filter(|&wanted| usize::try_from(wanted) != Ok(replicas))?;
     Some(format!(
         "topic {topic}: apply cannot change the replication factor from {replicas} to {other}; \
-         use synod topic reassign"
+         use synod topic alter --replication-factor"
     ))
 }
 

@@ -249,7 +249,7 @@ fn versions(brokers: &[Broker], examined: &[Examined]) -> Finding {
 fn singles(topics: &[Arc<Topic>]) -> Option<Finding> {
     let detail = format!(
         "with 1 replica, a partition is offline while its broker is down and is lost if its disk \
-         fails; add replicas with synod topic reassign: {}",
+         fails; add replicas with synod topic alter --replication-factor: {}",
         with_replicas(topics, 1)?
     );
     Some(cluster_finding("singles", Status::Warning, detail))

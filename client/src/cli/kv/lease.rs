@@ -28,6 +28,7 @@ pub enum LeaseCommand {
     /// Show a lease's remaining time and its keys
     Describe(Named),
     /// List the ids of all leases
+    #[command(visible_alias = "ls")]
     List(StoreArgs),
 }
 
