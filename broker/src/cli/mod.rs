@@ -4,10 +4,12 @@
 //! `synod:`. Exit codes: 0 done, 1 the operation failed, 2 the command line or the configuration
 //! is wrong.
 
+mod arguments;
 mod cert;
 mod completions;
 mod config;
 mod demo;
+mod hints;
 mod import;
 mod log;
 mod man;
@@ -33,6 +35,7 @@ Examples:
   echo hello | synod produce greetings
   synod consume greetings -o beginning -e
   synod topic create orders --partitions 6 --config retention.ms=7d
+  synod -b mq1.lan:9092 topic list
   synod config check --config synod.toml";
 
 /// A message-queue broker that speaks the Kafka protocol, and its tools.
@@ -89,14 +92,29 @@ pub fn command() -> clap::Command {
 
 /// Runs the command line `args`, the program's name first, and says how the process should exit.
 pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
-    let args: Vec<OsString> = args.into_iter().collect();
+    let mut args: Vec<OsString> = args.into_iter().collect();
     if let Some(code) = completions::offer(&args) {
         return code;
     }
-    match Cli::try_parse_from(&args) {
+    match parse(&mut args) {
         Ok(cli) => cli.command.run(),
         Err(error) => refuse(&error, &args),
     }
+}
+
+/// Parses `args` as typed, or else in an alternative form, which then replaces them.
+fn parse(args: &mut Vec<OsString>) -> Result<Cli, clap::Error> {
+    let mut result = Cli::try_parse_from(&*args);
+    if result.is_ok() {
+        return result;
+    }
+    for alternative in arguments::alternatives(&Cli::command(), args) {
+        if result.is_err() && alternative != *args {
+            *args = alternative;
+            result = Cli::try_parse_from(&*args);
+        }
+    }
+    result
 }
 
 impl Command {
@@ -154,7 +172,7 @@ fn refuse(error: &clap::Error, args: &[OsString]) -> ExitCode {
             ExitCode::from(EXIT_USAGE)
         }
         _ => {
-            eprintln!("synod: {}", one_line(&error.render().to_string(), &named(args)));
+            eprintln!("synod: {}", one_line(error, &named(args)));
             ExitCode::from(EXIT_USAGE)
         }
     }
@@ -162,7 +180,8 @@ fn refuse(error: &clap::Error, args: &[OsString]) -> ExitCode {
 
 /// Clap's message without its usage lines: `unexpected argument '--x' found (a similar argument
 /// exists: '--y'); see synod serve --help`.
-fn one_line(rendered: &str, command: &str) -> String {
+fn one_line(error: &clap::Error, command: &str) -> String {
+    let (rendered, hint) = (error.render().to_string(), hints::hint(command, error));
     let mut message = String::new();
     let mut in_usage = false;
     for line in rendered.lines().map(str::trim) {
@@ -171,7 +190,7 @@ fn one_line(rendered: &str, command: &str) -> String {
         } else if line.is_empty() || in_usage || line.starts_with("For more information") {
             in_usage &= !line.is_empty();
         } else if let Some(tip) = line.strip_prefix("tip: ") {
-            message.push_str(&format!(" ({tip})"));
+            message.extend(hint.is_none().then(|| format!(" ({tip})")));
         } else {
             let line = line.strip_prefix("error: ").unwrap_or(line);
             if !message.is_empty() {
@@ -180,6 +199,7 @@ fn one_line(rendered: &str, command: &str) -> String {
             message.push_str(line);
         }
     }
+    message.extend(hint.map(|hint| format!(" ({hint})")));
     format!("{message}; see {command} --help")
 }
 

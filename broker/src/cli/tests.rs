@@ -1,12 +1,13 @@
 use super::*;
 
 fn parse(line: &str) -> Result<Cli, clap::Error> {
-    Cli::try_parse_from(line.split(' '))
+    super::parse(&mut line.split(' ').map(OsString::from).collect())
 }
 
 fn error_of(line: &str) -> String {
-    let args: Vec<OsString> = line.split(' ').map(OsString::from).collect();
-    one_line(&parse(line).expect_err(line).render().to_string(), &named(&args))
+    let mut args: Vec<OsString> = line.split(' ').map(OsString::from).collect();
+    let error = super::parse(&mut args).expect_err(line);
+    one_line(&error, &named(&args))
 }
 
 #[test]
@@ -50,6 +51,65 @@ fn released_names_parse_like_the_current_ones() {
     ] {
         let parsed = |line| format!("{:?}", parse(&format!("synod {line}")).expect(line));
         assert_eq!(parsed(released), parsed(current));
+    }
+}
+
+#[test]
+fn alternative_forms_parse_like_the_standard_ones() {
+    for (alternative, standard) in [
+        ("-b a:1 topic list", "topic list -b a:1"),
+        ("-ba:1 -J topic --timeout=3 ls", "topic list -b a:1 -J --timeout 3"),
+        ("--tls --user topic group ls", "group list --tls --user topic"),
+        ("--tls false --profile p consume t", "consume t --tls=false --profile p"),
+        ("--endpoints a:1 lock l -- x --tls true", "lock --endpoints a:1 l -- x --tls true"),
+        ("cluster health --wait 60", "cluster health --wait=60"),
+        ("cluster drain --wait 60 3", "cluster drain 3 --wait=60"),
+        ("cluster drain 3 --wait 0.5", "cluster drain 3 --wait=0.5"),
+        ("topic alter t -r 3 --wait 60", "topic alter t -r 3 --wait=60"),
+        ("topic reassign --wait 60 t --to 1", "topic reassign t --to 1 --wait=60"),
+        ("topics --bootstrap-server a:1 --list", "topic list -b a:1"),
+        ("topic --topic t --create --partitions 3", "topic create t -p 3"),
+        ("topic describe --topic=t --topic u", "topic describe t u"),
+        ("topic alter-config t --config a=b --delete c", "topic alter t --set a=b --unset c"),
+        ("groups --describe --group g", "group describe g"),
+        ("group lag g --watch", "group describe g --watch"),
+        ("group seek --group g --topic t --to-latest", "group reset g -t t --to-latest"),
+        ("consume t -n 3", "consume t -c 3"),
+        ("consume t --max-messages 3", "consume t -c 3"),
+    ] {
+        let parsed = |line| format!("{:?}", parse(&format!("synod {line}")).expect(line));
+        assert_eq!(parsed(alternative), parsed(standard));
+    }
+}
+
+#[test]
+fn a_number_after_wait_stays_the_positional_argument_if_the_command_needs_one() {
+    for (line, meaning) in [
+        ("cluster drain --wait 3", "cluster drain 3 --wait"),
+        ("-b a:1 cluster drain --wait 3", "cluster drain 3 --wait -b a:1"),
+        ("topic move --wait 60 --to 1", "topic reassign 60 --to 1 --wait"),
+    ] {
+        let parsed = |line| format!("{:?}", parse(&format!("synod {line}")).expect(line));
+        assert_eq!(parsed(line), parsed(meaning));
+    }
+}
+
+#[test]
+fn errors_of_alternative_forms_name_the_cause_or_the_counterpart() {
+    for (line, expected) in [
+        ("cluster health --wait 0", "invalid value '0' for '--wait"),
+        ("-b a:1 topic lst", "unrecognized subcommand 'lst'"),
+        ("-b a:1 version", "unexpected argument '-b' found"),
+        ("ls", "(use synod topic list or synod group list); see synod --help"),
+        ("topic --alter --topic t --partitions 6", "(use synod topic add-partitions"),
+        ("group --reset-offsets --group g", "(use synod group reset"),
+        ("topic consume t --property print.key=true", "use --key-delimiter"),
+        ("-X brokers=a:1 topic list", "(name the brokers with -b"),
+        ("consume t --from-beginning -o end", "cannot be used with"),
+        ("group seek g --to 42", "--to-offset"),
+    ] {
+        let error = error_of(&format!("synod {line}"));
+        assert!(error.contains(expected), "{line}: {error}");
     }
 }
 
