@@ -3,6 +3,7 @@
 
 mod admin;
 mod groups;
+mod topics;
 mod transaction_faults;
 pub(crate) mod transactions;
 

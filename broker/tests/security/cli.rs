@@ -141,6 +141,9 @@ fn users_rules_and_quotas_come_and_go() {
     assert!(shown.contains(r"shop.\u{1b}[2J") && !shown.contains(['\x1b', '\u{9b}']), "{shown:?}");
     fails(&site, &bob("consume shop.a -e -g other"), 1, "GROUP_AUTHORIZATION_FAILED");
     fails(&site, &bob("acl list"), 1, "CLUSTER_AUTHORIZATION_FAILED");
+    // Sizes need Describe on the cluster.
+    let listed = json(&site.run(&bob("topic list shop.a -J")));
+    assert_eq!((&listed[0]["name"], &listed[0]["size"]), (&json!("shop.a"), &json!(null)));
     // What one may not see is not wrong with the cluster.
     site.run(&bob("doctor"));
     site.run(&bob("cluster health"));
