@@ -237,7 +237,7 @@ const MODULES: [(&str, &[&str]); 4] = [
             "fetch_sessions health memory",
             "handles net",
             "security",
-            "http peers",
+            "http open_connections peers",
             "fuzz",
             "broker",
             "context kv_leader",

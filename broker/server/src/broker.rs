@@ -25,6 +25,7 @@ use crate::health::under_replicated::Behind;
 use crate::memory::request_budget::Budget;
 use crate::metrics::Metrics;
 use crate::net::UnauthenticatedConnections;
+use crate::open_connections::OpenConnections;
 use crate::peers::calls::Calls;
 use crate::peers::{Contacts, PresenceReader};
 use crate::security::throttles::Throttles;
@@ -61,6 +62,7 @@ pub(crate) struct Broker {
     internal_topics: tokio::sync::Mutex<()>,
     /// How many connections there were.
     connections: AtomicU64,
+    open_connections: OpenConnections,
     /// What each shard last told to be wrong.
     faults: Box<[Mutex<ReplicaFaults>]>,
     behind: Behind,
@@ -112,6 +114,7 @@ impl Broker {
             absences: Absences::default(),
             internal_topics: tokio::sync::Mutex::default(),
             connections: AtomicU64::new(0),
+            open_connections: OpenConnections::default(),
             faults,
             behind: Behind::default(),
             stopping: watch::Sender::new(false),
@@ -195,6 +198,10 @@ impl Broker {
     /// A number for a connection, greater than those of all before.
     pub(crate) fn next_connection(&self) -> u64 {
         self.connections.fetch_add(1, Ordering::Relaxed)
+    }
+
+    pub(crate) fn open_connections(&self) -> &OpenConnections {
+        &self.open_connections
     }
 
     /// What this broker asks others on behalf of transactions.

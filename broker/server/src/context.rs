@@ -17,6 +17,7 @@ use crate::handles::controller::ControllerHandle;
 use crate::handles::disconnect::HangUp;
 use crate::limits::CARRY_OUT_TIMEOUT;
 use crate::net::plain;
+use crate::open_connections::Client;
 use crate::security::Listener;
 use synod_node::config::Config;
 use synod_node::directory::Directory;
@@ -41,17 +42,9 @@ pub(crate) struct Context {
 #[derive(Debug)]
 struct Connection {
     broker: Arc<Broker>,
-    /// `None`: the client is a broker, and may do everything.
-    listener: Option<Arc<Listener>>,
+    client: Arc<Client>,
     local: SocketAddr,
-    peer: SocketAddr,
     hang_up: Arc<HangUp>,
-    number: u64,
-    /// Who the client has proved to be.
-    principal: OnceLock<String>,
-    /// What the client calls itself, and its software, as far as it has told.
-    client_id: OnceLock<String>,
-    software: OnceLock<String>,
     /// Until then it is over a quota.
     muted_until: Mutex<Option<Instant>>,
     grants: Mutex<rights::Grants>,
@@ -67,15 +60,10 @@ impl Context {
         peer: SocketAddr,
     ) -> Context {
         let connection = Arc::new(Connection {
-            number: broker.next_connection(),
+            client: Arc::new(Client::new(broker.next_connection(), listener, plain(peer))),
             broker,
-            listener,
             local: plain(local),
-            peer: plain(peer),
             hang_up: Arc::default(),
-            principal: OnceLock::new(),
-            client_id: OnceLock::new(),
-            software: OnceLock::new(),
             muted_until: Mutex::default(),
             grants: Mutex::default(),
             had_unhosted_batch: AtomicBool::default(),
@@ -93,12 +81,13 @@ impl Context {
 
     /// Notes who the client has proved to be. False if it was somebody else before.
     pub(crate) fn note_user(&self, user: &str) -> bool {
-        self.connection.principal.get_or_init(|| format!("{USER}{user}"))[USER.len()..] == *user
+        self.connection.client.principal.get_or_init(|| format!("{USER}{user}"))[USER.len()..]
+            == *user
     }
 
     /// `User:alice`; empty before that is known.
     pub(crate) fn principal(&self) -> &str {
-        self.connection.principal.get().map_or("", String::as_str)
+        self.connection.client.principal.get().map_or("", String::as_str)
     }
 
     /// The name in the principal.
@@ -106,14 +95,19 @@ impl Context {
         self.principal().strip_prefix(USER).unwrap_or_default()
     }
 
+    /// This connection's entry in the list of open connections.
+    pub(crate) fn entry(&self) -> &Arc<Client> {
+        &self.connection.client
+    }
+
     /// Where the client connects from.
     pub(crate) fn peer(&self) -> SocketAddr {
-        self.connection.peer
+        self.connection.client.peer
     }
 
     /// Tells this connection from others to this broker: later ones have greater numbers.
     pub(crate) fn number(&self) -> u64 {
-        self.connection.number
+        self.connection.client.number
     }
 
     /// Records that an idempotent batch was rejected because its partition is not hosted here.
@@ -134,19 +128,19 @@ impl Context {
     /// Who the client says that it is, for people: `billing (librdkafka 2.0.2)`.
     pub(crate) fn client(&self) -> String {
         let told = |text: &OnceLock<String>| text.get().map(|text| shown(text).to_string());
-        let id = told(&self.connection.client_id).unwrap_or_else(|| "unknown".into());
-        told(&self.connection.software)
+        let id = told(&self.connection.client.id).unwrap_or_else(|| "unknown".into());
+        told(&self.connection.client.software)
             .map_or_else(|| id.clone(), |software| format!("{id} ({software})"))
     }
 
     /// Notes the id in a request; the connection's first one counts.
     pub(crate) fn note_client(&self, id: Option<&str>) {
-        self.connection.client_id.get_or_init(|| id.unwrap_or_default().to_owned());
+        self.connection.client.id.get_or_init(|| id.unwrap_or_default().to_owned());
     }
 
     /// Notes the client's software.
     pub(crate) fn note_software(&self, name: &str, version: &str) {
-        self.connection.software.get_or_init(|| format!("{name} {version}"));
+        self.connection.client.software.get_or_init(|| format!("{name} {version}"));
     }
 
     /// Whether the client is librdkafka, on its own or inside a library of another language: those
@@ -154,12 +148,12 @@ impl Context {
     pub(crate) fn is_librdkafka(&self) -> bool {
         let is_it =
             |name: &String| name.contains("librdkafka") || name.starts_with("confluent-kafka-");
-        self.connection.software.get().is_some_and(is_it)
+        self.connection.client.software.get().is_some_and(is_it)
     }
 
     /// Whether the client is Synod's own library or command line.
     pub(crate) fn is_synod(&self) -> bool {
-        self.connection.software.get().is_some_and(|name| name.starts_with("synod "))
+        self.connection.client.software.get().is_some_and(|name| name.starts_with("synod "))
     }
 
     pub(crate) fn broker(&self) -> &Arc<Broker> {

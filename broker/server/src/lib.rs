@@ -23,6 +23,7 @@ mod memory;
 pub mod metrics;
 mod net;
 mod node_identity;
+mod open_connections;
 mod peers;
 mod random;
 mod run;

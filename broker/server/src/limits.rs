@@ -31,6 +31,9 @@ const _: () = assert!(STALL_GRACE.as_millis() < STALL_TIMEOUT.as_millis());
 /// until an answer has left.
 pub(crate) const PIPELINE_DEPTH: usize = 64;
 
+/// Connections in one response to `synod cluster connections`.
+pub(crate) const CONNECTIONS_PER_PAGE: usize = 250;
+
 /// Bytes of ready responses that are joined into one vectored write.
 pub(crate) const WRITE_BATCH_SIZE: usize = 1 << 20;
 

@@ -38,6 +38,7 @@ pub(crate) mod internal_topics;
 mod join_group;
 mod leave_group;
 mod list_config_resources;
+mod list_connections;
 mod list_groups;
 mod list_offsets;
 mod list_partition_reassignments;
@@ -80,8 +81,8 @@ use synod_wire::messages::create_topics::{CreateTopicsRequest, CreateTopicsRespo
 use synod_wire::messages::write_txn_markers::WriteTxnMarkersRequest;
 use synod_wire::security::{Operation, ResourceType};
 use synod_wire::{
-    ApiKey, DecodeError, EncodeError, ErrorCode, Frame, Message, Reader, Request, RequestHeader,
-    encode_response, messages,
+    ApiKey, DecodeError, EncodeError, ErrorCode, Frame, LENGTH_SIZE, Message, Reader, Request,
+    RequestHeader, encode_response, messages,
 };
 
 use self::named::Named;
@@ -171,6 +172,7 @@ impl Call {
 pub(crate) async fn start(context: &Context, frame: InboundFrame) -> Result<Pending, ApiError> {
     let started = Instant::now();
     let InboundFrame { body, share } = frame;
+    context.entry().note_request(started, LENGTH_SIZE + body.len());
     let (header, reader) = read_header(body)?;
     context.note_client(header.client_id.as_deref());
     let key = header.api_key;

@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 use super::alter_security::{Refusal, check_cluster, invalid};
 use super::api_versions::finalized;
 use super::error_codes::of_admin_error;
-use super::rights;
+use super::{list_connections, rights};
 use crate::context::Context;
 use crate::limits::{CARRY_OUT_TIMEOUT, ISR_REPORT_INTERVAL, ISR_REPORT_MAX_AGE};
 use crate::security::audit::{AUDIT, field};
@@ -30,14 +30,18 @@ pub(super) async fn handle(
 ) -> OperateClusterResponse {
     let outcome = async {
         let looking = context.with_rights(rights(ApiKey::LIST_PARTITION_REASSIGNMENTS));
+        if let Ok(query) = serde_json::from_str(&request.operation) {
+            check_cluster(&looking)?;
+            return Ok(list_connections::page(context, query));
+        }
         check_cluster(if request.dry_run { &looking } else { context })?;
         let operation = serde_json::from_str(&request.operation)
             .map_err(|_| invalid("This broker does not support the operation."))?;
-        operate(context, operation, request.dry_run).await
+        let outlook = operate(context, operation, request.dry_run).await?;
+        Ok::<_, Refusal>(serde_json::to_vec(&outlook).unwrap_or_default().into())
     }
     .await;
-    let outlook =
-        outcome.as_ref().ok().and_then(|it| serde_json::to_vec(it).ok()).unwrap_or_default().into();
+    let outlook = outcome.as_ref().ok().cloned().unwrap_or_default();
     let (error_code, error_message) = outcome.err().unwrap_or_default();
     OperateClusterResponse { error_code, error_message, outlook, ..Default::default() }
 }

@@ -37,6 +37,7 @@ pub(crate) async fn serve(accepted: Accepted, broker: Arc<Broker>) {
     let _counted = broker.metrics().connection_opened();
     let Ok(local) = socket.local_addr() else { return };
     let context = Context::new(broker.clone(), Some(listener.clone()), local, peer);
+    let _listed = broker.open_connections().register(context.entry().clone());
     let served = async {
         wait_for_quota(&context).await?;
         let open = Box::pin(Connection::open(TcpStream::from_std(socket)?, &context, &listener));
@@ -221,6 +222,7 @@ impl<'a> Connection<'a> {
             }
         }
         self.context.broker().metrics().connections.sent_size.add(size as u64);
+        self.context.entry().note_sent(size);
         Segments::new(&segments).write(&mut self.writer, None).await?;
         failed.map_or(Ok(()), |error| Err(error.into()))
     }

@@ -74,6 +74,7 @@ impl Login<'_> {
         for _ in 0..2 {
             if frame.body.starts_with(&ApiKey::API_VERSIONS.0.to_be_bytes()) {
                 if let Answer::Frame(answer) = api::start(self.context, frame).await?.await? {
+                    self.context.entry().note_sent(answer.size());
                     self.send(answer.segments()).await?;
                 }
                 frame = self.receive().await?;

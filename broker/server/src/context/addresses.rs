@@ -21,7 +21,7 @@ impl Context {
         if let Some(address) = other.and_then(|it| it.address.parse::<HostPort>().ok()) {
             return Some((address.host().into(), i32::from(*port)));
         }
-        let listener = self.connection.listener.as_ref();
+        let listener = self.connection.client.listener.as_ref();
         let set = listener.map_or(&self.config().advertise, |it| &it.config.advertise);
         let own = set.clone().unwrap_or_else(|| HostPort::from(self.connection.local));
         let port = if broker.id == self.broker().id() { own.port() } else { *port };
@@ -35,6 +35,10 @@ impl Context {
     }
 
     pub(crate) fn listener_name(&self) -> &str {
-        self.connection.listener.as_ref().map_or(ListenerConfig::PLAINTEXT, |it| &it.config.name)
+        self.connection
+            .client
+            .listener
+            .as_ref()
+            .map_or(ListenerConfig::PLAINTEXT, |it| &it.config.name)
     }
 }

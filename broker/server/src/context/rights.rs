@@ -60,7 +60,7 @@ impl Grants {
 impl Context {
     /// Whether access rules bind this client.
     pub(crate) fn is_checked(&self) -> bool {
-        self.config().acl.enabled && self.connection.listener.is_some()
+        self.config().acl.enabled && self.connection.client.listener.is_some()
     }
 
     /// Checks that the client may do to a resource what the request's API does.

@@ -1,0 +1,154 @@
+//! The open connections of Kafka clients, for `synod cluster connections`.
+//!
+//! The table is locked when a connection opens or closes, and while it is listed. A request only
+//! updates the counters of its own connection.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Instant;
+
+use serde::Serialize;
+
+use crate::security::Listener;
+
+/// Longest principal, client id or software name in a list, in characters.
+const TEXT_LENGTH: usize = 256;
+
+/// The client of one connection, and its traffic.
+#[derive(Debug)]
+pub(crate) struct Client {
+    /// Later connections have greater numbers.
+    pub(crate) number: u64,
+    /// `None`: the client is a broker, and may do everything.
+    pub(crate) listener: Option<Arc<Listener>>,
+    pub(crate) peer: SocketAddr,
+    /// Set once the client has authenticated.
+    pub(crate) principal: OnceLock<String>,
+    /// The client id of the first request.
+    pub(crate) id: OnceLock<String>,
+    pub(crate) software: OnceLock<String>,
+    opened: Instant,
+    /// Milliseconds from `opened` to the latest request.
+    last_request_ms: Counter,
+    requests: Counter,
+    received_size: Counter,
+    sent_size: Counter,
+}
+
+/// Written only by the connection's task, so it needs no atomic addition.
+#[derive(Debug, Default)]
+struct Counter(AtomicU64);
+
+impl Counter {
+    fn add(&self, amount: usize) {
+        self.0.store(self.value() + amount as u64, Relaxed);
+    }
+
+    fn value(&self) -> u64 {
+        self.0.load(Relaxed)
+    }
+}
+
+/// A connection in the response to a listing.
+#[derive(Debug, Serialize)]
+pub(crate) struct Listed<'a> {
+    id: u64,
+    listener: &'a str,
+    tls: bool,
+    address: SocketAddr,
+    principal: Option<&'a str>,
+    client_id: Option<&'a str>,
+    software: Option<&'a str>,
+    age_ms: u64,
+    idle_ms: u64,
+    requests: u64,
+    received_bytes: u64,
+    sent_bytes: u64,
+}
+
+impl Client {
+    pub(crate) fn new(number: u64, listener: Option<Arc<Listener>>, peer: SocketAddr) -> Client {
+        Client {
+            number,
+            listener,
+            peer,
+            principal: OnceLock::new(),
+            id: OnceLock::new(),
+            software: OnceLock::new(),
+            opened: Instant::now(),
+            last_request_ms: Counter::default(),
+            requests: Counter::default(),
+            received_size: Counter::default(),
+            sent_size: Counter::default(),
+        }
+    }
+
+    pub(crate) fn note_request(&self, now: Instant, size: usize) {
+        self.last_request_ms.0.store(self.age_ms(now), Relaxed);
+        self.requests.add(1);
+        self.received_size.add(size);
+    }
+
+    pub(crate) fn note_sent(&self, size: usize) {
+        self.sent_size.add(size);
+    }
+
+    fn age_ms(&self, now: Instant) -> u64 {
+        now.saturating_duration_since(self.opened).as_millis() as u64
+    }
+
+    pub(crate) fn listed(&self, now: Instant) -> Listed<'_> {
+        fn truncated(text: &OnceLock<String>) -> Option<&str> {
+            let text = text.get()?;
+            Some(text.char_indices().nth(TEXT_LENGTH).map_or(&**text, |(end, _)| &text[..end]))
+        }
+        let (listener, age_ms) = (self.listener.as_ref().map(|it| &it.config), self.age_ms(now));
+        Listed {
+            id: self.number,
+            listener: listener.map_or("", |it| &it.name),
+            tls: listener.is_some_and(|it| it.protocol.has_tls()),
+            address: self.peer,
+            principal: truncated(&self.principal),
+            client_id: truncated(&self.id),
+            software: truncated(&self.software),
+            age_ms,
+            idle_ms: age_ms.saturating_sub(self.last_request_ms.value()),
+            requests: self.requests.value(),
+            received_bytes: self.received_size.value(),
+            sent_bytes: self.sent_size.value(),
+        }
+    }
+}
+
+/// The clients of a broker, by the numbers of their connections.
+#[derive(Debug, Default)]
+pub(crate) struct OpenConnections(Mutex<BTreeMap<u64, Arc<Client>>>);
+
+/// Removes its connection from the table when it is dropped.
+#[derive(Debug)]
+pub(crate) struct Registration<'a>(&'a OpenConnections, u64);
+
+impl OpenConnections {
+    pub(crate) fn register(&self, client: Arc<Client>) -> Registration<'_> {
+        let number = client.number;
+        self.table().insert(number, client);
+        Registration(self, number)
+    }
+
+    /// At most `count` connections, in order from the number `first` on.
+    pub(crate) fn page(&self, first: u64, count: usize) -> Vec<Arc<Client>> {
+        self.table().range(first..).take(count).map(|(_, client)| client.clone()).collect()
+    }
+
+    fn table(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<Client>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for Registration<'_> {
+    fn drop(&mut self) {
+        self.0.table().remove(&self.1);
+    }
+}
