@@ -6,6 +6,8 @@ use super::serve::ConfigArgs;
 use crate::config::{show_default, show_effective, show_json};
 use clap::Subcommand;
 use std::process::ExitCode;
+use synod_client::cli::OtherSettings;
+use synod_node::kafka_config::topic_config_table::TOPIC_KEYS;
 
 /// What to do with configurations.
 #[derive(Debug, Subcommand)]
@@ -42,5 +44,15 @@ impl ConfigCommand {
                 Err(problems) => output::refuse_all(&problems),
             },
         }
+    }
+}
+
+/// The names that `synod cluster config` explains instead of calling them unknown.
+pub(super) fn other_settings() -> OtherSettings {
+    let topic_keys =
+        TOPIC_KEYS.iter().filter_map(|key| Some((key.name, key.follows.first()?.name)));
+    OtherSettings {
+        file_keys: crate::config::describe_settings().iter().map(|it| it.key).collect(),
+        topic_keys: topic_keys.collect(),
     }
 }

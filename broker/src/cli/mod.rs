@@ -123,7 +123,10 @@ impl Command {
             Command::Serve(args) => args.run(),
             Command::Demo(args) => args.run(),
             Command::Config(command) => command.run(),
-            Command::Client(command) => {
+            Command::Client(mut command) => {
+                if let ClientCommand::Cluster(ClusterCommand::Config(args)) = &mut *command {
+                    args.other_settings = config::other_settings();
+                }
                 recover_directory(&command).unwrap_or_else(|| run_client(command.run()))
             }
             Command::Store(command) => run_client(command.run()),

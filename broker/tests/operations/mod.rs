@@ -3,6 +3,7 @@
 
 mod bench;
 mod cli;
+mod cluster_config;
 mod cluster_identity;
 mod deploy;
 pub(crate) mod http;

@@ -233,7 +233,7 @@ impl Admin {
     }
 }
 
-fn entry(answer: DescribeConfigsResourceResult) -> ConfigEntry {
+pub(super) fn entry(answer: DescribeConfigsResourceResult) -> ConfigEntry {
     ConfigEntry {
         name: answer.name.to_string(),
         value: answer.value.map(|value| value.to_string()),
@@ -243,7 +243,7 @@ fn entry(answer: DescribeConfigsResourceResult) -> ConfigEntry {
     }
 }
 
-fn alterable(change: &ConfigChange) -> AlterableConfig {
+pub(super) fn alterable(change: &ConfigChange) -> AlterableConfig {
     let (name, operation, value) = match change {
         ConfigChange::Set(name, value) => (name, 0, Some(value)),
         ConfigChange::Unset(name) => (name, 1, None),

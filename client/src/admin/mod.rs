@@ -15,6 +15,8 @@
 //! ```
 
 mod acls;
+#[cfg(feature = "cli")]
+mod broker_settings;
 mod cluster;
 mod compaction;
 mod configs;
@@ -37,6 +39,8 @@ use tokio::time::sleep;
 
 use crate::{Cluster, Error};
 
+#[cfg(feature = "cli")]
+pub(crate) use broker_settings::BrokerSetting;
 pub use cluster::{ClusterDescription, LogDir, ReplicaSize};
 pub use compaction::ReplicaCompaction;
 pub use configs::{ConfigChange, ConfigEntry, ConfigResource, ConfigSource};

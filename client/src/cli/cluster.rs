@@ -5,6 +5,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 
+use super::cluster_config::{self, ClusterConfigArgs};
 use super::cluster_quorum;
 use super::connect::{AdminArgs, parse_timeout};
 use super::health;
@@ -49,6 +50,8 @@ pub enum ClusterCommand {
     UnsafeRecover(RecoverArgs),
     /// Check that every broker responds and every partition is fully replicated
     Health(HealthArgs),
+    /// Show and change broker settings
+    Config(ClusterConfigArgs),
 }
 
 /// Arguments of `cluster health`.
@@ -121,6 +124,7 @@ pub(super) async fn run(command: ClusterCommand) -> Result<(), Failure> {
         ClusterCommand::Upgrade(args) => operate::run(args, None, Operation::Upgrade(None)).await,
         ClusterCommand::UnsafeRecover(args) => recover::run(args).await,
         ClusterCommand::Health(args) => health::run(args).await,
+        ClusterCommand::Config(args) => cluster_config::run(args).await,
     }
 }
 
