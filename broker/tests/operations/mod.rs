@@ -5,6 +5,7 @@ mod bench;
 mod cli;
 mod cluster_config;
 mod cluster_identity;
+mod connections;
 mod deploy;
 pub(crate) mod http;
 mod kafka_config;

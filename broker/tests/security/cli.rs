@@ -83,6 +83,37 @@ fn every_way_to_say_who_one_is_gets_in() {
 }
 
 #[test]
+fn connections_and_broker_settings_need_permissions_on_the_cluster() {
+    let (site, broker) = closed("");
+    let alice = format!(
+        "-b {} --tls-ca tls/ca.pem --tls-certificate tls/alice.pem --tls-key tls/alice.key",
+        broker.listener("SSL")
+    );
+    for command in ["connections", "config get", "config set max.connections=9"] {
+        fails(
+            &site,
+            &format!("synod cluster {command} {alice}"),
+            1,
+            "CLUSTER_AUTHORIZATION_FAILED",
+        );
+    }
+    site.run(
+        "synod acl allow CN=alice --cluster --operation describe --operation describe-configs",
+    );
+    let listed =
+        json(&site.run(&format!("synod cluster connections -J --principal CN=alice {alice}")));
+    let own = &listed["connections"][0];
+    assert_eq!(
+        json!([own["principal"], own["listener"], own["tls"]]),
+        json!(["User:CN=alice", "SSL", true])
+    );
+    assert!(site.run("synod cluster connections --listener sasl_ssl").contains("User:admin"));
+    site.run(&format!("synod cluster config get {alice}"));
+    let set = format!("synod cluster config set max.connections=9 {alice}");
+    fails(&site, &set, 1, "CLUSTER_AUTHORIZATION_FAILED");
+}
+
+#[test]
 fn a_token_gets_in_and_what_has_no_rule_is_open_if_that_is_asked_for() {
     let (issuer, keys) = (Issuer::new(), tempfile::tempdir().expect("a directory"));
     let (site, _broker) = closed(&format!(

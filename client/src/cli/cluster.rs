@@ -6,6 +6,7 @@ use clap::{Args, Subcommand};
 use serde::Serialize;
 
 use super::cluster_config::{self, ClusterConfigArgs};
+use super::cluster_connections::{self, ConnectionsArgs};
 use super::cluster_quorum;
 use super::connect::{AdminArgs, parse_timeout};
 use super::health;
@@ -52,6 +53,8 @@ pub enum ClusterCommand {
     Health(HealthArgs),
     /// Show and change broker settings
     Config(ClusterConfigArgs),
+    /// List the connections of Kafka clients to all brokers
+    Connections(ConnectionsArgs),
 }
 
 /// Arguments of `cluster health`.
@@ -125,6 +128,7 @@ pub(super) async fn run(command: ClusterCommand) -> Result<(), Failure> {
         ClusterCommand::UnsafeRecover(args) => recover::run(args).await,
         ClusterCommand::Health(args) => health::run(args).await,
         ClusterCommand::Config(args) => cluster_config::run(args).await,
+        ClusterCommand::Connections(args) => cluster_connections::run(args).await,
     }
 }
 

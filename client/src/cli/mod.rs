@@ -9,6 +9,7 @@ mod apply;
 mod ask;
 mod cluster;
 mod cluster_config;
+mod cluster_connections;
 mod cluster_quorum;
 mod complete;
 mod connect;
