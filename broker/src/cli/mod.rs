@@ -8,6 +8,7 @@ mod arguments;
 mod cert;
 mod completions;
 mod config;
+mod debug;
 mod demo;
 mod hints;
 mod import;
@@ -70,6 +71,9 @@ enum Command {
     /// Inspect and repair the log files of a stopped broker
     #[command(subcommand)]
     Log(log::LogCommand),
+    /// Collect diagnostics for a bug report
+    #[command(subcommand)]
+    Debug(Box<debug::DebugCommand>),
     /// Print a shell completion script for commands, topics and groups
     #[command(after_help = "Example, for ~/.bashrc:\n  source <(synod completions bash)")]
     Completions {
@@ -134,6 +138,7 @@ impl Command {
             Command::Cert(args) => args.run(),
             Command::Bench(command) => run_client(command.run()),
             Command::Log(command) => command.run(),
+            Command::Debug(command) => run_client(command.run()),
             Command::Completions { shell } => completions::print(shell),
             Command::Man(args) => args.run(Cli::command()),
             Command::NodeLabel(args) => args.run(),

@@ -8,6 +8,9 @@ use synod_node::metadata::record::LEVEL;
 
 use super::output;
 
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+const COMMIT: &str = env!("BUILD_COMMIT");
+
 /// The version of a cluster that the first release created. Brokers still run such a cluster.
 const OLDEST_CLUSTER_VERSION: u16 = 0;
 
@@ -20,15 +23,17 @@ pub(super) struct VersionArgs {
 
 impl VersionArgs {
     pub(super) fn run(self) -> ExitCode {
-        let (version, commit) = (env!("CARGO_PKG_VERSION"), env!("BUILD_COMMIT"));
         let (min, max) = (OLDEST_CLUSTER_VERSION, LEVEL);
         let text = if self.json {
-            let range = json!({ "min": min, "max": max });
-            let all = json!({ "version": version, "commit": commit, "cluster_versions": range });
-            format!("{all:#}\n")
+            format!("{:#}\n", json())
         } else {
-            format!("synod {version}\ncommit: {commit}\ncluster versions: {min} to {max}\n")
+            format!("synod {VERSION}\ncommit: {COMMIT}\ncluster versions: {min} to {max}\n")
         };
         output::print(text.as_bytes())
     }
+}
+
+pub(super) fn json() -> serde_json::Value {
+    let range = json!({ "min": OLDEST_CLUSTER_VERSION, "max": LEVEL });
+    json!({ "version": VERSION, "commit": COMMIT, "cluster_versions": range })
 }

@@ -106,4 +106,12 @@ fn commands_over_all_brokers_skip_a_controller_that_was_killed() {
     let listed = synod("cluster connections -J")["connections"].take();
     let ids = listed.as_array().expect("a list").iter().map(|it| it["broker"].as_u64());
     assert_eq!(ids.collect::<BTreeSet<_>>().len(), 2);
+    let bundle = synod("debug bundle --timeout 2 -J");
+    let missing = bundle["missing"].as_array().expect("a list").iter();
+    let absent: Vec<_> =
+        missing.filter(|it| it["partial"] == false).map(|it| &it["file"]).collect();
+    assert!(absent.contains(&&json!(format!("metrics/broker-{controller}.txt"))), "{bundle}");
+    for file in ["doctor", "cluster/health", "cluster/brokers", "cluster/connections"] {
+        assert!(!absent.contains(&&json!(format!("{file}.json"))), "{bundle}");
+    }
 }

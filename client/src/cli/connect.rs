@@ -26,12 +26,18 @@ pub struct AdminArgs {
     pub(super) access: Access,
     #[command(flatten)]
     pub(super) connect: Connect,
+    /// Set when several commands of one process share their connections.
+    #[arg(skip)]
+    pub(super) connected: Option<Admin>,
 }
 
 impl AdminArgs {
     /// Finds the cluster.
     pub(super) async fn admin(&self) -> Result<Admin, Failure> {
-        Ok(Admin::new(self.access.cluster(&self.connect).await?))
+        match &self.connected {
+            Some(admin) => Ok(admin.clone()),
+            None => Ok(Admin::new(self.access.cluster(&self.connect).await?)),
+        }
     }
 
     /// Prints a result: as JSON if that is asked for, else as `plain` does.

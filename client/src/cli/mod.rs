@@ -16,6 +16,7 @@ mod connect;
 mod consume;
 mod copying;
 mod deadline;
+mod diagnostics;
 mod doctor;
 mod each;
 mod each_broker;
@@ -68,6 +69,7 @@ pub use cluster::ClusterCommand;
 pub use cluster_config::OtherSettings;
 pub use connect::{AdminArgs, Connect};
 pub use consume::{ConsumeArgs, Isolation};
+pub use diagnostics::{Diagnostic, DiagnosticsArgs};
 pub use doctor::DoctorArgs;
 pub use group::GroupCommand;
 pub use kv::{KvCommand, LeaseCommand, LockArgs, StoreArgs, StoreCommand};
@@ -122,7 +124,7 @@ impl ClientCommand {
             Self::Group(command) => group_run::run(command).await,
             Self::Transaction(command) => transaction::run(command).await,
             Self::Cluster(command) => cluster::run(command).await,
-            Self::Doctor(args) => doctor::run(args).await,
+            Self::Doctor(args) => doctor::run(&args).await,
         };
         output::conclude(result)
     }

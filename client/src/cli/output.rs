@@ -1,5 +1,6 @@
 //! Standard output, failures and exit codes.
 
+use std::cell::RefCell;
 use std::fmt::Display;
 use std::io::{self, Write};
 use std::process::ExitCode;
@@ -9,6 +10,23 @@ use synod_wire::security::Escaped;
 
 use crate::Error;
 use crate::admin::CreatedTopic;
+
+tokio::task_local! {
+    static CAPTURED: RefCell<Captured>;
+}
+
+/// What a command would have written to standard output and standard error.
+#[derive(Debug, Default)]
+pub(super) struct Captured {
+    pub(super) output: String,
+    pub(super) errors: Vec<String>,
+}
+
+/// Runs a command and returns its output instead of printing it.
+pub(super) async fn capture<T>(command: impl Future<Output = T>) -> (T, Captured) {
+    let run = async { (command.await, CAPTURED.with(RefCell::take)) };
+    CAPTURED.scope(RefCell::default(), run).await
+}
 
 /// Why a command ends early.
 #[derive(Debug)]
@@ -79,6 +97,9 @@ pub(super) fn shown<T: ToString>(value: Option<T>) -> String {
 
 /// One line on standard error. If that is closed too, there is nobody to tell.
 pub(super) fn complain(reason: &str) {
+    if CAPTURED.try_with(|it| it.borrow_mut().errors.push(reason.into())).is_ok() {
+        return;
+    }
     let _ = writeln!(io::stderr(), "synod: {}", Escaped(&reason.replace(['\n', '\r'], " ")));
 }
 
@@ -130,6 +151,9 @@ pub(super) fn print_table<const N: usize>(
 
 /// Prints text as it is.
 pub(super) fn print(text: &str) -> Result<(), Failure> {
+    if CAPTURED.try_with(|it| it.borrow_mut().output.push_str(text)).is_ok() {
+        return Ok(());
+    }
     let mut out = io::stdout().lock();
     out.write_all(text.as_bytes())?;
     out.flush()?;

@@ -41,30 +41,42 @@ impl Http {
     /// # Errors
     /// Why there is no answer, for people.
     pub(super) async fn get(&self, address: &str, path: &str) -> Result<Page, String> {
+        self.download(address, path, MAX_ANSWER_SIZE).await
+    }
+
+    /// As [`Http::get`]. A body of more than `limit` bytes is returned as an empty one.
+    pub(super) async fn download(
+        &self,
+        address: &str,
+        path: &str,
+        limit: usize,
+    ) -> Result<Page, String> {
         let late = |_| format!("no response within {} ms", self.within.as_millis());
-        let page = timeout(self.within, self.either_way(address, path)).await.map_err(late)?;
+        let page =
+            timeout(self.within, self.either_way(address, path, limit)).await.map_err(late)?;
         page.map_err(|failure| match failure {
             Failure::Malformed | Failure::Closed => "the response is not HTTP".into(),
             Failure::Other(reason) => reason,
         })
     }
 
-    async fn either_way(&self, address: &str, path: &str) -> Result<Page, Failure> {
+    async fn either_way(&self, address: &str, path: &str, limit: usize) -> Result<Page, Failure> {
+        let fetch = async |tls: Option<&Tls>, token| fetch(address, path, tls, token, limit).await;
         let token = self.token.as_deref();
         if let Some(tls) = &self.tls {
-            return match fetch(address, path, Some(tls), token).await {
+            return match fetch(Some(tls), token).await {
                 // Where TLS is expected, the token never goes without it.
-                Err(failure) => fetch(address, path, None, None).await.or(Err(failure)),
+                Err(failure) => fetch(None, None).await.or(Err(failure)),
                 page => page,
             };
         }
-        match fetch(address, path, None, None).await {
+        match fetch(None, None).await {
             // A TLS port responds to plain text with an alert.
             Err(Failure::Malformed) => {
                 let tls = Tls::with_system_authorities().map_err(Failure::other)?;
-                fetch(address, path, Some(&tls), token).await
+                fetch(Some(&tls), token).await
             }
-            Ok(page) if page.status == 401 => fetch(address, path, None, token).await,
+            Ok(page) if page.status == 401 => fetch(None, token).await,
             plain => plain,
         }
     }
@@ -90,6 +102,7 @@ async fn fetch(
     path: &str,
     tls: Option<&Tls>,
     token: Option<&str>,
+    limit: usize,
 ) -> Result<Page, Failure> {
     let mut request = Request::get(path).header(header::HOST, address);
     if let Some(token) = token {
@@ -103,10 +116,10 @@ async fn fetch(
     };
     let stream = TcpStream::connect(address).await.map_err(Failure::other)?;
     let page = match tls {
-        None => exchange(stream, request).await,
+        None => exchange(stream, request, limit).await,
         Some(tls) => {
             let stream = tls.connect(address, stream).await.map_err(|it| explained(&it))?;
-            exchange(stream, request).await
+            exchange(stream, request, limit).await
         }
     };
     page.map_err(|error| match error.source().and_then(|it| it.downcast_ref()) {
@@ -119,6 +132,7 @@ async fn fetch(
 async fn exchange(
     stream: impl AsyncRead + AsyncWrite + Unpin,
     request: Request<String>,
+    limit: usize,
 ) -> hyper::Result<Page> {
     let before = now_ms();
     let (mut sender, connection) =
@@ -126,7 +140,7 @@ async fn exchange(
     let response = sender.send_request(request);
     let page = async move {
         let (head, body) = response.await?.into_parts();
-        let body = Limited::new(body, MAX_ANSWER_SIZE).collect().await;
+        let body = Limited::new(body, limit).collect().await;
         let body = body.map(|it| it.to_bytes()).unwrap_or_default();
         let date = head.headers.get(header::DATE).and_then(|it| it.to_str().ok());
         Ok(Page {
@@ -168,7 +182,7 @@ mod tests {
             assert!(server.read(&mut [0; 4096]).await.unwrap() > 0);
             server.write_all(response).await.unwrap();
         };
-        tokio::join!(exchange(client, Request::default()), respond).0
+        tokio::join!(exchange(client, Request::default(), MAX_ANSWER_SIZE), respond).0
     }
 
     #[tokio::test]

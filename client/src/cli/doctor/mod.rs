@@ -1,6 +1,7 @@
 //! `synod doctor`
 
 mod http;
+mod metrics;
 mod ports;
 mod probe;
 
@@ -19,6 +20,7 @@ use crate::admin::{Admin, ClusterDescription, RegisteredBroker};
 use crate::cluster::{Broker, Topic};
 use crate::{ClientConfig, Error};
 use http::Http;
+pub(super) use metrics::scrape;
 use probe::{Examined, Reached};
 
 /// Where brokers serve HTTP unless they are told otherwise.
@@ -72,15 +74,15 @@ struct Diagnosis {
     findings: Vec<Finding>,
 }
 
-pub(super) async fn run(args: DoctorArgs) -> Result<(), Failure> {
+pub(super) async fn run(args: &DoctorArgs) -> Result<(), Failure> {
     let mut findings = Vec::new();
     let config = args.admin.access.client_config(&args.admin.connect)?;
-    let http = http_of(&args, &config).map_err(Failure::Usage)?;
+    let http = http_of(args, &config).map_err(Failure::Usage)?;
     let reached = dial_given(&config, &mut findings).await?;
     if let Some(first) = reached.first() {
         let cluster_id = first.cluster_id.as_deref();
         match args.admin.admin().await {
-            Ok(admin) => examine(&args, &http, &admin, cluster_id, &mut findings).await,
+            Ok(admin) => examine(args, &http, &admin, cluster_id, &mut findings).await,
             Err(Failure::Failed(reason)) => {
                 let subject = "cluster".into();
                 let status = Status::Problem;

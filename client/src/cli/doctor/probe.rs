@@ -32,7 +32,7 @@ const FEW_OPEN_FILES: u64 = 16 << 10;
 /// DescribeConfigs' number for brokers.
 const BROKER_RESOURCE: i8 = 4;
 
-const NEEDS_TOKEN: &str = "the HTTP port requires a valid token; pass --http-token-file";
+pub(super) const NEEDS_TOKEN: &str = "the HTTP port requires a valid token; pass --http-token-file";
 
 /// What was found about a broker.
 #[derive(Debug, Default)]
