@@ -252,7 +252,7 @@ impl Door {
             Channel::Shard(index) => {
                 let shard = &inbound.shards[usize::from(index) % inbound.shards.len()];
                 // A full queue closes the connection; the other side dials again.
-                if shard.try_send(introduced).is_err() {
+                if let Err(mpsc::error::TrySendError::Full(_)) = shard.try_send(introduced) {
                     tracing::warn!(
                         peer = BrokerId(from.0).number(), %channel,
                         "closed a peer connection because the shard's queue is full; the peer will \
