@@ -17,7 +17,8 @@ api! {
 structs! {
     /// Has a Synod cluster grow, shrink, heal or upgrade.
     struct OperateClusterRequest {
-        /// A [`ClusterOperation`] as JSON.
+        /// A [`ClusterOperation`] as JSON, or `{"list_connections": {"first": N}}` for a page of
+        /// the broker's client connections.
         operation: Str => 0..;
         /// Only tell what would follow.
         dry_run: bool => 0..;
