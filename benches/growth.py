@@ -186,7 +186,7 @@ def main() -> None:
     parts = {"replace": (3, replace), "roll": (3, roll), "drain": (6, drain)}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("parts", nargs="+", choices=parts)
-    parser.add_argument("--synod", type=Path, default="target/release/synod")
+    parser.add_argument("--synod", type=Path, default="target/dist/synod")
     parser.add_argument("--dir", type=Path, default="target", help="where the data goes")
     arguments = parser.parse_args()
     for count, measure in (parts[name] for name in arguments.parts):

@@ -3,14 +3,14 @@
 #   start to ready on an empty directory, idle memory, size of the stripped binary, restart.
 #
 # Usage: benches/startup.sh [GIB] [PARTITIONS]     default: 10 GiB in 100 partitions
-# SYNOD  the binary (default: target/release/synod, built when absent)
+# SYNOD  the binary (default: target/dist/synod, built when absent)
 # DIR    where to put the data (default: a new directory under TMPDIR; removed at the end)
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 gib=${1:-10}
 partitions=${2:-100}
-synod=${SYNOD:-${CARGO_TARGET_DIR:-target}/release/synod}
+synod=${SYNOD:-${CARGO_TARGET_DIR:-target}/dist/synod}
 work=$(mktemp -d "${DIR:-${TMPDIR:-/tmp}}/synod-startup.XXXXXX")
 broker=
 
@@ -23,7 +23,7 @@ stop() {
 }
 trap 'stop KILL; rm -rf "$work"' EXIT
 
-[[ -x $synod ]] || cargo build --release --bin synod
+[[ -x $synod ]] || cargo build --profile dist --bin synod
 
 # Starts a broker on the data directory $1. Sets: broker (its pid), ms (start to ready), kafka.
 start() {

@@ -374,9 +374,9 @@ def parse_arguments() -> argparse.Namespace:
     add(
         "--ceiling",
         type=Path,
-        default=ROOT / "target/release/synod-ceiling",
+        default=ROOT / "target/dist/synod-ceiling",
         metavar="BINARY",
-        help="use this program for --bare (target/release/synod-ceiling)",
+        help="use this program for --bare (target/dist/synod-ceiling)",
     )
     add("--brokers", type=int, choices=(1, 3), default=1, help="set brokers and replicas (1)")
     add("--runs", type=int, default=3, help="take medians of this many runs (3)")
@@ -394,7 +394,7 @@ def parse_arguments() -> argparse.Namespace:
     if not names:
         parser.error("select at least one system with --synod, --kafka or --bare")
     if arguments.bare and not os.access(arguments.ceiling, os.X_OK):
-        parser.error(f"{arguments.ceiling} is missing: cargo build --release -p synod-benches")
+        parser.error(f"{arguments.ceiling} is missing: cargo build --profile dist -p synod-benches")
     if len(set(names)) < len(names):
         parser.error("two systems have the same name; name the builds with --synod NAME=BINARY")
     if arguments.runs <= 0 or arguments.seconds <= 0:

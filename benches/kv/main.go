@@ -1,6 +1,6 @@
 // Measures three brokers beside three members of etcd, through etcd's own client.
 //
-//	go run . -synod ../../target/release/synod -etcd "$(go tool -n server)" puts expiry watches start
+//	go run . -synod ../../target/dist/synod -etcd "$(go tool -n server)" puts expiry watches start
 package main
 
 import (

@@ -104,7 +104,7 @@ fn a_stale_command_fails_its_dry_run() {
         ("cargo build --features stale", "there is no feature stale"),
         ("cargo build --profile stale", "has no [profile.stale]"),
         ("cargo run -- serve --stale", "unexpected argument '--stale'"),
-        ("target/release/synod bench produce --stale", "unexpected argument '--stale'"),
+        ("target/dist/synod bench produce --stale", "unexpected argument '--stale'"),
         ("benches/compare/compare --only stale", "unknown: stale"),
         (".ci/fuzz log/fuzz 1 stale", "fuzz/stale: No such file"),
         ("cargo test --test tidy | grep STALE", "page.md:2: the block failed"),

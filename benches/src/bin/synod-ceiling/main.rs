@@ -3,7 +3,7 @@
 //! share of this.
 //!
 //! ```text
-//! cargo run --release -p synod-benches --bin synod-ceiling -- --dir DIR
+//! cargo run --profile dist -p synod-benches --bin synod-ceiling -- --dir DIR
 //! ```
 
 mod client;

@@ -6,16 +6,16 @@ ln -s "$PWD/broker/tests/interop/stand_ins/cargo.py" ~/bin/cargo
 PATH=~/bin:~/toolchain:$PATH
 mkdir -p target/oracle
 ln -s ~/oracle/{jars,resolved} target/oracle/
-for profile in dev release sweep; do
+for profile in dev release dist sweep; do
     cargo build --profile $profile
 done
 
 # These two report an invalid argument before they reach --help.
-target/release/synod-ceiling() {
+target/dist/synod-ceiling() {
     command "$FUNCNAME" "$@" --help
 }
 
-target/release/synod() {
+target/dist/synod() {
     [[ $1 != bench ]] || set -- "$@" --help
     command "$FUNCNAME" "$@"
 }
