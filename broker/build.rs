@@ -1,8 +1,8 @@
 //! Sets `BUILD_COMMIT` for `synod version`: the variable of that name if it is set, or else the
-//! commit that is checked out, or else `unknown`.
+//! commit that is checked out, or else `unknown`. `BUILD_TARGET` is the target triple.
 //!
-//! The name does not begin with `SYNOD_`, because `cargo run` passes it on to the broker, which
-//! would reject it as an unknown setting.
+//! The names do not begin with `SYNOD_`, because `cargo run` passes them on to the broker, which
+//! would reject them as unknown settings.
 
 use std::env;
 use std::path::Path;
@@ -12,6 +12,7 @@ fn main() {
     println!("cargo::rerun-if-env-changed=BUILD_COMMIT");
     let commit = env::var("BUILD_COMMIT").ok().or_else(checked_out_commit);
     println!("cargo::rustc-env=BUILD_COMMIT={}", commit.as_deref().unwrap_or("unknown"));
+    println!("cargo::rustc-env=BUILD_TARGET={}", env::var("TARGET").unwrap_or_default());
 }
 
 fn checked_out_commit() -> Option<String> {

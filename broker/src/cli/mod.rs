@@ -80,12 +80,12 @@ enum Command {
         /// Shell to print the script for
         shell: clap_complete::Shell,
     },
-    /// Print a manual page
+    /// Print a manual page, or write all of them into a directory
     Man(man::ManArgs),
     /// Print a label of a Kubernetes node
     #[command(hide = true)]
     NodeLabel(node_label::NodeLabelArgs),
-    /// Print the version, the commit and the supported cluster versions
+    /// Print the version, the commit, the target and the supported cluster versions
     Version(version::VersionArgs),
 }
 

@@ -10,6 +10,7 @@ use super::output;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 const COMMIT: &str = env!("BUILD_COMMIT");
+const TARGET: &str = env!("BUILD_TARGET");
 
 /// The version of a cluster that the first release created. Brokers still run such a cluster.
 const OLDEST_CLUSTER_VERSION: u16 = 0;
@@ -27,7 +28,8 @@ impl VersionArgs {
         let text = if self.json {
             format!("{:#}\n", json())
         } else {
-            format!("synod {VERSION}\ncommit: {COMMIT}\ncluster versions: {min} to {max}\n")
+            let range = format!("cluster versions: {min} to {max}");
+            format!("synod {VERSION}\ncommit: {COMMIT}\n{range}\ntarget: {TARGET}\n")
         };
         output::print(text.as_bytes())
     }
@@ -35,5 +37,5 @@ impl VersionArgs {
 
 pub(super) fn json() -> serde_json::Value {
     let range = json!({ "min": OLDEST_CLUSTER_VERSION, "max": LEVEL });
-    json!({ "version": VERSION, "commit": COMMIT, "cluster_versions": range })
+    json!({ "version": VERSION, "commit": COMMIT, "target": TARGET, "cluster_versions": range })
 }

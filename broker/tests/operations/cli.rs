@@ -45,16 +45,22 @@ fn help_and_version_go_to_stdout_and_nothing_gives_help_on_stderr() {
 }
 
 #[test]
-fn version_prints_the_commit_and_the_supported_cluster_versions() {
+fn version_prints_the_commit_the_target_and_the_supported_cluster_versions() {
     let (version, commit) = (env!("CARGO_PKG_VERSION"), env!("BUILD_COMMIT"));
     let newest = synod_node::metadata::record::LEVEL;
-    let expected = format!("synod {version}\ncommit: {commit}\ncluster versions: 0 to {newest}\n");
+    let target = env!("BUILD_TARGET");
+    assert!(target.starts_with(std::env::consts::ARCH), "{target}");
+    let expected = format!(
+        "synod {version}\ncommit: {commit}\ncluster versions: 0 to {newest}\ntarget: {target}\n"
+    );
     assert_eq!(text(&run(&["version"]).stdout), expected);
     let printed = crate::support::cli::json(text(&run(&["version", "--json"]).stdout));
     let range = serde_json::json!({ "min": 0, "max": newest });
     assert_eq!(
         printed,
-        serde_json::json!({ "version": version, "commit": commit, "cluster_versions": range })
+        serde_json::json!({
+            "version": version, "commit": commit, "target": target, "cluster_versions": range,
+        })
     );
 }
 
@@ -113,6 +119,22 @@ fn the_default_file_passes_its_own_check() {
     let output = run(&["config", "check", "--config", path.to_str().expect("UTF-8")]);
     assert!(output.status.success(), "{}", text(&output.stderr));
     assert!(text(&output.stdout).contains("listen = \"127.0.0.1:9092\""));
+}
+
+#[test]
+fn man_writes_a_page_for_each_subcommand_into_a_new_directory() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let pages = directory.path().join("share/man1");
+    let output = run(&["man", "--directory", pages.to_str().expect("UTF-8")]);
+    assert!(output.status.success(), "{}", text(&output.stderr));
+    for (file, args) in
+        [("synod.1", &["man"][..]), ("synod-topic-apply.1", &["man", "topic", "apply"])]
+    {
+        assert_eq!(std::fs::read(pages.join(file)).expect(file), run(args).stdout, "{file}");
+    }
+    assert!(!pages.join("synod-help.1").exists());
+    let file = pages.join("synod.1");
+    assert_refused(&run(&["man", "--directory", file.to_str().expect("UTF-8")]), 1, 1);
 }
 
 #[test]
