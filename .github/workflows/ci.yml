@@ -1,0 +1,55 @@
+# Calls .ci/run and the release command. The other steps only install what these two need.
+name: CI
+
+on:
+  push:
+    branches: [main]
+    tags: ["v*"]
+  pull_request:
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  ci:
+    # Later versions of Ubuntu forbid the user namespaces that bubblewrap needs.
+    runs-on: ubuntu-22.04
+    timeout-minutes: 240
+    container:
+      image: rust:1.95-bookworm
+      # The tests create namespaces and mount loop devices.
+      options: --privileged --init --volume /dev:/dev
+    steps:
+      - name: Install Debian packages
+        run: |
+          apt-get update
+          apt-get install --yes --no-install-recommends default-jdk-headless iproute2 maven \
+            python3-pip python3-venv rpm systemd
+          rustup component add clippy rustfmt
+          git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: actions/setup-go@v5
+        with:
+          go-version: stable
+          cache: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+      - run: .ci/run
+      - id: release
+        if: github.ref_type == 'tag' || github.event_name == 'workflow_dispatch'
+        run: deploy/release/release.py
+      - if: steps.release.outcome == 'success'
+        uses: actions/upload-artifact@v4
+        with:
+          name: packages
+          path: target/packages
+          if-no-files-found: error

@@ -1,0 +1,1 @@
+"""Smoke tests: each artifact is installed or run as a user would, and serves a real client."""
