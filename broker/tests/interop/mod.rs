@@ -30,6 +30,7 @@ mod prometheus;
 mod racks;
 mod real_text;
 mod reassignment;
+mod release;
 mod rewritten;
 mod secured;
 mod streams;

@@ -20,7 +20,7 @@ target/dist/synod() {
     command "$FUNCNAME" "$@"
 }
 
-# A Python benchmark has checked its arguments when it first creates a directory or a process.
+# A Python program has checked its arguments when it first creates a directory or a process.
 check_arguments() {
     python3 -B - "$@" <<'PYTHON'
 import os, runpy, sys
@@ -31,7 +31,7 @@ runpy.run_path(sys.argv[0], run_name="__main__")
 PYTHON
 }
 
-for script in $(find benches -type f -executable -exec grep -l '^#!.*python' {} +); do
+for script in $(find benches deploy/release -type f -executable -exec grep -l '^#!.*python' {} +); do
     eval "$script() { check_arguments $script \"\$@\"; }"
 done
 

@@ -1,0 +1,20 @@
+//! Runs the release command, with its smoke tests, on the binary that the other tests use.
+
+use std::path::Path;
+use std::process::Command;
+
+#[test]
+#[ignore = "root: installs a package into an overlay, and runs containers"]
+fn the_release_artifacts_install_and_serve() {
+    let output = tempfile::tempdir().expect("a temporary directory");
+    let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let mut release = Command::new(repository.join("deploy/release/release.py"));
+    release.args(["--binary", env!("CARGO_BIN_EXE_synod"), "--output"]).arg(output.path());
+    // The .rpm needs rpmbuild, and the size limit is for an optimized binary.
+    release.args(["--only", "archive", "deb", "wheel", "image", "--max-image-size", "100"]);
+    assert!(release.status().expect("Python 3 is installed").success());
+
+    let mut check = Command::new("sha256sum");
+    check.args(["--check", "--quiet", "SHA256SUMS"]).current_dir(&output);
+    assert!(check.status().expect("sha256sum is installed").success());
+}
