@@ -69,9 +69,9 @@ def zig() -> list[Path]:
 
 
 def oldest_glibc(architecture: Architecture) -> Path:
-    """The directory with the loader and the libraries of the oldest supported glibc."""
+    """The root directory of a system with the oldest supported glibc."""
     prefix = conda(f"glibc-{architecture.name}", f"sysroot_{architecture.conda}={OLDEST_GLIBC}")
-    return prefix / f"{architecture.name}-conda-linux-gnu/sysroot/lib64"
+    return prefix / f"{architecture.name}-conda-linux-gnu/sysroot"
 
 
 def emulator(architecture: Architecture) -> list[Path]:

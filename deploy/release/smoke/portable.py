@@ -30,8 +30,10 @@ def archive(binary: Binary, artifact: Path) -> None:
     if binary.glibc == OLDEST_GLIBC:
         report(f"{artifact.name}: running with glibc {OLDEST_GLIBC}")
         glibc = tools.oldest_glibc(architecture)
-        loader = glibc / architecture.loader
-        prefix = [*tools.emulator(architecture), loader, "--library-path", glibc]
+        if architecture == HOST:
+            prefix = [glibc / "lib64" / architecture.loader, "--library-path", glibc / "lib64"]
+        else:
+            prefix = [*tools.emulator(architecture), "-L", glibc]
     start = time.monotonic()
     run("tar", "--strip-components=1", "-xf", artifact)
     synod = [*prefix, Path("bin/synod").resolve()]
