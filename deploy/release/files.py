@@ -8,13 +8,14 @@ from collections.abc import Mapping
 from functools import cache
 from pathlib import Path
 
-from process import REPOSITORY, run
+from process import REPOSITORY, expect, run
 
 
 @cache
 def timestamp() -> int:
     """The time of every packaged file: SOURCE_DATE_EPOCH, or the time of the commit."""
     given = os.environ.get("SOURCE_DATE_EPOCH")
+    expect(not given or given.isdecimal(), "SOURCE_DATE_EPOCH must be a number of seconds")
     return int(given or run("git", "log", "-1", "--format=%ct", cwd=REPOSITORY))
 
 

@@ -47,7 +47,9 @@ def install(binary: Binary, prefix: Path) -> None:
         write(page.with_suffix(".1.gz"), compress(page.read_bytes()))
         page.unlink()
     for shell, path in COMPLETIONS.items():
-        write(prefix / path, binary.generate("completions", shell))
+        # zsh loads the file at the first Tab, which the script alone would not complete.
+        call = '$_comps[synod] "$@"\n' if shell == "zsh" else ""
+        write(prefix / path, binary.generate("completions", shell) + call)
     for page in REPOSITORY.glob("docs/**/*.md"):
         write(prefix / DOCUMENTATION / page.relative_to(REPOSITORY / "docs"), page)
     for name in ("alerts.yml", "grafana.json", "prometheus.yml", "synod.toml"):

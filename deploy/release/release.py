@@ -130,7 +130,7 @@ def release(options: argparse.Namespace, work: Path) -> None:
             path = ARTIFACTS[kind](binary, new_directory(work), staged)
             size, limit = path.stat().st_size / 1e6, options.max_image_size
             report(f"{path.name}: {size:.1f} MB")
-            expect(kind != "image" or size <= limit, f"the image may have at most {limit} MB")
+            expect(kind != "image" or size <= limit, f"the image may have at most {limit:g} MB")
             if not options.no_test:
                 tests += smoke_tests(kind, binary, path, options.upgrade_from, work)
     suite.run_all(tests)
