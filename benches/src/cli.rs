@@ -1,5 +1,6 @@
 //! `synod bench`.
 
+use std::pin::Pin;
 use std::process::ExitCode;
 
 use clap::Subcommand;
@@ -50,18 +51,7 @@ impl BenchCommand {
     /// Runs the measurement to its end and says how the process should exit. Results go to standard
     /// output; errors go to standard error, one line each.
     pub async fn run(self) -> ExitCode {
-        let result = match self {
-            Self::Produce(args) => commands::produce(args).await,
-            Self::Consume(args) => commands::consume(args).await,
-            Self::Latency(args) => commands::latency(args).await,
-            Self::Transactions(args) => commands::transactions(args).await,
-            Self::EndToEnd(args) => commands::end_to_end(args).await,
-            Self::Partitions(args) => commands::partitions(args).await,
-            Self::Connections(args) => commands::connections(args).await,
-            Self::Failover(args) => commands::failover(args).await,
-            Self::Recovery(args) => commands::recovery(args).await,
-        };
-        match result {
+        match self.measure().await {
             Ok(()) | Err(BenchError::OutputClosed) => ExitCode::SUCCESS,
             Err(error) => {
                 let text = error.to_string().replace(['\n', '\r'], " ");
@@ -72,6 +62,21 @@ impl BenchCommand {
                 );
                 ExitCode::from(if is_usage { 2 } else { 1 })
             }
+        }
+    }
+
+    /// Boxing compiles the measurement with this crate's optimization instead of the caller's.
+    fn measure(self) -> Pin<Box<dyn Future<Output = Result<(), BenchError>>>> {
+        match self {
+            Self::Produce(args) => Box::pin(commands::produce(args)),
+            Self::Consume(args) => Box::pin(commands::consume(args)),
+            Self::Latency(args) => Box::pin(commands::latency(args)),
+            Self::Transactions(args) => Box::pin(commands::transactions(args)),
+            Self::EndToEnd(args) => Box::pin(commands::end_to_end(args)),
+            Self::Partitions(args) => Box::pin(commands::partitions(args)),
+            Self::Connections(args) => Box::pin(commands::connections(args)),
+            Self::Failover(args) => Box::pin(commands::failover(args)),
+            Self::Recovery(args) => Box::pin(commands::recovery(args)),
         }
     }
 }

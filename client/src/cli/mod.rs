@@ -58,6 +58,7 @@ mod units;
 mod user;
 mod watch;
 
+use std::pin::Pin;
 use std::process::ExitCode;
 
 use clap::Subcommand;
@@ -117,10 +118,18 @@ impl ClientCommand {
     /// Runs the command to its end and says how the process should exit. Results go to standard
     /// output; errors go to standard error, one line each.
     pub async fn run(self) -> ExitCode {
+        // Boxing compiles these two with this crate's optimization instead of the caller's.
+        type Boxed = Pin<Box<dyn Future<Output = Result<(), output::Failure>>>>;
+        fn produce(args: ProduceArgs) -> Boxed {
+            Box::pin(produce::run(args))
+        }
+        fn consume(args: ConsumeArgs) -> Boxed {
+            Box::pin(consume::run(args))
+        }
         let result = match self {
             Self::Topic(command) => topic_run::run(command).await,
-            Self::Produce(args) => produce::run(args).await,
-            Self::Consume(args) => consume::run(args).await,
+            Self::Produce(args) => produce(args).await,
+            Self::Consume(args) => consume(args).await,
             Self::Group(command) => group_run::run(command).await,
             Self::Transaction(command) => transaction::run(command).await,
             Self::Cluster(command) => cluster::run(command).await,
