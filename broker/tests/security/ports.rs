@@ -40,7 +40,8 @@ fn startup_log_and_doctor_name_every_less_protected_port() {
         "listeners=SASL_SSL://127.0.0.1:0 kv_listen=127.0.0.1:0 kv.protocol=SSL http.token_file=~password",
     );
     let findings = site.doctor(&format!("-b {}", broker.kafka()));
-    for (text, level) in [(broker.stderr(), "WARN"), (findings, "warning")] {
+    let reports = [(broker.stderr(), "WARN", "127.0.0.1:0"), (findings, "warning", "127.0.0.1")];
+    for (text, level, address) in reports {
         let named = text.lines().filter(|line| line.contains("unlike other ports"));
         assert_eq!(named.filter(|line| line.contains(level)).count(), 4, "{text}");
         for (port, lacking) in [
@@ -49,7 +50,7 @@ fn startup_log_and_doctor_name_every_less_protected_port() {
             ("the peer port", "TLS or authentication"),
             ("the HTTP port", "TLS"),
         ] {
-            let sentence = format!("{port} on 127.0.0.1:0 does not require {lacking},");
+            let sentence = format!("{port} on {address} does not require {lacking},");
             assert!(text.contains(&sentence), "{sentence}\n{text}");
         }
     }
