@@ -63,6 +63,7 @@ pub(crate) struct BrokerStatus {
 impl BrokerStatus {
     /// Whether it stands in for a dedicated controller: drained, and without a listener for
     /// clients.
+    #[cfg(feature = "cli")]
     pub(crate) fn serves_no_clients(&self) -> bool {
         self.drained && self.broker.kafka.is_empty()
     }
