@@ -226,7 +226,7 @@ const MODULES: [(&str, &[&str]); 4] = [
             "compaction controller",
             "partition",
             "directory groups host kv",
-            "metadata_quorum transactions",
+            "metadata_quorum queues transactions",
             "shard",
         ],
     ),

@@ -12,6 +12,7 @@
 //! | [`controller`] | the controller's decisions: placement, failover, reassignment |
 //! | [`groups`] | consumer groups and committed offsets |
 //! | [`transactions`] | the coordinator of transactions |
+//! | [`queues`] | share partitions: locks, acknowledgements, retries, dead letters |
 //! | [`kv`] | keys, leases, watches and locks |
 //! | [`compaction`] | what is left of a log when only the last record of each key stays |
 //! | [`host`] | joins a replicated state to the replica of its log |
@@ -43,6 +44,7 @@ pub mod metadata;
 pub mod metadata_quorum;
 pub mod partition;
 pub mod planted;
+pub mod queues;
 pub mod reply;
 pub mod security;
 pub mod shard;
