@@ -95,6 +95,9 @@ api_keys! {
     SHARE_ACKNOWLEDGE ShareAcknowledge = 79;
     ADD_RAFT_VOTER AddRaftVoter = 80;
     REMOVE_RAFT_VOTER RemoveRaftVoter = 81;
+    DESCRIBE_SHARE_GROUP_OFFSETS DescribeShareGroupOffsets = 90;
+    ALTER_SHARE_GROUP_OFFSETS AlterShareGroupOffsets = 91;
+    DELETE_SHARE_GROUP_OFFSETS DeleteShareGroupOffsets = 92;
     OPERATE_CLUSTER OperateCluster = 21337;
 }
 

@@ -19,8 +19,10 @@ pub mod alter_client_quotas;
 pub mod alter_configs;
 pub mod alter_partition_reassignments;
 pub mod alter_replica_log_dirs;
+pub mod alter_share_group_offsets;
 pub mod alter_user_scram_credentials;
 pub mod api_versions;
+pub mod consumer_group_describe;
 pub mod consumer_group_heartbeat;
 pub mod create_acls;
 pub mod create_partitions;
@@ -28,6 +30,7 @@ pub mod create_topics;
 pub mod delete_acls;
 pub mod delete_groups;
 pub mod delete_records;
+pub mod delete_share_group_offsets;
 pub mod delete_topics;
 pub mod describe_acls;
 pub mod describe_client_quotas;
@@ -37,6 +40,7 @@ pub mod describe_groups;
 pub mod describe_log_dirs;
 pub mod describe_producers;
 pub mod describe_quorum;
+pub mod describe_share_group_offsets;
 pub mod describe_topic_partitions;
 pub mod describe_transactions;
 pub mod describe_user_scram_credentials;
@@ -64,6 +68,10 @@ pub mod produce;
 pub mod remove_raft_voter;
 pub mod sasl_authenticate;
 pub mod sasl_handshake;
+pub mod share_acknowledge;
+pub mod share_fetch;
+pub mod share_group_describe;
+pub mod share_group_heartbeat;
 pub mod sync_group;
 pub mod txn_offset_commit;
 pub mod unregister_broker;
@@ -130,10 +138,18 @@ macro_rules! for_each_request {
             describe_transactions::DescribeTransactionsRequest,
             list_transactions::ListTransactionsRequest,
             consumer_group_heartbeat::ConsumerGroupHeartbeatRequest,
+            consumer_group_describe::ConsumerGroupDescribeRequest,
             list_config_resources::ListConfigResourcesRequest,
             describe_topic_partitions::DescribeTopicPartitionsRequest,
+            share_group_heartbeat::ShareGroupHeartbeatRequest,
+            share_group_describe::ShareGroupDescribeRequest,
+            share_fetch::ShareFetchRequest,
+            share_acknowledge::ShareAcknowledgeRequest,
             add_raft_voter::AddRaftVoterRequest,
             remove_raft_voter::RemoveRaftVoterRequest,
+            describe_share_group_offsets::DescribeShareGroupOffsetsRequest,
+            alter_share_group_offsets::AlterShareGroupOffsetsRequest,
+            delete_share_group_offsets::DeleteShareGroupOffsetsRequest,
         }
     };
 }

@@ -46,6 +46,11 @@ fn field_names(text: &str) -> Vec<&str> {
                 | "keep_prepared_txn"
                 | "_match"
                 | "match_name"
+                | "share_acquire_mode"
+                | "is_renew_ack"
+                | "lag"
+                | "partition_max_bytes"
+                | "acquisition_lock_timeout_ms"
         )
     });
     names
@@ -90,13 +95,16 @@ where
 }
 
 /// Versions that theirs lacks. They have the fields of the ones before, or are in `golden`.
-const UNKNOWN_TO_THEIRS: [(ApiKey, i16); 6] = [
+const UNKNOWN_TO_THEIRS: [(ApiKey, i16); 9] = [
     (ApiKey::ADD_RAFT_VOTER, 1),
     (ApiKey::LIST_OFFSETS, 11),
     (ApiKey::OFFSET_COMMIT, 10),
     (ApiKey::OFFSET_FETCH, 10),
     (ApiKey::DESCRIBE_LOG_DIRS, 5),
     (ApiKey::WRITE_TXN_MARKERS, 2),
+    (ApiKey::SHARE_FETCH, 2),
+    (ApiKey::SHARE_ACKNOWLEDGE, 2),
+    (ApiKey::DESCRIBE_SHARE_GROUP_OFFSETS, 1),
 ];
 
 fn all_versions<Ours, Theirs>(versions: &mut usize)
@@ -259,10 +267,18 @@ fn no_api_is_forgotten() {
         (65, 0..=0, Some(0)),
         (66, 0..=2, Some(0)),
         (68, 0..=1, Some(0)),
+        (69, 0..=1, Some(0)),
         (74, 0..=1, Some(0)),
         (75, 0..=0, Some(0)),
+        (76, 1..=1, Some(0)),
+        (77, 1..=1, Some(0)),
+        (78, 1..=2, Some(0)),
+        (79, 1..=2, Some(0)),
         (80, 0..=1, Some(0)),
         (81, 0..=0, Some(0)),
+        (90, 0..=1, Some(0)),
+        (91, 0..=0, Some(0)),
+        (92, 0..=0, Some(0)),
     ];
     let declared: Vec<_> =
         messages::APIS.iter().map(|api| (api.key.0, api.versions.clone(), api.flexible)).collect();
