@@ -77,8 +77,13 @@ impl RecordIter {
         Ok(Self { data, scan })
     }
 
+    /// The decompressed record section.
+    pub fn data(&self) -> &Bytes {
+        &self.data
+    }
+
     /// Where the next record begins in the decompressed record section.
-    pub(super) fn position(&self) -> usize {
+    pub fn position(&self) -> usize {
         self.scan.position
     }
 
