@@ -39,12 +39,12 @@ import org.apache.kafka.common.serialization.ByteArraySerializer;
  * <p>Any error, a failed record included, ends the process with exit code 1.
  */
 public final class JavaLoad {
-    private static final long SECOND = 1_000_000_000L;
+    static final long SECOND = 1_000_000_000L;
 
     /** Load before the measured interval. */
     private static final long RAMP_UP = SECOND;
 
-    private static final long TIMEOUT = 60 * SECOND;
+    static final long TIMEOUT = 60 * SECOND;
     private static final Duration POLL = Duration.ofMillis(50);
 
     private final Map<String, Object> config;
@@ -86,12 +86,12 @@ public final class JavaLoad {
         System.exit(0);
     }
 
-    private static void fail(Throwable error) {
+    static void fail(Throwable error) {
         error.printStackTrace();
         Runtime.getRuntime().halt(1);
     }
 
-    private static Map<String, String> options(String[] words) {
+    static Map<String, String> options(String[] words) {
         var options = new HashMap<String, String>();
         for (int index = 1; index < words.length; index++) {
             String[] pair = words[index].split("=", 2);
@@ -108,7 +108,8 @@ public final class JavaLoad {
         rate = Integer.parseInt(options.get("rate"));
         duration = (long) (Double.parseDouble(options.get("seconds")) * SECOND);
         admin = Admin.create(config);
-        createTopic(Short.parseShort(options.get("replicas")));
+        short replicas = Short.parseShort(options.get("replicas"));
+        createTopic(admin, new NewTopic(topic, partitions, replicas));
         while (producers.size() < Integer.parseInt(options.get("producers"))) {
             producers.add(new Producer());
         }
@@ -118,11 +119,11 @@ public final class JavaLoad {
     }
 
     /** Retries while a new cluster's brokers are still registering. */
-    private void createTopic(short replicas) throws Exception {
+    static void createTopic(Admin admin, NewTopic topic) throws Exception {
         long deadline = System.nanoTime() + TIMEOUT;
         while (true) {
             try {
-                admin.createTopics(List.of(new NewTopic(topic, partitions, replicas))).all().get();
+                admin.createTopics(List.of(topic)).all().get();
                 return;
             } catch (ExecutionException error) {
                 boolean retriable = error.getCause() instanceof InvalidReplicationFactorException;
@@ -282,40 +283,6 @@ public final class JavaLoad {
             if (System.nanoTime() > deadline) {
                 throw new IllegalStateException("a consumer timed out after " + count + " records");
             }
-        }
-    }
-
-    /** Durations in nanoseconds, with 128 buckets for each power of two. */
-    private static final class Histogram {
-        private static final int BITS = 7;
-        private final long[] counts = new long[Long.SIZE << BITS];
-        private long total;
-
-        void add(long nanoseconds) {
-            long value = Math.max(nanoseconds, 1 << BITS);
-            int shift = Long.SIZE - 1 - Long.numberOfLeadingZeros(value) - BITS;
-            counts[(shift << BITS) + (int) (value >> shift) - (1 << BITS)]++;
-            total++;
-        }
-
-        void merge(Histogram other) {
-            for (int bucket = 0; bucket < counts.length; bucket++) {
-                counts[bucket] += other.counts[bucket];
-            }
-            total += other.total;
-        }
-
-        /** The quantile as a JSON value: null if there are no samples. */
-        String milliseconds(double quantile) {
-            if (total == 0) {
-                return "null";
-            }
-            int bucket = 0;
-            for (long seen = counts[0]; seen < total * quantile; seen += counts[bucket]) {
-                bucket++;
-            }
-            double middle = (1 << BITS) + bucket % (1 << BITS) + 0.5;
-            return String.format(Locale.ROOT, "%.3f", Math.scalb(middle, bucket >> BITS) / 1e6);
         }
     }
 }

@@ -112,15 +112,15 @@ def progress(text: str) -> None:
 
 
 class Client:
-    """The JVM that runs JavaLoad.java."""
+    """The JVM that runs the class `main` of this directory, with the jars in `libraries`."""
 
-    def __init__(self, stack: ExitStack, jars: Path, work: Path) -> None:
-        classes = ["-cp", f"{jars}/*:{work}"]
-        source = str(HERE / "JavaLoad.java")
-        subprocess.run(["javac", "-proc:none", *classes, "-d", str(work), source], check=True)
+    def __init__(self, stack: ExitStack, main: str, libraries: list[Path], work: Path) -> None:
+        classes = ["-cp", ":".join([*(f"{it}/*" for it in libraries), str(work)])]
+        sources = ["-sourcepath", str(HERE), str(HERE / f"{main}.java")]
+        subprocess.run(["javac", "-proc:none", *classes, "-d", str(work), *sources], check=True)
         options = ["-Xmx2g", "-XX:+UseParallelGC", "-Dlog4j2.level=OFF"]
         self.process = subprocess.Popen(
-            ["java", *options, *classes, "JavaLoad"],
+            ["java", *options, *classes, main],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             bufsize=0,
@@ -330,9 +330,14 @@ def print_table(results: list[dict[str, Any]]) -> None:
         figures = [number(result["median"][key]) for key in COLUMNS]
         rates = " ".join(number(run["megabytes_per_second"]) for run in result["runs"])
         rows.append([result["case"], result["system"], *figures, rates])
+    print_rows(rows)
+
+
+def print_rows(rows: list[list[str]]) -> None:
+    """Aligns the first two columns and the last to the left, and the others to the right."""
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
     for row in rows:
-        cells = zip(row, widths, "<<" + ">" * len(COLUMNS) + "<", strict=True)
+        cells = zip(row, widths, "<<" + ">" * (len(row) - 3) + "<", strict=True)
         print("  ".join(f"{cell:{side}{width}}" for cell, width, side in cells).rstrip())
 
 
@@ -404,16 +409,20 @@ def parse_arguments() -> argparse.Namespace:
     return arguments
 
 
-def compare(arguments: argparse.Namespace) -> dict[str, Any]:
+def kafka_jars() -> Path:
     subprocess.run([ROOT / "broker/tests/oracle/oracle", "jars"], check=True)
-    jars = Path(os.environ.get("SYNOD_ORACLE_DIR") or ROOT / "target/oracle").resolve() / "jars"
+    return Path(os.environ.get("SYNOD_ORACLE_DIR") or ROOT / "target/oracle").resolve() / "jars"
+
+
+def compare(arguments: argparse.Namespace) -> dict[str, Any]:
+    jars = kafka_jars()
     arguments.dir.mkdir(parents=True, exist_ok=True)
     with ExitStack() as stack:
         temporary = tempfile.TemporaryDirectory(prefix="java-client-", dir=arguments.dir)
         work = Path(stack.enter_context(temporary)).resolve()
         if not machine.read(work).device:
             progress(f"warning: /proc/diskstats has no device for {arguments.dir}: no device bytes")
-        client = Client(stack, jars, work)
+        client = Client(stack, "JavaLoad", [jars], work)
         environment = slow_sync_environment(arguments.sync_delay_us, work)
         started = start_systems(stack, arguments, jars, work, environment)
         warm_up = warm(client, started, arguments.cases, arguments.warm)
