@@ -9,6 +9,10 @@ use synod_log::key::PartitionKey;
 use super::QueueError;
 use crate::reply::Reply;
 
+/// Longest time for which the partitions of a fetch wait for its first one. Without this priority,
+/// the partition that is always quickest would use up every fetch while it has a backlog.
+const PRIORITY_MS: u64 = 20;
+
 /// The limits of a fetch, for all its partitions together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FetchLimits {
@@ -43,33 +47,37 @@ pub type Fetched = Vec<(PartitionKey, Result<Acquired, QueueError>)>;
 /// the response, so every acquired record is in it.
 #[derive(Debug)]
 pub struct Fetch {
-    pub member: Arc<str>,
+    member: Arc<str>,
     progress: Mutex<Progress>,
 }
 
 #[derive(Debug)]
 struct Progress {
     left: FetchLimits,
+    /// The partition that has priority, until it has looked for records.
+    first: Option<PartitionKey>,
     /// Partitions that have not yet looked for records.
     unvisited: usize,
-    /// Partitions that have acquired records and are reading them.
-    reading: usize,
+    /// A partition is acquiring records. The others and the response wait for it.
+    is_claimed: bool,
     is_closed: bool,
     fetched: Fetched,
     reply: Option<Reply<Fetched>>,
 }
 
 impl Fetch {
+    /// The first partition may use up the limits, so the caller rotates their order.
     pub fn new(
         member: Arc<str>,
         limits: FetchLimits,
-        partition_count: usize,
+        partitions: &[PartitionKey],
         reply: Reply<Fetched>,
     ) -> Arc<Fetch> {
         let progress = Progress {
             left: limits,
-            unvisited: partition_count,
-            reading: 0,
+            first: partitions.first().copied(),
+            unvisited: partitions.len(),
+            is_claimed: false,
             is_closed: false,
             fetched: Vec::new(),
             reply: Some(reply),
@@ -87,8 +95,8 @@ impl Fetch {
     /// Reports the error of a partition that has not looked for records.
     pub fn fail(&self, key: PartitionKey, error: QueueError) {
         self.update(|it| {
-            it.unvisited = it.unvisited.saturating_sub(1);
             it.fetched.push((key, Err(error)));
+            it.visit(key);
         });
     }
 
@@ -102,12 +110,95 @@ impl Fetch {
         let has_result = !progress.fetched.is_empty() || !progress.left.may_wait;
         progress.is_closed |= has_result && progress.unvisited == 0;
         if progress.is_closed
-            && progress.reading == 0
+            && !progress.is_claimed
             && let Some(reply) = progress.reply.take()
         {
             let fetched = std::mem::take(&mut progress.fetched);
             drop(progress);
             reply.send(fetched);
         }
+    }
+}
+
+impl Progress {
+    fn visit(&mut self, key: PartitionKey) {
+        self.unvisited = self.unvisited.saturating_sub(1);
+        self.first.take_if(|first| *first == key);
+    }
+}
+
+/// What one partition may add to a fetch.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Claim {
+    pub(super) left: FetchLimits,
+    /// No partition has added records.
+    pub(super) is_empty: bool,
+}
+
+/// A fetch that waits in one of its partitions.
+#[derive(Debug)]
+pub(super) struct Waiter {
+    fetch: Arc<Fetch>,
+    key: PartitionKey,
+    arrived_ms: u64,
+    is_visited: bool,
+    /// The confirmation of the leadership that it waits for.
+    pub(super) confirmation: u64,
+    /// The call to the group coordinator that it waits for.
+    pub(super) call: u64,
+}
+
+impl Waiter {
+    pub(super) fn new(fetch: Arc<Fetch>, key: PartitionKey, arrived_ms: u64) -> Waiter {
+        Waiter { fetch, key, arrived_ms, is_visited: false, confirmation: 0, call: 0 }
+    }
+
+    pub(super) fn member(&self) -> &Arc<str> {
+        &self.fetch.member
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        self.fetch.lock().is_closed
+    }
+
+    /// The response need not wait for this partition any longer.
+    pub(super) fn visit(&mut self) {
+        if !std::mem::replace(&mut self.is_visited, true) {
+            self.fetch.update(|it| it.visit(self.key));
+        }
+    }
+
+    pub(super) fn fail(&mut self, error: QueueError) {
+        self.fetch.update(|it| it.fetched.push((self.key, Err(error))));
+        self.visit();
+    }
+
+    /// Reserves the fetch until [`Waiter::complete`]. `None` while another partition comes first.
+    pub(super) fn claim(&self, now_ms: u64) -> Option<Claim> {
+        let mut progress = self.fetch.lock();
+        let must_yield = progress.first.is_some_and(|first| first != self.key)
+            && now_ms < self.arrived_ms + PRIORITY_MS;
+        if must_yield || progress.is_claimed || progress.is_closed {
+            return None;
+        }
+        progress.is_claimed = true;
+        let is_empty = progress.fetched.iter().all(|(_, result)| result.is_err());
+        Some(Claim { left: progress.left, is_empty })
+    }
+
+    /// Adds the records, if there are any. With `is_full` no other partition may add more.
+    pub(super) fn complete(&self, acquired: Acquired, is_full: bool) {
+        self.fetch.update(|it| {
+            it.is_claimed = false;
+            if acquired.ranges.is_empty() {
+                return;
+            }
+            let count = acquired.ranges.iter().map(|it| it.offsets.end - it.offsets.start).sum();
+            let size = acquired.batches.iter().map(Bytes::len).sum();
+            it.left.max_records = it.left.max_records.saturating_sub(count);
+            it.left.max_bytes = it.left.max_bytes.saturating_sub(size);
+            it.is_closed |= is_full || it.left.max_records == 0 || it.left.max_bytes == 0;
+            it.fetched.push((self.key, Ok(acquired)));
+        });
     }
 }

@@ -3,14 +3,17 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use synod_log::key::PartitionKey;
 use synod_wire::ErrorCode;
 
 use super::Fetch;
 use crate::reply::Reply;
+use crate::state_log::{Request, Unserved};
 
 /// A request of one group to the leader of a partition.
 #[derive(Debug)]
 pub struct QueueRequest {
+    pub key: PartitionKey,
     pub group: Arc<str>,
     pub action: Action,
 }
@@ -30,6 +33,18 @@ pub enum Action {
     Release { member: Arc<str> },
     /// Report the counts; `None` if the share partition is not loaded.
     Describe { reply: Reply<Result<Option<Description>, QueueError>> },
+}
+
+impl Request for QueueRequest {
+    fn refuse(self: Box<Self>, _: Unserved) {
+        const ERROR: QueueError = QueueError::NotLeader;
+        match self.action {
+            Action::Acquire { fetch, .. } => fetch.fail(self.key, ERROR),
+            Action::Acknowledge { reply, .. } => reply.send(Err(ERROR)),
+            Action::Describe { reply } => reply.send(Err(ERROR)),
+            Action::Release { .. } => {}
+        }
+    }
 }
 
 /// One acknowledgement for consecutive offsets. Those of a request ascend and do not overlap.
@@ -116,6 +131,8 @@ pub enum QueueError {
     TimedOut,
     #[error("the broker has reached its memory limit for share groups; raise memory.queues")]
     MemoryLimit,
+    #[error("the group is not a share group")]
+    WrongGroupType,
     #[error("the partition's log cannot be read")]
     Storage,
 }
@@ -129,6 +146,7 @@ impl QueueError {
             QueueError::InvalidRequest => ErrorCode::INVALID_REQUEST,
             QueueError::TimedOut => ErrorCode::REQUEST_TIMED_OUT,
             QueueError::MemoryLimit => ErrorCode::UNKNOWN_SERVER_ERROR,
+            QueueError::WrongGroupType => ErrorCode::GROUP_ID_NOT_FOUND,
             QueueError::Storage => ErrorCode::KAFKA_STORAGE_ERROR,
         }
     }
