@@ -3,12 +3,13 @@
 use super::error::{nearest, quoted};
 use super::kafka::{self, Entry, Outcome, Status, UNRESOLVED, environment};
 use super::listeners::{self, LISTS, Listeners};
-use super::settings::{self, ALIASES, SETTINGS, TOPIC_DEFAULTS};
+use super::settings::{self, ALIASES, GROUP_DEFAULTS, SETTINGS, TOPIC_DEFAULTS};
 use super::{ByteSize, Config, ConfigError, HostPort, Problem};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::{Ipv4Addr, SocketAddr};
 use synod_client::cli::{plain_setting_value, text_of_toml, toml_error};
+use synod_node::kafka_config::group_config_table::group_broker_keys;
 use synod_node::kafka_config::topic_config_table::{TOPIC_KEYS, topic_key};
 use toml::de::{DeTable, DeValue};
 
@@ -175,6 +176,17 @@ impl Merge {
                     let reason = error.escape_debug().to_string();
                     self.problems.push(Problem::BadTopicDefault { at, reason });
                 }
+            }
+            return;
+        }
+        let of_groups = |name| group_broker_keys().find(|row| row.name == name);
+        if let Some(row) = key.strip_prefix(GROUP_DEFAULTS).and_then(of_groups) {
+            match plain_setting_value(row.name, value).and_then(|it| row.parse(it.trim())) {
+                Ok(value) => {
+                    self.config.group_defaults.insert(row.name.to_owned(), value);
+                    self.sources.insert(key.to_owned(), at);
+                }
+                Err(why) => self.bad_value(key, value, format!("another value ({why})"), at),
             }
             return;
         }
@@ -383,7 +395,9 @@ impl Merge {
 fn known_keys() -> Vec<String> {
     let others = settings::other_keys().map(|names| names.0).chain(LISTS.iter().map(|list| list.0));
     let plain = SETTINGS.iter().map(|setting| setting.key).chain(others).map(str::to_owned);
-    plain.chain(TOPIC_KEYS.iter().map(|row| format!("{TOPIC_DEFAULTS}{}", row.name))).collect()
+    let of_topics = TOPIC_KEYS.iter().map(|row| format!("{TOPIC_DEFAULTS}{}", row.name));
+    let of_groups = group_broker_keys().map(|row| format!("{GROUP_DEFAULTS}{}", row.name));
+    plain.chain(of_topics).chain(of_groups).collect()
 }
 
 /// Whether this is the released name of a variable that is also set under its current name.

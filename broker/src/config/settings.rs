@@ -91,6 +91,9 @@ pub(super) fn translate<'a>(key: &'a str, value: &str) -> (&'a str, String) {
 /// Section of the settings that topics start from; its keys are Kafka's names.
 pub(super) const TOPIC_DEFAULTS: &str = "topic_defaults.";
 
+/// Section of the broker settings about consumer and share groups; its keys are Kafka's names.
+pub(super) const GROUP_DEFAULTS: &str = "group_defaults.";
+
 /// A row: the field, the range where one holds, the documentation.
 macro_rules! setting {
     ($($field:ident).+, $doc:literal) => {

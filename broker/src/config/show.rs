@@ -1,6 +1,6 @@
 //! Shows configurations: the commented defaults, and the effective one with its sources.
 
-use super::settings::{ALIASES, KAFKA_KEYS, SETTINGS, Setting, TOPIC_DEFAULTS};
+use super::settings::{ALIASES, GROUP_DEFAULTS, KAFKA_KEYS, SETTINGS, Setting, TOPIC_DEFAULTS};
 use super::{ByteSize, Config, ListenerConfig, Loaded, Source, listeners};
 use std::fmt::Write;
 
@@ -82,6 +82,8 @@ pub fn show_default() -> String {
     text.push_str(
         "\n# Named listeners. Each can override the tls.*, sasl.* and oauth.* settings:\n\
          # [listener.secure]\n# address = \"0.0.0.0:9093\"\n# protocol = \"SASL_SSL\"\n\
+         \n# Kafka's group.consumer.* and group.share.* settings:\n\
+         # [group_defaults]\n# group.share.max.size = 500\n\
          \n[topic_defaults]\n\n\
          # Defaults for Kafka's topic settings, for example:\n\
          # retention.ms = \"7d\"\n# segment.bytes = \"1GiB\"\n",
@@ -139,8 +141,11 @@ fn rows(loaded @ Loaded { config, sources, .. }: &Loaded) -> impl Iterator<Item 
     let plain = SETTINGS
         .iter()
         .map(move |it| (it.key.to_owned(), (it.show)(config).filter(|_| is_in_force(it.key))));
-    let defaults = config.topic_defaults.iter();
-    let defaults = defaults.map(|(name, value)| (format!("{TOPIC_DEFAULTS}{name}"), value.clone()));
+    let sections =
+        [(TOPIC_DEFAULTS, &config.topic_defaults), (GROUP_DEFAULTS, &config.group_defaults)];
+    let defaults = sections.into_iter().flat_map(|(section, values)| {
+        values.iter().map(move |(name, value)| (format!("{section}{name}"), value.clone()))
+    });
     let named = listeners::shown(config).into_iter().chain(defaults);
     plain.chain(named.map(|(key, text)| (key, Some(text.into())))).map(|(key, value)| {
         let source = sources.get(&key).unwrap_or(&Source::Default);

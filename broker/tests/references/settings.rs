@@ -3,7 +3,7 @@
 use synod_broker::config::{Description, describe_kafka_keys, describe_settings};
 use synod_node::kafka_config::broker_config_table::BrokerKey;
 use synod_node::kafka_config::config_key::{ConfigKey, Effect, Rule};
-use synod_node::kafka_config::topic_config_table::{FENCE_LOCK, TOPIC_KEYS};
+use synod_node::kafka_config::topic_config_table::{EXTRA_TOPIC_KEYS, TOPIC_KEYS};
 
 use crate::markdown::{code, codes, prose, table};
 
@@ -78,7 +78,7 @@ pub(crate) fn dynamic() -> String {
 }
 
 pub(crate) fn topic() -> String {
-    let mut keys: Vec<_> = TOPIC_KEYS.iter().chain([&FENCE_LOCK]).collect();
+    let mut keys: Vec<_> = TOPIC_KEYS.iter().chain(EXTRA_TOPIC_KEYS.iter().copied()).collect();
     keys.sort_by_key(|key| key.name);
     let rows = keys.into_iter().map(|key| {
         let broker_names = codes(key.follows.iter().map(|synonym| synonym.name));

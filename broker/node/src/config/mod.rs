@@ -113,6 +113,8 @@ pub struct Config {
     ///
     /// Only names of the topic settings' table, with values in canonical form.
     pub topic_defaults: BTreeMap<String, String>,
+    /// Kafka's broker settings about consumer and share groups (`group.share.max.size`, …).
+    pub group_defaults: BTreeMap<String, String>,
 }
 
 /// Bounds of client traffic.
@@ -211,6 +213,7 @@ impl Default for Config {
             audit: AuditConfig { file: None, level: LogLevel::Info, format: None },
             logging: Logging { level: LogLevel::Info, format: LogFormat::Text },
             topic_defaults: BTreeMap::new(),
+            group_defaults: BTreeMap::new(),
         }
     }
 }

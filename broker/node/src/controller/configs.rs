@@ -1,4 +1,4 @@
-//! Changing settings of topics and brokers.
+//! Changing settings of topics, brokers and groups.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,6 +6,7 @@ use super::{
     ControllerContext,
     create_topics::{unknown_topic_config, validate_topic_name},
     draft::Draft,
+    group_configs::group_records,
     operations::check_sole_maintenance,
 };
 use crate::controller::request::{
@@ -44,7 +45,8 @@ pub fn alter_configs(
             if named[&change.resource] > 1 {
                 return Err(invalid_request("Each resource must appear at most once."));
             }
-            draft.add(resource_records(image, change, context)?)
+            let records = resource_records(draft.image(), change, context)?;
+            draft.add(records)
         })
         .collect();
     (draft.finish(request.validate_only), outcomes)
@@ -60,16 +62,23 @@ fn resource_records(
     change: &ResourceChange,
     context: &ControllerContext,
 ) -> Result<Vec<MetadataRecord>, AdminError> {
-    let scope = scope_of(image, &change.resource)?;
-    let mut names = BTreeSet::new();
-    if !change.changes.iter().all(|change| names.insert(change.name.as_str())) {
-        return Err(invalid_request("Error due to duplicate config keys"));
-    }
+    let view = context.configs(image);
+    let scope = match &change.resource {
+        ConfigResource::Group(group) => {
+            return check_distinct(change).and_then(|()| group_records(group, change, &view));
+        }
+        ConfigResource::Topic(name) => topic_scope(image, name)?,
+        ConfigResource::Broker(id) if image.broker(*id).is_some() => ConfigScope::Broker(*id),
+        ConfigResource::Broker(id) => {
+            return Err(invalid_request(format!("No broker {id} is registered.")));
+        }
+        ConfigResource::AllBrokers => ConfigScope::AllBrokers,
+    };
+    check_distinct(change)?;
     let before = image.configs(scope);
     let mut after = before.clone();
     // A drain or a maintenance ends only by a request that names it.
     after.retain(|name, _| !change.replace || is_operation(name));
-    let view = context.configs(image);
     for change in &change.changes {
         apply(&mut after, scope, change, &view)?;
     }
@@ -98,24 +107,20 @@ fn resource_records(
     Ok(removed.chain(set).collect())
 }
 
-fn scope_of(image: &MetadataImage, resource: &ConfigResource) -> Result<ConfigScope, AdminError> {
-    match resource {
-        ConfigResource::AllBrokers => Ok(ConfigScope::AllBrokers),
-        ConfigResource::Broker(id) if image.broker(*id).is_some() => Ok(ConfigScope::Broker(*id)),
-        ConfigResource::Broker(id) => {
-            Err(invalid_request(format!("No broker {id} is registered.")))
-        }
-        ConfigResource::Topic(name) if name.is_empty() => {
-            Err(invalid_request("Default topic resources are not allowed."))
-        }
-        ConfigResource::Topic(name) => {
-            validate_topic_name(name)?;
-            let unknown = || {
-                AdminError::new(Kind::UnknownTopic, format!("The topic '{name}' does not exist."))
-            };
-            image.topic_id(name).map(ConfigScope::Topic).ok_or_else(unknown)
-        }
+fn check_distinct(change: &ResourceChange) -> Result<(), AdminError> {
+    let mut names = BTreeSet::new();
+    let is_distinct = change.changes.iter().all(|change| names.insert(change.name.as_str()));
+    is_distinct.then_some(()).ok_or_else(|| invalid_request("Error due to duplicate config keys"))
+}
+
+fn topic_scope(image: &MetadataImage, name: &str) -> Result<ConfigScope, AdminError> {
+    if name.is_empty() {
+        return Err(invalid_request("Default topic resources are not allowed."));
     }
+    validate_topic_name(name)?;
+    let unknown =
+        || AdminError::new(Kind::UnknownTopic, format!("The topic '{name}' does not exist."));
+    image.topic_id(name).map(ConfigScope::Topic).ok_or_else(unknown)
 }
 
 fn apply(

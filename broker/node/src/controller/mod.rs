@@ -13,6 +13,7 @@ mod delete_topics;
 pub mod dispatch;
 mod draft;
 mod failover;
+mod group_configs;
 mod handover;
 mod leadership;
 mod lifecycle;

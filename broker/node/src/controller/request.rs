@@ -121,6 +121,8 @@ pub enum ConfigResource {
     Broker(BrokerId),
     /// All brokers.
     AllBrokers,
+    /// The group with that id.
+    Group(String),
 }
 
 /// A change of one setting.

@@ -2,6 +2,7 @@
 
 mod configs;
 mod failover;
+mod group_configs;
 mod handover;
 mod lifecycle;
 mod replay;

@@ -1,6 +1,6 @@
 //! The table of broker settings: what tools see when they describe a broker.
 //!
-//! Three sorts: those that topics follow and those of a [table](CHANGEABLE) of their own, which can
+//! Three sorts: those that topics follow and those of a table of their own, which can
 //! be changed while the broker runs, and those of the broker's own configuration, shown under
 //! Kafka's names, which cannot. Among the last are some that nothing here can set, and by which
 //! tools tell what a broker does: they say how this one does it.
@@ -8,7 +8,7 @@
 use super::{
     config_key::{ConfigKey, ConfigType, Synonym},
     config_view::{ConfigSource, ConfigSynonym, ConfigView, Effective, followed_by},
-    dynamic_config_table::{CHANGEABLE, THROTTLES},
+    dynamic_config_table::{THROTTLES, changeable_keys},
     topic_config_table::TOPIC_KEYS,
 };
 use crate::config::{Config, HostPort, ListenerConfig};
@@ -42,7 +42,7 @@ impl BrokerKey {
     #[must_use]
     pub fn find(name: &str) -> Option<Self> {
         let followed = followed_by(name).map(|(key, synonym)| Self::Followed(key, synonym));
-        let changeable = || CHANGEABLE.iter().find(|key| key.name == name).map(Self::Changeable);
+        let changeable = || changeable_keys().find(|key| key.name == name).map(Self::Changeable);
         let fixed = || FIXED.iter().find(|key| key.name == name).map(Self::Fixed);
         followed.or_else(changeable).or_else(fixed)
     }
@@ -53,7 +53,7 @@ impl BrokerKey {
         let followed = TOPIC_KEYS
             .iter()
             .flat_map(|key| key.follows.iter().map(move |synonym| Self::Followed(key, synonym)));
-        let changeable = CHANGEABLE.iter().map(Self::Changeable);
+        let changeable = changeable_keys().map(Self::Changeable);
         let fixed = FIXED.iter().map(Self::Fixed);
         let mut all: Vec<_> = followed.chain(changeable).chain(fixed).collect();
         all.sort_by_key(Self::name);
@@ -215,8 +215,8 @@ static FIXED: &[FixedKey] = &[
     fixed!(
         "group.coordinator.rebalance.protocols",
         List,
-        |_| Some("classic".into()),
-        "The supported group rebalance protocols: only classic."
+        |_| Some("classic,consumer,share".into()),
+        "The supported group rebalance protocols."
     ),
     fixed!(
         "group.initial.rebalance.delay.ms",

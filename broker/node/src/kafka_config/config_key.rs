@@ -66,6 +66,8 @@ pub enum Rule {
     ReplicaList,
     /// A list of `address:count` pairs.
     AddressLimits,
+    /// A value of `share.auto.offset.reset`.
+    OffsetReset,
 }
 
 /// What this broker does about a setting.
@@ -101,7 +103,11 @@ impl ConfigKey {
         })
     }
 
-    fn parse(&self, value: &str) -> Result<String, String> {
+    /// The canonical form of a trimmed value.
+    ///
+    /// # Errors
+    /// What is expected instead.
+    pub fn parse(&self, value: &str) -> Result<String, String> {
         let canonical = match self.kind {
             ConfigType::Boolean => match value.to_ascii_lowercase().as_str() {
                 word @ ("true" | "false") => word.to_owned(),
@@ -164,6 +170,9 @@ impl ConfigKey {
                 return Err("Must be a list of address:count pairs separated by commas, with IP \
                             addresses instead of host names"
                     .into());
+            }
+            Rule::OffsetReset if super::OffsetReset::parse(value).is_none() => {
+                return Err("Must be earliest, latest or by_duration:PnDTnHnMn.nS".into());
             }
             Rule::ReplicaList if value != "*" && !items().all(is_replica) => {
                 return Err("Must be the literal '*' or a list of \

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use super::{
     config_key::{ConfigKey, ConfigType, Synonym},
-    dynamic_config_table::{CHANGEABLE, configured},
+    dynamic_config_table::{changeable_keys, configured},
     topic_config_table::{TOPIC_KEYS, check_together, topic_key},
 };
 use crate::config::Config;
@@ -21,6 +21,8 @@ use crate::metadata::{
 pub enum ConfigSource {
     /// On the topic.
     Topic,
+    /// On the group.
+    Group,
     /// Dynamically, for one broker.
     Broker,
     /// Dynamically, for all brokers.
@@ -65,7 +67,7 @@ impl StaticConfigs {
     /// A value that the topic setting does not take; the message names the setting.
     pub fn new(config: &Config) -> Result<Self, AdminError> {
         let is_set = |(name, value): &(&str, String)| {
-            !CHANGEABLE.iter().any(|key| key.name == *name && key.default == value)
+            !changeable_keys().any(|key| key.name == *name && key.default == value)
         };
         let mut values: BTreeMap<_, _> = configured(config).into_iter().filter(is_set).collect();
         for (name, value) in &config.topic_defaults {
@@ -74,6 +76,11 @@ impl StaticConfigs {
                 && let Some(nearest) = key.follows.first()
             {
                 values.insert(nearest.name, key.canonical(value)?);
+            }
+        }
+        for key in changeable_keys() {
+            if let Some(value) = config.group_defaults.get(key.name) {
+                values.insert(key.name, key.canonical(value)?);
             }
         }
         check_together(|key| {
@@ -104,6 +111,18 @@ impl ConfigView<'_> {
             (ConfigSynonym { name: key.name, value, source: ConfigSource::Topic }, 1)
         });
         Effective::of(key, own.into_iter().chain(self.followed(key, key.follows)))
+    }
+
+    /// The value of a group config on `group`.
+    #[must_use]
+    pub fn group_setting(&self, key: &ConfigKey, group: &str) -> Effective {
+        let place = |value: &str, source| {
+            (ConfigSynonym { name: key.name, value: value.to_owned(), source }, 1)
+        };
+        let own = self.image.group_configs(group).get(key.name);
+        let own = own.map(|value| place(value, ConfigSource::Group));
+        let built_in = key.follows.is_empty().then(|| place(key.default, ConfigSource::Default));
+        Effective::of(key, own.into_iter().chain(self.followed(key, key.follows)).chain(built_in))
     }
 
     /// The value of a topic setting on a topic that does not set it.
@@ -151,10 +170,17 @@ impl ConfigView<'_> {
     }
 
     fn changeable_value<T: std::str::FromStr>(&self, name: &str) -> Option<T> {
-        let key = CHANGEABLE.iter().find(|key| key.name == name);
+        let key = changeable_keys().find(|key| key.name == name);
         let Some(key) = key else { unreachable!("{name} is not in the table") };
-        let value = self.changeable_setting(key).value.and_then(|value| value.parse().ok());
-        value.or_else(|| key.default.parse().ok())
+        self.parsed(key)
+    }
+
+    /// The value in force for a broker-level setting that no topic follows.
+    pub(super) fn parsed<T: std::str::FromStr>(&self, key: &ConfigKey) -> Option<T> {
+        let scopes = [ConfigScope::Broker(self.broker), ConfigScope::AllBrokers];
+        let dynamic = scopes.iter().find_map(|scope| self.image.configs(*scope).get(key.name));
+        let value = dynamic.or_else(|| self.statics.0.get(key.name));
+        value.and_then(|value| value.parse().ok()).or_else(|| key.default.parse().ok())
     }
 
     fn fixed(&self, name: &'static str) -> Option<(ConfigSource, String)> {

@@ -5,6 +5,7 @@
 //! tools and clients' test suites set them all the same, so they are kept and shown.
 
 use super::config_key::{ConfigKey, ConfigType, Effect, MAX, Rule};
+use super::group_config_table::group_broker_keys;
 use crate::config::Config;
 use crate::metadata::cordon::{CORDONED, DRAINED, MAINTENANCE, REBALANCING};
 
@@ -30,8 +31,12 @@ pub(super) const THROTTLES: [&str; 3] = [
     "replica.alter.log.dirs.io.max.bytes.per.second",
 ];
 
-/// All rows.
-pub(super) static CHANGEABLE: &[ConfigKey] = &[
+/// All rows, with those about groups.
+pub(super) fn changeable_keys() -> impl Iterator<Item = &'static ConfigKey> {
+    CHANGEABLE.iter().chain(group_broker_keys())
+}
+
+static CHANGEABLE: &[ConfigKey] = &[
     acts(
         "max.connections",
         "10000",
@@ -125,9 +130,7 @@ pub(super) static CHANGEABLE: &[ConfigKey] = &[
         )
     },
     kept("log.cleaner.threads", Int, "1", SIZE, CLEANER),
-    kept("group.consumer.assignment.interval.ms", Int, "1000", SIZE, GROUPS),
     kept("group.coordinator.cached.buffer.max.bytes", Int, "1048588", SIZE, GROUPS),
-    kept("group.share.assignment.interval.ms", Int, "1000", SIZE, GROUPS),
     kept("group.streams.assignment.interval.ms", Int, "1000", SIZE, GROUPS),
     kept("share.coordinator.cached.buffer.max.bytes", Int, "1048588", SIZE, GROUPS),
     kept("transaction.partition.verification.enable", Boolean, "true", Rule::Any, GROUPS),

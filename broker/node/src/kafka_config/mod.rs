@@ -1,4 +1,4 @@
-//! Topic and broker settings under Kafka's names, as DescribeConfigs and AlterConfigs see them:
+//! Topic, group and broker settings under Kafka's names, as DescribeConfigs and AlterConfigs see them:
 //! their tables, their validation and their effective values. [`crate::config`] has the settings
 //! that a broker is started with.
 
@@ -7,10 +7,17 @@ pub mod broker_config_table;
 pub mod config_key;
 pub mod config_view;
 mod dynamic_config_table;
+pub mod group_config_table;
+mod group_settings;
+mod offset_reset;
 pub mod topic_config;
 mod topic_config_cache;
 pub mod topic_config_table;
 
 pub use config_view::{ConfigView, StaticConfigs};
+pub use group_settings::{
+    DeadLetters, GroupSettings, MemberSettings, MigrationPolicy, ShareSettings,
+};
+pub use offset_reset::OffsetReset;
 pub use topic_config::{CompactionConfig, TimestampType, TopicConfig};
 pub use topic_config_cache::TopicConfigCache;

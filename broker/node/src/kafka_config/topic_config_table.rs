@@ -13,7 +13,8 @@ const MINUTE_MS: i64 = 60_000;
 #[must_use]
 pub fn topic_key(name: &str) -> Option<&'static ConfigKey> {
     let index = TOPIC_KEYS.binary_search_by_key(&name, |key| key.name).ok();
-    index.map(|index| &TOPIC_KEYS[index]).or((name == FENCE_LOCK.name).then_some(&FENCE_LOCK))
+    let extra = || EXTRA_TOPIC_KEYS.iter().copied().find(|key| key.name == name);
+    index.map(|index| &TOPIC_KEYS[index]).or_else(extra)
 }
 
 /// Refuses settings that contradict each other. `value` tells what a setting would be.
@@ -59,7 +60,20 @@ macro_rules! key {
 
 const CODECS: &[&str] = &["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"];
 
-/// A setting that Kafka does not have. Tools are told of it only where it is set.
+/// The settings that Kafka 4.3 does not have. Tools are told of one only where it is set.
+pub static EXTRA_TOPIC_KEYS: &[&ConfigKey] = &[&DEAD_LETTERS_ENABLE, &FENCE_LOCK];
+
+/// Kafka 4.4's permission to write dead letters to a topic.
+pub static DEAD_LETTERS_ENABLE: ConfigKey = key!(
+    "errors.deadletterqueue.group.enable",
+    Boolean = "false",
+    Rule::Any,
+    Acts,
+    [],
+    "Whether share groups may use this topic as their dead-letter topic."
+);
+
+/// The lock that fences a topic's producers.
 pub static FENCE_LOCK: ConfigKey = key!(
     "fence.lock",
     String = "",

@@ -5,6 +5,7 @@
 //! copied only where they change.
 
 mod brokers;
+mod group_configs;
 mod loads;
 mod salvage;
 mod state_machine;
@@ -17,6 +18,7 @@ use rpds::RedBlackTreeMapSync;
 use serde::{Deserialize, Serialize};
 use synod_log::key::PartitionKey;
 
+use self::group_configs::GroupConfigs;
 pub use self::loads::Load;
 use self::loads::Loads;
 pub use self::salvage::Salvage;
@@ -47,6 +49,7 @@ pub struct MetadataImage {
     names: RedBlackTreeMapSync<Arc<str>, TopicId>,
     broker_configs: Arc<BTreeMap<BrokerId, ConfigMap>>,
     default_configs: Arc<ConfigMap>,
+    groups: GroupConfigs,
     security: SecurityImage,
     version: u16,
     membership: Option<Arc<Membership>>,
@@ -372,6 +375,7 @@ impl MetadataImage {
             MetadataRecord::SnapshotBegun { cluster } => self.begin_with(cluster)?,
             MetadataRecord::TopicSnapshot { topic } => self.restore_topic(topic)?,
             MetadataRecord::SecurityChanged { change } => self.security.apply(change),
+            MetadataRecord::GroupConfigured { group, configs } => self.groups.set(group, configs),
             MetadataRecord::VersionRaised { version } => self.raise_version(*version)?,
             MetadataRecord::MembershipChanged { membership } => self.set_membership(membership)?,
             MetadataRecord::SnapshotEnded => {

@@ -22,6 +22,6 @@ pub use image::{MetadataImage, PartitionImage, TopicImage};
 pub use internal_topics::{KV_TOPIC, is_internal};
 pub use membership::Membership;
 pub use names::{METADATA_TOPIC, learn as learn_names, named, named_all, note as note_name};
-pub use record::{GROWTH_LEVEL, LEVEL, MetadataRecord, TRANSACTION_LEVEL};
+pub use record::{GROWTH_LEVEL, LEVEL, MetadataRecord, QUEUE_LEVEL, TRANSACTION_LEVEL};
 pub use replica_change::ReplicaChange;
 pub use topic_map::TopicMap;

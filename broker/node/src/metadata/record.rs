@@ -220,6 +220,8 @@ pub enum MetadataRecord {
         #[serde(rename = "roster")]
         membership: Arc<Membership>,
     },
+    /// A group has exactly these configs from now on. Snapshots repeat it.
+    GroupConfigured { group: String, configs: ConfigMap },
 }
 
 impl From<Membership> for MetadataRecord {
@@ -237,7 +239,7 @@ impl From<Change> for MetadataRecord {
 /// What this version understands: the metadata records up to [`MetadataRecord::SnapshotEnded`], and
 /// all that has a level below. Nothing is written, and nothing offered to clients, that a
 /// registered broker would refuse.
-pub const LEVEL: u16 = RECOVERY_LEVEL;
+pub const LEVEL: u16 = QUEUE_LEVEL;
 
 /// From this level on brokers know of compaction.
 pub const COMPACTION_LEVEL: u16 = 1;
@@ -256,6 +258,9 @@ pub const GROWTH_LEVEL: u16 = 5;
 
 /// From this level on the KV store can be restored from a snapshot.
 pub const RECOVERY_LEVEL: u16 = 6;
+
+/// From this level on there are group configs, the consumer protocol, share groups and schedules.
+pub const QUEUE_LEVEL: u16 = 7;
 
 /// The cluster without its topics, as a snapshot has it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -347,7 +352,7 @@ pub enum MetadataDecodeError {
 }
 
 /// Names of all kinds, to tell a newer kind from a corrupt record.
-const KINDS: [&str; 23] = [
+const KINDS: [&str; 24] = [
     "cluster_formed",
     "controller_elected",
     "broker_registered",
@@ -371,6 +376,7 @@ const KINDS: [&str; 23] = [
     "security_changed",
     "version_raised",
     "roster_changed",
+    "group_configured",
 ];
 
 impl MetadataRecord {
@@ -522,6 +528,7 @@ mod tests {
             Change::CredentialRemoved { user: "alice".into(), mechanism: Sha256 }.into(),
             MetadataRecord::VersionRaised { version: 5 },
             Membership::of([(1, "d".into(), "a:1".into())]).into(),
+            MetadataRecord::GroupConfigured { group: "g".into(), configs: ConfigMap::new() },
         ]
     }
 

@@ -1,9 +1,10 @@
 //! AlterConfigs, which replaces all of a resource's settings, and IncrementalAlterConfigs.
 
 use synod_wire::messages::{alter_configs as replacing, incremental_alter_configs as incremental};
+use synod_wire::security::ResourceType;
 use synod_wire::{ApiKey, ErrorCode, RequestHeader, Str};
 
-use super::config_entries::{BROKER, TOPIC, check};
+use super::config_entries::{BROKER, GROUP, TOPIC, check};
 use super::error_codes::of_admin_error;
 use super::internal_topics::check_open;
 use super::mutations::sift;
@@ -12,6 +13,7 @@ use crate::context::Context;
 use synod_node::controller::request::{
     AlterConfigs, ConfigChange, ConfigOperation, ConfigResource, ResourceChange,
 };
+use synod_node::kafka_config::group_config_table::{DEAD_LETTER_COPY, DEAD_LETTER_TOPIC};
 use synod_node::metadata::cordon::{DRAINED, is_operation};
 use synod_node::metadata::{AdminError, AdminErrorKind, BrokerId};
 
@@ -86,6 +88,21 @@ impl Resource {
         let changes = &self.change.as_ref().ok().filter(|_| self.kind == BROKER)?.changes;
         changes.iter().map(|change| change.name.as_str()).find(|name| is_operation(name))
     }
+
+    /// The dead-letter topic that the change has the broker write to, or write whole records to.
+    fn dead_letter_topic(&self, context: &Context) -> Option<String> {
+        let changes = &self.change.as_ref().ok().filter(|_| self.kind == GROUP)?.changes;
+        let set = |name| {
+            changes.iter().find_map(|change| match &change.operation {
+                ConfigOperation::Set(value) if change.name == name => Some(value.trim().to_owned()),
+                _ => None,
+            })
+        };
+        let current = || context.image().group_configs(&self.name).get(DEAD_LETTER_TOPIC).cloned();
+        let topic =
+            set(DEAD_LETTER_TOPIC).or_else(|| set(DEAD_LETTER_COPY).and_then(|_| current()));
+        topic.filter(|topic| !topic.is_empty())
+    }
 }
 
 struct Altered {
@@ -100,6 +117,9 @@ struct Altered {
 async fn alter(context: &Context, resources: Vec<Resource>, validate_only: bool) -> Vec<Altered> {
     let (resources, denied) = sift(resources, |it| {
         check(context, it.kind, &it.name).and(check_open(&it.name))?;
+        if let Some(topic) = it.dead_letter_topic(context) {
+            context.with_rights(rights(ApiKey::PRODUCE)).check(ResourceType::Topic, &topic)?;
+        }
         match it.operation() {
             Some(_) => context.with_rights(rights(ApiKey::OPERATE_CLUSTER)).check_cluster(),
             None => Ok(()),
@@ -124,7 +144,12 @@ async fn alter(context: &Context, resources: Vec<Resource>, validate_only: bool)
     });
     let denied = denied.into_iter().map(|(resource, error_code)| {
         let needs = |name| format!("Changing {name} needs Alter and AlterConfigs on the cluster.");
-        let error_message = resource.operation().map(|name| needs(name).into());
+        let error_message = match (resource.kind, error_code) {
+            (GROUP, ErrorCode::TOPIC_AUTHORIZATION_FAILED) => {
+                Some("Configuring dead letters needs Write on the dead-letter topic.".into())
+            }
+            _ => resource.operation().map(|name| needs(name).into()),
+        };
         Altered { kind: resource.kind, name: resource.name, error_code, error_message }
     });
     altered.chain(denied).collect()
@@ -146,6 +171,7 @@ fn resource_change(
     let is_draining = !changes.is_empty() && changes.iter().all(|change| change.name == DRAINED);
     let resource = match kind {
         TOPIC => ConfigResource::Topic(name.to_string()),
+        GROUP => ConfigResource::Group(name.to_string()),
         BROKER if name.is_empty() => ConfigResource::AllBrokers,
         BROKER => ConfigResource::Broker(broker_id(
             &context.image(),

@@ -41,6 +41,7 @@ pub(super) fn source_code(source: ConfigSource) -> i8 {
         ConfigSource::AllBrokers => 3,
         ConfigSource::Static => 4,
         ConfigSource::Default => 5,
+        ConfigSource::Group => 8,
     }
 }
 

@@ -1,4 +1,4 @@
-//! DescribeConfigs of topics, brokers and the broker's log levels.
+//! DescribeConfigs of topics, groups, brokers and the broker's log levels.
 
 use synod_wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
@@ -6,7 +6,9 @@ use synod_wire::messages::describe_configs::{
 };
 use synod_wire::{ErrorCode, RequestHeader, Str};
 
-use super::config_entries::{BROKER, BROKER_LOGGER, Entry, LOGGER_SOURCE, TOPIC, check, type_code};
+use super::config_entries::{
+    BROKER, BROKER_LOGGER, Entry, GROUP, LOGGER_SOURCE, TOPIC, check, type_code,
+};
 use super::error_codes::of_admin_error;
 use crate::context::Context;
 use synod_node::config::Config;
@@ -15,7 +17,8 @@ use synod_node::kafka_config::ConfigView;
 use synod_node::kafka_config::broker_config_table::BrokerKey;
 use synod_node::kafka_config::config_key::ConfigType;
 use synod_node::kafka_config::config_view::ConfigSource;
-use synod_node::kafka_config::topic_config_table::{FENCE_LOCK, TOPIC_KEYS};
+use synod_node::kafka_config::group_config_table::group_keys;
+use synod_node::kafka_config::topic_config_table::{EXTRA_TOPIC_KEYS, TOPIC_KEYS};
 use synod_node::metadata::{AdminError, AdminErrorKind};
 
 pub(crate) async fn handle(
@@ -48,6 +51,7 @@ fn describe(
         }
         let described = match resource.resource_type {
             TOPIC => topic(view, &resource, synonyms, doc),
+            GROUP => group(view, &resource, synonyms, doc),
             BROKER => broker(view, config, &resource, synonyms, doc),
             BROKER_LOGGER => logger(view, config, &resource),
             other => Err(invalid(format!("Unknown resource type {other}"))),
@@ -94,8 +98,9 @@ fn topic(
     validate_topic_name(name)?;
     let unknown = || AdminError::new(AdminErrorKind::UnknownTopic, "");
     let topic = view.image.topic(name).ok_or_else(unknown)?;
-    let is_fenced = view.topic_setting(&FENCE_LOCK, topic).value.is_some_and(|it| !it.is_empty());
-    let keys = TOPIC_KEYS.iter().chain(is_fenced.then_some(&FENCE_LOCK));
+    let is_set = |name: &str| topic.configs.get(name).is_some_and(|it| !it.is_empty());
+    let extra = EXTRA_TOPIC_KEYS.iter().copied().filter(|key| is_set(key.name));
+    let keys = TOPIC_KEYS.iter().chain(extra);
     let wanted = keys.filter(|key| is_wanted(resource, key.name));
     let entries = wanted.map(|key| Entry {
         name: key.name,
@@ -103,6 +108,25 @@ fn topic(
         doc: key.doc,
         read_only: false,
         effective: view.topic_setting(key, topic),
+    });
+    Ok(entries.map(|entry| entry.result(synonyms, doc)).collect())
+}
+
+fn group(
+    view: &ConfigView<'_>,
+    resource: &DescribeConfigsResource,
+    synonyms: bool,
+    doc: bool,
+) -> Result<Vec<DescribeConfigsResourceResult>, AdminError> {
+    if resource.resource_name.is_empty() {
+        return Err(invalid("Group name must not be empty"));
+    }
+    let entries = group_keys().filter(|key| is_wanted(resource, key.name)).map(|key| Entry {
+        name: key.name,
+        kind: key.kind,
+        doc: key.doc,
+        read_only: false,
+        effective: view.group_setting(key, &resource.resource_name),
     });
     Ok(entries.map(|entry| entry.result(synonyms, doc)).collect())
 }

@@ -47,6 +47,7 @@ fn resources(image: &MetadataImage, resource_type: i8) -> Vec<ConfigResource> {
         BROKER | BROKER_LOGGER => {
             listed(image).map(|broker| broker.id.as_wire().to_string().into()).collect()
         }
+        GROUP => image.configured_groups().map(|group| Str::from(&**group)).collect(),
         _ => Vec::new(),
     };
     names.into_iter().map(|resource_name| ConfigResource { resource_name, resource_type }).collect()

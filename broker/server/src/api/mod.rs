@@ -74,6 +74,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use futures_util::future::{FutureExt, LocalBoxFuture, lazy};
+use synod_node::metadata::QUEUE_LEVEL;
 use synod_wire::field::Field;
 use synod_wire::messages::add_partitions_to_txn::AddPartitionsToTxnRequest;
 use synod_wire::messages::create_partitions::{CreatePartitionsRequest, CreatePartitionsResponse};
@@ -178,6 +179,9 @@ pub(crate) async fn start(context: &Context, frame: InboundFrame) -> Result<Pend
     let key = header.api_key;
     let context = context.of_request(&header, rights(header.key()));
     let call = Call { context: context.clone(), header };
+    if api_versions::needs_queue_level(key) && !context.image().has_level(QUEUE_LEVEL) {
+        return Err(ApiError::UnknownApi(ApiKey(key)));
+    }
     let mut pending = if key == produce::KEY {
         context.timed(pin!(produce::start(call, reader, share))).await?
     } else {

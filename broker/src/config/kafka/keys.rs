@@ -6,7 +6,7 @@ use super::Status::{Ignored, NotNeeded, Overridden, Translated, Unresolved};
 use super::table::{self, CONVERT_STORE, Rule};
 use super::{Entry, Outcome, Status};
 
-use crate::config::settings::{self, KAFKA_KEYS, TOPIC_DEFAULTS};
+use crate::config::settings::{self, GROUP_DEFAULTS, KAFKA_KEYS, TOPIC_DEFAULTS};
 use crate::config::{Config, Limits, listeners};
 
 /// Words that make an unknown key a matter of security.
@@ -78,6 +78,11 @@ fn translation(entry: &Entry, all: &[Entry]) -> Translation {
         Rule::Same(own) | Rule::Limit(own, _) => checked(own, value, "")?,
         Rule::Time(own, unit) => checked(own, value, unit)?,
         Rule::Topic(topic, factor) => topic_default(topic, value, factor)?,
+        Rule::Group(row) => {
+            check_plain(value)?;
+            let value = row.parse(value).map_err(|why| (Unresolved, format!("invalid: {why}")))?;
+            (format!("{GROUP_DEFAULTS}{key}"), value)
+        }
         Rule::Store(own) if value.is_empty() || is_pem(entry, all) => checked(own, value, "")?,
         Rule::Store(_) => return Err((Unresolved, CONVERT_STORE.into())),
         Rule::Guard(is_honoured, why) if !is_honoured(value) => {

@@ -4,10 +4,11 @@
 //! [`rule`] takes them from the tables that the broker already has for them.
 
 use synod_node::kafka_config::config_key::{ConfigKey, Effect};
+use synod_node::kafka_config::group_config_table::group_broker_keys;
 use synod_node::kafka_config::topic_config_table::TOPIC_KEYS;
 
 use crate::config::error::edit_distance;
-use crate::config::settings::{self, KAFKA_KEYS, TOPIC_DEFAULTS};
+use crate::config::settings::{self, GROUP_DEFAULTS, KAFKA_KEYS, TOPIC_DEFAULTS};
 use Rule::{Guard, Ignored, IgnoredUnless, Limit, Node, NotNeeded, Same, Store, Time};
 
 /// What to do with a key.
@@ -21,6 +22,8 @@ pub(super) enum Rule {
     Limit(&'static str, &'static str),
     /// The default of this topic setting takes the value, multiplied by this factor.
     Topic(&'static ConfigKey, i64),
+    /// The setting of the same name under `[group_defaults]` takes the value.
+    Group(&'static ConfigKey),
     /// This setting takes the file, if that is in PEM format.
     Store(&'static str),
     /// It is translated together with the node's other keys, as described.
@@ -191,7 +194,7 @@ static ROWS: &[(&str, Rule)] = &[
     ),
     (
         "group.coordinator.rebalance.protocols",
-        IgnoredUnless("classic", "Synod has only the classic group protocol"),
+        NotNeeded("the classic, consumer and share protocols are always enabled"),
     ),
     (
         "transaction.two.phase.commit.enable",
@@ -271,9 +274,14 @@ static ROWS: &[(&str, Rule)] = &[
         NotNeeded("a broker has one data directory"),
     ),
     (
-        "group.consumer.* group.share.* group.streams.* share.coordinator.* share.fetch.*",
-        NotNeeded("Synod has only the classic group protocol"),
+        "group.consumer.assignors",
+        IgnoredUnless("uniform,range", "Synod has the assignors uniform and range"),
     ),
+    (
+        "group.consumer.* group.share.* share.coordinator.* share.fetch.*",
+        NotNeeded("Synod's group coordinator needs no other tuning"),
+    ),
+    ("group.streams.*", NotNeeded("Synod does not have the streams group protocol")),
     (
         "remote.* rsm.config.* rlmm.config.* follower.fetch.last.tiered.offset.enable \
          confluent.tier.*",
@@ -351,6 +359,9 @@ pub(super) fn position(names: &str, key: &str) -> Option<usize> {
 
 /// The rule of a key, and its rank among the keys for the same setting: the lowest wins.
 pub(super) fn rule(key: &str) -> Option<(Rule, usize)> {
+    if let Some(row) = group_broker_keys().find(|row| row.name == key) {
+        return Some((Rule::Group(row), 0));
+    }
     let own = ROWS.iter().find_map(|(names, rule)| Some((*rule, position(names, key)?)));
     own.or_else(|| borrowed().find(|it| it.0 == key).map(|(_, rule, rank)| (rule, rank)))
 }
@@ -386,11 +397,13 @@ pub fn describe_kafka_keys() -> Vec<(Vec<&'static str>, Option<String>, String)>
         ROWS.iter().map(|(names, rule)| (names.split(' ').collect(), *rule)).collect();
     let is_new = |key: &str| ROWS.iter().all(|row| position(row.0, key).is_none());
     rows.extend(borrowed().filter(|it| is_new(it.0)).map(|(key, rule, _)| (vec![key], rule)));
+    rows.extend(group_broker_keys().map(|row| (vec![row.name], Rule::Group(row))));
     let describe = |(keys, rule): (Vec<&'static str>, Rule)| {
         let alias = KAFKA_KEYS.iter().find(|it| it.0 == keys[0]).map(|it| it.1.to_owned());
         let (setting, remark) = match rule {
             Same(own) | Time(own, _) | Limit(own, _) => (Some(own.to_owned()), String::new()),
             Rule::Topic(topic, _) => (Some(format!("{TOPIC_DEFAULTS}{}", topic.name)), "".into()),
+            Rule::Group(row) => (Some(format!("{GROUP_DEFAULTS}{}", row.name)), "".into()),
             Store(own) => (Some(own.to_owned()), "Unresolved unless the file is PEM".into()),
             Node(text) => (None, format!("Translated: {text}")),
             NotNeeded(text) => (None, format!("Not needed: {text}")),

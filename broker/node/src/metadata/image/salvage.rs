@@ -50,7 +50,7 @@ impl Salvage {
                 self.has_version = true;
                 let known = std::mem::take(image);
                 image.begin_with(cluster)?;
-                image.security = known.security;
+                (image.security, image.groups) = (known.security, known.groups);
                 let mut kept = known.topics.values().filter(|it| !cluster.deleted.contains(&it.id));
                 return kept.try_for_each(|topic| image.restore_topic(topic));
             }

@@ -11,8 +11,8 @@ const PARTITION_SIZE: usize = 50;
 /// Changing a partition in memory takes about as long as replaying this many bytes.
 const VISIT_COST: u64 = 16;
 
-/// ACLs, users and quotas take up to this many times as much memory as their records.
-const SECURITY_MEMORY_FACTOR: u64 = 4;
+/// ACLs, users, quotas and group configs take this many times as much memory as their records.
+const MEMORY_FACTOR: u64 = 4;
 
 impl StateMachine for MetadataImage {
     type Record = MetadataRecord;
@@ -30,7 +30,7 @@ impl StateMachine for MetadataImage {
         Ok(MetadataRecord::decode(value)?)
     }
 
-    /// The cluster, then each topic, user, rule and quota, then the word that none is missing.
+    /// The cluster, then each topic, user, ACL, quota and group with configs, then the end.
     fn parts(&self) -> Option<Parts<MetadataImage>> {
         let cluster: Restate<Self> = Box::new(|now| {
             let begun = |cluster| MetadataRecord::SnapshotBegun { cluster: Box::new(cluster) };
@@ -47,13 +47,22 @@ impl StateMachine for MetadataImage {
         let security = self.security.changes().into_iter().map(|it| -> Restate<Self> {
             Box::new(move |now| now.security.holds(&it).then(|| it.into()).into_iter().collect())
         });
+        let groups: Vec<_> = self.configured_groups().cloned().collect();
+        let groups = groups.into_iter().map(|group| -> Restate<Self> {
+            Box::new(move |now| {
+                let configs = now.group_configs(&group).clone();
+                vec![MetadataRecord::GroupConfigured { group: group.to_string(), configs }]
+            })
+        });
         let end: Restate<Self> = Box::new(|_| vec![MetadataRecord::SnapshotEnded]);
-        Some(Box::new([cluster].into_iter().chain(topics).chain(security).chain([end])))
+        Some(Box::new(
+            [cluster].into_iter().chain(topics).chain(security).chain(groups).chain([end]),
+        ))
     }
 
     fn snapshot_size(&self) -> u64 {
         let topics = self.topic_count() * TOPIC_SIZE + self.partition_count() * PARTITION_SIZE;
-        topics as u64 + self.security.size() / SECURITY_MEMORY_FACTOR
+        topics as u64 + (self.security.size() + self.group_configs_size()) / MEMORY_FACTOR
     }
 
     fn replay_cost(&self, record: &MetadataRecord) -> u64 {

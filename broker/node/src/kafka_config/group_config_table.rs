@@ -1,0 +1,216 @@
+//! The table of group configs, and the broker settings that give them their defaults and bounds.
+
+use super::config_key::{ConfigKey, ConfigType, Effect, MAX, Rule, Synonym};
+
+use ConfigType::{Boolean, Int, String};
+
+/// The group config that names the dead-letter topic.
+pub const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
+
+/// The group config that has dead letters carry the record's key and value.
+pub const DEAD_LETTER_COPY: &str = "errors.deadletterqueue.copy.record.enable";
+
+/// The broker setting with the prefix that the name of a dead-letter topic must have.
+pub const DEAD_LETTER_PREFIX: &str = "errors.deadletterqueue.topic.name.prefix";
+
+const POSITIVE: Rule = Rule::Range(1, MAX);
+const NOT_NEGATIVE: Rule = Rule::Range(0, MAX);
+
+/// A numeric group config with its three broker settings.
+#[derive(Debug)]
+pub struct BoundedKey {
+    /// The group config.
+    pub own: ConfigKey,
+    /// Its value for groups that do not set it.
+    pub default: ConfigKey,
+    /// The least value that a group may set.
+    pub min: ConfigKey,
+    /// The greatest value that a group may set.
+    pub max: ConfigKey,
+}
+
+/// The group config of that name.
+#[must_use]
+pub fn group_key(name: &str) -> Option<&'static ConfigKey> {
+    group_keys().find(|key| key.name == name)
+}
+
+/// All group configs.
+pub fn group_keys() -> impl Iterator<Item = &'static ConfigKey> {
+    BOUNDED.iter().map(|it| &it.own).chain(UNBOUNDED)
+}
+
+/// All broker settings about groups. They can be dynamic, or stand under `[group_defaults]`.
+pub fn group_broker_keys() -> impl Iterator<Item = &'static ConfigKey> {
+    BOUNDED.iter().flat_map(|it| [&it.default, &it.min, &it.max]).chain(BROKER_ONLY)
+}
+
+const fn key(
+    name: &'static str,
+    kind: ConfigType,
+    default: &'static str,
+    rule: Rule,
+    doc: &'static str,
+) -> ConfigKey {
+    ConfigKey { name, kind, default, rule, effect: Effect::Acts, doc, follows: &[] }
+}
+
+macro_rules! bounded {
+    ($of:literal $name:literal = $default:literal in $min:literal..=$max:literal, $rule:expr,
+     $doc:literal) => {
+        BoundedKey {
+            own: ConfigKey {
+                follows: &[Synonym { name: concat!("group.", $of, $name), factor: 1 }],
+                ..key(concat!($of, $name), Int, $default, $rule, $doc)
+            },
+            default: key(
+                concat!("group.", $of, $name),
+                Int,
+                $default,
+                $rule,
+                concat!("The default of the group config ", $of, $name, "."),
+            ),
+            min: key(
+                concat!("group.", $of, "min.", $name),
+                Int,
+                $min,
+                $rule,
+                concat!("The minimum of the group config ", $of, $name, "."),
+            ),
+            max: key(
+                concat!("group.", $of, "max.", $name),
+                Int,
+                $max,
+                $rule,
+                concat!("The maximum of the group config ", $of, $name, "."),
+            ),
+        }
+    };
+}
+
+/// The group configs that broker settings bound.
+pub static BOUNDED: &[BoundedKey] = &[
+    bounded!("consumer." "assignment.interval.ms" = "1000" in "0"..="15000", NOT_NEGATIVE,
+        "The minimum time between two computations of a consumer group's assignment."),
+    bounded!("consumer." "heartbeat.interval.ms" = "5000" in "5000"..="15000", POSITIVE,
+        "The interval between the heartbeats of a member with group.protocol=consumer."),
+    bounded!("consumer." "session.timeout.ms" = "45000" in "45000"..="60000", POSITIVE,
+        "A member with group.protocol=consumer is removed after this long without a heartbeat."),
+    bounded!("share." "assignment.interval.ms" = "1000" in "0"..="15000", NOT_NEGATIVE,
+        "The minimum time between two computations of a share group's assignment."),
+    bounded!("share." "delivery.count.limit" = "5" in "2"..="10", Rule::Range(1, 32_767),
+        "The maximum number of deliveries of a record. After the last one it is a dead letter."),
+    bounded!("share." "heartbeat.interval.ms" = "5000" in "5000"..="15000", POSITIVE,
+        "The interval between the heartbeats of a share group's member."),
+    bounded!("share." "partition.max.record.locks" = "2000" in "100"..="4000",
+        Rule::Range(1, 10_000),
+        "The maximum number of records of one partition that are in flight at once."),
+    bounded!("share." "record.lock.duration.ms" = "30000" in "15000"..="60000", POSITIVE,
+        "How long a member may hold a record before the record is delivered again."),
+    bounded!("share." "session.timeout.ms" = "45000" in "45000"..="60000", POSITIVE,
+        "A share group's member is removed after this long without a heartbeat."),
+];
+
+static UNBOUNDED: &[ConfigKey] = &[
+    key(
+        DEAD_LETTER_COPY,
+        Boolean,
+        "false",
+        Rule::Any,
+        "Whether a dead letter has the key and value of its record. If not, it has only headers \
+         that say where the record is.",
+    ),
+    key(
+        DEAD_LETTER_TOPIC,
+        String,
+        "",
+        Rule::Any,
+        "The topic for records that are rejected or reach the delivery limit. It needs \
+         errors.deadletterqueue.group.enable=true. If empty, such records are skipped.",
+    ),
+    key(
+        "share.auto.offset.reset",
+        String,
+        "latest",
+        Rule::OffsetReset,
+        "Where a share group starts in a partition that is new to it: latest, earliest, or \
+         by_duration: with an ISO 8601 duration such as PT1H.",
+    ),
+    key(
+        "share.isolation.level",
+        String,
+        "read_uncommitted",
+        Rule::OneOf(&["read_committed", "read_uncommitted"]),
+        "With read_committed, records of open and aborted transactions are not delivered.",
+    ),
+    key(
+        "share.ordering",
+        String,
+        "none",
+        Rule::OneOf(&["none", "key"]),
+        "With key, records with the same key are delivered one at a time and in order. Kafka does \
+         not have this config.",
+    ),
+    key(
+        "share.renew.acknowledge.enable",
+        Boolean,
+        "true",
+        Rule::Any,
+        "Whether members may renew the lock of a record.",
+    ),
+    key(
+        "share.retry.backoff.max.ms",
+        Int,
+        "60000",
+        NOT_NEGATIVE,
+        "The delay of share.retry.backoff.ms stops growing at this value. Kafka does not have this \
+         config.",
+    ),
+    key(
+        "share.retry.backoff.ms",
+        Int,
+        "0",
+        NOT_NEGATIVE,
+        "The delay before a released record is delivered again. It doubles with each delivery. \
+         Kafka does not have this config.",
+    ),
+];
+
+static BROKER_ONLY: &[ConfigKey] = &[
+    key(
+        DEAD_LETTER_PREFIX,
+        String,
+        "dlq.",
+        Rule::Any,
+        "The prefix that the name of a dead-letter topic must have when a group config sets it.",
+    ),
+    key(
+        "group.consumer.max.size",
+        Int,
+        "2147483647",
+        POSITIVE,
+        "The maximum number of members in a group with group.protocol=consumer.",
+    ),
+    key(
+        "group.consumer.migration.policy",
+        String,
+        "bidirectional",
+        Rule::OneOf(&["bidirectional", "upgrade", "downgrade", "disabled"]),
+        "The directions in which a group with members may convert between the classic and the \
+         consumer protocol.",
+    ),
+    key(
+        "group.share.max.share.sessions",
+        Int,
+        "2000",
+        POSITIVE,
+        "The maximum number of share sessions on this broker.",
+    ),
+    key(
+        "group.share.max.size",
+        Int,
+        "200",
+        POSITIVE,
+        "The maximum number of members in a share group.",
+    ),
+];
