@@ -7,6 +7,7 @@ use synod_wire::Str;
 use super::coordinator::Coordinator;
 use super::error::GroupError;
 use super::group::Phase;
+use super::partition_state::{deletions, is_reserved};
 use super::record::GroupRecord;
 use super::request::{Described, Listed, Reply};
 use super::state::GroupFacts;
@@ -14,7 +15,7 @@ use super::state::GroupFacts;
 impl Coordinator {
     pub(super) fn list(&self) -> Vec<Listed> {
         let mut all: BTreeMap<&Str, Listed> = BTreeMap::new();
-        for (id, facts) in self.state().groups() {
+        for (id, facts) in self.state().groups().filter(|(id, _)| !is_reserved(id)) {
             let protocol_type = resting_type(facts);
             let state = Phase::Empty.name();
             all.insert(id, Listed { group: id.clone(), protocol_type, state });
@@ -93,7 +94,7 @@ pub(super) fn delete_records(id: &Str, facts: &GroupFacts, records: &mut Vec<Gro
         group: id.clone(),
         partition: partition.clone(),
     });
-    records.extend(offsets);
+    records.extend(offsets.chain(deletions(id, &facts.partitions, |_| true)));
     if facts.stored.is_some() {
         records.push(GroupRecord::GroupGone { group: id.clone() });
     }

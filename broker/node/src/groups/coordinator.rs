@@ -29,6 +29,8 @@ pub struct Coordinator {
     pub(super) groups: BTreeMap<Str, Group>,
     pub(super) context: GroupContext,
     pub(super) retention: Retention,
+    /// The latest epoch that it drew for a partition state.
+    pub(super) state_epoch: u64,
     /// Where the rest of the broker sees the groups.
     shown: Shown,
     /// The owner's time at the last step; the coordinator's own goes on in bounded steps.
@@ -47,7 +49,8 @@ impl Service for Coordinator {
     }
 
     /// Begins to serve. Every member's session begins again.
-    fn begin(&mut self, _: u32, now: Now) {
+    fn begin(&mut self, round: u32, now: Now) {
+        self.state_epoch = u64::from(round) << 40;
         self.seen_mono_ms = now.mono_ms;
         self.context.now = now;
         self.advance(now);
@@ -116,6 +119,7 @@ impl TopicService for Coordinator {
             }
             GroupRequest::Delete(groups, reply) => self.delete(groups, reply),
             GroupRequest::Forget(forget, reply) => self.forget(forget, reply),
+            GroupRequest::State(request) => self.handle_state(request),
         }
         self.run_timers();
         self.handle_answered();
@@ -188,6 +192,7 @@ impl Coordinator {
                 unsaved: std::collections::BTreeSet::new(),
             },
             retention: Retention::default(),
+            state_epoch: 0,
             shown,
             seen_mono_ms: 0,
         }

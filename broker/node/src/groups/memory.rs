@@ -10,6 +10,7 @@ use synod_wire::Str;
 use super::error::GroupError;
 use super::group::Group;
 use super::member::Member;
+use super::partition_state::{StateRecord, StoredState};
 use super::record::{CommittedOffset, GroupRecord, StoredGroup, TopicPartition};
 use super::request::{Join, Protocol};
 use super::state::GroupsState;
@@ -19,6 +20,11 @@ use crate::text::shown;
 /// Bytes besides strings: of a group in the replayed state, and of one of its offsets.
 const GROUP_SIZE: u64 = 1024;
 const OFFSET_SIZE: u64 = 256;
+
+/// Likewise of a partition state, and the least that its data counts as. A state of ordinary size
+/// never grows, so acknowledgements go on when the budget is used up.
+const STATE_SIZE: u64 = 320;
+const STATE_DATA_SIZE: usize = 256;
 
 /// Likewise of a group that is in use, of a member, and of one of its protocols.
 const LIVE_GROUP_SIZE: u64 = 4096;
@@ -50,6 +56,11 @@ impl Size {
 
     pub(super) fn of_pending(partition: &TopicPartition, offset: &CommittedOffset) -> Size {
         Size { open_transactions: Size::of_offset(partition, offset).offsets, ..Size::ZERO }
+    }
+
+    pub(super) fn of_state(stored: &StoredState) -> Size {
+        let data = stored.state.as_ref().map_or(0, |it| it.data.len()).max(STATE_DATA_SIZE);
+        Size { offsets: STATE_SIZE + data as u64, ..Size::ZERO }
     }
 
     pub(super) fn of_stored(stored: &StoredGroup) -> Size {
@@ -206,6 +217,11 @@ impl GroupMemory {
                     let size = Size::of_stored(stored) - before.map_or(Size::ZERO, Size::of_stored);
                     // A rebalance does not wait for the budget of offsets.
                     growth.members += size.members;
+                }
+                GroupRecord::State(StateRecord { partition, stored: Some(stored), .. }) => {
+                    let before = facts.and_then(|it| it.partitions.get(partition));
+                    let before = before.map_or(Size::ZERO, |it| Size::of_state(it));
+                    growth = growth + (Size::of_state(stored) - before);
                 }
                 _ => {}
             }

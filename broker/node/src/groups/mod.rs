@@ -23,6 +23,7 @@ mod member;
 mod memory;
 mod offsets;
 mod overview;
+pub mod partition_state;
 mod rebalance;
 mod record;
 pub mod request;

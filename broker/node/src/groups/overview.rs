@@ -7,6 +7,7 @@ use synod_wire::Str;
 
 use super::coordinator::Coordinator;
 use super::group::Phase;
+use super::partition_state::is_reserved;
 use super::state::GroupsState;
 
 /// The groups of one coordinator at some moment.
@@ -27,7 +28,8 @@ impl Overview {
     pub fn groups(&self) -> impl Iterator<Item = (&Str, &'static str, usize)> {
         let live = self.live.iter().map(|(group, (state, members))| (group, *state, *members));
         let at_rest = self.state.groups().map(|(group, _)| group);
-        let at_rest = at_rest.filter(|group| !self.live.contains_key(*group));
+        let at_rest =
+            at_rest.filter(|group| !self.live.contains_key(*group) && !is_reserved(group));
         live.chain(at_rest.map(|group| (group, Phase::Empty.name(), 0)))
     }
 }

@@ -10,6 +10,7 @@ use synod_wire::offsets_topic::{
 };
 use synod_wire::{EncodeError, Str, Uuid};
 
+use super::partition_state::StateRecord;
 use crate::state_log::{EncodedRecord, StateError};
 
 /// A partition of a topic, by name: groups may commit offsets of topics that no longer exist.
@@ -120,6 +121,8 @@ pub enum GroupRecord {
         /// The group.
         group: Str,
     },
+    /// The state of a partition was stored or deleted.
+    State(StateRecord),
     /// A record of a kind that this version does not know, passed over as every reader does.
     Unknown,
 }
@@ -154,6 +157,7 @@ impl GroupRecord {
                 (group_key(group), Some(group_value(stored).encode(GROUP_VALUE_VERSION)?))
             }
             Self::GroupGone { group } => (group_key(group), None),
+            Self::State(record) => return Ok(record.encode()),
             Self::Unknown => return Ok(EncodedRecord::default()),
         };
         Ok(EncodedRecord { key: Some(key.encode()?), value })
@@ -195,6 +199,7 @@ impl GroupRecord {
                     None => Self::GroupGone { group },
                 }
             }
+            (OffsetsKey::Other(StateRecord::KEY), _) => Self::State(StateRecord::decode(record)?),
             (OffsetsKey::Other(_), _) => Self::Unknown,
         })
     }

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use synod_wire::Str;
 
 use super::error::GroupError;
+use super::partition_state::StateRequest;
 use super::record::{CommittedOffset, TopicPartition};
 use crate::state_log::{Request, Unserved};
 
@@ -38,6 +39,8 @@ pub enum GroupRequest {
     Delete(Vec<Str>, Reply<Result<Vec<Result<(), GroupError>>, GroupError>>),
     /// Forgets committed offsets; one outcome for each, in their order.
     Forget(Forget, Reply<Result<Vec<Result<(), GroupError>>, GroupError>>),
+    /// Reads or changes the stored states of partitions.
+    State(StateRequest),
 }
 
 impl GroupRequest {
@@ -55,6 +58,7 @@ impl GroupRequest {
             Self::List(reply) => reply.send(Err(error)),
             Self::Delete(_, reply) => reply.send(Err(error)),
             Self::Forget(_, reply) => reply.send(Err(error)),
+            Self::State(request) => request.refuse(error),
         }
     }
 }

@@ -9,8 +9,10 @@ use super::admin::delete_records;
 use super::config::{RETENTION_GROUPS, ms};
 use super::coordinator::Coordinator;
 use super::group::Phase;
+use super::partition_state::deletions;
 use super::record::{CommittedOffset, GroupRecord};
 use super::state::{GroupFacts, GroupsState};
+use crate::metadata::TopicId;
 use crate::state_log::Now;
 
 /// When offsets are looked at, and how old they are.
@@ -94,6 +96,8 @@ impl Coordinator {
                     group: id.clone(),
                     partition: partition.clone(),
                 }));
+                let is_deleted = |topic: TopicId| deleted.contains(&Uuid(topic.bytes()));
+                records.extend(deletions(id, &facts.partitions, is_deleted));
             }
             (records, ())
         };
@@ -123,7 +127,7 @@ fn expire(
     retention_ms: i64,
     records: &mut Vec<GroupRecord>,
 ) {
-    if !facts.pending.is_empty() {
+    if !facts.pending.is_empty() || !facts.partitions.is_empty() {
         return;
     }
     let empty_since = facts.stored.as_ref().and_then(|stored| stored.since_ms);

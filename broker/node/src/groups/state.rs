@@ -7,6 +7,7 @@ use rpds::RedBlackTreeMapSync as Map;
 use synod_wire::Str;
 
 use super::memory::Size;
+use super::partition_state::{StateRecord, States};
 use super::record::{CommittedOffset, GroupRecord, StoredGroup, TopicPartition};
 use crate::state_log::{EncodedRecord, StateError, StateMachine};
 
@@ -29,6 +30,8 @@ pub struct GroupFacts {
     pub offsets: Map<TopicPartition, Arc<CommittedOffset>>,
     /// Offsets that are committed if the transaction of a producer is.
     pub pending: Map<(TopicPartition, i64), Arc<CommittedOffset>>,
+    /// The states of its share partitions, or of schedules.
+    pub partitions: States,
     pub(super) size: Size,
 }
 
@@ -129,7 +132,7 @@ impl GroupsState {
         let [new, old] =
             [part, old.as_ref()].map(|it| it.map(|it| size_of(it)).unwrap_or_default());
         changed.size = changed.size + new - old;
-        if facts.stored.is_none() && facts.offsets.is_empty() && facts.pending.is_empty() {
+        if facts.size == Size::of_group(group) {
             self.groups.remove_mut(group);
         } else {
             self.size = self.size + facts.size;
@@ -172,6 +175,11 @@ impl StateMachine for GroupsState {
                 self.set_stored(group, Some(stored));
             }
             GroupRecord::GroupGone { group } => self.set_stored(group, None),
+            GroupRecord::State(StateRecord { group, partition, stored }) => {
+                self.change(group, stored.as_ref(), Size::of_state, |facts, stored| {
+                    set(&mut facts.partitions, *partition, stored)
+                });
+            }
             GroupRecord::Unknown => {}
         }
         Ok(())

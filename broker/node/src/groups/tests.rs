@@ -5,6 +5,7 @@ mod joining;
 mod memory;
 mod moves;
 mod offsets;
+mod partition_state;
 mod schedules;
 mod statics;
 
@@ -60,6 +61,7 @@ struct Lab {
     config: Arc<GroupConfig>,
     now: Now,
     ids: u32,
+    round: u32,
     /// Whether proposals are decided at once.
     deciding: bool,
     /// Whether a quorum answers that the coordinator still leads.
@@ -83,6 +85,7 @@ impl Lab {
             config,
             now,
             ids: 0,
+            round: 1,
             deciding: true,
             confirming: true,
             questions: 0,
@@ -171,7 +174,8 @@ impl Lab {
         self.now.mono_ms += 5_000;
         self.now.wall_ms += 5_000;
         self.coordinator.log_mut().handle_leading();
-        self.coordinator.begin(1, self.now);
+        self.round += 1;
+        self.coordinator.begin(self.round, self.now);
         self.step();
     }
 

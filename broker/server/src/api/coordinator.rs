@@ -9,6 +9,7 @@ use super::error_codes::of_group_error;
 use super::succession::taken_over;
 use crate::context::Context;
 use crate::handles::response::answer;
+use synod_node::groups::partition_state::is_reserved;
 use synod_node::groups::request::Reply;
 use synod_node::groups::{GroupError, GroupRequest, OFFSETS_TOPIC, partition_of};
 use synod_node::metadata::{MetadataImage, TopicId};
@@ -25,6 +26,9 @@ pub(super) async fn ask<T: Send + 'static>(
     group: &str,
     request: impl FnOnce(Reply<T>) -> GroupRequest,
 ) -> Result<T, GroupError> {
+    if is_reserved(group) {
+        return Err(GroupError::InvalidGroup);
+    }
     let view = coordinating(context, group).ok_or(GroupError::NotCoordinator)?;
     taken_over(context, &view, 0).await;
     // Without an answer the shard has stopped: another broker will know the group.

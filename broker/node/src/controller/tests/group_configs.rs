@@ -24,7 +24,11 @@ fn group(name: &str) -> ConfigResource {
 
 impl Cluster {
     /// Sets configs; the value `-` deletes one.
-    fn set(&mut self, resource: ConfigResource, configs: &[(&str, &str)]) -> Option<AdminErrorKind> {
+    fn set(
+        &mut self,
+        resource: ConfigResource,
+        configs: &[(&str, &str)],
+    ) -> Option<AdminErrorKind> {
         let changes = configs.iter().map(|&(name, value)| ConfigChange {
             name: name.into(),
             operation: match value {
