@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 use arc_swap::ArcSwap;
+use synod_log::key::PartitionKey;
 
 use crate::metadata::{TopicId, TopicMap};
 use crate::partition::PartitionView;
@@ -66,4 +67,12 @@ impl Directory {
 
 fn position(hosted: &Hosted, index: u32) -> Result<usize, usize> {
     hosted.binary_search_by_key(&index, |(index, _)| *index)
+}
+
+/// The shard that owns a partition. Partitions of one topic are spread over all shards, each topic
+/// beginning at a shard of its own.
+pub fn shard_of(key: PartitionKey, shard_count: usize) -> usize {
+    let topic =
+        key.topic.iter().fold(0usize, |sum, &byte| sum.wrapping_mul(31) + usize::from(byte));
+    topic.wrapping_add(key.partition as usize) % shard_count
 }

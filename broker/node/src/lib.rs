@@ -8,6 +8,7 @@
 //! | module | owns |
 //! |---|---|
 //! | [`shard`] | some of a broker's partitions: what arrives, and what there is to do |
+//! | [`routes`] | the calls that a broker serves |
 //! | [`metadata_quorum`] | the metadata group's replica, and the controller while this broker leads it |
 //! | [`controller`] | the controller's decisions: placement, failover, reassignment |
 //! | [`groups`] | consumer groups and committed offsets |
@@ -16,6 +17,8 @@
 //! | [`kv`] | keys, leases, watches and locks |
 //! | [`compaction`] | what is left of a log when only the last record of each key stays |
 //! | [`host`] | joins a replicated state to the replica of its log |
+//! | [`attached`] | services that run beside the replica of a user partition |
+//! | [`calls`] | requests to the leader of a partition, on any broker |
 //! | [`partition`] | a replica: where the consensus core and the durable log meet |
 //! | [`failure_detection`] | which brokers are reachable, judged by heartbeats |
 //! | [`kafka_config`] | topic and broker settings under Kafka's names |
@@ -28,6 +31,8 @@
 
 #![allow(missing_docs, reason = "an internal package: what names and types say is not repeated")]
 
+pub mod attached;
+pub mod calls;
 pub mod compaction;
 pub mod config;
 pub mod controller;
@@ -46,6 +51,7 @@ pub mod partition;
 pub mod planted;
 pub mod queues;
 pub mod reply;
+pub mod routes;
 pub mod security;
 pub mod shard;
 pub mod state_log;

@@ -26,9 +26,11 @@ use crate::memory::request_budget::Budget;
 use crate::metrics::Metrics;
 use crate::net::UnauthenticatedConnections;
 use crate::open_connections::OpenConnections;
-use crate::peers::calls::Calls;
+use crate::peers::calls::Calls as EncodedCalls;
+use crate::peers::transport::PeerTransport;
 use crate::peers::{Contacts, PresenceReader};
 use crate::security::throttles::Throttles;
+use synod_node::calls::{Calls, CallsParts};
 use synod_node::config::Config;
 use synod_node::controller::awaits_vote;
 use synod_node::directory::Directory;
@@ -39,6 +41,7 @@ use synod_node::metadata::{BrokerId, IncarnationId, Membership, MetadataImage, T
 use synod_node::metadata_quorum::METADATA_KEY;
 use synod_node::partition::ReplicaStatus;
 use synod_node::partition::{ReplicaFault, ReplicaFaults};
+use synod_node::routes::routes;
 use synod_node::security::Quota;
 use synod_node::shard::{ShardRequest, shard_of};
 use synod_node::transactions::Ended;
@@ -50,6 +53,7 @@ pub(crate) struct Broker {
     budget: Arc<Budget>,
     state_budgets: Budgets,
     directory: Arc<Directory>,
+    calls: Calls,
     sessions: Sessions,
     unauthenticated: UnauthenticatedConnections,
     throttles: Throttles,
@@ -85,7 +89,7 @@ pub(crate) struct BrokerParts {
     /// Where Kafka clients connect.
     pub(crate) kafka_address: SocketAddr,
     pub(crate) presences: PresenceReader,
-    pub(crate) calls: Calls,
+    pub(crate) calls: EncodedCalls,
     pub(crate) ended_transactions: mpsc::UnboundedSender<Ended>,
     /// Which other brokers are heard from.
     pub(crate) contacts: Arc<Contacts>,
@@ -96,6 +100,17 @@ impl Broker {
         let limits = &parts.config.limits;
         let budget = Arc::new(Budget::new(limits.in_flight_size.bytes()));
         let faults = parts.shards.iter().map(|_| Mutex::default()).collect();
+        let directory = Arc::<Directory>::default();
+        let transport = PeerTransport { links: parts.calls.links(), image: parts.image.clone() };
+        let calls = Calls::new(CallsParts {
+            broker: parts.id,
+            incarnation: parts.incarnation,
+            shard_count: parts.shards.len(),
+            config: parts.config.clone(),
+            directory: directory.clone(),
+            routes: routes(),
+            transport: Box::new(transport),
+        });
         Broker {
             unauthenticated: UnauthenticatedConnections::new(
                 crate::limits::UNAUTHENTICATED_CLIENTS,
@@ -105,7 +120,8 @@ impl Broker {
             state_budgets: Budgets::new(&parts.config.memory),
             parts,
             budget,
-            directory: Arc::default(),
+            directory,
+            calls,
             sessions: Sessions::new(crate::limits::FETCH_SESSIONS),
             producer_ids: ProducerIds::default(),
             group_counters: Arc::default(),
@@ -205,8 +221,13 @@ impl Broker {
     }
 
     /// What this broker asks others on behalf of transactions.
-    pub(crate) fn calls(&self) -> &Calls {
+    pub(crate) fn encoded_calls(&self) -> &EncodedCalls {
         &self.parts.calls
+    }
+
+    /// Requests to the leaders of partitions, on any broker.
+    pub(crate) fn calls(&self) -> &Calls {
+        &self.calls
     }
 
     /// Where coordinators leave transactions whose partitions are to be marked.

@@ -222,6 +222,7 @@ fn serve_peers(
         (broker.controller().clone(), broker.config().join_needs_mtls());
     peers.serve(Inbound { shards, control, lags, calls, controller, join_needs_mtls });
     tokio::spawn(calls::serve(broker.clone(), called));
+    tokio::spawn(calls::watch_links(broker.clone()));
     tokio::spawn(markers::send(broker.clone(), ended));
     LagMonitor::start(broker.clone(), links, reported)
 }

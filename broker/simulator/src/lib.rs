@@ -30,6 +30,7 @@
 mod admin;
 mod agenda;
 mod bug;
+mod calls;
 mod cli;
 mod clients;
 mod compaction;

@@ -13,6 +13,7 @@ use synod_log::{ClusterId, Identity, MemoryStorage, Storage};
 use synod_paxos::NodeId;
 
 use super::agenda::Micros;
+use super::calls::Outbox;
 use super::copies::OlderCopy;
 use super::corruption::Whole;
 use super::entry::Entry;
@@ -23,6 +24,7 @@ use super::markers::Outgoing;
 use super::process::{Begun, Input, Process, Source, node};
 use super::setting::Setting;
 use synod_log::random::Random;
+use synod_node::calls::{Calls, CallsParts};
 use synod_node::controller::{ControllerContext, RegisterBroker};
 use synod_node::messages::Incarnation;
 use synod_node::metadata::record::{Endpoint, Listener};
@@ -146,10 +148,11 @@ impl Machine {
         let data_dir = DataDir::open(device.clone(), Path::new(DATA), claim, node(self.broker).0)?;
         let (data_dir, journal) = self.open(data_dir, setting)?;
         let (publisher, image) = ImagePublisher::new(image);
-        let ended = Outgoing::default();
-        let shard = self.shard(pid, &data_dir, &journal, SCRIPTED, None, (setting, &ended));
+        let (ended, outbox) = (Outgoing::default(), Outbox::new(image));
+        let shard =
+            self.shard(pid, &data_dir, &journal, SCRIPTED, None, (setting, &ended, &outbox));
         let source = Source::Script(publisher);
-        self.process = Some(Process::new(pid, data_dir, journal, shard, source, image, ended));
+        self.process = Some(Process::new(pid, data_dir, journal, shard, source, outbox, ended));
         Ok(())
     }
 
@@ -185,13 +188,23 @@ impl Machine {
         journal: &Journal,
         incarnation: IncarnationId,
         control: Option<Control>,
-        (setting, ended): (&Setting, &Outgoing),
+        (setting, ended, outbox): (&Setting, &Outgoing, &Outbox),
     ) -> Shard {
         let mut random = Random::of(self.storage.operation_count(), pid);
         let (device, size) = (data_dir.storage().clone(), MIN_FILE_SIZE << random.below(4));
         let broker = BrokerId(self.id.0);
         let mut leftovers = data_dir.partitions().unwrap_or_default();
         leftovers.retain(|key| *key != METADATA_KEY);
+        let directory = Arc::default();
+        let calls = Calls::new(CallsParts {
+            broker,
+            incarnation,
+            shard_count: 1,
+            config: setting.config.clone(),
+            directory: Arc::clone(&directory),
+            routes: synod_node::routes::routes(),
+            transport: Box::new(outbox.clone()),
+        });
         let mut shard = Shard::new(ShardParts {
             place: Place { broker, incarnation, shard: 0, shard_count: 1 },
             configs: setting.configs(self.id, random.chance(80)),
@@ -203,8 +216,10 @@ impl Machine {
             producer_budget: synod_node::memory::Budgets::default().producers,
             leftovers,
             kinds: setting.kinds(ended),
+            attached: setting.attached(),
+            calls,
             control,
-            directory: Arc::default(),
+            directory,
             metrics: Arc::default(),
         });
         shard.set_has_slow_syncs(random.chance(50));
@@ -304,11 +319,11 @@ impl Machine {
             ),
         };
         let control = Some(Control::new(group, config));
-        let ended = Outgoing::default();
-        let parts = (setting, &ended);
+        let (ended, outbox) = (Outgoing::default(), Outbox::new(image));
+        let parts = (setting, &ended, &outbox);
         let shard = self.shard(pid, &data_dir, &journal, incarnation, control, parts);
         let source = Source::Cluster(introduction);
-        let mut process = Process::new(pid, data_dir, journal, shard, source, image, ended);
+        let mut process = Process::new(pid, data_dir, journal, shard, source, outbox, ended);
         process.begun.push(begun);
         self.process = Some(process);
         Ok(())

@@ -97,6 +97,7 @@ impl Network {
         let mut send = |messages| tunnel.send(messages).expect("brokers understand each other");
         match packet {
             Packet::Heartbeat => packet,
+            Packet::Call(message) => Packet::Call(send(vec![message]).remove(0)),
             Packet::Control(messages) => Packet::Control(send(messages)),
             Packet::Messages(messages) => {
                 let arrived = send(messages.into_iter().map(ControlMessage::Partition).collect());

@@ -13,9 +13,11 @@ use synod_node::reply::Reply;
 use synod_paxos::{Durable, NodeId};
 
 use super::agenda::Micros;
+use super::calls::Outbox;
 use super::journal::Journal;
 use super::markers::Outgoing;
 use super::request::{Answered, Produce};
+use synod_node::calls::Calls;
 use synod_node::controller::{Answer, Ask, ControllerRequest};
 use synod_node::messages::{ControlMessage, Incarnation, PartitionMessage};
 use synod_node::metadata::{BrokerId, MetadataImage, TopicId};
@@ -27,7 +29,7 @@ use synod_node::partition::{
 use synod_node::shard::{Done, Shard, ShardRequest, Sync, Work};
 use synod_node::state_log::{Now, Request};
 use synod_node::transactions::Ended;
-use synod_server::simulation::{ImagePublisher, ImageReader, Introduction};
+use synod_server::simulation::{ImagePublisher, Introduction};
 
 /// What happens to a process.
 #[derive(Debug)]
@@ -52,6 +54,9 @@ pub(crate) enum Input {
     Ask(ControllerRequest),
     /// Somebody asks the service whose log is a partition.
     Serve(PartitionKey, Box<dyn Request>),
+    /// A client's connection uses this broker's calls.
+    #[allow(dead_code)]
+    Call(Reply<Calls>),
     /// Another broker's process has ended, as it seems.
     Departed(NodeId, Incarnation),
 }
@@ -66,6 +71,8 @@ pub(crate) enum Packet {
     Heartbeat,
     Messages(Vec<PartitionMessage>),
     Control(Vec<ControlMessage>),
+    /// A request or a response of a call.
+    Call(ControlMessage),
 }
 
 #[derive(Debug)]
@@ -79,6 +86,7 @@ enum Job {
 pub(crate) struct Flushed {
     pub(crate) packets: BTreeMap<NodeId, Vec<PartitionMessage>>,
     pub(crate) control: BTreeMap<NodeId, Vec<ControlMessage>>,
+    pub(crate) calls: Vec<(NodeId, ControlMessage)>,
     pub(crate) syncs: Vec<u64>,
     pub(crate) background: Vec<u64>,
     pub(crate) journal_began: bool,
@@ -134,8 +142,9 @@ pub(crate) struct Process {
     pub(crate) data_dir: Arc<DataDir>,
     pub(crate) journal: Journal,
     pub(crate) shard: Shard,
+    pub(crate) calls: Calls,
     source: Source,
-    image: ImageReader,
+    outbox: Outbox,
     /// Up to where the shard has followed the image.
     followed_end: u64,
     /// Up to where the invariants have looked at the image.
@@ -160,16 +169,17 @@ impl Process {
         journal: Journal,
         shard: Shard,
         source: Source,
-        image: ImageReader,
+        outbox: Outbox,
         ended: Outgoing,
     ) -> Process {
         Process {
             pid,
             data_dir,
             journal,
+            calls: shard.calls().clone(),
             shard,
             source,
-            image,
+            outbox,
             followed_end: 0,
             observed_end: 0,
             begun: Vec::new(),
@@ -193,7 +203,7 @@ impl Process {
 
     /// The newest decided metadata that this broker knows.
     pub(crate) fn image(&self) -> Arc<MetadataImage> {
-        self.image.image()
+        self.outbox.image.image()
     }
 
     /// A replica that runs here, the metadata group's included.
@@ -206,6 +216,7 @@ impl Process {
     /// # Errors
     /// The process has to end.
     pub(crate) fn handle(&mut self, input: Input, now: Now) -> Result<(), PartitionError> {
+        self.outbox.set_wall_ms(now.wall_ms);
         match input {
             Input::Packet((from, _), packet) => self.handle_packet(from, packet, now),
             Input::Tick => {
@@ -225,9 +236,13 @@ impl Process {
                 Ok(())
             }
             Input::LazyMarks | Input::More => Ok(()),
+            Input::Call(task) => {
+                task.send(self.calls.clone());
+                Ok(())
+            }
             Input::AssignLeader(key, leader, round) => {
                 if let Source::Script(publisher) = &self.source {
-                    let mut image = MetadataImage::clone(&self.image.image());
+                    let mut image = MetadataImage::clone(&self.outbox.image.image());
                     let topic = TopicId::of(key);
                     image.dictate(topic, key.partition, BrokerId(leader.0), round);
                     publisher.publish(image);
@@ -246,6 +261,7 @@ impl Process {
                 self.shard.handle_request(ShardRequest::Serve { key, request }, now)
             }
             Input::Departed(broker, incarnation) => {
+                self.calls.handle_broken_link(broker);
                 if let Some(control) = self.shard.control() {
                     control.handle_departed(broker, incarnation);
                 }
@@ -277,6 +293,10 @@ impl Process {
                 }
                 self.shard.handle_control_message(from, message)
             }),
+            Packet::Call(message) => {
+                self.calls.handle_message(from, message, Arc::new(()));
+                Ok(())
+            }
             Packet::Messages(messages) => self.shard.handle_messages(from, messages),
         }
     }
@@ -302,7 +322,7 @@ impl Process {
     pub(crate) fn conclude(&mut self, now: Now) -> Result<(), PartitionError> {
         loop {
             self.shard.end_turn(now)?;
-            let image = self.image.image();
+            let image = self.image();
             let is_news = image.end() > self.followed_end;
             if is_news {
                 self.followed_end = image.end();
@@ -400,6 +420,7 @@ impl Process {
             flushed.requests.push(ask);
             reply.send(Ok(Answer::Done(Ok(()))));
         }
+        flushed.calls = self.outbox.take();
         flushed.answers = self.take_answers();
         flushed.ended = self.ended.take();
         flushed.deleted = self.take_deleted();

@@ -12,6 +12,7 @@ use super::compaction::{COMPACTED_KEY, COMPACTED_TOPIC, is_compacted};
 use super::kv::{FENCED_TOPIC, LOCK};
 use super::markers::Outgoing;
 use super::options::Options;
+use synod_node::attached::AttachedKind;
 use synod_node::config::{Config, GroupConfig};
 use synod_node::controller::ControllerContext;
 use synod_node::groups::{Coordinator, OFFSETS_TOPIC, Shown};
@@ -102,6 +103,11 @@ impl Setting {
             Kind::new(TRANSACTIONS_TOPIC, coordinate_transactions),
             Kind::new(KV_TOPIC, serve_keys).with_standbys(),
         ]
+    }
+
+    /// The services that run beside user partitions.
+    pub(crate) fn attached(&self) -> Vec<AttachedKind> {
+        Vec::new()
     }
 
     /// What the controller on a broker knows besides the metadata.

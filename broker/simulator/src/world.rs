@@ -416,6 +416,9 @@ impl World {
             }
             self.post(broker, to, Packet::Control(messages));
         }
+        for (to, message) in flushed.calls {
+            self.post(broker, to, Packet::Call(message));
+        }
         for ask in flushed.requests {
             self.hear_resignation(broker, &ask);
         }
@@ -460,7 +463,8 @@ impl World {
         if self.options.tls && first.is_some() {
             packet = self.network.through_tls(from, to, packet);
         }
-        if let Some(at) = again {
+        // A call is sent once, over one connection.
+        if let Some(at) = again.filter(|_| !matches!(packet, Packet::Call(_))) {
             self.agenda.add(at, Event::Replay { broker: to, route, packet: packet.clone() });
         }
         if let Some(at) = first {

@@ -18,8 +18,9 @@ use super::retention::Retention;
 use super::state::GroupsState;
 use super::timers::{Timer, Timers};
 use crate::config::GroupConfig;
+use crate::host::TopicService;
 use crate::memory::Budgets;
-use crate::state_log::{Now, Service, StateLog, TopicService, Unserved};
+use crate::state_log::{Now, Service, StateLog, Unserved};
 
 /// Coordinates groups. It is made for one leadership of its log and given up with it; its owner is
 /// a [`Host`](crate::host::Host).

@@ -43,16 +43,4 @@ pub use record::{CommittedOffset, GroupRecord, StoredGroup, StoredMember, TopicP
 pub use request::GroupRequest;
 pub use state::{GroupFacts, GroupsState};
 
-/// The topic that the coordinators' logs are partitions of.
-pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
-
-/// The partition of the offsets topic that a group belongs to, as Kafka's clients and tools reckon:
-/// Java's hash of the name, without its sign.
-#[must_use]
-pub fn partition_of(group: &str, partition_count: u32) -> u32 {
-    let hash = group
-        .encode_utf16()
-        .fold(0i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)));
-    // Kafka's `abs` of the smallest number is 0.
-    hash.checked_abs().unwrap_or(0).unsigned_abs() % partition_count.max(1)
-}
+pub use crate::metadata::internal_topics::{OFFSETS_TOPIC, partition_of};

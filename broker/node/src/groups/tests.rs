@@ -23,9 +23,9 @@ use super::request::{
 use super::{
     CommittedOffset, Coordinator, GroupError, GroupRequest, GroupsState, Shown, TopicPartition,
 };
+use crate::host::TopicService;
 use crate::state_log::{
-    AppliedState, EncodedRecord, NotDone, Now, Proposal, Service, StateLog, StateMachine,
-    TopicService, Unserved,
+    AppliedState, EncodedRecord, NotDone, Now, Proposal, Service, StateLog, StateMachine, Unserved,
 };
 
 type Outcomes = Result<Vec<Result<(), GroupError>>, GroupError>;

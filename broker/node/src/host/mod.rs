@@ -7,11 +7,12 @@
 //! large state keep checkpoints.
 //!
 //! A new kind of state is a folder with a [`StateMachine`](crate::state_log::StateMachine) and a
-//! [`TopicService`](crate::state_log::TopicService), and one line where the shard registers its
+//! [`TopicService`], and one line where the shard registers its
 //! [`Kind`]s.
 
 mod checkpoints;
 mod load;
+mod service;
 #[cfg(test)]
 pub(crate) mod tests;
 mod topics;
@@ -30,6 +31,7 @@ use crate::state_log::{AppliedState, NotDone, Now, Service, StateMachine, step_s
 use checkpoints::Saving;
 use load::ReadError;
 pub use load::{Load, Loaded};
+pub use service::TopicService;
 pub use topics::{Hosts, Kind, PartitionTable};
 
 /// Bytes of decided records that are applied at a time. What is more, and hurries nobody, is

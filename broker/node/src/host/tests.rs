@@ -12,6 +12,7 @@ use synod_paxos::NodeId;
 
 use self::counters::{Add, Refusal, kind};
 use super::{Hosts, PartitionTable};
+use crate::calls::Port;
 use crate::metadata::{BrokerId, MetadataImage, MetadataRecord, TopicId};
 use crate::partition::Partition;
 use crate::partition::tests::KEY;
@@ -46,8 +47,8 @@ pub(crate) fn image(name: &str) -> MetadataImage {
 }
 
 fn hosts() -> Hosts {
-    let mut hosts = Hosts::new(vec![kind("counters")]);
-    hosts.follow(&image("counters"), |key| key == KEY);
+    let mut hosts = Hosts::new(vec![kind("counters")], Port::detached());
+    hosts.follow(&image("counters").into(), |key| key == KEY);
     hosts
 }
 

@@ -4,22 +4,26 @@
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::sync::Arc;
 
 use synod_log::key::PartitionKey;
 use synod_paxos::Role;
 use synod_wire::Uuid;
 
-use super::{Host, Load, Loaded};
+use super::{Host, Load, Loaded, TopicService};
+use crate::calls::Port;
 use crate::metadata::{MetadataImage, named};
 use crate::partition::{Effects, Partition, PartitionError};
-use crate::state_log::{AppliedState, Now, Request, StateLog, TopicService, Unserved};
+use crate::state_log::{AppliedState, Now, Request, StateLog, Unserved};
 
 /// A kind of state, and the topic whose partitions are its logs.
 pub struct Kind {
     topic: &'static str,
     has_standbys: bool,
-    host: Box<dyn Fn(PartitionKey, u64) -> Box<dyn Hosted> + Send>,
+    host: Box<NewHost>,
 }
+
+type NewHost = dyn Fn(PartitionKey, u64, Port) -> Box<dyn Hosted> + Send;
 
 impl Kind {
     /// `serve` makes the service of one partition.
@@ -27,8 +31,9 @@ impl Kind {
         topic: &'static str,
         serve: impl Fn(PartitionKey, StateLog<S::State>) -> S + Send + 'static,
     ) -> Kind {
-        let host = move |key, start| {
-            let service = serve(key, StateLog::new(AppliedState::new(start)));
+        let host = move |key, start, port| {
+            let mut service = serve(key, StateLog::new(AppliedState::new(start)));
+            service.connect(port);
             Box::new(Host::new(service)) as Box<dyn Hosted>
         };
         Kind { topic, has_standbys: false, host: Box::new(host) }
@@ -61,6 +66,7 @@ trait Hosted: fmt::Debug + Send {
         effects: &mut Effects,
     ) -> Result<(), PartitionError>;
     fn handle(&mut self, request: Box<dyn Request>, now: Now);
+    fn handle_image(&mut self, image: &Arc<MetadataImage>, now: Now);
     fn handle_tick(&mut self, now: Now);
     fn handle_deleted_topics(&mut self, topics: &BTreeSet<Uuid>);
     fn handle_loaded(&mut self, loaded: Loaded);
@@ -89,6 +95,9 @@ impl<S: TopicService> Hosted for Host<S> {
             PartitionError::Log(error) => PartitionError::State(error.into()),
             error => error,
         })?;
+        if self.is_leading() {
+            self.service.step(now);
+        }
         self.propose(partition, now, effects)
     }
 
@@ -113,6 +122,10 @@ impl<S: TopicService> Hosted for Host<S> {
                 "internal error: dropped a request that was routed to the wrong service"
             ),
         }
+    }
+
+    fn handle_image(&mut self, image: &Arc<MetadataImage>, now: Now) {
+        self.service.handle_image(image, now);
     }
 
     fn handle_tick(&mut self, now: Now) {
@@ -159,6 +172,8 @@ fn is_coming(partitions: &mut impl PartitionTable, key: PartitionKey) -> bool {
 #[derive(Debug)]
 pub struct Hosts {
     kinds: Vec<Kind>,
+    port: Port,
+    image: Arc<MetadataImage>,
     /// Partitions of this shard that are logs of some kind, by its index.
     keys: BTreeMap<PartitionKey, usize>,
     /// Of those that this broker leads, or stands by for.
@@ -183,6 +198,8 @@ struct Slot {
     round: Option<u32>,
     /// `None`: its log cannot be replayed in this round.
     host: Option<Box<dyn Hosted>>,
+    /// The end of the last image that the service saw.
+    image_end: Option<u64>,
 }
 
 impl Slot {
@@ -194,13 +211,15 @@ impl Slot {
 }
 
 impl Hosts {
-    pub fn new(kinds: Vec<Kind>) -> Hosts {
+    pub fn new(kinds: Vec<Kind>, port: Port) -> Hosts {
         let (keys, slots, deleted) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
-        Hosts { kinds, keys, slots, deleted, loads: Vec::new(), early: Vec::new() }
+        let image = Arc::default();
+        Hosts { kinds, port, image, keys, slots, deleted, loads: Vec::new(), early: Vec::new() }
     }
 
     /// Follows the metadata: which logs are this shard's.
-    pub fn follow(&mut self, image: &MetadataImage, is_mine: impl Fn(PartitionKey) -> bool) {
+    pub fn follow(&mut self, image: &Arc<MetadataImage>, is_mine: impl Fn(PartitionKey) -> bool) {
+        self.image = image.clone();
         self.keys.clear();
         for (index, kind) in self.kinds.iter().enumerate() {
             let Some(topic) = image.topic(kind.topic) else { continue };
@@ -321,11 +340,15 @@ impl Hosts {
             }
             let (Some(partition), true) = (&mut partition, is_wanted) else { continue };
             let slot = self.slots.entry(*key).or_insert_with(|| {
-                let host = (self.kinds[*kind].host)(*key, partition.view().log().start());
-                Slot { round, host: Some(host) }
+                let start = partition.view().log().start();
+                let host = (self.kinds[*kind].host)(*key, start, self.port.clone());
+                Slot { round, host: Some(host), image_end: None }
             });
             slot.round = round;
             let Some(host) = &mut slot.host else { continue };
+            if slot.image_end.replace(self.image.end()) != Some(self.image.end()) {
+                host.handle_image(&self.image, now);
+            }
             if !deleted.is_empty() {
                 host.handle_deleted_topics(&deleted);
             }

@@ -18,9 +18,10 @@ use super::record::{Place, Record, Restore};
 use super::txn::Draft;
 use super::{Store, leases, pages, restore, snapshot, space};
 use crate::config::KvConfig;
+use crate::host::TopicService;
 use crate::planted::{PlantedBug, is_planted};
 use crate::reply::Reply;
-use crate::state_log::{Now, Service, StateLog, TopicService, Unserved};
+use crate::state_log::{Now, Service, StateLog, Unserved};
 
 /// Serves the store while its replica leads.
 #[derive(Debug)]

@@ -14,13 +14,22 @@
 //!
 //! Kafka's clients may only describe and move [`KV_TOPIC`].
 
+use synod_log::key::PartitionKey;
+
+use super::MetadataImage;
 use crate::config::Config;
+
+/// The logs of the group coordinators.
+pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
+
+/// The logs of the transaction coordinators.
+pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 
 /// The log of the store of keys. It has one partition.
 pub const KV_TOPIC: &str = "__synod_kv";
 
 /// Their names.
-const NAMES: [&str; 3] = ["__consumer_offsets", "__transaction_state", KV_TOPIC];
+const NAMES: [&str; 3] = [OFFSETS_TOPIC, TRANSACTIONS_TOPIC, KV_TOPIC];
 
 /// The replication factor of each, by name, in a cluster of three brokers or more.
 #[must_use]
@@ -39,4 +48,23 @@ pub fn replication_factors(config: &Config) -> [(&'static str, u16); 3] {
 #[must_use]
 pub fn is_internal(topic: &str) -> bool {
     NAMES.contains(&topic)
+}
+
+/// The partition of the offsets topic that a group belongs to, as Kafka's clients and tools reckon:
+/// Java's hash of the name, without its sign.
+#[must_use]
+pub fn partition_of(group: &str, partition_count: u32) -> u32 {
+    let hash = group
+        .encode_utf16()
+        .fold(0i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)));
+    // Kafka's `abs` of the smallest number is 0.
+    hash.checked_abs().unwrap_or(0).unsigned_abs() % partition_count.max(1)
+}
+
+/// The partition of a coordinators' topic that a group or a transactional id belongs to.
+#[must_use]
+pub fn coordinator_key(image: &MetadataImage, topic: &str, name: &str) -> Option<PartitionKey> {
+    let topic = image.topic(topic)?;
+    let count = u32::try_from(topic.partitions.len()).ok().filter(|count| *count > 0)?;
+    Some(topic.id.partition(partition_of(name, count)))
 }

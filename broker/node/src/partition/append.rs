@@ -8,6 +8,7 @@ use std::task::Waker;
 
 use synod_log::batch::Batch;
 use synod_log::key::PartitionKey;
+use synod_wire::ErrorCode;
 
 use super::fence::Claim;
 use super::transactions::Verified;
@@ -156,7 +157,38 @@ pub enum AppendError {
     Unknown,
 }
 
+/// First Produce version whose clients know `KAFKA_STORAGE_ERROR`.
+const STORAGE_ERROR_FROM: i16 = 4;
+
 impl AppendError {
+    /// The code for a batch that was not appended, or not certainly, in this version of Produce.
+    ///
+    /// Only codes after which a producer sends the very same batch again stand for an unknown outcome.
+    pub fn code(self, version: i16) -> ErrorCode {
+        match self {
+            Self::NotHosted | Self::NotLeader | Self::NotReady => ErrorCode::NOT_LEADER_OR_FOLLOWER,
+            Self::Unknown => ErrorCode::REQUEST_TIMED_OUT,
+            Self::NotEnoughReplicas => ErrorCode::NOT_ENOUGH_REPLICAS,
+            Self::NotEnoughReplicasAfterAppend => ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND,
+            Self::Busy => ErrorCode::REQUEST_TIMED_OUT,
+            Self::OutOfOrderSequence => ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
+            Self::DuplicateSequence => ErrorCode::DUPLICATE_SEQUENCE_NUMBER,
+            // After this code librdkafka aborts the transaction and goes on with a new epoch.
+            Self::SequenceReused => ErrorCode::UNKNOWN_PRODUCER_ID,
+            Self::InvalidProducerEpoch => ErrorCode::INVALID_PRODUCER_EPOCH,
+            Self::Fenced => ErrorCode::PRODUCER_FENCED,
+            Self::NoTransaction | Self::OpenTransaction => ErrorCode::INVALID_TXN_STATE,
+            Self::ResourceExhausted | Self::TooManyProducers | Self::Faulty
+                if version < STORAGE_ERROR_FROM =>
+            {
+                ErrorCode::NOT_LEADER_OR_FOLLOWER
+            }
+            Self::ResourceExhausted | Self::TooManyProducers | Self::Faulty => {
+                ErrorCode::KAFKA_STORAGE_ERROR
+            }
+        }
+    }
+
     /// The error for the producer's batches that are in flight behind the rejected one. `None` if
     /// the producer gives the rejected batch up, so that there is nothing to wait for.
     pub(super) fn for_later_batches(self) -> Option<AppendError> {
@@ -262,5 +294,13 @@ mod tests {
         assert_eq!(outcomes, [Err(AppendError::NotLeader), Ok(appended)]);
         drop(slots);
         assert_eq!(Arc::strong_count(&share), 1);
+    }
+
+    #[test]
+    fn old_producers_are_told_of_a_bad_disk_in_words_that_they_know() {
+        for error in [AppendError::ResourceExhausted, AppendError::Faulty] {
+            assert_eq!(error.code(3), ErrorCode::NOT_LEADER_OR_FOLLOWER);
+            assert_eq!(error.code(4), ErrorCode::KAFKA_STORAGE_ERROR);
+        }
     }
 }

@@ -113,7 +113,7 @@ impl Partition {
         let retain = std::mem::take(&mut self.missed_retention) || retain;
         if retain && self.is_ready() {
             let before = self.log.start();
-            self.log.retain(now_ms, self.replica.decided_end())?;
+            self.log.retain(now_ms, self.replica.decided_end().min(self.view.retention_floor()))?;
             self.note_trimmed(before)?;
             // The others follow, and whoever leads next. One that cannot tell them now does later.
             let _ = self.replica.handle_delete(self.log.start());

@@ -38,6 +38,7 @@ mod storing;
 #[cfg(test)]
 pub(crate) mod tests;
 mod transactions;
+pub mod validate;
 mod view;
 mod waiters;
 mod writes;

@@ -42,6 +42,7 @@ pub struct PartitionView {
     is_intact: AtomicBool,
     /// How many ranges of offsets cannot be read.
     corrupt_count: AtomicU64,
+    retention_floor: AtomicU64,
     fence: ArcSwapOption<Fence>,
     /// Connections also write here: they reject batches that never reach the shard.
     rejections: Mutex<Rejections>,
@@ -71,6 +72,7 @@ impl PartitionView {
             lagging: ArcSwap::new(NONE_LAGGING.clone()),
             is_intact: AtomicBool::new(false),
             corrupt_count: AtomicU64::new(0),
+            retention_floor: AtomicU64::new(u64::MAX),
             fence: ArcSwapOption::empty(),
             rejections: Mutex::default(),
             waiters: Arc::default(),
@@ -191,6 +193,15 @@ impl PartitionView {
 
     pub(super) fn set_corrupt_count(&self, count: usize) {
         self.corrupt_count.store(count as u64, Ordering::Relaxed);
+    }
+
+    /// The first offset that retention must keep for attached services.
+    pub fn retention_floor(&self) -> u64 {
+        self.retention_floor.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_retention_floor(&self, offset: u64) {
+        self.retention_floor.store(offset, Ordering::Relaxed);
     }
 
     /// The long polls of this partition.

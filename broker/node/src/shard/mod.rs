@@ -8,8 +8,8 @@
 //!
 //! ```text
 //! loop {
-//!     wait until something arrives, a tick has passed, or shard.next_timer_ms() has come;
-//!         not at all if shard.has_more()
+//!     wait until something arrives, calls.poll_inbox() is ready, a tick has passed, or
+//!         shard.next_timer_ms() has come; not at all if shard.has_more()
 //!     shard.handle_request(request, now)?;         of clients, of other brokers' replicas
 //!     shard.control()                              … of and to the controller, where it is here
 //!     shard.handle_image(&image)?;                 newly decided metadata
@@ -32,6 +32,7 @@ mod partitions;
 mod reconcile;
 mod reopen;
 mod requests;
+mod services;
 mod sizes;
 #[cfg(test)]
 mod tests;
@@ -50,8 +51,11 @@ use synod_log::key::PartitionKey;
 use synod_log::wal::Wal;
 use synod_paxos::ReplicaConfig;
 
+use crate::attached::{AttachedKind, Attachments};
+use crate::calls::{Calls, Inbox, Port};
 use crate::config::Config;
 use crate::directory::Directory;
+pub use crate::directory::shard_of;
 use crate::host::{Hosts, Kind};
 use crate::kafka_config::TopicConfig;
 use crate::memory::Budget;
@@ -90,6 +94,8 @@ pub struct ShardParts {
     pub leftovers: Vec<PartitionKey>,
     /// Every kind of state that has a topic for its logs.
     pub kinds: Vec<Kind>,
+    pub attached: Vec<AttachedKind>,
+    pub calls: Calls,
     /// The controller and the metadata group's replica, on the shard that runs them.
     pub control: Option<Control>,
     pub directory: Arc<Directory>,
@@ -138,6 +144,9 @@ pub struct Shard {
     producer_budget: Arc<Budget>,
     control: Option<Control>,
     hosts: Hosts,
+    attachments: Attachments,
+    inbox: Inbox,
+    confirmations: Vec<services::Confirmation>,
     reconciler: Reconciler,
     /// Batches of this turn, by partition.
     appends: BTreeMap<PartitionKey, Vec<Produced>>,
@@ -158,6 +167,8 @@ pub struct Shard {
 
 impl Shard {
     pub fn new(parts: ShardParts) -> Shard {
+        let inbox = parts.calls.inbox(parts.place.shard);
+        let port = Port::new(parts.calls, parts.place.shard);
         Shard {
             place: parts.place,
             configs: parts.configs,
@@ -167,7 +178,10 @@ impl Shard {
             partitions: Partitions::default(),
             producer_budget: parts.producer_budget,
             control: parts.control,
-            hosts: Hosts::new(parts.kinds),
+            hosts: Hosts::new(parts.kinds, port.clone()),
+            attachments: Attachments::new(parts.attached, port),
+            inbox,
+            confirmations: Vec::new(),
             reconciler: Reconciler::new(parts.recovered, parts.leftovers),
             appends: BTreeMap::new(),
             wal: parts.wal,
@@ -187,6 +201,11 @@ impl Shard {
     /// The metadata group and the controller, if they are here.
     pub fn control(&mut self) -> Option<&mut Control> {
         self.control.as_mut()
+    }
+
+    /// The calls of this shard's broker.
+    pub fn calls(&self) -> &Calls {
+        self.inbox.calls()
     }
 
     /// A partition of this shard, the metadata group's included, and where its effects go.
@@ -246,7 +265,7 @@ impl Shard {
             }
             Done::Compacted(key, pass, step) => self.handle_compacted(key, pass, step)?,
             Done::Deleted(key, deleted) => self.handle_deleted(key, deleted),
-            Done::Purged => {}
+            Done::Purged | Done::Ran => {}
         }
         Ok(())
     }
@@ -294,11 +313,13 @@ impl Shard {
     /// # Errors
     /// A log failed for good.
     pub fn end_turn(&mut self, now: Now) -> Result<(), PartitionError> {
+        self.handle_jobs(now)?;
         self.resume()?;
         self.append(now)?;
         self.copy(now)?;
         self.resume_compaction(now);
         self.hosts.step(&mut self.partitions, now, &mut self.effects)?;
+        self.step_attached(now);
         let loads = self.hosts.take_loads().into_iter();
         self.outputs.work.extend(loads.map(|(key, load)| Work::Load(key, load)));
         if let Some(control) = &mut self.control {
@@ -312,7 +333,7 @@ impl Shard {
     /// Whether this turn has left something to write: the next one follows at once, with whatever
     /// has arrived.
     pub fn has_more(&self) -> bool {
-        !self.appends.is_empty() || !self.effects.unfinished.is_empty()
+        !self.appends.is_empty() || !self.effects.unfinished.is_empty() || !self.inbox.is_empty()
     }
 
     /// What is to be done now, to be taken out by whoever does it.
@@ -323,8 +344,12 @@ impl Shard {
     /// When services, or a compaction, want [`Shard::handle_timer`], by the monotonic time that was
     /// handed in.
     pub fn next_timer_ms(&self) -> Option<u64> {
-        let timers =
-            [self.hosts.next_timer_ms(), self.compactor.next_timer_ms(), self.copier.next_timer_ms];
+        let timers = [
+            self.hosts.next_timer_ms(),
+            self.attachments.next_timer_ms(),
+            self.compactor.next_timer_ms(),
+            self.copier.next_timer_ms,
+        ];
         timers.into_iter().flatten().min()
     }
 
@@ -359,12 +384,4 @@ impl fmt::Debug for Configs {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Configs").field("broker", &self.broker).finish_non_exhaustive()
     }
-}
-
-/// The shard that owns a partition. Partitions of one topic are spread over all shards, each topic
-/// beginning at a shard of its own.
-pub fn shard_of(key: PartitionKey, shard_count: usize) -> usize {
-    let topic =
-        key.topic.iter().fold(0usize, |sum, &byte| sum.wrapping_mul(31) + usize::from(byte));
-    topic.wrapping_add(key.partition as usize) % shard_count
 }

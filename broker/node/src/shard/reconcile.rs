@@ -182,6 +182,10 @@ impl Shard {
         self.drop_leftovers(image);
         let place = self.place;
         self.hosts.follow(image, |key| place.owns(key));
+        self.attachments.handle_image();
+        if place.shard == 0 {
+            self.inbox.calls().handle_image();
+        }
         self.reconciler.image = image.clone();
         Ok(())
     }
@@ -207,6 +211,7 @@ impl Shard {
                     continue;
                 }
                 open.configure(&config, &self.configs.broker);
+                self.attachments.follow(open.view());
                 open.set_marks(marks(partition));
                 self.assign_leader(key, partition)?;
                 self.follow_copying(key, image, partition);
@@ -318,6 +323,7 @@ impl Shard {
         partition.configure(&config, &self.configs.broker);
         partition.limit_producers(&self.producer_budget);
         partition.set_may_be_in_wal(self.wal.holds(key));
+        self.attachments.follow(&view);
         self.partitions.insert(partition);
         Ok(Some(view))
     }

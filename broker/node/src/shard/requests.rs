@@ -23,7 +23,7 @@ pub enum ShardRequest {
     /// Delete the records of a partition before an offset; `None` is the high watermark. The answer
     /// is where the log starts then.
     Delete { key: PartitionKey, before: Option<u64>, reply: DeleteReply },
-    /// A request to the service whose log is a partition of an internal topic.
+    /// A request to a replicated or attached service of a partition.
     Serve { key: PartitionKey, request: Box<dyn Request> },
     /// Tell where all replicas of this shard stand, the metadata group's included.
     Describe { reply: Reply<Vec<(PartitionKey, ReplicaStatus)>> },
@@ -49,9 +49,7 @@ impl Shard {
                 Some(partition) => partition.delete(before, Some(reply), &mut self.effects)?,
                 None => reply.send(Err(DeletionError::NotHosted)),
             },
-            ShardRequest::Serve { key, request } => {
-                self.hosts.handle(key, request, &mut self.partitions, now);
-            }
+            ShardRequest::Serve { key, request } => self.serve(key, request, now),
             ShardRequest::Describe { reply } => reply.send(self.describe()),
             ShardRequest::Followers { key, reply } => {
                 let partition = self.partitions.activate(&key);

@@ -6,9 +6,11 @@ use synod_log::journal::{Ballot, JournalQueue, LAZY_DELAY, PersistedPromise};
 use synod_log::{LogConfig, MemoryStorage, data_dir::ClusterClaim, storage::Storage};
 use synod_paxos::NodeId;
 
+mod attached;
 mod idle;
 
 use super::*;
+use crate::calls::tests::{Recorder, calls};
 use crate::config::GroupConfig;
 use crate::groups::request::{Join, Protocol};
 use crate::groups::{Coordinator, GroupRequest, OFFSETS_TOPIC, Shown};
@@ -36,8 +38,8 @@ fn whoever_waits_for_a_timer_is_answered_when_it_comes_up() {
     let config = Arc::new(GroupConfig { initial_rebalance_delay, ..GroupConfig::default() });
     let coordinate =
         move |_, log| Coordinator::new(log, config.clone(), Arc::default(), Shown::default());
-    let mut hosts = Hosts::new(vec![Kind::new(OFFSETS_TOPIC, coordinate)]);
-    hosts.follow(&image(OFFSETS_TOPIC), |key| key == KEY);
+    let mut hosts = Hosts::new(vec![Kind::new(OFFSETS_TOPIC, coordinate)], Port::detached());
+    hosts.follow(&image(OFFSETS_TOPIC).into(), |key| key == KEY);
     let mut cluster = Cluster::led();
     let node = cluster.node(1);
     let now = Now { mono_ms: 1_000, ..Now::default() };
@@ -62,6 +64,11 @@ fn whoever_waits_for_a_timer_is_answered_when_it_comes_up() {
 }
 
 fn shard() -> Shard {
+    shard_with(Vec::new(), &Arc::default())
+}
+
+fn shard_with(attached: Vec<AttachedKind>, recorder: &Arc<Recorder>) -> Shard {
+    let directory = Arc::default();
     let device: Arc<dyn Storage> = Arc::new(MemoryStorage::new(1));
     let claim = ClusterClaim::AnyOrNew(ClusterId([1; 16]));
     let data_dir = DataDir::open(device.clone(), Path::new("/data"), claim, 1).expect("a new one");
@@ -90,8 +97,10 @@ fn shard() -> Shard {
         recovered: Arc::default(),
         leftovers: Vec::new(),
         kinds: Vec::new(),
+        attached,
+        calls: calls(1, Arc::clone(&directory), recorder),
         control: None,
-        directory: Arc::default(),
+        directory,
         metrics: Arc::default(),
     })
 }

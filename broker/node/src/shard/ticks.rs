@@ -39,6 +39,9 @@ impl Shard {
         if let Some(control) = &mut self.control {
             control.handle_tick(&mut self.effects)?;
         }
+        if self.place.shard == 0 {
+            self.inbox.calls().handle_tick();
+        }
         self.hosts.handle_tick(now);
         if self.clock.ticks.is_multiple_of(DATA_TICKS) {
             let since = std::mem::replace(&mut self.clock.replicas_ticked_ms, now.mono_ms);

@@ -9,6 +9,7 @@ use synod_log::journal::{JournalError, JournalRecord};
 use synod_log::key::PartitionKey;
 use synod_log::wal::{WalDone, WalPreparation, WalPrepared, WalRound};
 
+use crate::calls::Task;
 use crate::compaction::{Pass, PassStep};
 use crate::host::{Load, Loaded};
 use crate::metadata_quorum::{MetadataConfig, OpenedMetadata, open_metadata};
@@ -42,6 +43,8 @@ pub enum Work {
     Delete(PartitionKey),
     /// Giving back the space of those that are removed.
     Purge(Vec<PartitionKey>),
+    /// Slow work of a service or a call.
+    Run(Task),
 }
 
 /// What was done, or could not be.
@@ -58,6 +61,7 @@ pub enum Done {
     /// The files are gone, or could not be removed.
     Deleted(PartitionKey, io::Result<()>),
     Purged,
+    Ran,
 }
 
 impl Sync {
@@ -104,6 +108,10 @@ impl Work {
             Work::Purge(keys) => {
                 report_purge(data_dir.purge_partitions(&keys));
                 Done::Purged
+            }
+            Work::Run(task) => {
+                task.run();
+                Done::Ran
             }
         }
     }

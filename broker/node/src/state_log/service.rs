@@ -1,10 +1,7 @@
 //! What a broker does with a replicated state besides applying records to it.
 
 use std::any::Any;
-use std::collections::BTreeSet;
 use std::fmt;
-
-use synod_wire::Uuid;
 
 use super::batches::Run;
 use super::{EncodedRecord, NotDone, Proposal, StateError, StateLog, StateMachine};
@@ -106,39 +103,7 @@ pub trait Service {
     }
 }
 
-/// A service whose logs are the partitions of a topic. Each is led, and served, by some broker.
-pub trait TopicService: Service + fmt::Debug + Send + 'static {
-    /// What can be asked of it.
-    type Request: Request;
-
-    /// Takes a request; its answer goes to the request's reply, now or later.
-    fn handle(&mut self, request: Self::Request, now: Now);
-
-    /// Lets time pass: at each tick, and at [`TopicService::next_timer_ms`].
-    fn handle_tick(&mut self, now: Now) {
-        let _ = now;
-    }
-
-    /// When the next timer may be due, by the owner's monotonic time.
-    fn next_timer_ms(&self) -> Option<u64> {
-        None
-    }
-
-    /// Does what is in no hurry, each second or so.
-    fn handle_maintenance(&mut self, now: Now) {
-        let _ = now;
-    }
-
-    /// Topics were deleted; their ids are never used again.
-    fn handle_deleted_topics(&mut self, topics: &BTreeSet<Uuid>) {
-        let _ = topics;
-    }
-
-    /// Ends it: whoever waits is told why.
-    fn stop(self, reason: Unserved);
-}
-
-/// A request to a [`TopicService`] of some kind.
+/// A request to a service of some kind.
 pub trait Request: Any + fmt::Debug + Send {
     /// Answers it although there is no service to ask.
     fn refuse(self: Box<Self>, reason: Unserved);

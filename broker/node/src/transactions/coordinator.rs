@@ -15,10 +15,11 @@ use super::rules::{self, Step};
 use super::state::{Outcome, Phase, Producer, Transaction, TransactionsState};
 use crate::config::TransactionConfig;
 use crate::groups::TopicPartition;
+use crate::host::TopicService;
 use crate::memory::Budgets;
 use crate::planted::{PlantedBug, is_planted};
 use crate::reply::Reply;
-use crate::state_log::{Now, Request, Service, StateLog, TopicService, Unserved};
+use crate::state_log::{Now, Request, Service, StateLog, Unserved};
 
 /// How long whoever begins too early waits for the last transaction to be over.
 pub(super) const EARLY_MS: u64 = 1000;

@@ -39,5 +39,4 @@ pub use record::TransactionRecord;
 pub use request::{End, Ended, Init, Next, TransactionRequest};
 pub use state::{Outcome, Phase, Producer, Transaction, TransactionsState};
 
-/// The topic that the coordinators' logs are partitions of.
-pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
+pub use crate::metadata::internal_topics::TRANSACTIONS_TOPIC;

@@ -20,9 +20,10 @@ use super::{
 };
 use crate::config::TransactionConfig;
 use crate::groups::TopicPartition;
+use crate::host::TopicService;
 use crate::reply::Reply;
 use crate::state_log::{
-    AppliedState, EncodedRecord, Now, Service, StateLog, StateMachine, TopicService, Unserved,
+    AppliedState, EncodedRecord, Now, Service, StateLog, StateMachine, Unserved,
 };
 
 type Answer<T> = mpsc::Receiver<Result<T, TransactionError>>;

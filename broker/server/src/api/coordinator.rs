@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use synod_log::key::PartitionKey;
 use synod_wire::{ErrorCode, Str};
 
 use super::error_codes::of_group_error;
@@ -11,8 +10,9 @@ use crate::context::Context;
 use crate::handles::response::answer;
 use synod_node::groups::partition_state::is_reserved;
 use synod_node::groups::request::Reply;
-use synod_node::groups::{GroupError, GroupRequest, OFFSETS_TOPIC, partition_of};
-use synod_node::metadata::{MetadataImage, TopicId};
+use synod_node::groups::{GroupError, GroupRequest, OFFSETS_TOPIC};
+use synod_node::metadata::TopicId;
+pub(super) use synod_node::metadata::internal_topics::coordinator_key as partition_key;
 use synod_node::partition::PartitionView;
 use synod_node::shard::ShardRequest;
 use synod_node::state_log::Request;
@@ -55,17 +55,6 @@ pub(super) async fn ask_service<T: Send + 'static, R: Request>(
     let request = ShardRequest::Serve { key: view.key(), request: Box::new(request(reply)) };
     context.broker().shard(view.shard()).send(request).await.then_some(())?;
     answer.await.ok()
-}
-
-/// The partition of a coordinators' topic that a group or a transactional id belongs to.
-pub(super) fn partition_key(
-    image: &MetadataImage,
-    topic: &str,
-    name: &str,
-) -> Option<PartitionKey> {
-    let topic = image.topic(topic)?;
-    let count = u32::try_from(topic.partitions.len()).ok().filter(|count| *count > 0)?;
-    Some(topic.id.partition(partition_of(name, count)))
 }
 
 fn coordinating(context: &Context, group: &str) -> Option<Arc<PartitionView>> {

@@ -6,7 +6,6 @@ use synod_wire::ErrorCode;
 use crate::fetch_sessions::SessionError;
 use synod_node::groups::GroupError;
 use synod_node::metadata::{AdminError, AdminErrorKind};
-use synod_node::partition::AppendError;
 use synod_node::partition::DeletionError;
 use synod_node::transactions::TransactionError;
 
@@ -86,39 +85,6 @@ pub(crate) fn of_transaction_error(error: TransactionError, knows_fenced: bool) 
     }
 }
 
-/// First Produce version whose clients know `KAFKA_STORAGE_ERROR`.
-const STORAGE_ERROR_FROM: i16 = 4;
-
-/// The code for a batch that was not appended, or not certainly, in this version of Produce.
-///
-/// Only codes after which a producer sends the very same batch again stand for an unknown outcome.
-pub(crate) fn of_append_error(error: AppendError, version: i16) -> ErrorCode {
-    match error {
-        AppendError::NotHosted | AppendError::NotLeader | AppendError::NotReady => {
-            ErrorCode::NOT_LEADER_OR_FOLLOWER
-        }
-        AppendError::Unknown => ErrorCode::REQUEST_TIMED_OUT,
-        AppendError::NotEnoughReplicas => ErrorCode::NOT_ENOUGH_REPLICAS,
-        AppendError::NotEnoughReplicasAfterAppend => ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND,
-        AppendError::Busy => ErrorCode::REQUEST_TIMED_OUT,
-        AppendError::OutOfOrderSequence => ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
-        AppendError::DuplicateSequence => ErrorCode::DUPLICATE_SEQUENCE_NUMBER,
-        // After this code librdkafka aborts the transaction and goes on with a new epoch.
-        AppendError::SequenceReused => ErrorCode::UNKNOWN_PRODUCER_ID,
-        AppendError::InvalidProducerEpoch => ErrorCode::INVALID_PRODUCER_EPOCH,
-        AppendError::Fenced => ErrorCode::PRODUCER_FENCED,
-        AppendError::NoTransaction | AppendError::OpenTransaction => ErrorCode::INVALID_TXN_STATE,
-        AppendError::ResourceExhausted | AppendError::TooManyProducers | AppendError::Faulty
-            if version < STORAGE_ERROR_FROM =>
-        {
-            ErrorCode::NOT_LEADER_OR_FOLLOWER
-        }
-        AppendError::ResourceExhausted | AppendError::TooManyProducers | AppendError::Faulty => {
-            ErrorCode::KAFKA_STORAGE_ERROR
-        }
-    }
-}
-
 /// The code for a log that cannot be read.
 pub(crate) fn of_log_error(error: &LogError) -> ErrorCode {
     match error {
@@ -155,13 +121,5 @@ mod tests {
     fn a_controller_without_space_returns_no_retriable_error() {
         let error = AdminError::new(AdminErrorKind::DiskFull, "no space");
         assert_eq!(of_admin_error(&error), ErrorCode::KAFKA_STORAGE_ERROR);
-    }
-
-    #[test]
-    fn old_producers_are_told_of_a_bad_disk_in_words_that_they_know() {
-        for error in [AppendError::ResourceExhausted, AppendError::Faulty] {
-            assert_eq!(of_append_error(error, 3), ErrorCode::NOT_LEADER_OR_FOLLOWER);
-            assert_eq!(of_append_error(error, 4), ErrorCode::KAFKA_STORAGE_ERROR);
-        }
     }
 }

@@ -3,7 +3,6 @@
 mod fenced;
 mod rejected;
 mod transactional;
-mod validate;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,10 +20,10 @@ use synod_wire::{ApiKey, ErrorCode, Message, Reader, Str};
 use tokio::sync::oneshot;
 
 use super::current_leaders::CurrentLeaders;
-use super::error_codes::of_append_error;
 use super::lookup::Lookup;
 use super::succession::taken_over;
 use super::{Answer, ApiError, Call, Pending};
+use crate::clock::unix_time_ms;
 use crate::context::Rights;
 use crate::fetch_sessions::TopicKey;
 use crate::handles::response::answer;
@@ -32,13 +31,13 @@ use crate::memory::request_budget::BudgetShare;
 use fenced::Claims;
 use rejected::note_rejection;
 use synod_node::metadata::is_internal;
+use synod_node::partition::validate::{Effort, Refusal, parse, validate};
 use synod_node::partition::{
     Acks, AppendError, AppendItem, AppendOutcome, AppendReply, AppendRequest, PartitionView,
 };
 use synod_node::security::QuotaKey;
 use synod_node::shard::ShardRequest;
 use transactional::{check_transactions, is_plain};
-use validate::{Effort, Refusal, parse, validate};
 
 pub(super) const KEY: i16 = ProduceRequest::KEY.0;
 
@@ -240,12 +239,15 @@ async fn look_at(
 ) -> Result<(Batch, bool), Refusal> {
     let index = partition.index;
     let mut received = parse(partition.records.unwrap_or_default())?;
-    let brief = validate(&mut received, &view.config(), version, (topic, index), Effort::Brief)?;
+    let now = unix_time_ms();
+    let brief =
+        validate(&mut received, &view.config(), version, (topic, index), Effort::Brief, now)?;
     if let Some(valid) = brief {
         return Ok(valid);
     }
     let (config, topic) = (Arc::clone(&view.config()), topic.clone());
-    let work = move || validate(&mut received, &config, version, (&topic, index), Effort::Full);
+    let work =
+        move || validate(&mut received, &config, version, (&topic, index), Effort::Full, now);
     let full = tokio::task::spawn_blocking(work).await.unwrap_or(Ok(None))?;
     // Nothing is left to say if the check itself failed.
     full.ok_or(ErrorCode::UNKNOWN_SERVER_ERROR.into())
@@ -293,7 +295,7 @@ async fn collect(
             }
             Some(Err(error)) => {
                 let message = (error == AppendError::TooManyProducers).then(|| error.to_string());
-                let refusal = Refusal { message, ..of_append_error(error, version).into() };
+                let refusal = Refusal { message, ..error.code(version).into() };
                 *answer = refused(answer.index, refusal, log_start_offset);
             }
             None => *answer = refused(answer.index, ErrorCode::REQUEST_TIMED_OUT.into(), -1),

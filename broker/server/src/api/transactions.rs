@@ -11,7 +11,7 @@ use synod_wire::messages::add_partitions_to_txn::{
 use synod_wire::{ErrorCode, Str};
 
 use super::coordinator::{ask_service, partition_key};
-use super::error_codes::{of_append_error, of_transaction_error};
+use super::error_codes::of_transaction_error;
 use super::succession::taken_over;
 use crate::context::Context;
 use synod_node::groups::TopicPartition;
@@ -72,7 +72,7 @@ pub(super) async fn verified(
     let producer_id = header.producer_id().ok_or(ErrorCode::INVALID_RECORD)?;
     let has_own_epoch = version >= ADDS_FROM;
     let needed = view.verification(header, has_own_epoch);
-    let Some(verified) = needed.map_err(|error| of_append_error(error, version))? else {
+    let Some(verified) = needed.map_err(|error| error.code(version))? else {
         return Ok(None);
     };
     let who = Producer { id: producer_id, epoch: header.producer_epoch() };
@@ -151,7 +151,7 @@ async fn ask_other(
     };
     let request =
         AddPartitionsToTxnRequest { transactions: vec![transaction], ..Default::default() };
-    let answer = context.broker().calls().call(broker, VERIFY_VERSION, &request).await;
+    let answer = context.broker().encoded_calls().call(broker, VERIFY_VERSION, &request).await;
     let results = answer.map(|it| it.results_by_transaction).unwrap_or_default();
     let result = results.first().ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
     let partition = result.topic_results.iter().flat_map(|it| &it.results_by_partition).next();

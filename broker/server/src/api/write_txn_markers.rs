@@ -13,7 +13,7 @@ use synod_wire::{ErrorCode, RequestHeader, Str};
 use tokio::sync::oneshot;
 
 use super::coordinator::ask_service;
-use super::error_codes::{of_append_error, of_group_error};
+use super::error_codes::of_group_error;
 use super::internal_topics::check_open;
 use super::lookup::Lookup;
 use crate::clock::unix_time_ms;
@@ -102,7 +102,7 @@ pub(crate) async fn handle(
                 place,
                 match outcomes.next() {
                     Some(Ok(_)) => ErrorCode::NONE,
-                    Some(Err(error)) => of_append_error(error, PRODUCE_VERSION),
+                    Some(Err(error)) => error.code(PRODUCE_VERSION),
                     None => ErrorCode::NOT_LEADER_OR_FOLLOWER,
                 },
             );

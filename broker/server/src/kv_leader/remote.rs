@@ -54,7 +54,7 @@ pub(super) async fn ask(broker: &Broker, leader: BrokerId, ask: &Ask) -> Result<
     while let Some(call) = next {
         let mut body = MARK.to_vec();
         call.encode_fields(&mut body);
-        let body = broker.calls().exchange(to, body.into(), REQUEST_TIMEOUT).await;
+        let body = broker.encoded_calls().exchange(to, body.into(), REQUEST_TIMEOUT).await;
         let piece = Piece::decode(&body.ok_or(Error::LEADER_CHANGED)?, Budget::ANSWER)?;
         if piece.bytes.is_empty() || answer.len() > 2 * ANSWER_SIZE {
             return Err(Error::ANSWER_DROPPED);

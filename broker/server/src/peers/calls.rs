@@ -37,6 +37,10 @@ impl Calls {
         Calls { peers, pending: Mutex::new(pending) }
     }
 
+    pub(crate) fn links(&self) -> Option<ControlLinks> {
+        self.peers.as_ref().map(|(links, _)| links.clone())
+    }
+
     /// Asks another broker once. `None`: the connection is broken, no answer came in time, or none
     /// that makes sense; the request may have been carried out.
     pub(crate) async fn call<R: Request>(

@@ -64,13 +64,15 @@ impl Link {
         Link { _running: running, queue, metrics }
     }
 
-    /// Queues a message, or drops it.
-    pub(super) fn send(&self, message: ControlMessage) {
-        if self.queue.push(message) {
+    /// Queues a message, or drops it and returns false.
+    pub(super) fn send(&self, message: ControlMessage) -> bool {
+        let is_queued = self.queue.push(message);
+        if is_queued {
             self.metrics.queued_size.set(self.queue.size() as i64);
         } else {
             self.metrics.dropped.add(1);
         }
+        is_queued
     }
 }
 

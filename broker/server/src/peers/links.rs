@@ -28,7 +28,9 @@ impl Links {
     /// Queues messages for a peer, in order, as [`ControlLinks::send`] does.
     pub(crate) fn send(&self, to: NodeId, messages: Vec<PartitionMessage>) {
         if let Some(link) = self.0.links.load().get(&to) {
-            messages.into_iter().for_each(|message| link.send(ControlMessage::Partition(message)));
+            for message in messages {
+                link.send(ControlMessage::Partition(message));
+            }
         }
     }
 }
@@ -65,13 +67,16 @@ impl ControlLinks {
     /// Queues a message for a peer; heartbeats pass all else. Never waits: what finds no connection
     /// or no space is dropped, as the network may drop anything.
     pub(crate) fn send(&self, to: NodeId, message: ControlMessage) {
-        if let Some(link) = self.links.load().get(&to) {
-            link.send(message);
-        }
+        self.try_send(to, message);
+    }
+
+    /// As [`ControlLinks::send`]; false if the message is dropped at once.
+    pub(crate) fn try_send(&self, to: NodeId, message: ControlMessage) -> bool {
+        self.links.load().get(&to).is_some_and(|link| link.send(message))
     }
 
     /// Queues a message for every peer, as [`ControlLinks::send`] does for one.
     pub(crate) fn send_all(&self, message: &ControlMessage) {
-        self.links.load().values().for_each(|link| link.send(message.clone()));
+        self.links.load().values().for_each(|link| _ = link.send(message.clone()));
     }
 }

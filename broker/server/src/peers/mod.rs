@@ -39,6 +39,7 @@ mod queue;
 mod reader;
 mod registry;
 mod socket;
+pub(crate) mod transport;
 #[cfg(feature = "simulator")]
 mod tunnel;
 

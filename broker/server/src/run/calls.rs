@@ -19,13 +19,23 @@ pub(super) async fn serve(broker: Arc<Broker>, mut incoming: mpsc::Receiver<Rece
     let served = Served::default();
     while let Some((from, message, share)) = incoming.recv().await {
         match message {
-            ControlMessage::Answer { id, body } => broker.calls().handle_answer(from, id, body),
+            ControlMessage::Answer { id, ref body } => {
+                broker.encoded_calls().handle_answer(from, id, body.clone());
+                broker.calls().handle_message(from, message, Arc::new(share));
+            }
             ControlMessage::Request { id, body } if kv_leader::is_call(&body) => {
                 let (broker, served) = (broker.clone(), served.clone());
                 tokio::spawn(async move {
-                    broker.calls().answer(from, id, served.answer(&broker, from, id, &body).await);
+                    broker.encoded_calls().answer(
+                        from,
+                        id,
+                        served.answer(&broker, from, id, &body).await,
+                    );
                     drop(share);
                 });
+            }
+            ControlMessage::Request { ref body, .. } if body.first() == Some(&0xff) => {
+                broker.calls().handle_message(from, message, Arc::new(share));
             }
             ControlMessage::Request { id, body } => {
                 let broker = broker.clone();
@@ -42,11 +52,22 @@ pub(super) async fn serve(broker: Arc<Broker>, mut incoming: mpsc::Receiver<Rece
     }
 }
 
+/// Fails the calls to a peer as soon as a connection to it breaks. Works until the broker stops.
+pub(super) async fn watch_links(broker: Arc<Broker>) {
+    let mut presences = broker.presences().clone();
+    while presences.changed().await.is_ok() {
+        let peers = presences.borrow_and_update().clone();
+        for (peer, _) in peers.iter().filter(|(_, it)| it.doubted_until().is_some()) {
+            broker.calls().handle_broken_link(*peer);
+        }
+    }
+}
+
 async fn answer(broker: &Arc<Broker>, from: NodeId, id: u64, body: Bytes) {
     let address = broker.kafka_address();
     let context = Context::new(broker.clone(), None, address, address);
     match answer_peer(&context, body).await {
-        Ok(answer) => broker.calls().answer(from, id, answer),
+        Ok(answer) => broker.encoded_calls().answer(from, id, answer),
         // It asks again, or finds another way.
         Err(error) => tracing::warn!(
             from = %BrokerId(from.0), %error,

@@ -148,7 +148,7 @@ async fn ask(
     request: WriteTxnMarkersRequest,
 ) -> Option<WriteTxnMarkersResponse> {
     if leader != broker.id() {
-        return broker.calls().call(NodeId(leader.0), VERSION, &request).await;
+        return broker.encoded_calls().call(NodeId(leader.0), VERSION, &request).await;
     }
     let address = broker.kafka_address();
     let context = Context::new(broker.clone(), None, address, address);

@@ -7,9 +7,10 @@ use crate::reply::Reply;
 use bytes::Bytes;
 
 use crate::host::Kind;
+use crate::host::TopicService;
 use crate::state_log::{
     EncodedRecord, NotDone, Now, Parts, Request, Restate, Service, StateError, StateLog,
-    StateMachine, TopicService, Unserved,
+    StateMachine, Unserved,
 };
 
 /// The counters, by name; a record says what one has come to.

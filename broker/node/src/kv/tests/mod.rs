@@ -18,8 +18,9 @@ use synod_etcd::{Error, KeyRange};
 
 use super::{Answer, Ask, KvRequest, KvService, Outcome, Store};
 use crate::config::KvConfig;
+use crate::host::TopicService;
 use crate::reply::Reply;
-use crate::state_log::{AppliedState, EncodedRecord, Now, Service, StateLog, TopicService};
+use crate::state_log::{AppliedState, EncodedRecord, Now, Service, StateLog};
 
 struct Leader {
     service: KvService,

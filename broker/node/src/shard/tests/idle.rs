@@ -8,17 +8,21 @@ use crate::metadata::record::ConfigScope;
 use crate::partition::lone::plain;
 use crate::partition::{Acks, AppendItem, AppendReply, AppendRequest};
 
-const RETENTION_INTERVAL: Duration = Duration::from_secs(10);
+pub(super) const RETENTION_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A shard whose disk takes no time.
-struct Driven {
-    shard: Shard,
+pub(super) struct Driven {
+    pub(super) shard: Shard,
     now: Now,
 }
 
 impl Driven {
     /// Leads `count` partitions of one topic alone. Records are kept for a second.
     fn leading(count: u32) -> Driven {
+        Driven::of(shard(), count)
+    }
+
+    pub(super) fn of(shard: Shard, count: u32) -> Driven {
         let mut image = MetadataImage::clone(&held_by(1, 1));
         let (topic, leader) = (TopicId::of(KEY), BrokerId(1));
         let partitions = (KEY.partition + 1..KEY.partition + count).map(|partition| {
@@ -31,7 +35,7 @@ impl Driven {
         for record in partitions.chain([retention]) {
             image.apply(image.end(), &record).expect("it follows");
         }
-        let mut driven = Driven { shard: shard(), now: Now::default() };
+        let mut driven = Driven { shard, now: Now::default() };
         let config = Arc::make_mut(&mut driven.shard.configs.broker);
         config.storage.retention_check_interval = RETENTION_INTERVAL;
         driven.shard.handle_image(&Arc::new(image)).expect("followed");
@@ -39,12 +43,12 @@ impl Driven {
         driven
     }
 
-    fn settle(&mut self) {
+    pub(super) fn settle(&mut self) {
         let shard = &mut self.shard;
         loop {
             shard.end_turn(self.now).expect("a healthy disk");
             let Outputs { journal, syncs, work, .. } = std::mem::take(shard.outputs());
-            if journal.is_empty() && syncs.is_empty() && work.is_empty() {
+            if journal.is_empty() && syncs.is_empty() && work.is_empty() && !shard.has_more() {
                 return;
             }
             shard.handle_journaled(journal, Ok(())).expect("journaled");
@@ -58,7 +62,7 @@ impl Driven {
         }
     }
 
-    fn pass_seconds(&mut self, seconds: u64) {
+    pub(super) fn pass_seconds(&mut self, seconds: u64) {
         for _ in 0..seconds * u64::from(MAINTENANCE_TICKS) {
             self.now.mono_ms += REPLICA_TICK.as_millis() as u64;
             self.now.wall_ms = self.now.mono_ms.cast_signed();
@@ -67,7 +71,7 @@ impl Driven {
         }
     }
 
-    fn append_to_all(&mut self) {
+    pub(super) fn append_to_all(&mut self) {
         let keys = self.shard.replicas().map(Partition::key);
         let items = keys.map(|key| AppendItem::new(key, plain(&["a"]))).collect();
         let (reply, outcomes) = Reply::channel();

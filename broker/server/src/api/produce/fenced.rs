@@ -7,9 +7,9 @@ use synod_etcd::messages::RangeResponse;
 use synod_node::kv::lock;
 use synod_node::partition::PartitionView;
 use synod_node::partition::fence::{Claim, Fence, token_of};
+use synod_node::partition::validate::Refusal;
 use synod_wire::ErrorCode;
 
-use super::validate::Refusal;
 use crate::api::Call;
 use crate::kv_leader::{ask, assigned};
 

@@ -1,7 +1,7 @@
 //! A shard's event loop: takes all that has arrived, lets the shard decide, and starts what comes
 //! of it.
 
-use std::future::pending;
+use std::future::{pending, poll_fn};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
@@ -16,7 +16,7 @@ use tokio::time::{MissedTickBehavior, sleep_until};
 
 use super::control::{ControlParts, ControlQueues};
 use super::events::{Event, Events};
-use super::kinds::kinds;
+use super::kinds::{attached, kinds};
 use super::syncs::Syncs;
 use crate::broker::Broker;
 use crate::clock::unix_time_ms;
@@ -104,6 +104,8 @@ impl EventLoop {
             producer_budget: broker.state_budgets().producers.clone(),
             leftovers: parts.leftovers,
             kinds: kinds(&broker),
+            attached: attached(&broker),
+            calls: broker.calls().clone(),
             control,
             directory: broker.directory().clone(),
             metrics: broker.metrics().topics().clone(),
@@ -145,6 +147,7 @@ impl EventLoop {
             tokio::select! {
                 () = self.events.ready() => {}
                 _ = self.inbox.recv_many(&mut messages, SHARD_TURN) => {}
+                () = poll_fn(|cx| self.broker.calls().poll_inbox(self.index, cx.waker())) => {}
                 changed = self.image.changed() => image = changed,
                 () = ControlQueues::ready(&mut self.control, has_capacity) => {}
                 _ = tick.tick() => ticked = true,
@@ -263,6 +266,7 @@ impl EventLoop {
             | Work::Open(_)
             | Work::OpenMetadata(_)
             | Work::Compact(..)
+            | Work::Run(_)
             | Work::Delete(_) => {
                 tokio::task::spawn_blocking(move || {
                     let done = catch_unwind(AssertUnwindSafe(|| run(work, &storage)));

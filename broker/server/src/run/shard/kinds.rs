@@ -1,10 +1,11 @@
-//! The kinds of replicated state that a shard serves.
+//! The kinds of replicated and attached services that a shard runs.
 
 use std::sync::Arc;
 
 use synod_log::key::PartitionKey;
 
 use crate::broker::Broker;
+use synod_node::attached::AttachedKind;
 use synod_node::groups::{Coordinator, OFFSETS_TOPIC};
 use synod_node::host::Kind;
 use synod_node::kv::{KV_TOPIC, KvService};
@@ -35,4 +36,9 @@ pub(super) fn kinds(broker: &Broker) -> Vec<Kind> {
         Kind::new(TRANSACTIONS_TOPIC, coordinate_transactions),
         Kind::new(KV_TOPIC, serve_keys).with_standbys(),
     ]
+}
+
+/// Every kind of service that runs beside a user partition.
+pub(super) fn attached(_broker: &Broker) -> Vec<AttachedKind> {
+    Vec::new()
 }

@@ -7,19 +7,18 @@ use synod_wire::batch::{
     self as records, BatchBuilder, Compression, NewRecord, ProducerStamp, RecordIter,
 };
 
-use crate::clock::unix_time_ms;
-use synod_node::kafka_config::{TimestampType, TopicConfig};
-use synod_node::limits::DECOMPRESSED_SIZE;
+use crate::kafka_config::{TimestampType, TopicConfig};
+use crate::limits::DECOMPRESSED_SIZE;
 
 /// Why a batch is refused, as its producer is told.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Refusal {
-    pub(super) code: ErrorCode,
-    pub(super) message: Option<String>,
+pub struct Refusal {
+    pub code: ErrorCode,
+    pub message: Option<String>,
     /// Records at fault, by their place in the batch.
-    pub(super) records: Vec<(i32, String)>,
+    pub records: Vec<(i32, String)>,
     /// The batch is whole and of this partition, so its producer is told where the log starts.
-    pub(super) tells_start: bool,
+    pub tells_start: bool,
 }
 
 impl From<ErrorCode> for Refusal {
@@ -47,7 +46,7 @@ const NAMED_RECORDS: usize = 100;
 
 /// How long a look at a batch may take.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Effort {
+pub enum Effort {
     /// Less than a millisecond: others wait for this thread.
     Brief,
     Full,
@@ -68,7 +67,7 @@ impl Effort {
 
 /// What a producer sent for one partition: a whole batch, whose checksum is taken once.
 #[derive(Debug)]
-pub(super) struct Received {
+pub struct Received {
     batch: Batch,
     is_intact: bool,
 }
@@ -79,12 +78,13 @@ pub(super) struct Received {
 ///
 /// Every record is looked at, inside compression too: what no consumer could read would hold up all
 /// of them.
-pub(super) fn validate(
+pub fn validate(
     received: &mut Received,
     config: &TopicConfig,
     version: i16,
     (topic, partition): (&str, i32),
     effort: Effort,
+    now_ms: i64,
 ) -> Result<Option<(Batch, bool)>, Refusal> {
     let Received { batch, is_intact } = received;
     let header = batch.header();
@@ -107,7 +107,7 @@ pub(super) fn validate(
         Err(records::BatchError::TooLarge { .. }) if effort == Effort::Brief => return Ok(None),
         records => records.map_err(malformed)?,
     };
-    let max_timestamp = check_records(records.clone(), config, (topic, partition))?;
+    let max_timestamp = check_records(records.clone(), config, (topic, partition), now_ms)?;
     let log_append_time = config.timestamp_type == TimestampType::LogAppendTime;
     if log_append_time && header.is_log_append_time() {
         return Err(claims_append_time(header.record_count()));
@@ -156,7 +156,7 @@ fn malformed(error: records::BatchError) -> Refusal {
 }
 
 /// Takes the records of one partition of a Produce request: exactly one batch of format 2.
-pub(super) fn parse(bytes: Bytes) -> Result<Received, Refusal> {
+pub fn parse(bytes: Bytes) -> Result<Received, Refusal> {
     let (batch, rest) = Batch::parse(bytes).map_err(|error| match error {
         BatchError::Incomplete { .. } | BatchError::BadCount { .. } => {
             Refusal::new(ErrorCode::INVALID_RECORD, error.to_string())
@@ -226,8 +226,8 @@ fn check_records(
     mut records: RecordIter,
     config: &TopicConfig,
     (topic, partition): (&str, i32),
+    now: i64,
 ) -> Result<i64, Refusal> {
-    let now = unix_time_ms();
     let own_time = config.timestamp_type == TimestampType::CreateTime;
     let mut max_timestamp = i64::MIN;
     let mut keyless = Vec::new();
@@ -289,9 +289,9 @@ fn rebuild(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use synod_node::config::Config;
-    use synod_node::kafka_config::{ConfigView, StaticConfigs};
-    use synod_node::metadata::{BrokerId, MetadataImage, TopicImage};
+    use crate::config::Config;
+    use crate::kafka_config::{ConfigView, StaticConfigs};
+    use crate::metadata::{BrokerId, MetadataImage, TopicImage};
 
     const KIB: usize = 1 << 10;
 
@@ -305,13 +305,12 @@ mod tests {
         let config = TopicConfig { compression: wanted, max_batch_size, segment_size, ..config };
         let value = vec![0; size];
         let mut builder = BatchBuilder::new();
-        let record =
-            NewRecord { timestamp: unix_time_ms(), value: Some(&value), ..NewRecord::default() };
+        let record = NewRecord { timestamp: 0, value: Some(&value), ..NewRecord::default() };
         builder.append(&record).expect("space");
         let batch = builder.build(codec, ProducerStamp::NONE).expect("a batch");
         let mut received = parse(batch).expect("a batch");
         let mut look =
-            |effort| validate(&mut received, &config, 9, ("t", 0), effort).expect("valid");
+            |effort| validate(&mut received, &config, 9, ("t", 0), effort, 0).expect("valid");
         let is_brief = look(Effort::Brief).is_some();
         assert!(look(Effort::Full).is_some());
         is_brief

@@ -1,0 +1,47 @@
+//! The transport of a process's calls.
+
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use synod_node::calls::Transport;
+use synod_node::messages::ControlMessage;
+use synod_node::metadata::MetadataImage;
+use synod_paxos::NodeId;
+use synod_server::simulation::ImageReader;
+
+/// Keeps what a turn sends until the turn ends.
+#[derive(Clone, Debug)]
+pub(crate) struct Outbox {
+    pub(crate) image: ImageReader,
+    wall_ms: Arc<AtomicI64>,
+    sent: Arc<Mutex<Vec<(NodeId, ControlMessage)>>>,
+}
+
+impl Outbox {
+    pub(crate) fn new(image: ImageReader) -> Outbox {
+        Outbox { image, wall_ms: Arc::default(), sent: Arc::default() }
+    }
+
+    pub(crate) fn set_wall_ms(&self, wall_ms: i64) {
+        self.wall_ms.store(wall_ms, Ordering::Relaxed);
+    }
+
+    pub(crate) fn take(&self) -> Vec<(NodeId, ControlMessage)> {
+        std::mem::take(&mut *self.sent.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+}
+
+impl Transport for Outbox {
+    fn send(&self, to: NodeId, message: ControlMessage) -> bool {
+        self.sent.lock().unwrap_or_else(PoisonError::into_inner).push((to, message));
+        true
+    }
+
+    fn image(&self) -> Arc<MetadataImage> {
+        self.image.image()
+    }
+
+    fn wall_ms(&self) -> i64 {
+        self.wall_ms.load(Ordering::Relaxed)
+    }
+}
