@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use futures_util::future::{join, join_all};
 use synod_wire::assignor::{by_topic, partitions};
 use synod_wire::consumer_protocol::Assignment;
+use synod_wire::messages::consumer_group_describe::{self, ConsumerGroupDescribeRequest};
 use synod_wire::messages::delete_groups::DeleteGroupsRequest;
 use synod_wire::messages::describe_groups::{DescribeGroupsRequest, DescribedGroup};
 use synod_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
@@ -214,6 +215,9 @@ impl Admin {
     /// exist; older ones describe it as `Dead`.
     pub async fn group(&self, id: &str) -> Result<GroupDescription, Error> {
         let coordinator = self.coordinator(id);
+        if let Some(group) = consumer_group(&coordinator).await? {
+            return Ok(group);
+        }
         let request =
             DescribeGroupsRequest { groups: vec![id.into()], ..DescribeGroupsRequest::default() };
         let context = || format!("group {id}");
@@ -373,6 +377,54 @@ fn listed(response: ListGroupsResponse, coordinator: i32) -> impl Iterator<Item 
         protocol_type: group.protocol_type.into(),
         coordinator,
     })
+}
+
+/// Describes a group of the consumer protocol (KIP-848); `None` for any other group.
+async fn consumer_group(coordinator: &Coordinator) -> Result<Option<GroupDescription>, Error> {
+    let id = coordinator.group();
+    let request = ConsumerGroupDescribeRequest {
+        group_ids: vec![Str::from(&**id)],
+        ..ConsumerGroupDescribeRequest::default()
+    };
+    let context = || format!("group {id}");
+    let asked = coordinator.ask(&request, |response| {
+        let Some(group) = response.groups.first() else { return Ok(()) };
+        Error::check(group.error_code, context, group.error_message.as_deref())
+    });
+    let group = match asked.await {
+        Ok(response) => only(response.groups, &context())?,
+        Err(
+            Error::Unsupported { .. }
+            | Error::Broker {
+                code: ErrorCode::GROUP_ID_NOT_FOUND | ErrorCode::UNSUPPORTED_VERSION,
+                ..
+            },
+        ) => return Ok(None),
+        Err(error) => return Err(error),
+    };
+    let member = |member: consumer_group_describe::Member| {
+        let topics = member.assignment.topic_partitions.iter();
+        let assignment = topics.flat_map(|topic| {
+            topic.partitions.iter().map(|&index| TopicPartition::new(&*topic.topic_name, index))
+        });
+        GroupMember {
+            assignment: assignment.collect(),
+            id: member.member_id.into(),
+            instance_id: member.instance_id.map(Str::into),
+            client_id: member.client_id.into(),
+            host: member.client_host.into(),
+        }
+    };
+    let mut members: Vec<_> = group.members.into_iter().map(member).collect();
+    members.sort_by(|a, b| a.id.cmp(&b.id));
+    Ok(Some(GroupDescription {
+        id: group.group_id.into(),
+        state: group.group_state.into(),
+        protocol_type: "consumer".into(),
+        protocol: group.assignor_name.into(),
+        coordinator: coordinator.connect().await?.0,
+        members,
+    }))
 }
 
 fn described(group: DescribedGroup, coordinator: i32) -> Result<GroupDescription, Error> {

@@ -55,6 +55,15 @@ pub struct ConsumeArgs {
         add = complete::groups()
     )]
     pub group: Option<String>,
+    /// Group protocol to use with --group
+    #[arg(
+        long,
+        value_name = "PROTOCOL",
+        value_enum,
+        default_value = "classic",
+        requires = "group"
+    )]
+    pub group_protocol: GroupProtocol,
     /// Read only this partition; may be repeated
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(0..))]
     pub partition: Vec<i32>,
@@ -119,6 +128,15 @@ pub enum Isolation {
     ReadUncommitted,
 }
 
+/// How the members of a consumer group get their partitions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum GroupProtocol {
+    /// Let a member assign the partitions
+    Classic,
+    /// Let the broker assign the partitions (KIP-848)
+    Consumer,
+}
+
 impl From<Isolation> for cluster::Isolation {
     fn from(isolation: Isolation) -> Self {
         match isolation {
@@ -164,6 +182,10 @@ pub(super) async fn run(args: ConsumeArgs) -> Result<(), Failure> {
             consumer
         }
         Some(group) => {
+            let group = GroupConfig::new(group.as_str()).protocol(match args.group_protocol {
+                GroupProtocol::Classic => consumer::GroupProtocol::Classic,
+                GroupProtocol::Consumer => consumer::GroupProtocol::Consumer,
+            });
             let config = as_member(config, group, start, args.count)?;
             let mut consumer = Consumer::new(cluster, config)?;
             match &patterns {
@@ -197,7 +219,7 @@ async fn leave(mut consumer: Consumer) -> Result<(), Failure> {
 /// Settings of a reader that shares the topic with the other members of a group.
 fn as_member(
     config: ConsumerConfig,
-    group: &str,
+    group: GroupConfig,
     start: Start,
     count: Option<u64>,
 ) -> Result<ConsumerConfig, Failure> {
@@ -210,7 +232,7 @@ fn as_member(
             ));
         }
     };
-    let config = config.offset_reset(reset).group(GroupConfig::new(group));
+    let config = config.offset_reset(reset).group(group);
     // What is not printed must not be committed.
     Ok(if count.is_some() { config.max_poll_records(1) } else { config })
 }

@@ -69,7 +69,7 @@ pub use acl::AclCommand;
 pub use cluster::ClusterCommand;
 pub use cluster_config::OtherSettings;
 pub use connect::{AdminArgs, Connect};
-pub use consume::{ConsumeArgs, Isolation};
+pub use consume::{ConsumeArgs, GroupProtocol, Isolation};
 pub use diagnostics::{Diagnostic, DiagnosticsArgs};
 pub use doctor::DoctorArgs;
 pub use group::GroupCommand;

@@ -15,13 +15,13 @@ use crate::Error;
 const ERROR_CODE_AT: usize = 4;
 
 /// The last versions that the client speaks, where there are later ones. In those, topics have ids
-/// for names, producers get a new epoch with each transaction, groups assign on the broker, and
+/// for names, producers get a new epoch with each transaction, offset fetches name the member, and
 /// metadata can send a client back to where it began; brokers alone use some of them.
 const LAST_SPOKEN: [(ApiKey, i16); 8] = [
     (ApiKey::PRODUCE, 11),
     (ApiKey::FETCH, 12),
     (ApiKey::METADATA, 12),
-    (ApiKey::OFFSET_COMMIT, 8),
+    (ApiKey::OFFSET_COMMIT, 9),
     (ApiKey::OFFSET_FETCH, 8),
     (ApiKey::ADD_PARTITIONS_TO_TXN, 3),
     (ApiKey::END_TXN, 4),

@@ -41,8 +41,8 @@ impl Consumer {
     ///
     /// # Errors
     /// [`Error::Config`] without a group; [`Error::Broker`] with `REBALANCE_IN_PROGRESS`,
-    /// `ILLEGAL_GENERATION` or `UNKNOWN_MEMBER_ID` when the group has changed; what kept the
-    /// coordinator from answering.
+    /// `ILLEGAL_GENERATION`, `STALE_MEMBER_EPOCH` or `UNKNOWN_MEMBER_ID` when the group has
+    /// changed; what kept the coordinator from answering.
     pub async fn commit(&mut self) -> Result<(), Error> {
         let all = self.uncommitted(None);
         self.commit_offsets(all).await

@@ -4,20 +4,23 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use synod_wire::Str;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout};
 
 use super::commits::no_group;
 use super::fetching::Outcome;
-use super::group::config::GroupConfig;
+use super::group::config::{GroupConfig, GroupProtocol};
+use super::group::heartbeats::Heartbeats;
 use super::group::member::{Command, Counts, DesiredState, MemberTask, News, Shared};
 use super::group::offsets::CommittedOffset;
+use super::group::pace::new_member_id;
 use super::position::{self, Position};
 use super::{Consumer, ConsumerRecord};
 use crate::Error;
 use crate::cluster::TopicPartition;
 
-/// News that may wait; there are never more than three for one desired state.
+/// News that may wait for the next poll.
 const NEWS_LENGTH: usize = 16;
 
 /// Something that happens to a consumer, as [`Consumer::next_event`] tells it.
@@ -72,6 +75,7 @@ pub(super) struct Membership {
     commands: mpsc::Sender<Command>,
     news: mpsc::Receiver<(u64, News)>,
     pub(super) topics: BTreeSet<Arc<str>>,
+    regex: Option<Str>,
     owned: BTreeSet<TopicPartition>,
     /// The last assignment, perhaps let go meanwhile.
     previous: BTreeSet<TopicPartition>,
@@ -115,16 +119,21 @@ impl Consumer {
         topics: impl IntoIterator<Item = T>,
     ) -> Result<(), Error> {
         self.pattern = None;
-        self.subscribe_to(topics.into_iter().map(Into::into).collect())
+        self.subscribe_to(topics.into_iter().map(Into::into).collect(), None)
     }
 
-    pub(super) fn subscribe_to(&mut self, topics: BTreeSet<Arc<str>>) -> Result<(), Error> {
+    pub(super) fn subscribe_to(
+        &mut self,
+        topics: BTreeSet<Arc<str>>,
+        regex: Option<Str>,
+    ) -> Result<(), Error> {
         let coordinator = self.coordinator()?.clone();
         let Some(config) = self.config.group.clone() else { return Err(no_group()) };
         self.cluster.want_topics(&topics);
         self.wants_refresh = true;
         if let Some(membership) = &mut self.membership {
             membership.topics = topics;
+            membership.regex = regex;
             let owned = membership.owned.clone();
             let is_gone =
                 |partition: &TopicPartition| !membership.topics.contains(&partition.topic);
@@ -147,13 +156,19 @@ impl Consumer {
             news: told,
             number: 0,
         };
-        tokio::spawn(task.run());
+        match config.protocol {
+            GroupProtocol::Classic => tokio::spawn(task.run()),
+            GroupProtocol::Consumer => {
+                tokio::spawn(Heartbeats::new(task, new_member_id()?, &self.config.rack).run())
+            }
+        };
         self.membership = Some(Membership {
             config,
             shared,
             commands,
             news,
             topics,
+            regex,
             owned: BTreeSet::new(),
             previous: BTreeSet::new(),
             state: State::Joining,
@@ -301,7 +316,11 @@ impl Consumer {
         if number != membership.number {
             return;
         }
+        let is_busy = matches!(membership.state, State::LettingGo(_) | State::Committing(_));
         match news {
+            // The task repeats the assignment after the desired state that follows.
+            News::Assigned { .. }
+                if is_busy && membership.config.protocol == GroupProtocol::Consumer => {}
             News::Assigned { partitions, partition_counts } => {
                 membership.counts = partition_counts;
                 membership.state = State::Member;
@@ -399,6 +418,7 @@ impl Consumer {
         let desired = DesiredState {
             number: membership.number + 1,
             topics: membership.topics.clone(),
+            regex: membership.regex.clone(),
             owned: membership.owned.clone(),
             previous: membership.previous.clone(),
         };

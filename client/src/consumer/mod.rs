@@ -58,7 +58,7 @@ use session::Session;
 
 pub use committer::Committer;
 pub use config::{ConsumerConfig, OffsetReset};
-pub use group::config::GroupConfig;
+pub use group::config::{GroupConfig, GroupProtocol};
 pub use group::offsets::CommittedOffset;
 pub use grouped::ConsumerEvent;
 pub use position::Start;

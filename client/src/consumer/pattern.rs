@@ -6,8 +6,8 @@ use std::sync::Arc;
 use regex_lite::Regex;
 use tokio::time::Instant;
 
-use super::Consumer;
 use super::fetching::Outcome;
+use super::{Consumer, GroupProtocol};
 use crate::cluster::Metadata;
 use crate::{Cluster, Error};
 
@@ -30,7 +30,8 @@ impl Pattern {
 
 impl Consumer {
     /// As [`Consumer::subscribe`], to all topics whose whole names match a regular expression.
-    /// Topics that come or go later are noticed within the metadata's greatest age.
+    /// Topics that come or go later are noticed within the metadata's greatest age. With the
+    /// consumer protocol the coordinator matches the expression (RE2 syntax) and notices them.
     ///
     /// ```no_run
     /// # async fn example(mut consumer: synod_client::consumer::Consumer)
@@ -46,11 +47,14 @@ impl Consumer {
     pub async fn subscribe_pattern(&mut self, pattern: &str) -> Result<(), Error> {
         let regex = Regex::new(&format!("^(?:{pattern})$"));
         let regex = regex.map_err(|error| Error::config(format!("'{pattern}': {error}")))?;
+        if self.config.group.as_ref().is_some_and(|it| it.protocol == GroupProtocol::Consumer) {
+            return self.subscribe_to(BTreeSet::new(), Some(pattern.into()));
+        }
         let metadata = self.cluster.all_topics().await?;
         let mut pattern = Pattern { regex, matched: BTreeSet::new(), look_at: None };
         pattern.matched = pattern.matching(&metadata);
         pattern.look_at = Some(next_look(&self.cluster));
-        self.subscribe_to(pattern.matched.clone())?;
+        self.subscribe_to(pattern.matched.clone(), None)?;
         self.pattern = Some(pattern);
         Ok(())
     }
@@ -83,7 +87,7 @@ impl Consumer {
         };
         if matched != pattern.matched {
             pattern.matched.clone_from(&matched);
-            if let Err(error) = self.subscribe_to(matched) {
+            if let Err(error) = self.subscribe_to(matched, None) {
                 // It was subscribed before, so there is a group.
                 tracing::error!(%error, "cannot update the pattern subscription");
             }

@@ -7,6 +7,16 @@ use synod_wire::assignor::Assignor;
 
 use crate::Error;
 
+/// How the members of a consumer group get their partitions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum GroupProtocol {
+    /// All members rejoin for every rebalance, and one of them assigns.
+    #[default]
+    Classic,
+    /// The coordinator assigns, and only partitions that move are paused (KIP-848).
+    Consumer,
+}
+
 /// Settings of a consumer's membership in a group.
 ///
 /// ```
@@ -18,6 +28,8 @@ use crate::Error;
 pub struct GroupConfig {
     pub(crate) id: Arc<str>,
     pub(crate) instance_id: Option<Arc<str>>,
+    pub(crate) protocol: GroupProtocol,
+    pub(crate) server_assignor: Option<Arc<str>>,
     pub(crate) assignors: Vec<Assignor>,
     pub(crate) session_timeout: Duration,
     pub(crate) heartbeat_interval: Duration,
@@ -31,6 +43,8 @@ impl GroupConfig {
         Self {
             id: id.into(),
             instance_id: None,
+            protocol: GroupProtocol::default(),
+            server_assignor: None,
             assignors: vec![Assignor::Range, Assignor::CooperativeSticky],
             session_timeout: Duration::from_secs(45),
             heartbeat_interval: Duration::from_secs(3),
@@ -43,6 +57,21 @@ impl GroupConfig {
     /// and nobody else is disturbed. Default none.
     pub fn instance_id(mut self, id: impl Into<Arc<str>>) -> Self {
         self.instance_id = Some(id.into());
+        self
+    }
+
+    /// The group protocol. With [`GroupProtocol::Consumer`] the broker chooses the assignor and the
+    /// heartbeat interval and matches patterns, and [`GroupConfig::session_timeout`] only limits
+    /// how long partitions are read without reaching the coordinator. Default classic.
+    pub fn protocol(mut self, protocol: GroupProtocol) -> Self {
+        self.protocol = protocol;
+        self
+    }
+
+    /// The broker's assignor for the consumer protocol: `uniform` or `range`. The group uses the one
+    /// that most members name. Default: the broker's choice.
+    pub fn server_assignor(mut self, name: impl Into<Arc<str>>) -> Self {
+        self.server_assignor = Some(name.into());
         self
     }
 
@@ -82,7 +111,8 @@ impl GroupConfig {
 
     /// Whether partitions are kept while the group changes.
     pub(crate) fn is_cooperative(&self) -> bool {
-        self.assignors.iter().all(|assignor| assignor.is_cooperative())
+        self.protocol == GroupProtocol::Consumer
+            || self.assignors.iter().all(|assignor| assignor.is_cooperative())
     }
 
     pub(crate) fn validate(&self) -> Result<(), Error> {
@@ -91,6 +121,9 @@ impl GroupConfig {
         }
         if self.heartbeat_interval.is_zero() || self.heartbeat_interval >= self.session_timeout {
             return Err(Error::config("heartbeat_interval must be shorter than session_timeout"));
+        }
+        if self.server_assignor.is_some() && self.protocol == GroupProtocol::Classic {
+            return Err(Error::config("server_assignor needs GroupProtocol::Consumer"));
         }
         if self.max_poll_interval.is_zero() {
             return Err(Error::config("max_poll_interval must not be 0"));

@@ -35,6 +35,8 @@ pub(crate) struct DesiredState {
     /// News that follow from it carry the same number.
     pub(crate) number: u64,
     pub(crate) topics: BTreeSet<Arc<str>>,
+    /// A pattern for the coordinator to match, with the consumer protocol.
+    pub(crate) regex: Option<Str>,
     /// What it holds on to meanwhile.
     pub(crate) owned: BTreeSet<TopicPartition>,
     /// What it had last, perhaps let go.
@@ -146,7 +148,7 @@ impl MemberTask {
         }
     }
 
-    async fn tell(&self, news: News) {
+    pub(super) async fn tell(&self, news: News) {
         // A consumer that is gone needs no news.
         let _ = self.news.send((self.number, news)).await;
     }
@@ -187,13 +189,9 @@ impl MemberTask {
                 command = self.commands.recv() => return command,
                 () = sleep_until(next) => {}
             }
-            if self.shared.last_poll().elapsed() > self.config.max_poll_interval {
+            if let Some(error) = self.poll_overdue() {
                 self.leave("the consumer exceeded max_poll_interval").await;
-                let millis = self.config.max_poll_interval.as_millis();
-                self.tell(News::Lost(Error::config(format!(
-                    "no poll for more than max_poll_interval ({millis} ms): left the group"
-                ))))
-                .await;
+                self.tell(News::Lost(error)).await;
                 return self.commands.recv().await;
             }
             let now = Instant::now();
@@ -224,6 +222,16 @@ impl MemberTask {
                 },
             }
         }
+    }
+
+    /// The reason to leave the group, if the consumer has stopped polling.
+    pub(super) fn poll_overdue(&self) -> Option<Error> {
+        let millis = self.config.max_poll_interval.as_millis();
+        (self.shared.last_poll().elapsed() > self.config.max_poll_interval).then(|| {
+            Error::config(format!(
+                "no poll for more than max_poll_interval ({millis} ms): left the group"
+            ))
+        })
     }
 
     /// The group has forgotten this member.

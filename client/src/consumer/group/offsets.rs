@@ -92,7 +92,14 @@ pub(crate) async fn commit(
         for answer in &topic.partitions {
             let partition = TopicPartition::new(name.clone(), answer.partition_index);
             let context = || format!("{group}, {partition}");
-            let result = Error::check(answer.error_code, context, None);
+            let code = match answer.error_code {
+                // Before version 9, a member of a group that is gone got this code.
+                ErrorCode::GROUP_ID_NOT_FOUND if identity.generation >= 0 => {
+                    ErrorCode::ILLEGAL_GENERATION
+                }
+                code => code,
+            };
+            let result = Error::check(code, context, None);
             results.insert(partition, result);
         }
     }
