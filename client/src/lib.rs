@@ -2,7 +2,8 @@
 //!
 //! * [`Cluster`] finds the brokers and keeps connections to them; everything else is built on it.
 //! * [`producer::Producer`] writes records: idempotent, batched, with back-pressure.
-//! * [`consumer::Consumer`] reads partitions.
+//! * [`consumer::Consumer`] reads partitions, alone or in a consumer group.
+//! * [`consumer::ShareConsumer`] takes records from a queue, as a member of a share group.
 //! * [`admin::Admin`] creates and changes topics, access rules, users and quotas.
 //! * [`security`] has TLS and SASL.
 //! * [`history::History`] judges what clients saw: is it what the cluster promised?

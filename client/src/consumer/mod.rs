@@ -30,6 +30,7 @@ mod pattern;
 mod position;
 mod progress;
 mod session;
+mod share;
 mod stream;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -64,6 +65,9 @@ pub use grouped::ConsumerEvent;
 pub use position::Start;
 #[cfg(feature = "cli")]
 pub(crate) use position::resolve;
+pub use share::{
+    Acknowledgement, AcknowledgementMode, Confirmation, ShareConfig, ShareConsumer, ShareRecord,
+};
 pub use stream::RecordStream;
 pub use synod_wire::assignor::Assignor;
 
