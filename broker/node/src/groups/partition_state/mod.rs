@@ -8,10 +8,12 @@
 //! * the *epoch*, which is new whenever the state is created or reset;
 //! * the *sequence*, which orders the writes of one round.
 
+mod calls;
 mod record;
 mod request;
 mod rules;
 
+pub use calls::ReadOffsets;
 pub use record::{PartitionState, StateCounts, StateRecord, StoredState};
 pub use request::{
     PeekState, ReadState, StateChange, StateError, StateKey, StateRead, StateRequest, States,

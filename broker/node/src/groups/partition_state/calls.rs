@@ -1,0 +1,52 @@
+//! The requests about partition states as calls between brokers.
+
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+use synod_log::key::PartitionKey;
+
+use super::record::PartitionState;
+use super::request::{PeekState, ReadState, StateError, StateRead, StateRequest, WriteState};
+use crate::calls::{Call, Calls};
+use crate::groups::request::{GroupRequest, Reply};
+
+impl Call for ReadState {
+    const KIND: i16 = -10;
+    type Response = Result<StateRead, StateError>;
+
+    fn serve(self, key: PartitionKey, calls: &Calls, reply: Reply<Self::Response>) {
+        calls.serve(key, GroupRequest::State(StateRequest::Read(self, reply)));
+    }
+}
+
+impl Call for WriteState {
+    const KIND: i16 = -11;
+    type Response = Result<(), StateError>;
+
+    fn serve(self, key: PartitionKey, calls: &Calls, reply: Reply<Self::Response>) {
+        calls.serve(key, GroupRequest::State(StateRequest::Write(self, reply)));
+    }
+}
+
+impl Call for PeekState {
+    const KIND: i16 = -12;
+    type Response = Result<Option<PartitionState>, StateError>;
+
+    fn serve(self, key: PartitionKey, calls: &Calls, reply: Reply<Self::Response>) {
+        calls.serve(key, GroupRequest::State(StateRequest::Peek(self, reply)));
+    }
+}
+
+/// Asks a user partition for the offsets from its log start to its high watermark, for the lag.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct ReadOffsets;
+
+impl Call for ReadOffsets {
+    const KIND: i16 = -13;
+    const TIMEOUT_MS: u64 = 1000;
+    type Response = Option<Range<u64>>;
+
+    fn serve(self, key: PartitionKey, calls: &Calls, reply: Reply<Self::Response>) {
+        reply.send(calls.view(key).map(|view| view.log().start()..view.high_watermark()));
+    }
+}
