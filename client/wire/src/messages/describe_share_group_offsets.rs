@@ -75,5 +75,8 @@ structs! {
         error_code: ErrorCode => 0..;
         /// A description of the error.
         error_message: Option<Str> => 0..;
+        /// Synod's own: the numbers of records that are in flight, retrying, being archived and
+        /// dead, and the error code of the dead-letter topic.
+        synod: Vec<i64> => 1.., tag 21337;
     }
 }
