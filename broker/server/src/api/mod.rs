@@ -59,6 +59,7 @@ mod quotas;
 #[cfg(test)]
 mod reading_tests;
 mod sasl;
+mod share_offsets;
 mod succession;
 mod sync_group;
 mod timeout;
@@ -317,6 +318,12 @@ apis! {
         => list_transactions::handle;
     consumer_group_heartbeat::ConsumerGroupHeartbeatRequest, 0..=1, []
         => consumer_group_heartbeat::handle;
+    describe_share_group_offsets::DescribeShareGroupOffsetsRequest, 0..=1,
+        [Describe Group, Describe Topic] => share_offsets::describe;
+    alter_share_group_offsets::AlterShareGroupOffsetsRequest, 0..=0, [Read Group, Read Topic]
+        => share_offsets::alter;
+    delete_share_group_offsets::DeleteShareGroupOffsetsRequest, 0..=0, [Delete Group, Read Topic]
+        => share_offsets::delete;
     list_config_resources::ListConfigResourcesRequest, 0..=1, [DescribeConfigs Cluster]
         => list_config_resources::handle;
     alter_client_quotas::AlterClientQuotasRequest, 0..=1, [AlterConfigs Cluster] => quotas::alter;

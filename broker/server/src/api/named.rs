@@ -47,6 +47,12 @@ named! {
     };
     offset_delete::OffsetDeleteRequest
         => |it| it.topics.iter().map(|topic| topic.partitions.len());
+    describe_share_group_offsets::DescribeShareGroupOffsetsRequest => |it| {
+        let topics = it.groups.iter().flat_map(|group| group.topics.iter().flatten());
+        topics.map(|topic| topic.partitions.len())
+    };
+    alter_share_group_offsets::AlterShareGroupOffsetsRequest
+        => |it| it.topics.iter().map(|topic| topic.partitions.len());
     delete_records::DeleteRecordsRequest
         => |it| it.topics.iter().map(|topic| topic.partitions.len());
     offset_for_leader_epoch::OffsetForLeaderEpochRequest
@@ -105,6 +111,7 @@ nameless! {
     sync_group::SyncGroupRequest;
     describe_groups::DescribeGroupsRequest;
     list_groups::ListGroupsRequest;
+    delete_share_group_offsets::DeleteShareGroupOffsetsRequest;
     delete_groups::DeleteGroupsRequest;
     api_versions::ApiVersionsRequest;
     init_producer_id::InitProducerIdRequest;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use synod_node::metadata::MetadataImage;
+use synod_node::metadata::{MetadataImage, TopicId};
 use synod_wire::security::ResourceType::Topic;
 use synod_wire::{ErrorCode, Str};
 
@@ -19,6 +19,12 @@ impl TopicRights {
     pub(super) fn new<'a>(context: &Context, names: impl Iterator<Item = &'a Str>) -> TopicRights {
         let denied = names.filter(|name| context.check(Topic, name).is_err());
         TopicRights { image: context.image(), denied: denied.cloned().collect() }
+    }
+
+    /// The id of one of those topics.
+    pub(super) fn topic_id(&self, topic: &str) -> Result<TopicId, ErrorCode> {
+        self.check(topic, 0)?;
+        self.image.topic_id(topic).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
     }
 
     /// Checks a partition of one of those topics. Who may not use it does not hear whether it

@@ -1,5 +1,6 @@
 //! The record of `__consumer_offsets` that holds the state of one partition.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes};
@@ -40,10 +41,11 @@ pub struct StateCounts {
 }
 
 impl PartitionState {
-    /// The number of unfinished records in a partition that ends at `end`.
+    /// The number of unfinished records in a partition that has these offsets.
     #[must_use]
-    pub fn lag(&self, end: u64) -> u64 {
-        end.saturating_sub(self.start_offset).saturating_sub(self.counts.finished)
+    pub fn lag(&self, log: Range<u64>) -> u64 {
+        let unfinished = log.end.saturating_sub(self.start_offset);
+        unfinished.saturating_sub(self.counts.finished).min(log.end.saturating_sub(log.start))
     }
 }
 
