@@ -90,3 +90,17 @@ groups:
         expr: (synod_certificate_expiry_timestamp_seconds > 0) - time() < 7 * 86400
         annotations:
           summary: "A certificate of {{ $labels.instance }} expires within a week"
+      - alert: SynodQueueStalled
+        expr: synod_queue_oldest_seconds > 3600
+        for: 5m
+        annotations:
+          summary: "The oldest unfinished record of queue {{ $labels.consumergroup }} in {{ $labels.topic }} is {{ $value | humanizeDuration }} old"
+      - alert: SynodQueueDeadLetters
+        expr: sum by (consumergroup, topic) (increase(synod_queue_dead_total[15m])) > 0
+        annotations:
+          summary: "Queue {{ $labels.consumergroup }} has given up on records of {{ $labels.topic }}"
+      - alert: SynodQueueDeadLettersBlocked
+        expr: synod_queue_blocked_partitions > 0
+        for: 1m
+        annotations:
+          summary: "Queue {{ $labels.consumergroup }} cannot write to its dead-letter topic; run synod queue describe"

@@ -166,6 +166,16 @@ impl Traffic {
 
 #[test]
 #[ignore = "interop"]
+fn queue_alerts_fire_for_old_records_and_dead_letters() {
+    let rules = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/interop/queue_alerts.yml");
+    let promtool = install::prometheus().join("usr/bin/promtool");
+    let output =
+        Command::new(promtool).args(["test", "rules"]).arg(rules).output().expect("it runs");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+}
+
+#[test]
+#[ignore = "interop"]
 fn dashboard_and_alerts_tell_of_a_cluster_what_is_so() {
     let mut world = World::start();
     world.create("orders", 6);

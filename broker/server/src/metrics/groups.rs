@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::encode::{Encoder, Kind, label};
+use super::queues::{QueueSnapshot, queues};
 
 /// Consumer groups at a look.
 #[derive(Clone, Debug, Default)]
@@ -27,6 +28,8 @@ pub struct GroupSnapshot {
     pub member_count: usize,
     /// Its committed offsets, ordered by topic and partition.
     pub offsets: Vec<GroupOffsetSnapshot>,
+    /// The topics of a share group, ordered by name.
+    pub queues: Vec<QueueSnapshot>,
 }
 
 /// A group's committed offset.
@@ -99,6 +102,7 @@ pub(super) fn groups(out: &mut Encoder, snapshot: &GroupsSnapshot) {
         }
     }
     sums(out, &groups);
+    queues(out, &Vec::from_iter(groups.iter().map(|(labels, it)| (&**labels, &*it.queues))));
     rebalances(out, &snapshot.rebalances);
 }
 

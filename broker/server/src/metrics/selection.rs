@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::encode::{Encoder, Kind};
 use super::groups::GroupSnapshot;
+use super::queues;
 use super::source::{PartitionSnapshot, Snapshot};
 
 /// Most bytes of a sample's line besides the topic and the group, on average over its families.
@@ -79,7 +80,9 @@ fn group_size(group: &GroupSnapshot) -> usize {
     let escapes = group.group.matches(['\\', '"', '\n']).count();
     let line_size = LINE_SIZE + "consumergroup=\"\",".len() + group.group.len() + escapes;
     let offsets = group.offsets.iter().map(|it| OFFSET_LINES * (line_size + it.topic.len()));
-    GROUP_LINES * line_size + offsets.sum::<usize>()
+    let queues =
+        group.queues.iter().map(|it| queues::FAMILIES.len() * (line_size + it.topic.len()));
+    GROUP_LINES * line_size + offsets.chain(queues).sum::<usize>()
 }
 
 fn take(left: &mut usize, size: usize) -> bool {

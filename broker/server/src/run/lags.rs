@@ -175,10 +175,17 @@ fn questions(broker: &Broker) -> Questions {
     let mut count = 0;
     for overview in broker.group_overviews().all() {
         let facts = overview.groups().filter_map(|(group, ..)| overview.state().group(group));
-        for (at, committed) in facts.flat_map(|facts| facts.offsets.iter()) {
-            let topic = image.topic_id(&at.topic);
-            let places = (topic, u32::try_from(at.partition), u64::try_from(committed.offset));
-            let (Some(topic), Ok(partition), Ok(offset)) = places else { continue };
+        let positions = facts.flat_map(|facts| {
+            let committed = facts.offsets.iter().filter_map(|(at, committed)| {
+                let key = image.topic_id(&at.topic)?.partition(at.partition.try_into().ok()?);
+                Some((key, committed.offset.try_into().ok()?))
+            });
+            let shared = facts.partitions.iter();
+            committed
+                .chain(shared.filter_map(|(key, it)| Some((*key, it.state.as_ref()?.start_offset))))
+        });
+        for (key, offset) in positions {
+            let (topic, partition) = (TopicId::of(key), key.partition);
             let Some(found) = image.partition(topic, partition) else { continue };
             if found.replicas.contains(&broker.id()) {
                 continue;

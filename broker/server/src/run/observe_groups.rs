@@ -1,13 +1,20 @@
 //! What a scrape of the metrics sees of consumer groups.
 
+use std::collections::BTreeMap;
+use std::ops::Range;
+
 use synod_log::batch::BatchHeader;
+use synod_log::key::PartitionKey;
 
 use super::lags::Lags;
 use crate::broker::Broker;
 use crate::clock::unix_time_ms;
-use crate::metrics::{GroupOffsetSnapshot, GroupSnapshot, GroupsSnapshot, RebalanceSnapshot};
+use crate::metrics::{
+    GroupOffsetSnapshot, GroupSnapshot, GroupsSnapshot, QueueSnapshot, RebalanceSnapshot,
+};
+use synod_node::groups::partition_state::States;
 use synod_node::groups::{Cause, CommittedOffset, Overview, TopicPartition};
-use synod_node::metadata::MetadataImage;
+use synod_node::metadata::{MetadataImage, TopicId};
 use synod_node::partition::PartitionView;
 
 /// Committed offsets whose lag in seconds one scrape looks up: each may read from the disk.
@@ -57,12 +64,16 @@ impl Look<'_> {
                 state,
                 member_count,
                 offsets,
+                queues: facts.map_or(Vec::new(), |facts| self.queues(&facts.partitions)),
             });
         }
     }
 
     fn offset(&mut self, at: &TopicPartition, offset: &CommittedOffset) -> GroupOffsetSnapshot {
-        let found = u64::try_from(offset.offset).ok().and_then(|next| self.lag(at, next));
+        let found = u64::try_from(offset.offset).ok().and_then(|next| {
+            let key = self.image.topic_id(&at.topic)?.partition(at.partition.try_into().ok()?);
+            self.lag(key, next, |log| log.end.saturating_sub(next.max(log.start)))
+        });
         GroupOffsetSnapshot {
             topic: at.topic.as_str().into(),
             partition: at.partition,
@@ -72,23 +83,48 @@ impl Look<'_> {
         }
     }
 
-    /// Records and seconds from `next` to the end of a partition, as far as known.
-    fn lag(&mut self, at: &TopicPartition, next: u64) -> Option<(u64, Option<f64>)> {
-        let topic = self.image.topic_id(&at.topic)?;
-        let partition = u32::try_from(at.partition).ok()?;
-        let behind = |log_start: u64, end: u64| end.saturating_sub(next.max(log_start));
-        let (lag, time_ms) = match self.broker.directory().partition(topic, partition) {
-            Some(view) => {
-                let lag = behind(view.log().start(), view.high_watermark());
-                let looks = lag > 0 && self.lags_left > 0;
-                self.lags_left -= usize::from(looks);
-                (lag, looks.then(|| first_time_ms(&view, next)).flatten())
-            }
-            None => {
-                let known = self.lags.known(topic.partition(partition))?;
-                (behind(known.log_start, known.high_watermark), known.first_time_ms(next))
-            }
-        };
+    /// Sums up a share group's partitions by topic.
+    fn queues(&mut self, states: &States) -> Vec<QueueSnapshot> {
+        let mut by_topic = BTreeMap::new();
+        for (key, stored) in states {
+            let Some(found) = self.image.topic_by_id(TopicId::of(*key)) else { continue };
+            let new = || QueueSnapshot { topic: found.name.clone(), ..QueueSnapshot::default() };
+            let queue = by_topic.entry(found.name.clone()).or_insert_with(new);
+            let Some(state) = &stored.state else { continue };
+            let found = self.lag(*key, state.start_offset, |log| state.lag(log));
+            let (lag, seconds) = found.unwrap_or_default();
+            queue.lag += lag;
+            queue.oldest_seconds = queue.oldest_seconds.max(seconds.unwrap_or_default());
+            queue.in_flight += state.counts.in_flight;
+            queue.retrying += state.counts.retrying;
+            queue.archiving += state.counts.archiving;
+            queue.dead += state.counts.dead;
+            queue.blocked += u64::from(state.counts.dead_letter_error != 0);
+        }
+        by_topic.into_values().collect()
+    }
+
+    /// Records and seconds from `next` to the end of a partition, as far as known. `behind` counts
+    /// the records, given the offsets of the log.
+    fn lag(
+        &mut self,
+        key: PartitionKey,
+        next: u64,
+        behind: impl Fn(Range<u64>) -> u64,
+    ) -> Option<(u64, Option<f64>)> {
+        let (lag, time_ms) =
+            match self.broker.directory().partition(TopicId::of(key), key.partition) {
+                Some(view) => {
+                    let lag = behind(view.log().start()..view.high_watermark());
+                    let looks = lag > 0 && self.lags_left > 0;
+                    self.lags_left -= usize::from(looks);
+                    (lag, looks.then(|| first_time_ms(&view, next)).flatten())
+                }
+                None => {
+                    let known = self.lags.known(key)?;
+                    (behind(known.log_start..known.high_watermark), known.first_time_ms(next))
+                }
+            };
         let age = |time_ms: i64| self.now_ms.saturating_sub(time_ms).max(0) as f64 / 1000.0;
         Some((lag, if lag == 0 { Some(0.0) } else { time_ms.map(age) }))
     }
