@@ -24,7 +24,9 @@ use clap::{CommandFactory, Parser, Subcommand};
 use std::ffi::OsString;
 use std::process::ExitCode;
 use synod_benches::cli::BenchCommand;
-use synod_client::cli::{ClientCommand, ClusterCommand, SecurityCommand, StoreCommand};
+use synod_client::cli::{
+    ClientCommand, ClusterCommand, QueueCommand, SecurityCommand, StoreCommand,
+};
 
 /// Exit code of a wrong command line or configuration.
 const EXIT_USAGE: u8 = 2;
@@ -59,6 +61,9 @@ enum Command {
     Config(config::ConfigCommand),
     #[command(flatten)]
     Client(Box<ClientCommand>),
+    /// Create, inspect and process job queues (share groups)
+    #[command(subcommand, alias = "queues")]
+    Queue(Box<QueueCommand>),
     #[command(flatten)]
     Store(Box<StoreCommand>),
     #[command(flatten)]
@@ -133,6 +138,7 @@ impl Command {
                 }
                 recover_directory(&command).unwrap_or_else(|| run_client(command.run()))
             }
+            Command::Queue(command) => run_client(command.run()),
             Command::Store(command) => run_client(command.run()),
             Command::Security(command) => run_client(command.run()),
             Command::Cert(args) => args.run(),

@@ -365,7 +365,7 @@ impl Admin {
         Ok(results)
     }
 
-    fn coordinator(&self, group: &str) -> Coordinator {
+    pub(super) fn coordinator(&self, group: &str) -> Coordinator {
         Coordinator::new(self.cluster.clone(), group.into())
     }
 }

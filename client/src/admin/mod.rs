@@ -20,6 +20,7 @@ mod broker_settings;
 mod cluster;
 mod compaction;
 mod configs;
+mod group_configs;
 mod groups;
 mod hanging;
 #[cfg(feature = "cli")]
@@ -30,6 +31,7 @@ mod quorum;
 mod quotas;
 mod reassignments;
 mod records;
+mod share_groups;
 mod topics;
 mod transactions;
 mod users;
@@ -44,6 +46,7 @@ pub(crate) use broker_settings::BrokerSetting;
 pub use cluster::{ClusterDescription, LogDir, ReplicaSize};
 pub use compaction::ReplicaCompaction;
 pub use configs::{ConfigChange, ConfigEntry, ConfigResource, ConfigSource};
+pub use group_configs::GroupConfigEntry;
 pub use groups::{GroupDescription, GroupMember, ListedGroup, ReachableGroups};
 pub use hanging::HangingTransaction;
 #[cfg(feature = "cli")]
@@ -55,6 +58,7 @@ pub use quorum::ReplicaStatus as ReplicaStanding;
 pub use quorum::{Ballot, RegisteredBroker, ReplicaFault, ReplicaRole, ReplicaStatus};
 pub use quotas::QuotaEntity;
 pub use reassignments::Reassignment;
+pub use share_groups::{ShareCounts, ShareOffset};
 pub use synod_wire::health::{MajorityLost, MetadataFault};
 pub use synod_wire::messages::operate_cluster::{
     ClusterOperation, Loss, Outlook, PlannedMove, Remains,

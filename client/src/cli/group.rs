@@ -26,6 +26,8 @@ pub enum GroupCommand {
     Delete(DeleteArgs),
     /// Delete a group's committed offsets for topics
     OffsetDelete(OffsetDeleteArgs),
+    /// Show or change the configs of a consumer group or share group
+    Config(super::group_config::ConfigArgs),
 }
 
 /// Arguments of `group list`.
@@ -58,7 +60,7 @@ pub struct ResetArgs {
     /// Group id
     #[arg(add = complete::groups())]
     pub group: String,
-    /// Topics to reset, as TOPIC or TOPIC:0,1 [default: all with committed offsets]
+    /// Topics to reset, as TOPIC or TOPIC:0,1 [default: all for which the group has offsets]
     #[arg(short = 't', long = "topic", value_name = "TOPIC[:N,…]", add = complete::topics())]
     pub topics: Vec<String>,
     /// Comma-separated topics to reset, in rpk's syntax
@@ -66,7 +68,7 @@ pub struct ResetArgs {
     pub topic_list: Vec<String>,
     #[command(flatten)]
     pub(super) to: ResetTo,
-    /// Show the new offsets without committing them
+    /// Show the new offsets without storing them
     #[arg(long)]
     pub dry_run: bool,
     #[command(flatten)]

@@ -5,15 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 use synod_wire::security::Escaped;
 
+use super::connect::AdminArgs;
 use super::each::{Outcome, for_each};
 use super::group::{
     DeleteArgs, DescribeArgs, GroupCommand, ListArgs, OffsetDeleteArgs, ResetArgs, ResetTo,
 };
 use super::group_lag::{Lag, lags};
 use super::output::{Failure, all_well, print, print_table, shown};
-use super::{topic_names, watch};
+use super::{group_config, topic_names, watch};
 use crate::Error;
-use crate::admin::{Admin, GroupDescription, GroupMember};
+use crate::admin::{Admin, GroupDescription, GroupMember, ReachableGroups};
 use crate::cluster::{Isolation, OffsetSpec, PerPartition, TopicPartition};
 use crate::consumer::{CommittedOffset, Start};
 
@@ -24,6 +25,7 @@ pub(super) async fn run(command: GroupCommand) -> Result<(), Failure> {
         GroupCommand::Reset(args) => reset(args).await,
         GroupCommand::Delete(args) => delete(args).await,
         GroupCommand::OffsetDelete(args) => delete_offsets(args).await,
+        GroupCommand::Config(args) => group_config::run(args).await,
     }
 }
 
@@ -38,6 +40,7 @@ struct Listed {
 async fn list(args: ListArgs) -> Result<(), Failure> {
     let admin = args.admin.admin().await?;
     let found = admin.reachable_groups().await;
+    let unlisted = unlisted(&found);
     let groups = found.groups.into_iter().map(|group| Listed {
         group: group.id,
         state: group.state,
@@ -53,7 +56,12 @@ async fn list(args: ListArgs) -> Result<(), Failure> {
         let rows: Vec<_> = groups.iter().map(row).collect();
         print_table(["GROUP", "STATE", "TYPE", "COORDINATOR"], &rows)
     })?;
-    let silent = found.silent.into_iter().map(|(broker, error)| {
+    all_well(unlisted)
+}
+
+/// The reasons why a list of groups is incomplete.
+pub(super) fn unlisted(found: &ReachableGroups) -> Vec<String> {
+    let silent = found.silent.iter().map(|(broker, error)| {
         format!("coordinator {broker} did not respond, so its groups are missing: {error}")
     });
     let leaderless = (!found.leaderless.is_empty()).then(|| {
@@ -62,7 +70,7 @@ async fn list(args: ListArgs) -> Result<(), Failure> {
             "{count} partitions of __consumer_offsets have no leader, so their groups are missing"
         )
     });
-    all_well(silent.chain(leaderless))
+    silent.chain(leaderless).collect()
 }
 
 #[derive(Serialize)]
@@ -236,6 +244,15 @@ async fn reset(args: ResetArgs) -> Result<(), Failure> {
         let wanted = targets.iter().map(|(p, &offset)| (p.clone(), CommittedOffset::new(offset)));
         all_well(failures(admin.alter_group_offsets(group, &wanted.collect()).await?))?;
     }
+    show_reset(&args.admin, args.dry_run, &offsets, &targets)
+}
+
+pub(super) fn show_reset(
+    args: &AdminArgs,
+    is_dry_run: bool,
+    offsets: &BTreeMap<TopicPartition, CommittedOffset>,
+    targets: &BTreeMap<TopicPartition, i64>,
+) -> Result<(), Failure> {
     let moved = targets.iter().map(|(partition, &after)| Moved {
         topic: partition.topic.to_string(),
         partition: partition.partition,
@@ -243,19 +260,19 @@ async fn reset(args: ResetArgs) -> Result<(), Failure> {
         after,
     });
     let moved: Vec<_> = moved.collect();
-    args.admin.show(&moved, |moved| {
+    args.show(&moved, |moved| {
         let row = |moved: &Moved| {
             let (partition, after) = (moved.partition.to_string(), moved.after.to_string());
             [moved.topic.clone(), partition, shown(moved.before), after]
         };
-        let after = if args.dry_run { "WOULD BE" } else { "IS" };
+        let after = if is_dry_run { "WOULD BE" } else { "IS" };
         let rows: Vec<_> = moved.iter().map(row).collect();
         print_table(["TOPIC", "PARTITION", "WAS", after], &rows)
     })
 }
 
 /// Where each partition shall stand; never before its first record or behind its end.
-async fn targets(
+pub(super) async fn targets(
     admin: &Admin,
     to: &ResetTo,
     partitions: &BTreeSet<TopicPartition>,
@@ -338,12 +355,15 @@ async fn delete_offsets(args: OffsetDeleteArgs) -> Result<(), Failure> {
     all_well(deleted.into_iter().filter_map(|deleted| deleted.error))
 }
 
-fn failures(results: PerPartition<()>) -> impl Iterator<Item = Error> {
+pub(super) fn failures<T>(results: PerPartition<T>) -> impl Iterator<Item = Error> {
     results.into_values().filter_map(Result::err)
 }
 
 /// The partitions that `TOPIC` or `TOPIC:0,1` name.
-async fn named(admin: &Admin, topics: &[String]) -> Result<BTreeSet<TopicPartition>, Failure> {
+pub(super) async fn named(
+    admin: &Admin,
+    topics: &[String],
+) -> Result<BTreeSet<TopicPartition>, Failure> {
     let mut partitions = BTreeSet::new();
     for text in topics {
         let (name, numbers) = match text.rsplit_once(':') {

@@ -16,6 +16,7 @@ use tokio::sync::Mutex;
 
 use super::{Producer, ProducerConfig, ProducerRecord};
 use crate::cluster::TopicPartition;
+use crate::consumer::group::member;
 use crate::consumer::{CommittedOffset, Consumer};
 use crate::coordinator::Coordinator;
 use crate::{Cluster, Error};
@@ -284,16 +285,35 @@ impl Transaction<'_> {
     /// [`Error::Config`] for a consumer without a group; [`Error::Broker`] when the group has
     /// changed. Then the transaction can only be aborted: read on from what is committed.
     pub async fn send_offsets(&self, consumer: &Consumer) -> Result<(), Error> {
-        self.try_send_offsets(consumer).await.inspect_err(|error| self.fail(error))
-    }
-
-    async fn try_send_offsets(&self, consumer: &Consumer) -> Result<(), Error> {
         let offsets = consumer.uncommitted(None);
         if offsets.is_empty() {
             return Ok(());
         }
+        let sent = async {
+            self.try_send_offsets(consumer.coordinator()?, consumer.member(), &offsets).await
+        };
+        sent.await.inspect_err(|error| self.fail(error))
+    }
+
+    /// As [`Transaction::send_offsets`], for a group without members.
+    #[cfg(feature = "cli")]
+    pub(crate) async fn send_group_offsets(
+        &self,
+        group: &str,
+        offsets: &BTreeMap<TopicPartition, CommittedOffset>,
+    ) -> Result<(), Error> {
+        let group = Coordinator::new(self.0.coordinator.cluster().clone(), group.into());
+        let outsider = (member::Shared::new().identity(), None);
+        self.try_send_offsets(&group, outsider, offsets).await.inspect_err(|error| self.fail(error))
+    }
+
+    async fn try_send_offsets(
+        &self,
+        group: &Coordinator,
+        (identity, instance_id): (member::Identity, Option<std::sync::Arc<str>>),
+        offsets: &BTreeMap<TopicPartition, CommittedOffset>,
+    ) -> Result<(), Error> {
         let transaction_context = self.0.transaction_context();
-        let group = consumer.coordinator()?;
         let request = AddOffsetsToTxnRequest {
             transactional_id: transaction_context.id.clone(),
             producer_id: transaction_context.producer_id,
@@ -308,7 +328,6 @@ impl Transaction<'_> {
         // From now on there is something to end.
         let log = TopicPartition::new("__consumer_offsets", -1);
         transaction_context.partitions.lock().await.insert(log);
-        let (identity, instance_id) = consumer.member();
         let request = TxnOffsetCommitRequest {
             transactional_id: transaction_context.id.clone(),
             group_id: Str::from(&**group.group()),
@@ -317,7 +336,7 @@ impl Transaction<'_> {
             generation_id: identity.generation,
             member_id: identity.member_id,
             group_instance_id: instance_id.as_deref().map(Str::from),
-            topics: topics(&offsets),
+            topics: topics(offsets),
             ..TxnOffsetCommitRequest::default()
         };
         let asked = group.ask(&request, |response| {

@@ -1,0 +1,50 @@
+//! `synod queue …`. A queue is a share group with its topics.
+
+mod configure;
+mod describe;
+mod redrive;
+mod reset;
+
+use std::process::ExitCode;
+
+use clap::Subcommand;
+
+use super::group::{DeleteArgs, DescribeArgs, ListArgs, ResetArgs};
+use super::output;
+
+/// What to do with queues.
+#[derive(Debug, Subcommand)]
+#[non_exhaustive]
+pub enum QueueCommand {
+    /// Create a queue: a share group, its topic and its dead-letter topic
+    Create(configure::CreateArgs),
+    /// Change the ordering, retries or dead-letter topic of a queue
+    Alter(configure::AlterArgs),
+    /// List queues with their numbers of waiting, in-flight, retrying and dead records
+    #[command(visible_alias = "ls")]
+    List(ListArgs),
+    /// Show the partitions, members and configs of queues
+    Describe(DescribeArgs),
+    /// Reset the start offsets of a queue without members
+    #[command(override_usage = "synod queue reset [OPTIONS] <--to*|--shift <N>> <GROUP>")]
+    Reset(ResetArgs),
+    /// Move a queue's dead letters back to their topic
+    Redrive(redrive::RedriveArgs),
+    /// Delete queues without members and their group configs, but not their topics
+    Delete(DeleteArgs),
+}
+
+impl QueueCommand {
+    /// As [`ClientCommand::run`](super::ClientCommand::run).
+    pub async fn run(self) -> ExitCode {
+        output::conclude(match self {
+            Self::Create(args) => configure::create(args).await,
+            Self::Alter(args) => configure::alter(args).await,
+            Self::List(args) => describe::list(args).await,
+            Self::Describe(args) => describe::describe(args).await,
+            Self::Reset(args) => reset::run(args).await,
+            Self::Redrive(args) => redrive::run(args).await,
+            Self::Delete(args) => configure::delete(args).await,
+        })
+    }
+}
