@@ -22,6 +22,8 @@ fn the_configuration_reference_is_current() {
     let sections = [
         ("broker-settings", settings::broker()),
         ("dynamic-settings", settings::dynamic()),
+        ("group-configs", settings::group()),
+        ("group-broker-settings", settings::group_broker()),
         ("topic-settings", settings::topic()),
     ];
     check("configuration.md", &sections);

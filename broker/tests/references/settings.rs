@@ -3,6 +3,9 @@
 use synod_broker::config::{Description, describe_kafka_keys, describe_settings};
 use synod_node::kafka_config::broker_config_table::BrokerKey;
 use synod_node::kafka_config::config_key::{ConfigKey, Effect, Rule};
+use synod_node::kafka_config::group_config_table::{
+    BOUNDED, BROKER_ONLY, group_broker_keys, group_keys,
+};
 use synod_node::kafka_config::topic_config_table::{EXTRA_TOPIC_KEYS, TOPIC_KEYS};
 
 use crate::markdown::{code, codes, prose, table};
@@ -69,11 +72,31 @@ pub(crate) fn kafka_keys() -> String {
 
 pub(crate) fn dynamic() -> String {
     let rows = BrokerKey::all().into_iter().filter_map(|key| match key {
-        BrokerKey::Changeable(key) if key.effect == Effect::Acts => {
+        BrokerKey::Changeable(key)
+            if key.effect == Effect::Acts && group_broker_keys().all(|it| it.name != key.name) =>
+        {
             Some([code(key.name), value(key.default), description(key)])
         }
         _ => None,
     });
+    table(["name", "default", "description"], rows)
+}
+
+pub(crate) fn group() -> String {
+    let mut keys: Vec<_> = group_keys().collect();
+    keys.sort_by_key(|key| key.name);
+    let rows = keys.into_iter().map(|key| {
+        let (bounds, text) = match BOUNDED.iter().find(|it| it.own.name == key.name) {
+            Some(it) => (format!("{} to {}", it.min.default, it.max.default), prose(key.doc)),
+            None => (String::new(), description(key)),
+        };
+        [code(key.name), value(key.default), bounds, text]
+    });
+    table(["name", "default", "bounds", "description"], rows)
+}
+
+pub(crate) fn group_broker() -> String {
+    let rows = BROKER_ONLY.iter().map(|key| [code(key.name), value(key.default), description(key)]);
     table(["name", "default", "description"], rows)
 }
 

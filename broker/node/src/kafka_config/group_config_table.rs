@@ -176,7 +176,8 @@ static UNBOUNDED: &[ConfigKey] = &[
     ),
 ];
 
-static BROKER_ONLY: &[ConfigKey] = &[
+/// The broker settings about groups that no group can override.
+pub static BROKER_ONLY: &[ConfigKey] = &[
     key(
         DEAD_LETTER_PREFIX,
         String,

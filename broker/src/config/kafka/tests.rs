@@ -87,7 +87,7 @@ fn every_setting_in_the_table_takes_a_value_in_kafkas_unit() {
             _ => continue,
         };
         let json = show_json(&load(&set(&format!("{}={value}", keys[0]))));
-        let expected = if setting.starts_with("topic_defaults.") { topic } else { own };
+        let expected = if setting.contains("_defaults.") { topic } else { own };
         assert_eq!(json[&setting]["value"], expected, "{keys:?}");
         count += 1;
     }
