@@ -38,6 +38,8 @@ pub enum PlantedBug {
     GapSkipped,
     /// Members of dead generations may commit.
     DeadGenerationCommits,
+    /// A member of a consumer group gets a partition that another has yet to revoke.
+    AssignedBeforeRevoked,
     /// A replica that had to stop is opened again with what the journal held when the broker began.
     ReopenedWithOldJournal,
     /// Keys are read without asking a quorum who leads (etcd #20418).

@@ -256,13 +256,13 @@ impl World {
                 let (offset, newest) = self.invariants.offsets.next(group);
                 let committed = CommittedOffset { offset, ..CommittedOffset::default() };
                 let offsets = vec![(consumed(), committed)];
-                let commit = Commit { claim, retention_ms: None, producer_id: None, offsets };
+                let commit = Commit { claim, offsets, ..Commit::default() };
                 self.ask_coordinator(index, |reply| GroupRequest::Commit(commit, reply))
                     .map(|answer| Doing::Committing(answer, offset, newest))
             }
             _ => {
                 let floor = self.invariants.offsets.floor(group);
-                let fetch = Fetch { group: claim.group, partitions: Some(vec![consumed()]) };
+                let fetch = Fetch { group: claim.group, partitions: Some(vec![consumed()]), member: None };
                 self.ask_coordinator(index, |reply| GroupRequest::Fetch(fetch, reply))
                     .map(|answer| Doing::Fetching(answer, floor, consumes))
             }

@@ -1,12 +1,14 @@
 //! What tools ask: listing, describing and deleting groups.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use synod_wire::Str;
 
 use super::coordinator::Coordinator;
 use super::error::GroupError;
 use super::group::Phase;
+use super::modern::{GroupType, ModernGroup};
 use super::partition_state::{deletions, is_reserved};
 use super::record::GroupRecord;
 use super::request::{Described, Listed, Reply};
@@ -16,28 +18,43 @@ impl Coordinator {
     pub(super) fn list(&self) -> Vec<Listed> {
         let mut all: BTreeMap<&Str, Listed> = BTreeMap::new();
         for (id, facts) in self.state().groups().filter(|(id, _)| !is_reserved(id)) {
-            let protocol_type = resting_type(facts);
-            let state = Phase::Empty.name();
-            all.insert(id, Listed { group: id.clone(), protocol_type, state });
+            let (state, group_type) = (facts.resting_state().0, facts.group_type());
+            let protocol_type = match group_type {
+                GroupType::Classic => resting_type(facts),
+                modern => Str::from_static(modern.name()),
+            };
+            all.insert(id, Listed { group: id.clone(), protocol_type, state, group_type });
         }
         for (id, group) in &self.groups {
             let protocol_type = group.protocol_type.clone().unwrap_or_default();
-            let state = group.phase.name();
-            all.insert(id, Listed { group: id.clone(), protocol_type, state });
+            let (state, group_type) = (group.phase.name(), GroupType::Classic);
+            all.insert(id, Listed { group: id.clone(), protocol_type, state, group_type });
         }
         all.into_values().collect()
     }
 
     pub(super) fn describe(&self, ids: &[Str]) -> Vec<Option<Described>> {
+        let classic =
+            |id: &Str| self.state().group(id).filter(|it| it.group_type() == GroupType::Classic);
         let describe = |id: &Str| match self.groups.get(id) {
             Some(group) => Some(group.describe()),
-            None => self.state().group(id).map(|facts| Described {
+            None => classic(id).map(|facts| Described {
                 state: Phase::Empty.name(),
                 protocol_type: resting_type(facts),
                 ..Described::default()
             }),
         };
         ids.iter().map(describe).collect()
+    }
+
+    pub(super) fn describe_modern(
+        &self,
+        id: &Str,
+        group_type: GroupType,
+    ) -> Result<Arc<ModernGroup>, GroupError> {
+        let facts = self.state().group(id).filter(|_| !self.groups.contains_key(id));
+        let facts = facts.filter(|facts| facts.group_type() == group_type);
+        facts.map(|facts| facts.modern.clone().unwrap_or_default()).ok_or(GroupError::GroupNotFound)
     }
 
     /// Deletes groups that have no members, offsets and all.
@@ -65,6 +82,9 @@ impl Coordinator {
                     return Err(error);
                 }
                 match state.group(&id) {
+                    Some(facts) if outcome.is_none() && facts.has_members() => {
+                        Err(GroupError::NotEmpty)
+                    }
                     Some(facts) => {
                         delete_records(&id, facts, &mut records);
                         Ok(())
@@ -95,8 +115,17 @@ pub(super) fn delete_records(id: &Str, facts: &GroupFacts, records: &mut Vec<Gro
         partition: partition.clone(),
     });
     records.extend(offsets.chain(deletions(id, &facts.partitions, |_| true)));
+    records.extend(facts.modern.iter().flat_map(|group| group.tombstones(id)));
     if facts.stored.is_some() {
         records.push(GroupRecord::GroupGone { group: id.clone() });
+    }
+}
+
+impl GroupFacts {
+    /// The state and the number of members, unless the coordinator has a classic group in memory.
+    pub(super) fn resting_state(&self) -> (&'static str, usize) {
+        let modern = self.modern.as_ref().map(|it| (it.state_name(), it.member_count()));
+        modern.unwrap_or((Phase::Empty.name(), 0))
     }
 }
 

@@ -12,6 +12,7 @@ use super::counters::GroupCounters;
 use super::error::GroupError;
 use super::member::Member;
 use super::memory::GroupMemory;
+use super::modern::Progress;
 use super::record::{GroupRecord, StoredGroup};
 use super::request::Reply;
 use super::state::GroupsState;
@@ -44,6 +45,8 @@ pub(super) enum Purpose {
     Emptied,
     /// A static member came back under a new id.
     Replaced { old: Box<Member>, new: Str, can_skip_assignment: bool, leader: Option<Str> },
+    /// A request to a consumer group or a share group, which may not have written anything.
+    Modern { member: Str, is_join: bool, progress: Progress },
 }
 
 /// A record about a group is decided, or is not.
@@ -60,7 +63,7 @@ pub(super) struct Stored {
 pub(super) struct Done(Arc<Mutex<VecDeque<Stored>>>);
 
 impl Done {
-    fn push(&self, stored: Stored) {
+    pub(super) fn push(&self, stored: Stored) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).push_back(stored);
     }
 
@@ -93,7 +96,10 @@ impl GroupContext {
         let (memory, id) = (self.memory.clone(), group.clone());
         self.log.submit(
             move |state| {
-                let records = vec![record];
+                // It takes the place of an empty consumer group.
+                let modern = state.group(&id).and_then(|facts| facts.modern.as_ref());
+                let mut records = modern.map(|it| it.tombstones(&id)).unwrap_or_default();
+                records.push(record);
                 let admitted = memory.admit_records(state, (&id, true), &records);
                 (if admitted.is_ok() { records } else { Vec::new() }, admitted)
             },
@@ -159,7 +165,7 @@ impl From<Unserved> for GroupError {
 }
 
 /// Bytes that a group's record takes, more or less.
-fn group_size(group: &Str, stored: &StoredGroup) -> usize {
+pub(super) fn group_size(group: &Str, stored: &StoredGroup) -> usize {
     let text = |text: &Option<Str>| text.as_ref().map_or(0, |text| text.as_bytes().len());
     let members = stored.members.iter().map(|member| {
         let names = [&member.id, &member.client_id, &member.client_host];

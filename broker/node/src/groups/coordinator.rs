@@ -10,6 +10,7 @@ use super::context::{Done, GroupContext, Purpose, Stored};
 use super::counters::GroupCounters;
 use super::group::{Group, Phase};
 use super::memory::GroupMemory;
+use super::modern::ModernContext;
 use super::overview::Shown;
 use super::rebalance::Cause;
 use super::record::GroupRecord;
@@ -20,6 +21,7 @@ use super::timers::{Timer, Timers};
 use crate::config::GroupConfig;
 use crate::host::TopicService;
 use crate::memory::Budgets;
+use crate::metadata::MetadataImage;
 use crate::state_log::{Now, Service, StateLog, Unserved};
 
 /// Coordinates groups. It is made for one leadership of its log and given up with it; its owner is
@@ -29,6 +31,7 @@ pub struct Coordinator {
     /// Groups that somebody uses. Of the others the applied state tells everything.
     pub(super) groups: BTreeMap<Str, Group>,
     pub(super) context: GroupContext,
+    pub(super) modern: ModernContext,
     pub(super) retention: Retention,
     /// The latest epoch that it drew for a partition state.
     pub(super) state_epoch: u64,
@@ -56,21 +59,9 @@ impl Service for Coordinator {
         self.context.now = now;
         self.advance(now);
         self.retention.begin(now, self.state().newest_ms());
-        let peopled = self.state().groups().filter_map(|(id, facts)| {
-            let stored = facts.stored.as_ref().filter(|stored| !stored.members.is_empty())?;
-            Some(Group::from_stored(id.clone(), Some(stored)))
-        });
-        let peopled: Vec<Group> = peopled.collect();
-        for mut group in peopled {
-            let ids: Vec<Str> = group.members.keys().cloned().collect();
-            for id in &ids {
-                group.restart_session(id, &mut self.context);
-            }
-            if group.members.len() > self.context.config.max_size {
-                group.prepare(Cause::TooLarge, &mut self.context);
-            }
-            self.context.memory.charge_live(&mut group);
-            self.groups.insert(group.id.clone(), group);
+        for (id, _) in self.state().clone().groups().filter(|(_, facts)| facts.has_members()) {
+            self.load_classic(id);
+            self.watch_all(id);
         }
         self.context.memory.charge(self.state().size());
         self.handle_answered();
@@ -100,7 +91,21 @@ impl TopicService for Coordinator {
         // What is due by now comes first, whether or not a tick has been.
         self.handle_tick(now);
         match request {
+            GroupRequest::ModernHeartbeat(beat, reply) => self.modern_heartbeat(*beat, reply),
+            GroupRequest::Resolve(resolution, reply) => self.resolve(resolution, reply),
+            GroupRequest::DescribeModern(group, group_type, reply) => {
+                reply.send(self.describe_modern(&group, group_type));
+            }
             GroupRequest::Join(join, reply) => self.join(*join, reply),
+            GroupRequest::Sync(sync, reply) if self.is_modern(&sync.claim.group) => {
+                self.sync_modern(*sync, reply);
+            }
+            GroupRequest::Heartbeat(claim, reply) if self.is_modern(&claim.group) => {
+                self.heartbeat_modern(claim, reply);
+            }
+            GroupRequest::Leave(leave, reply) if self.is_modern(&leave.group) => {
+                self.leave_modern(leave, reply);
+            }
             GroupRequest::Sync(sync, reply) => self.sync(*sync, reply),
             GroupRequest::Heartbeat(claim, reply) => {
                 reply.send(self.heartbeat(&claim));
@@ -108,10 +113,10 @@ impl TopicService for Coordinator {
             GroupRequest::Leave(leave, reply) => self.leave(&leave, reply),
             GroupRequest::Commit(commit, reply) => self.commit(commit, reply),
             GroupRequest::EndTransaction(end, reply) => self.end_transaction(end, reply),
-            GroupRequest::Fetch(fetch, reply) => {
-                let fetched = self.fetch(fetch);
-                self.context.answer(reply, fetched);
-            }
+            GroupRequest::Fetch(fetch, reply) => match self.fetch(fetch) {
+                Ok(fetched) => self.context.answer(reply, fetched),
+                Err(error) => reply.send(Err(error)),
+            },
             GroupRequest::Describe(groups, reply) => {
                 reply.send(Ok(self.describe(&groups)));
             }
@@ -157,6 +162,10 @@ impl TopicService for Coordinator {
         self.shown.set(Some(self.overview()));
     }
 
+    fn handle_image(&mut self, image: &Arc<MetadataImage>, _: Now) {
+        self.modern.set_image(image);
+    }
+
     /// Forgets the offsets that were committed of them.
     fn handle_deleted_topics(&mut self, topics: &BTreeSet<Uuid>) {
         self.forget_topics(topics.clone());
@@ -192,6 +201,7 @@ impl Coordinator {
                 done: Done::default(),
                 unsaved: std::collections::BTreeSet::new(),
             },
+            modern: ModernContext::default(),
             retention: Retention::default(),
             state_epoch: 0,
             shown,
@@ -220,11 +230,13 @@ impl Coordinator {
 
     fn handle_timer(&mut self, timer: Timer) {
         let (Timer::Session { group: id, .. }
+        | Timer::Rebalance { group: id, .. }
         | Timer::Join { group: id }
         | Timer::Sync { group: id }) = &timer;
-        let Some(group) = self.groups.get_mut(id) else { return };
+        let Some(group) = self.groups.get_mut(id) else { return self.expire_member(timer) };
         let context = &mut self.context;
         match &timer {
+            Timer::Rebalance { .. } => {}
             Timer::Session { member, .. } => group.handle_silence(member, context),
             Timer::Join { .. } => group.handle_join_timeout(context),
             Timer::Sync { .. } => group.handle_sync_timeout(context),
@@ -243,6 +255,9 @@ impl Coordinator {
 
     fn handle_stored(&mut self, stored: Stored) {
         let Stored { group: id, purpose, outcome } = stored;
+        if let Purpose::Modern { member, is_join, progress } = purpose {
+            return self.handle_changed(&id, &member, is_join, progress);
+        }
         let Some(group) = self.groups.get_mut(&id) else { return };
         group.in_flight = group.in_flight.saturating_sub(1);
         let context = &mut self.context;
@@ -253,6 +268,7 @@ impl Coordinator {
                     group.handle_assigned(&assignments, outcome, context);
                 }
             }
+            Purpose::Modern { .. } => {}
             Purpose::Emptied => {
                 if outcome.is_err() && group.phase == Phase::Empty {
                     group.unsaved = true;
@@ -265,6 +281,25 @@ impl Coordinator {
             },
         }
         self.put_to_rest(&id);
+    }
+
+    /// Takes a classic group with members from the log into memory, unless it is there.
+    pub(super) fn load_classic(&mut self, id: &Str) {
+        let stored = self.state().group(id).and_then(|facts| facts.stored.clone());
+        let is_wanted = !self.groups.contains_key(id);
+        let Some(stored) = stored.filter(|it| is_wanted && !it.members.is_empty()) else { return };
+        let mut group = Group::from_stored(id.clone(), Some(&stored));
+        for member in group.members.keys() {
+            group.restart_session(member, &mut self.context);
+        }
+        if group.members.len() > self.context.config.max_size {
+            group.prepare(Cause::TooLarge, &mut self.context);
+        } else if stored.leader.is_none() {
+            // It was a consumer group until the last member of that protocol left.
+            group.prepare(Cause::Left, &mut self.context);
+        }
+        self.context.memory.charge_live(&mut group);
+        self.groups.insert(id.clone(), group);
     }
 
     /// The group, if anything is known of it, ready for use.

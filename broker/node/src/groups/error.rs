@@ -43,7 +43,7 @@ pub enum GroupError {
     #[error("a member id is required; join again with it")]
     MemberIdRequired,
     /// The group has as many members as it may have.
-    #[error("the group has reached groups.max_size")]
+    #[error("the group has reached its maximum size")]
     GroupFull,
     /// There is no such group.
     #[error("no such group")]
@@ -63,4 +63,22 @@ pub enum GroupError {
     /// The offsets of one request do not fit into a batch.
     #[error("too many offsets in one request")]
     CommitTooLarge,
+    /// A heartbeat has an epoch that is not the member's.
+    #[error("the member epoch is fenced; give up all partitions and join again")]
+    FencedEpoch,
+    /// An offset commit or fetch has an epoch that is not the member's.
+    #[error("the member epoch is stale; retry after the next heartbeat")]
+    StaleEpoch,
+    /// The static id belongs to a member that has not left.
+    #[error("another member with the same group.instance.id has not left the group")]
+    UnreleasedInstance,
+    /// A member of a consumer group commits with a version that has no member epoch.
+    #[error("members of a consumer group must use OffsetCommit version 9 or later")]
+    CommitVersionTooOld,
+    /// A classic group with members cannot become a consumer group.
+    #[error(
+        "the classic group cannot be converted while it has members: it is not a group of \
+         consumers, it uses a custom assignor, or group.consumer.migration.policy forbids it"
+    )]
+    NotConvertible,
 }

@@ -18,6 +18,9 @@ impl Coordinator {
             return;
         }
         let id = join.group.clone();
+        if self.is_modern(&id) {
+            return self.join_modern(join, reply);
+        }
         if self.known_group(&id).is_none() {
             if !join.member.is_empty() {
                 let answer = JoinAnswer::refused(GroupError::UnknownMember, join.member);

@@ -10,6 +10,7 @@ use synod_wire::Str;
 use super::error::GroupError;
 use super::group::Group;
 use super::member::Member;
+use super::modern::ModernGroup;
 use super::partition_state::{StateRecord, StoredState};
 use super::record::{CommittedOffset, GroupRecord, StoredGroup, TopicPartition};
 use super::request::{Join, Protocol};
@@ -61,6 +62,10 @@ impl Size {
     pub(super) fn of_state(stored: &StoredState) -> Size {
         let data = stored.state.as_ref().map_or(0, |it| it.data.len()).max(STATE_DATA_SIZE);
         Size { offsets: STATE_SIZE + data as u64, ..Size::ZERO }
+    }
+
+    pub(super) fn of_modern(group: &ModernGroup) -> Size {
+        Size { members: group.size, ..Size::ZERO }
     }
 
     pub(super) fn of_stored(stored: &StoredGroup) -> Size {
@@ -156,6 +161,30 @@ impl GroupMemory {
         let size = if group.is_at_rest() { 0 } else { group.live_size() };
         let before = std::mem::replace(&mut group.charged_size, size);
         self.live.set(self.live.size() + size - before);
+    }
+
+    /// Frees the charge of a classic group that is being converted.
+    pub(super) fn release_live(&self, group: &Group) {
+        self.live.set(self.live.size() - group.charged_size);
+    }
+
+    /// Checks that there is memory for a consumer group or a share group to have this size.
+    pub(super) fn admit_modern(
+        &self,
+        state: &GroupsState,
+        group: &Str,
+        size: u64,
+    ) -> Result<(), GroupError> {
+        self.charge(state.size());
+        let (owner, budget) = (shown(group), self.members.budget());
+        let fits = match state.group(group).map(|facts| facts.size.members) {
+            Some(held) => budget.admits(&owner, held, size.saturating_sub(held)),
+            None if self.offsets.budget().admits_new(&owner, Size::of_group(group).offsets) => {
+                budget.admits_new(&owner, size)
+            }
+            None => return Err(GroupError::TooManyGroups),
+        };
+        fits.then_some(()).ok_or(GroupError::Busy)
     }
 
     /// Checks that there is memory for a member, and for its group if that is new.

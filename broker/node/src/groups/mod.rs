@@ -7,6 +7,8 @@
 //! waiting for what and who was heard when. A coordinator that takes over reads the log and begins
 //! all sessions again, so a move of the coordinator expires nobody.
 //!
+//! That describes classic groups. Consumer groups (KIP-848) and share groups are in `modern`.
+//!
 //! Nothing in here does IO or reads a clock: a [`Host`](crate::host::Host) hands in requests, ticks
 //! and what was decided, and carries the proposals to the log.
 
@@ -21,6 +23,7 @@ mod group;
 mod join;
 mod member;
 mod memory;
+mod modern;
 mod offsets;
 mod overview;
 pub mod partition_state;
@@ -37,6 +40,7 @@ mod timers;
 pub use coordinator::Coordinator;
 pub use counters::{GroupCounters, RebalanceCounter};
 pub use error::GroupError;
+pub use modern::{ASSIGNORS, GroupType, ModernGroup, Partition};
 pub use overview::{Overview, Overviews, Shown};
 pub use rebalance::Cause;
 pub use record::{CommittedOffset, GroupRecord, StoredGroup, StoredMember, TopicPartition};

@@ -8,6 +8,7 @@ use super::config::RECORDS_SIZE;
 use super::coordinator::Coordinator;
 use super::error::GroupError;
 use super::group::Phase;
+use super::modern::GroupType;
 use super::record::{CommittedOffset, GroupRecord, TopicPartition};
 use super::request::{Claim, Commit, EndTransaction, Fetch, Fetched, Forget, Reply};
 use crate::planted::{PlantedBug, is_planted};
@@ -18,7 +19,10 @@ type Outcomes = Vec<Result<(), GroupError>>;
 impl Coordinator {
     pub(super) fn commit(&mut self, commit: Commit, reply: Reply<Result<Outcomes, GroupError>>) {
         let group = commit.claim.group.clone();
-        if let Err(error) = self.check_commit(&commit.claim, commit.producer_id.is_some()) {
+        let is_modern = self.is_modern(&group);
+        if !is_modern
+            && let Err(error) = self.check_commit(&commit.claim, commit.producer_id.is_some())
+        {
             reply.send(Err(error));
             return;
         }
@@ -27,7 +31,7 @@ impl Coordinator {
         let longest = self.context.config.offset_metadata_size;
         let (mut committed, mut outcomes) = (Vec::new(), Vec::with_capacity(commit.offsets.len()));
         let mut size = 0;
-        for (partition, offset) in commit.offsets {
+        for (partition, offset) in commit.offsets.iter().cloned() {
             // Kafka counts characters as Java does.
             if offset.metadata.encode_utf16().count() > longest {
                 outcomes.push(Err(GroupError::RemarkTooLarge));
@@ -60,7 +64,14 @@ impl Coordinator {
                 }));
                 records.push(GroupRecord::Committed { group, partition, offset });
             }
-            match memory.admit_records(state, (&group, is_live), &records) {
+            // Membership in a consumer group is checked in the order of the log.
+            let checked = match &facts.modern {
+                _ if !is_modern => Ok(()),
+                _ if facts.group_type() == GroupType::Share => Err(GroupError::GroupNotFound),
+                Some(modern) => modern.check_commit(&commit),
+                None => Err(GroupError::Busy),
+            };
+            match checked.and_then(|()| memory.admit_records(state, (&group, is_live), &records)) {
                 Ok(()) => (records, outcomes),
                 Err(error) => (Vec::new(), outcomes.iter().map(|it| it.and(Err(error))).collect()),
             }
@@ -137,13 +148,18 @@ impl Coordinator {
         }
     }
 
-    pub(super) fn fetch(&self, fetch: Fetch) -> Vec<Fetched> {
+    pub(super) fn fetch(&self, fetch: Fetch) -> Result<Vec<Fetched>, GroupError> {
+        if let (Some(group), Some((member, epoch))) =
+            (self.modern_group(&fetch.group), &fetch.member)
+        {
+            group.check_fetch(member, *epoch)?;
+        }
         let facts = self.state().group(&fetch.group);
         let offsets = facts.map(|facts| &facts.offsets);
         let is_unstable = |partition: &TopicPartition| {
             facts.is_some_and(|facts| facts.pending_of(partition).next().is_some())
         };
-        match fetch.partitions {
+        Ok(match fetch.partitions {
             Some(partitions) => {
                 let fetched = partitions.into_iter().map(|partition| {
                     let offset = offsets.and_then(|offsets| offsets.get(&partition)).cloned();
@@ -163,7 +179,7 @@ impl Coordinator {
                 fetched.sort_by(|a, b| a.partition.cmp(&b.partition));
                 fetched
             }
-        }
+        })
     }
 
     pub(super) fn forget(&mut self, forget: Forget, reply: Reply<Result<Outcomes, GroupError>>) {
@@ -171,7 +187,13 @@ impl Coordinator {
         let live = self.groups.get(&id);
         let refusal = match live {
             _ if id.is_empty() => Some(GroupError::InvalidGroup),
-            None if self.state().group(&id).is_none() => Some(GroupError::GroupNotFound),
+            None if self
+                .state()
+                .group(&id)
+                .is_none_or(|it| it.group_type() == GroupType::Share) =>
+            {
+                Some(GroupError::GroupNotFound)
+            }
             Some(group) if group.phase != Phase::Empty && !group.uses_consumer_protocol() => {
                 Some(GroupError::NotEmpty)
             }
@@ -181,7 +203,10 @@ impl Coordinator {
             reply.send(Err(error));
             return;
         }
-        let subscribed = |topic: &Str| live.is_some_and(|group| group.is_subscribed(topic));
+        let topics = self.modern_group(&id).map(|it| it.subscribed_topics()).unwrap_or_default();
+        let subscribed = |topic: &Str| {
+            topics.contains(topic) || live.is_some_and(|group| group.is_subscribed(topic))
+        };
         let outcomes: Outcomes = partitions
             .iter()
             .map(|one| if subscribed(&one.topic) { Err(GroupError::Subscribed) } else { Ok(()) })

@@ -6,7 +6,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 use synod_wire::Str;
 
 use super::coordinator::Coordinator;
-use super::group::Phase;
 use super::partition_state::is_reserved;
 use super::state::GroupsState;
 
@@ -27,10 +26,14 @@ impl Overview {
     /// All groups, each with its state and its number of members.
     pub fn groups(&self) -> impl Iterator<Item = (&Str, &'static str, usize)> {
         let live = self.live.iter().map(|(group, (state, members))| (group, *state, *members));
-        let at_rest = self.state.groups().map(|(group, _)| group);
-        let at_rest =
-            at_rest.filter(|group| !self.live.contains_key(*group) && !is_reserved(group));
-        live.chain(at_rest.map(|group| (group, Phase::Empty.name(), 0)))
+        let at_rest = self
+            .state
+            .groups()
+            .filter(|(group, _)| !self.live.contains_key(*group) && !is_reserved(group));
+        live.chain(at_rest.map(|(group, facts)| {
+            let (state, members) = facts.resting_state();
+            (group, state, members)
+        }))
     }
 }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use synod_wire::modern_groups::ModernRecord;
 use synod_wire::offsets_topic::{
     GROUP_VALUE_VERSION, GroupMember, GroupMetadataKey, GroupMetadataValue,
     OFFSET_EXPIRY_VALUE_VERSION, OFFSET_VALUE_VERSION, OffsetCommitKey, OffsetCommitValue,
@@ -123,6 +124,8 @@ pub enum GroupRecord {
     },
     /// The state of a partition was stored or deleted.
     State(StateRecord),
+    /// A part of a consumer group or a share group.
+    Modern(ModernRecord),
     /// A record of a kind that this version does not know, passed over as every reader does.
     Unknown,
 }
@@ -158,6 +161,9 @@ impl GroupRecord {
             }
             Self::GroupGone { group } => (group_key(group), None),
             Self::State(record) => return Ok(record.encode()),
+            Self::Modern(record) => {
+                return record.encode().map(|(key, value)| EncodedRecord { key: Some(key), value });
+            }
             Self::Unknown => return Ok(EncodedRecord::default()),
         };
         Ok(EncodedRecord { key: Some(key.encode()?), value })
@@ -169,7 +175,7 @@ impl GroupRecord {
     /// The bytes are no record, or a value of a newer version.
     pub fn decode(record: &EncodedRecord) -> Result<Self, StateError> {
         let Some(key) = record.key.clone() else { return Ok(Self::Unknown) };
-        Ok(match (OffsetsKey::decode(key)?, record.value.clone()) {
+        Ok(match (OffsetsKey::decode(key.clone())?, record.value.clone()) {
             (OffsetsKey::Offset(key), value) => {
                 let group = key.group.detached();
                 let partition =
@@ -200,7 +206,9 @@ impl GroupRecord {
                 }
             }
             (OffsetsKey::Other(StateRecord::KEY), _) => Self::State(StateRecord::decode(record)?),
-            (OffsetsKey::Other(_), _) => Self::Unknown,
+            (OffsetsKey::Other(_), value) => {
+                ModernRecord::decode(&key, value.as_deref())?.map_or(Self::Unknown, Self::Modern)
+            }
         })
     }
 }

@@ -3,10 +3,15 @@
 //! Whatever may outlive its request must not share the request's memory; whoever makes these
 //! values from a frame detaches them.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use bytes::Bytes;
 use synod_wire::Str;
+use synod_wire::modern_groups::TopicPartitions;
 
 use super::error::GroupError;
+use super::modern::{GroupType, ModernGroup, Partition};
 use super::partition_state::StateRequest;
 use super::record::{CommittedOffset, TopicPartition};
 use crate::state_log::{Request, Unserved};
@@ -23,6 +28,12 @@ pub enum GroupRequest {
     Sync(Box<Sync>, Reply<Result<Synced, GroupError>>),
     /// A member's sign of life.
     Heartbeat(Claim, Reply<Result<(), GroupError>>),
+    /// Joins a consumer group or a share group, stays in it or leaves it.
+    ModernHeartbeat(Box<ModernHeartbeat>, Reply<Result<Reconciled, GroupError>>),
+    /// Stores the topics of a regular expression that a heartbeat reported as stale.
+    Resolve(Resolution, Reply<Result<(), GroupError>>),
+    /// Returns a group of this type; [`GroupError::GroupNotFound`] if it has another.
+    DescribeModern(Str, GroupType, Reply<Result<Arc<ModernGroup>, GroupError>>),
     /// Removes members.
     Leave(Leave, Reply<Result<Vec<Result<(), GroupError>>, GroupError>>),
     /// Commits offsets. One outcome for each, in their order.
@@ -50,6 +61,9 @@ impl GroupRequest {
             Self::Join(join, reply) => reply.send(JoinAnswer::refused(error, join.member)),
             Self::Sync(_, reply) => reply.send(Err(error)),
             Self::Heartbeat(_, reply) => reply.send(Err(error)),
+            Self::ModernHeartbeat(_, reply) => reply.send(Err(error)),
+            Self::Resolve(_, reply) => reply.send(Err(error)),
+            Self::DescribeModern(.., reply) => reply.send(Err(error)),
             Self::Leave(_, reply) => reply.send(Err(error)),
             Self::Commit(_, reply) => reply.send(Err(error)),
             Self::EndTransaction(_, reply) => reply.send(Err(error)),
@@ -191,6 +205,73 @@ pub struct Synced {
     pub assignment: Bytes,
 }
 
+/// A heartbeat of a consumer group or a share group. `None` means "as before".
+#[derive(Clone, Debug, Default)]
+pub struct ModernHeartbeat {
+    /// The group.
+    pub group: Str,
+    /// The type that the group has or gets.
+    pub group_type: GroupType,
+    /// The member's id.
+    pub member: Str,
+    /// The member's epoch, or one of the constants.
+    pub epoch: i32,
+    /// Its client id.
+    pub client_id: Str,
+    /// The host it connects from.
+    pub client_host: Str,
+    /// Its static id.
+    pub instance: Option<Str>,
+    /// Its rack.
+    pub rack: Option<Str>,
+    /// How long it may take to revoke partitions.
+    pub rebalance_timeout_ms: Option<i32>,
+    /// The topics that it subscribes to.
+    pub topics: Option<Vec<Str>>,
+    /// A regular expression for more topics; empty: none.
+    pub regex: Option<Str>,
+    /// The assignor that it prefers.
+    pub assignor: Option<Str>,
+    /// The partitions that it owns.
+    pub owned: Option<BTreeSet<Partition>>,
+}
+
+impl ModernHeartbeat {
+    /// The epoch with which a member joins, or joins again after it was fenced.
+    pub const JOIN: i32 = 0;
+    /// The epoch with which a member leaves.
+    pub const LEAVE: i32 = -1;
+    /// The epoch with which a static member leaves and keeps its partitions.
+    pub const LEAVE_STATIC: i32 = -2;
+}
+
+/// The response to [`ModernHeartbeat`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Reconciled {
+    /// The member's epoch.
+    pub epoch: i32,
+    /// The time until its next heartbeat.
+    pub interval_ms: u64,
+    /// The partitions that it may consume; `None`: as before.
+    pub assignment: Option<Vec<TopicPartitions>>,
+    /// Its regular expression, if the caller should send a [`Resolution`] of it. The coordinator
+    /// does not match names itself: that can be slow, and depends on the client's ACLs.
+    pub stale_regex: Option<Str>,
+}
+
+/// The topics that a regular expression matches.
+#[derive(Clone, Debug, Default)]
+pub struct Resolution {
+    /// The group.
+    pub group: Str,
+    /// The regular expression.
+    pub regex: Str,
+    /// The names of the topics, sorted.
+    pub topics: Vec<Str>,
+    /// The end offset of the metadata image that has these topics.
+    pub image_end: u64,
+}
+
 /// A request to remove members.
 #[derive(Clone, Debug, Default)]
 pub struct Leave {
@@ -205,6 +286,8 @@ pub struct Leave {
 pub struct Commit {
     /// Who commits.
     pub claim: Claim,
+    /// Whether the request's version has member epochs as well as generations.
+    pub has_member_epoch: bool,
     /// How long the offsets hold, in ms; `None`: as configured.
     pub retention_ms: Option<i64>,
     /// The producer whose transaction the offsets are part of, if they are.
@@ -231,6 +314,8 @@ pub struct Fetch {
     pub group: Str,
     /// Of what; `None`: all there are.
     pub partitions: Option<Vec<TopicPartition>>,
+    /// The id and epoch of the member of a consumer group that asks, if it is one.
+    pub member: Option<(Str, i32)>,
 }
 
 /// One answer to [`Fetch`].
@@ -239,7 +324,7 @@ pub struct Fetched {
     /// Of what.
     pub partition: TopicPartition,
     /// The committed offset, if there is one.
-    pub offset: Option<std::sync::Arc<CommittedOffset>>,
+    pub offset: Option<Arc<CommittedOffset>>,
     /// An open transaction may commit another one.
     pub is_unstable: bool,
 }
@@ -262,6 +347,8 @@ pub struct Listed {
     pub protocol_type: Str,
     /// Its state, as a word.
     pub state: &'static str,
+    /// Its protocol.
+    pub group_type: GroupType,
 }
 
 /// What is told of a group.

@@ -9,6 +9,7 @@ use super::admin::delete_records;
 use super::config::{RETENTION_GROUPS, ms};
 use super::coordinator::Coordinator;
 use super::group::Phase;
+use super::modern::GroupType;
 use super::partition_state::deletions;
 use super::record::{CommittedOffset, GroupRecord};
 use super::state::{GroupFacts, GroupsState};
@@ -106,7 +107,10 @@ impl Coordinator {
 
     fn aged(&self, id: Str) -> (Str, Age) {
         let age = match self.groups.get(&id) {
-            None => Age::SinceEmpty,
+            None => match self.modern_group(&id).filter(|group| group.member_count() > 0) {
+                Some(group) => Age::SinceCommit(group.subscribed_topics()),
+                None => Age::SinceEmpty,
+            },
             Some(group) => match (group.phase, &group.subscribed) {
                 (Phase::Empty, _) if group.pending.is_empty() => Age::SinceEmpty,
                 (Phase::Stable, Some(topics)) if group.uses_consumer_protocol() => {
@@ -130,16 +134,22 @@ fn expire(
     if !facts.pending.is_empty() || !facts.partitions.is_empty() {
         return;
     }
-    let empty_since = facts.stored.as_ref().and_then(|stored| stored.since_ms);
+    let modern_since = facts.modern.as_ref().and_then(|group| group.since_ms());
+    let named = facts.stored.as_ref().filter(|stored| stored.protocol_type.is_some());
+    let empty_since = modern_since.or(named.and_then(|stored| stored.since_ms));
+    let is_recent = empty_since.is_some_and(|it| now_ms.saturating_sub(it) < retention_ms);
+    if is_recent && facts.group_type() == GroupType::Share {
+        return;
+    }
     let is_old = |topic: &Str, offset: &CommittedOffset| {
         let since_ms = match age {
             Age::None => return false,
             Age::SinceCommit(used) if used.contains(topic) => return false,
             Age::SinceCommit(_) => offset.commit_ms,
-            Age::SinceEmpty => {
-                let named = facts.stored.as_ref().is_some_and(|it| it.protocol_type.is_some());
-                empty_since.filter(|_| named).unwrap_or(offset.commit_ms)
-            }
+            Age::SinceEmpty => match modern_since {
+                Some(since_ms) => since_ms.max(offset.commit_ms),
+                None => empty_since.unwrap_or(offset.commit_ms),
+            },
         };
         match offset.expire_ms {
             Some(expire_ms) => now_ms >= expire_ms,
@@ -147,8 +157,7 @@ fn expire(
         }
     };
     let all_old = facts.offsets.iter().all(|(one, offset)| is_old(&one.topic, offset));
-    let empty = facts.stored.as_ref().is_none_or(|stored| stored.members.is_empty());
-    if all_old && empty && matches!(age, Age::SinceEmpty) {
+    if all_old && !facts.has_members() && matches!(age, Age::SinceEmpty) {
         return delete_records(id, facts, records);
     }
     let old = facts.offsets.iter().filter(|(one, offset)| is_old(&one.topic, offset));

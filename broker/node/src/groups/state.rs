@@ -7,6 +7,7 @@ use rpds::RedBlackTreeMapSync as Map;
 use synod_wire::Str;
 
 use super::memory::Size;
+use super::modern::{GroupType, ModernGroup};
 use super::partition_state::{StateRecord, States};
 use super::record::{CommittedOffset, GroupRecord, StoredGroup, TopicPartition};
 use crate::state_log::{EncodedRecord, StateError, StateMachine};
@@ -26,6 +27,8 @@ pub struct GroupsState {
 pub struct GroupFacts {
     /// Its generation and members; `None` for a group that only ever committed offsets.
     pub stored: Option<Arc<StoredGroup>>,
+    /// Its epochs and members, if it is a consumer group or a share group.
+    pub modern: Option<Arc<ModernGroup>>,
     /// Its committed offsets.
     pub offsets: Map<TopicPartition, Arc<CommittedOffset>>,
     /// Offsets that are committed if the transaction of a producer is.
@@ -36,6 +39,23 @@ pub struct GroupFacts {
 }
 
 impl GroupFacts {
+    /// The protocol of the group.
+    #[must_use]
+    pub fn group_type(&self) -> GroupType {
+        match &self.modern {
+            Some(group) => group.group_type(),
+            None if self.partitions.is_empty() => GroupType::Classic,
+            None => GroupType::Share,
+        }
+    }
+
+    /// Whether the log lists members of any protocol.
+    #[must_use]
+    pub fn has_members(&self) -> bool {
+        self.stored.as_ref().is_some_and(|stored| !stored.members.is_empty())
+            || self.modern.as_ref().is_some_and(|group| group.member_count() > 0)
+    }
+
     /// The producers whose transactions may commit an offset of a partition.
     pub fn pending_of(&self, partition: &TopicPartition) -> impl Iterator<Item = i64> {
         let of = self.pending.iter().filter(move |((it, _), _)| it == partition);
@@ -142,7 +162,7 @@ impl GroupsState {
 }
 
 /// Inserts or removes the value of a key, and returns the previous one.
-fn set<K: Ord, V: Clone>(map: &mut Map<K, V>, key: K, value: Option<V>) -> Option<V> {
+pub(super) fn set<K: Ord, V: Clone>(map: &mut Map<K, V>, key: K, value: Option<V>) -> Option<V> {
     let old = map.get(&key).cloned();
     if let Some(value) = value {
         map.insert_mut(key, value);
@@ -178,6 +198,15 @@ impl StateMachine for GroupsState {
             GroupRecord::State(StateRecord { group, partition, stored }) => {
                 self.change(group, stored.as_ref(), Size::of_state, |facts, stored| {
                     set(&mut facts.partitions, *partition, stored)
+                });
+            }
+            GroupRecord::Modern(record) => {
+                let old = self.group(&record.group).and_then(|facts| facts.modern.as_deref());
+                let mut group = old.cloned().unwrap_or_default();
+                group.apply(record.is_share, &record.part);
+                let group = Some(Arc::new(group)).filter(|group| group.size > 0);
+                self.change(&record.group, group.as_ref(), Size::of_modern, |facts, group| {
+                    std::mem::replace(&mut facts.modern, group)
                 });
             }
             GroupRecord::Unknown => {}

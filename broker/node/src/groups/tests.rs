@@ -1,8 +1,11 @@
 //! A coordinator and its log without a broker: records are decided when the test says so, and after
 //! each step the live state is compared with a replay.
 
+mod consumers;
+mod conversion;
 mod joining;
 mod memory;
+mod modern;
 mod moves;
 mod offsets;
 mod partition_state;
@@ -12,6 +15,7 @@ mod statics;
 use std::sync::Arc;
 
 use crate::config::GroupConfig;
+use crate::metadata::MetadataImage;
 use crate::reply::Reply;
 use bytes::Bytes;
 use std::sync::mpsc;
@@ -66,6 +70,9 @@ struct Lab {
     deciding: bool,
     /// Whether a quorum answers that the coordinator still leads.
     confirming: bool,
+    /// Whether each step compares the state with a replay.
+    replaying: bool,
+    image: MetadataImage,
     questions: u64,
     proposed: Option<Proposal>,
 }
@@ -88,6 +95,8 @@ impl Lab {
             round: 1,
             deciding: true,
             confirming: true,
+            replaying: true,
+            image: MetadataImage::default(),
             questions: 0,
             proposed: None,
         };
@@ -130,7 +139,8 @@ impl Lab {
         if self.confirming {
             reads.handle_confirmed(self.questions);
         }
-        assert!(*self.coordinator.state() == self.replay(), "live state and replay differ");
+        let is_same = !self.replaying || *self.coordinator.state() == self.replay();
+        assert!(is_same, "live state and replay differ");
         assert_eq!(self.coordinator.log().end(), self.log.len() as u64);
         self.coordinator.check();
     }
@@ -173,6 +183,7 @@ impl Lab {
         self.proposed = None;
         self.now.mono_ms += 5_000;
         self.now.wall_ms += 5_000;
+        self.coordinator.handle_image(&Arc::new(self.image.clone()), self.now);
         self.coordinator.log_mut().handle_leading();
         self.round += 1;
         self.coordinator.begin(self.round, self.now);
@@ -221,18 +232,18 @@ impl Lab {
     fn send_commit(&mut self, claim: &Claim, offset: i64) -> Waiting<Outcomes> {
         let offset = CommittedOffset { offset, ..CommittedOffset::default() };
         let offsets = vec![(partition("t", 0), offset)];
-        let commit =
-            Commit { claim: claim.clone(), retention_ms: None, producer_id: None, offsets };
+        let commit = Commit { claim: claim.clone(), offsets, ..Commit::default() };
         self.ask(|reply| GroupRequest::Commit(commit, reply))
     }
 
     fn fetch_all(&mut self, group: &str) -> Vec<Fetched> {
-        let fetch = Fetch { group: group.into(), partitions: None };
+        let fetch = Fetch { group: group.into(), partitions: None, member: None };
         self.ask(|reply| GroupRequest::Fetch(fetch, reply)).now().expect("no error")
     }
 
     fn committed(&mut self, group: &str) -> Option<i64> {
-        let fetch = Fetch { group: group.into(), partitions: Some(vec![partition("t", 0)]) };
+        let fetch =
+            Fetch { group: group.into(), partitions: Some(vec![partition("t", 0)]), member: None };
         let fetched = self.ask(|reply| GroupRequest::Fetch(fetch, reply)).now().expect("no error");
         fetched[0].offset.as_ref().map(|offset| offset.offset)
     }

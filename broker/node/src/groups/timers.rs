@@ -14,6 +14,13 @@ pub(super) enum Timer {
         /// The member's id.
         member: Str,
     },
+    /// A member of a consumer group had its time to revoke partitions, or to rejoin.
+    Rebalance {
+        /// The group.
+        group: Str,
+        /// The member's id.
+        member: Str,
+    },
     /// Members had their time to join.
     Join {
         /// The group.
@@ -53,6 +60,10 @@ impl Timers {
                 self.deadlines.insert(timer, Deadline { at_ms, queued_ms: at_ms });
             }
         }
+    }
+
+    pub(super) fn is_running(&self, timer: &Timer) -> bool {
+        self.deadlines.contains_key(timer)
     }
 
     /// Stops a timer if it runs.

@@ -11,9 +11,6 @@ use crate::context::Context;
 use synod_node::groups::request::Listed;
 use synod_node::groups::{GroupError, GroupRequest, OFFSETS_TOPIC};
 
-/// The only type of group that there is so far.
-const CLASSIC: &str = "classic";
-
 pub(super) async fn handle(
     context: &Context,
     _: &RequestHeader,
@@ -39,14 +36,14 @@ pub(super) async fn handle(
     let sees_all = context.may_cluster();
     let wanted = |group: &Listed| {
         named(&request.states_filter, group.state)
-            && named(&request.types_filter, CLASSIC)
+            && named(&request.types_filter, group.group_type.name())
             && (sees_all || context.may(Group, &group.group))
     };
     let groups = groups.into_iter().filter(wanted).map(|group| ListedGroup {
         group_id: group.group,
         protocol_type: group.protocol_type,
         group_state: Str::from_static(group.state),
-        group_type: Str::from_static(CLASSIC),
+        group_type: Str::from_static(group.group_type.name()),
     });
     ListGroupsResponse { groups: groups.collect(), ..ListGroupsResponse::default() }
 }

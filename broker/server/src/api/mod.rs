@@ -11,7 +11,6 @@ mod alter_replica_log_dirs;
 mod alter_security;
 mod api_versions;
 mod config_entries;
-mod consumer_group_heartbeat;
 mod coordinator;
 mod create_partitions;
 mod create_topics;
@@ -32,6 +31,8 @@ mod end_txn;
 mod error_codes;
 pub(crate) mod fetch;
 mod find_coordinator;
+mod group_describe;
+mod group_heartbeat;
 mod heartbeat;
 mod init_producer_id;
 pub(crate) mod internal_topics;
@@ -63,6 +64,7 @@ mod share_offsets;
 mod succession;
 mod sync_group;
 mod timeout;
+mod topic_regex;
 mod topic_rights;
 mod transactions;
 mod txn_offset_commit;
@@ -316,8 +318,14 @@ apis! {
         [Describe TransactionalId, Describe Topic] => describe_transactions::handle;
     list_transactions::ListTransactionsRequest, 0..=2, [Describe TransactionalId]
         => list_transactions::handle;
-    consumer_group_heartbeat::ConsumerGroupHeartbeatRequest, 0..=1, []
-        => consumer_group_heartbeat::handle;
+    consumer_group_heartbeat::ConsumerGroupHeartbeatRequest, 0..=1, [Read Group, Describe Topic]
+        => group_heartbeat::consumer;
+    consumer_group_describe::ConsumerGroupDescribeRequest, 0..=1, [Describe Group, Describe Topic]
+        => group_describe::consumer;
+    share_group_heartbeat::ShareGroupHeartbeatRequest, 1..=1, [Read Group, Describe Topic]
+        => group_heartbeat::share;
+    share_group_describe::ShareGroupDescribeRequest, 1..=1, [Describe Group, Describe Topic]
+        => group_describe::share;
     describe_share_group_offsets::DescribeShareGroupOffsetsRequest, 0..=1,
         [Describe Group, Describe Topic] => share_offsets::describe;
     alter_share_group_offsets::AlterShareGroupOffsetsRequest, 0..=0, [Read Group, Read Topic]

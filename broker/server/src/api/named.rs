@@ -106,6 +106,9 @@ nameless! {
     metadata::MetadataRequest;
     find_coordinator::FindCoordinatorRequest;
     join_group::JoinGroupRequest;
+    consumer_group_describe::ConsumerGroupDescribeRequest;
+    share_group_heartbeat::ShareGroupHeartbeatRequest;
+    share_group_describe::ShareGroupDescribeRequest;
     heartbeat::HeartbeatRequest;
     leave_group::LeaveGroupRequest;
     sync_group::SyncGroupRequest;

@@ -14,8 +14,8 @@ use synod_node::groups::request::{Claim, Commit};
 use synod_node::groups::{CommittedOffset, GroupRequest, TopicPartition};
 use synod_node::metadata::{MetadataImage, TopicId};
 
-/// First version with a code for a group that does not exist.
-const NOT_FOUND_FROM: i16 = 9;
+/// First version with member epochs, and with a code for a group that does not exist.
+const MEMBER_EPOCH_FROM: i16 = 9;
 
 /// First version of OffsetCommit and OffsetFetch that names topics by id.
 pub(super) const TOPIC_IDS_FROM: i16 = 10;
@@ -40,15 +40,16 @@ pub(super) async fn handle(
     let rights = TopicRights::new(context, request.topics.iter().map(|topic| &topic.name));
     let offsets = offsets(&rights, &request.topics);
     let retention_ms = Some(request.retention_time_ms).filter(|retention| *retention != -1);
+    let has_member_epoch = header.api_version >= MEMBER_EPOCH_FROM;
     let mut outcomes = if offsets.is_empty() || allowed.is_err() {
         Ok(Vec::new())
     } else {
-        let commit = Commit { claim, retention_ms, producer_id: None, offsets };
+        let commit = Commit { claim, has_member_epoch, retention_ms, producer_id: None, offsets };
         ask_group(context, &request.group_id, |reply| GroupRequest::Commit(commit, reply)).await
     }
     .map(Vec::into_iter);
     if matches!(outcomes, Err(ErrorCode::ILLEGAL_GENERATION))
-        && header.api_version >= NOT_FOUND_FROM
+        && has_member_epoch
         && is_unknown(context, &request.group_id).await
     {
         outcomes = Err(ErrorCode::GROUP_ID_NOT_FOUND);
@@ -62,9 +63,12 @@ pub(super) async fn handle(
             };
             let error_code = match (allowed.and(checked), &mut outcomes) {
                 (Err(code), _) | (_, &mut Err(code)) => code,
-                (_, Ok(outcomes)) => {
-                    outcomes.next().map_or(ErrorCode::UNKNOWN_SERVER_ERROR, code_of)
-                }
+                (_, Ok(outcomes)) => match outcomes.next().map(code_of) {
+                    Some(ErrorCode::GROUP_ID_NOT_FOUND) if !has_member_epoch => {
+                        ErrorCode::ILLEGAL_GENERATION
+                    }
+                    code => code.unwrap_or(ErrorCode::UNKNOWN_SERVER_ERROR),
+                },
             };
             let partition_index = partition.partition_index;
             OffsetCommitResponsePartition { partition_index, error_code }

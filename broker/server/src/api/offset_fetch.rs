@@ -98,7 +98,7 @@ async fn fetch(
     group: OffsetFetchRequestGroup,
     require_stable: bool,
 ) -> OffsetFetchResponseGroup {
-    let OffsetFetchRequestGroup { group_id, topics, .. } = group;
+    let OffsetFetchRequestGroup { group_id, topics, member_id, member_epoch } = group;
     if let Err(error_code) = context.check(Group, &group_id) {
         return OffsetFetchResponseGroup { group_id, topics: Vec::new(), error_code };
     }
@@ -111,7 +111,10 @@ async fn fetch(
         });
         all.collect()
     });
-    let fetch = Fetch { group: group_id.detached(), partitions };
+    // Tools send neither.
+    let member = (member_id.is_some() || member_epoch >= 0)
+        .then(|| (member_id.unwrap_or_default(), member_epoch));
+    let fetch = Fetch { group: group_id.detached(), partitions, member };
     let asked = ask_group(context, &group_id, |reply| GroupRequest::Fetch(fetch, reply)).await;
     let (topics, error_code) = match asked {
         Ok(mut fetched) => {

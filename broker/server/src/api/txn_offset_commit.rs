@@ -75,7 +75,7 @@ async fn commit(
         instance: detached(request.group_instance_id.as_ref()),
         generation: request.generation_id,
     };
-    let commit = Commit { claim, retention_ms: None, producer_id: Some(who.id), offsets };
+    let commit = Commit { claim, producer_id: Some(who.id), offsets, ..Commit::default() };
     let asked = ask_group(context, &request.group_id, |reply| GroupRequest::Commit(commit, reply));
     let outcomes = asked.await?;
     // If the transaction ended meanwhile, its end may have come before these offsets: then nobody

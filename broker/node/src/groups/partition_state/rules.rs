@@ -9,6 +9,7 @@ use super::record::{PartitionState, StateCounts, StateRecord, StoredState};
 use super::request::{ReadState, StateChange, StateError, StateKey, StateRead, States, WriteState};
 use crate::groups::config::RECORDS_SIZE;
 use crate::groups::error::GroupError;
+use crate::groups::modern::GroupType;
 use crate::groups::record::GroupRecord;
 use crate::groups::state::{GroupFacts, GroupsState};
 use crate::metadata::TopicId;
@@ -23,7 +24,7 @@ pub(super) fn stored<'a>(state: &'a GroupsState, key: &StateKey) -> Option<&'a S
 }
 
 fn is_share(facts: &GroupFacts) -> bool {
-    !facts.partitions.is_empty()
+    facts.group_type() == GroupType::Share
 }
 
 pub(super) fn read(
@@ -72,6 +73,9 @@ pub(super) fn change(
 ) -> Outcome<States, GroupError> {
     let before = match (state.group(group), &change) {
         (None, StateChange::Reset(_)) => States::default(),
+        (Some(facts), _) if is_share(facts) && facts.has_members() => {
+            return Err(GroupError::NotEmpty);
+        }
         (Some(facts), _) if is_share(facts) => facts.partitions.clone(),
         _ => return Err(GroupError::GroupNotFound),
     };

@@ -400,6 +400,7 @@ fn tools_see_groups_and_members() {
         group: group.into(),
         protocol_type: kind.into(),
         state,
+        ..Listed::default()
     };
     assert_eq!(listed, [one("g", "consumer", "Stable"), one("simple", "", "Empty")]);
 }

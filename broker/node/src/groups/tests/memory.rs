@@ -7,7 +7,7 @@ use crate::memory::{Budgets, Charge};
 
 const LIMIT: u64 = 100_000;
 
-fn limited() -> (Lab, Budgets) {
+pub(super) fn limited() -> (Lab, Budgets) {
     let limit = ByteSize(LIMIT);
     let budgets =
         Budgets::new(&MemoryConfig { offsets: limit, members: limit, ..Default::default() });
@@ -22,7 +22,7 @@ fn limited() -> (Lab, Budgets) {
 fn commit(group: &str, index: i32, producer_id: Option<i64>) -> Commit {
     let claim = Claim { group: group.into(), ..claim(&Str::EMPTY, -1) };
     let offsets = vec![(partition("t", index), CommittedOffset::default())];
-    Commit { claim, retention_ms: None, producer_id, offsets }
+    Commit { claim, producer_id, offsets, ..Commit::default() }
 }
 
 fn send(lab: &mut Lab, commit: Commit) -> Result<(), GroupError> {

@@ -155,7 +155,8 @@ fn a_deposed_coordinator_tells_no_offsets() {
     assert_eq!(lab.send_commit(&claim, 1).now(), Ok(vec![Ok(())]));
     // Nobody answers any more: it was deposed, and others may have committed since.
     lab.confirming = false;
-    let fetch = || Fetch { group: "g".into(), partitions: Some(vec![partition("t", 0)]) };
+    let fetch =
+        || Fetch { group: "g".into(), partitions: Some(vec![partition("t", 0)]), member: None };
     let mut first = lab.ask(|reply| GroupRequest::Fetch(fetch(), reply));
     let mut second = lab.ask(|reply| GroupRequest::Fetch(fetch(), reply));
     let mut absent = lab.ask(|reply| GroupRequest::Delete(vec!["absent".into()], reply));
@@ -173,7 +174,7 @@ fn a_deposed_coordinator_tells_no_offsets() {
 fn without_a_quorum_whoever_fetches_offsets_is_to_ask_again() {
     let mut lab = Lab::new();
     lab.confirming = false;
-    let fetch = Fetch { group: "g".into(), partitions: None };
+    let fetch = Fetch { group: "g".into(), partitions: None, member: None };
     let waiting = lab.ask(|reply| GroupRequest::Fetch(fetch, reply));
     lab.coordinator.log_mut().reads_mut().handle_unconfirmed();
     assert_eq!(waiting.now(), Err(GroupError::Loading));

@@ -95,7 +95,8 @@ fn remarks_have_a_bound_and_offsets_none() {
         (partition("t", 1), offset(5, "x".repeat(4097))),
         (partition("t", -7), offset(i64::MIN, String::new())),
     ];
-    let commit = Commit { claim: outsider("g"), retention_ms: Some(1), producer_id: None, offsets };
+    let commit =
+        Commit { claim: outsider("g"), retention_ms: Some(1), offsets, ..Commit::default() };
     let outcomes = lab.ask(|reply| GroupRequest::Commit(commit, reply)).now().unwrap();
     assert_eq!(outcomes, [Ok(()), Err(GroupError::RemarkTooLarge), Ok(())]);
     let fetched = lab.fetch_all("g");
@@ -105,8 +106,7 @@ fn remarks_have_a_bound_and_offsets_none() {
         .collect();
     assert_eq!(told, [(-7, i64::MIN), (0, -1)]);
     let many = (0..300).map(|p| (partition("t", p), offset(1, "x".repeat(4096)))).collect();
-    let commit =
-        Commit { claim: outsider("g"), retention_ms: None, producer_id: None, offsets: many };
+    let commit = Commit { claim: outsider("g"), offsets: many, ..Commit::default() };
     let refused = lab.ask(|reply| GroupRequest::Commit(commit, reply)).now();
     assert_eq!(refused, Err(GroupError::CommitTooLarge));
 }
@@ -200,8 +200,7 @@ fn offsets_in_use_are_kept_and_those_of_left_topics_are_not() {
     let members = lab.stable(1);
     lab.send_commit(&members[0], 5);
     let offsets = vec![(partition("left", 0), CommittedOffset::default())];
-    let commit =
-        Commit { claim: members[0].clone(), retention_ms: None, producer_id: None, offsets };
+    let commit = Commit { claim: members[0].clone(), offsets, ..Commit::default() };
     lab.ask(|reply| GroupRequest::Commit(commit, reply));
     assert_eq!(lab.fetch_all("g").len(), 2);
     for _ in 0..(HOUR_MS / 9_000 + 100) {
@@ -248,7 +247,7 @@ fn an_offset_may_name_its_own_end() {
     let mut lab = Lab::new();
     let offsets = vec![(partition("t", 0), CommittedOffset::default())];
     let commit =
-        Commit { claim: outsider("g"), retention_ms: Some(60_000), producer_id: None, offsets };
+        Commit { claim: outsider("g"), retention_ms: Some(60_000), offsets, ..Commit::default() };
     lab.ask(|reply| GroupRequest::Commit(commit, reply));
     lab.pass(HOUR_MS / 2);
     assert_eq!(lab.committed("g"), None);
@@ -263,7 +262,7 @@ fn offsets_of_deleted_topics_are_forgotten() {
         (partition("here", 0), offset(2)),
         (partition("unknown", 0), CommittedOffset::default()),
     ];
-    let commit = Commit { claim: outsider("g"), retention_ms: None, producer_id: None, offsets };
+    let commit = Commit { claim: outsider("g"), offsets, ..Commit::default() };
     lab.ask(|reply| GroupRequest::Commit(commit, reply));
     lab.coordinator.forget_topics([Uuid([1; 16])].into());
     lab.step();
@@ -278,7 +277,7 @@ fn offsets_of_a_transaction_count_with_its_own_end() {
         let offset = CommittedOffset { offset, last_marker, ..CommittedOffset::default() };
         let offsets = vec![(partition("t", 0), offset)];
         let commit =
-            Commit { claim: outsider("g"), retention_ms: None, producer_id: Some(7), offsets };
+            Commit { claim: outsider("g"), producer_id: Some(7), offsets, ..Commit::default() };
         assert_eq!(lab.ask(|reply| GroupRequest::Commit(commit, reply)).now(), Ok(vec![Ok(())]));
     };
     let end = |lab: &mut Lab, marker, is_commit| {

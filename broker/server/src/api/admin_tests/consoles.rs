@@ -1,7 +1,6 @@
 //! What consoles and mirroring tools ask for, though there is nothing of it here.
 
 use synod_wire::ErrorCode;
-use synod_wire::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
 use synod_wire::messages::create_acls::{AclCreation, CreateAclsRequest};
 use synod_wire::messages::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
 use synod_wire::messages::describe_acls::DescribeAclsRequest;
@@ -13,10 +12,7 @@ use synod_wire::messages::list_config_resources::ListConfigResourcesRequest;
 use synod_wire::messages::list_transactions::ListTransactionsRequest;
 
 use super::*;
-use crate::api::{
-    acls, consumer_group_heartbeat, describe_quorum, list_config_resources, list_transactions,
-    quotas,
-};
+use crate::api::{acls, describe_quorum, list_config_resources, list_transactions, quotas};
 
 #[tokio::test(flavor = "current_thread")]
 async fn access_rules_are_switched_off_and_the_newer_group_protocol_is_refused() {
@@ -37,12 +33,6 @@ async fn access_rules_are_switched_off_and_the_newer_group_protocol_is_refused()
         let request = DeleteAclsRequest { filters: vec![DeleteAclsFilter::default()] };
         let deleted = call(context, async |c, h, r| acls::delete(c, &h, r).await, 3, request).await;
         assert_eq!(deleted.filter_results[0].error_code, ErrorCode::SECURITY_DISABLED);
-
-        let request = ConsumerGroupHeartbeatRequest::default();
-        let handler = async |c, h, r| consumer_group_heartbeat::handle(c, &h, r).await;
-        let refused = call(context, handler, 1, request).await;
-        assert_eq!(refused.error_code, ErrorCode::UNSUPPORTED_VERSION);
-        assert_eq!(refused.assignment, None);
     })
     .await;
 }

@@ -16,9 +16,11 @@ pub(super) fn kinds(broker: &Broker) -> Vec<Kind> {
     let config = Arc::new(broker.config().groups.clone());
     let (counters, shown) = (broker.group_counters().clone(), broker.group_overviews().clone());
     let budgets = broker.state_budgets().clone();
+    let (statics, id) = (broker.statics().clone(), broker.id());
     let coordinate = move |key: PartitionKey, log| {
         Coordinator::new(log, config.clone(), counters.clone(), shown.of(key.partition))
             .with_budgets(&budgets)
+            .with_statics(statics.clone(), id)
     };
     let config = Arc::new(broker.config().transactions.clone());
     let ended = broker.ended_transactions().clone();
