@@ -24,6 +24,7 @@ pub struct Budgets {
     pub members: Arc<Budget>,
     pub transactional_ids: Arc<Budget>,
     pub open_transactions: Arc<Budget>,
+    pub queues: Arc<Budget>,
 }
 
 impl Budgets {
@@ -54,12 +55,14 @@ impl Budgets {
                 config.open_transactions,
                 "end transactions sooner",
             ),
+            queues: budget("queues", config.queues, "stop unused share groups"),
         }
     }
 
-    pub fn all(&self) -> [&Budget; 5] {
-        let Budgets { producers, offsets, members, transactional_ids, open_transactions } = self;
-        [producers, offsets, members, transactional_ids, open_transactions]
+    pub fn all(&self) -> [&Budget; 6] {
+        let Budgets { producers, offsets, members, transactional_ids, open_transactions, queues } =
+            self;
+        [producers, offsets, members, transactional_ids, open_transactions, queues]
     }
 }
 

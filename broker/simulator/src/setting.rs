@@ -19,6 +19,7 @@ use synod_node::groups::{Coordinator, OFFSETS_TOPIC, Shown};
 use synod_node::host::Kind;
 use synod_node::kafka_config::{ConfigView, StaticConfigs, TopicConfig};
 use synod_node::kv::{KV_TOPIC, KvService};
+use synod_node::memory::Budgets;
 use synod_node::metadata::{BrokerId, MetadataImage, TopicImage};
 use synod_node::metadata_quorum::{METADATA_KEY, MetadataConfig};
 use synod_node::partition::{log_config, replica_config};
@@ -107,7 +108,9 @@ impl Setting {
 
     /// The services that run beside user partitions.
     pub(crate) fn attached(&self) -> Vec<AttachedKind> {
-        Vec::new()
+        let statics = StaticConfigs::new(&self.config)
+            .unwrap_or_else(|error| unreachable!("the settings are valid: {error}"));
+        vec![synod_node::queues::kind(BrokerId(1), Arc::new(statics), Budgets::default().queues)]
     }
 
     /// What the controller on a broker knows besides the metadata.

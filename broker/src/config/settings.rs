@@ -340,6 +340,11 @@ pub(super) static SETTINGS: &[Setting] = &[
         "Memory for the partition lists of open transactions. Default: 1/32 of memory.total."
     ),
     setting!(
+        memory.queues,
+        MEMORY_RANGE,
+        "Memory for the records that share groups track. Default: 1/16 of memory.total."
+    ),
+    setting!(
         memory.acls,
         MEMORY_RANGE,
         "Memory for ACLs, SCRAM users and quotas. Default: 1/32 of memory.total."

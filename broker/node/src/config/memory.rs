@@ -18,6 +18,7 @@ pub struct MemoryConfig {
     pub members: ByteSize,
     pub transactional_ids: ByteSize,
     pub open_transactions: ByteSize,
+    pub queues: ByteSize,
     pub acls: ByteSize,
     /// Series of topics, partitions and groups in one `/metrics` response.
     pub metrics: ByteSize,
@@ -33,6 +34,7 @@ impl MemoryConfig {
             members: share(16),
             transactional_ids: share(8),
             open_transactions: share(32),
+            queues: share(16),
             acls: share(32),
             metrics: share(32).min(ByteSize(32 * MIB)),
         }
@@ -67,6 +69,7 @@ impl Config {
             ("memory.members", &mut memory.members, shares.members),
             ("memory.transactional_ids", &mut memory.transactional_ids, shares.transactional_ids),
             ("memory.open_transactions", &mut memory.open_transactions, shares.open_transactions),
+            ("memory.queues", &mut memory.queues, shares.queues),
             ("memory.acls", &mut memory.acls, shares.acls),
             ("memory.metrics", &mut memory.metrics, shares.metrics),
         ] {

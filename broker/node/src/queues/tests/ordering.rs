@@ -1,0 +1,102 @@
+//! `share.ordering=key`.
+
+use super::world::{LOCK_MS, World, acks, exactly, records_of};
+use crate::queues::AckKind::{Accept, Release};
+
+#[test]
+fn next_record_of_a_key_waits_until_the_end_of_its_predecessor_is_durable() {
+    let mut world = World::new(|it| it.ordered_by_key = true);
+    world.produce("aab--b");
+    assert_eq!(world.fetch("x", 9), [0, 2, 3, 4]);
+    world.is_holding = true;
+    world.begin_acks("x", acks(&[0], Accept));
+    let waiting = world.wait("y", exactly(9));
+    assert_eq!(waiting.poll(), None);
+    world.complete_one();
+    assert_eq!(waiting.poll(), Some(vec![1]));
+}
+
+#[test]
+fn order_holds_across_releases_expired_locks_and_failovers() {
+    let mut world = World::new(|it| {
+        (it.ordered_by_key, it.retry_backoff_ms, it.retry_backoff_max_ms) = (true, 5000, 5000);
+    });
+    world.produce("abab");
+    assert_eq!(world.fetch("x", 9), [0, 1]);
+    world.ack("x", &[0], Release);
+    world.ack("x", &[1], Accept);
+    world.fail_over();
+    assert_eq!(world.fetch("x", 9), [3], "the backoff holds up only its own key");
+    world.pass(5000);
+    assert_eq!(world.fetch("y", 9), [0]);
+    world.pass(LOCK_MS + 5000);
+    assert_eq!(world.fetch("z", 9), [0, 3]);
+    world.ack("z", &[0], Accept);
+    assert_eq!(world.fetch("z", 9), [2]);
+}
+
+#[test]
+fn hot_key_blocks_no_other_and_its_backlog_takes_little_memory() {
+    let mut world = World::new(|it| it.ordered_by_key = true);
+    (0..20).for_each(|_| world.produce(&"h".repeat(5000)));
+    world.produce("c");
+    assert_eq!(world.fetch("x", 9), [0, 100_000]);
+    world.ack("x", &[100_000], Accept);
+    world.pass(10_000);
+    assert!(world.partition.size() < 8 << 10);
+    assert!(world.stored.state.unwrap().data.len() < 32);
+}
+
+#[test]
+fn hot_key_between_other_records_blocks_them_only_at_the_look_ahead_limit() {
+    let mut world = World::new(|it| it.ordered_by_key = true);
+    (0..80).for_each(|_| world.produce(&"h-".repeat(1000)));
+    let mut count = 0;
+    loop {
+        let ranges = world.fetch_with("x", exactly(2000)).ranges.into_iter();
+        let keyless: Vec<u64> = ranges.flat_map(|it| it.offsets).filter(|it| *it > 0).collect();
+        if keyless.is_empty() {
+            break;
+        }
+        world.ack("x", &keyless, Accept);
+        count += keyless.len();
+    }
+    assert!((65_536..70_000).contains(&count), "{count}");
+    assert!(world.stored.state.unwrap().data.len() < 70_000);
+}
+
+#[test]
+fn record_of_a_key_is_sent_without_the_blocked_records_of_its_batch() {
+    let mut world = World::new(|it| it.ordered_by_key = true);
+    world.value_size = 1000;
+    world.produce("aaaabaaaaa");
+    let records = records_of(&world.fetch_with("x", exactly(9)).batches);
+    assert_eq!(records.iter().map(|it| it.offset).collect::<Vec<_>>(), [0, 4]);
+}
+
+#[test]
+fn ordering_can_be_switched_while_records_are_in_flight() {
+    let mut world = World::new(|_| {});
+    world.produce("aaaaa");
+    assert_eq!(world.fetch("x", 2), [0, 1]);
+    world.partition.settings.share.ordered_by_key = true;
+    assert_eq!(world.fetch("x", 9), [0; 0]);
+    world.ack("x", &[1], Accept);
+    assert_eq!(world.fetch("x", 9), [0; 0]);
+    world.ack("x", &[0], Accept);
+    assert_eq!(world.fetch("x", 9), [2]);
+    world.partition.settings.share.ordered_by_key = false;
+    assert_eq!(world.fetch("x", 9), [3, 4]);
+}
+
+#[test]
+fn deleted_records_unblock_their_successors() {
+    let mut world = World::new(|it| it.ordered_by_key = true);
+    world.produce("ababab");
+    assert_eq!(world.fetch("x", 9), [0, 1]);
+    world.ack("x", &[1], Release);
+    world.delete_before(4);
+    assert_eq!(world.fetch("x", 9), [5]);
+    world.ack("x", &[0], Accept);
+    assert_eq!(world.fetch("x", 9), [4]);
+}
