@@ -42,6 +42,20 @@ pub enum PlantedBug {
     AssignedBeforeRevoked,
     /// A replica that had to stop is opened again with what the journal held when the broker began.
     ReopenedWithOldJournal,
+    /// A share group's acknowledgement is confirmed before it is durable.
+    AckConfirmedEarly,
+    /// A share partition delivers records without asking a quorum whether it still leads.
+    DeliveryUnconfirmed,
+    /// The end of one member's session releases the records of all members.
+    AllLocksReleased,
+    /// Acquired records are stored as finished.
+    LocksStoredAsFinished,
+    /// A record is finished although its dead letter could not be appended.
+    DeadLetterDropped,
+    /// The next record of a key is delivered before the end of its predecessor is durable.
+    KeyUnblockedEarly,
+    /// A released record lets the next record of its key pass.
+    ReleaseUnblocksKey,
     /// Keys are read without asking a quorum who leads (etcd #20418).
     ReadUnconfirmed,
     /// A watch on a broker that lags goes on from where that broker is (etcd #15271).
@@ -170,6 +184,18 @@ impl PlantedBug {
         PlantedBug::IdInherited,
         PlantedBug::OldVotersDecide,
         PlantedBug::VersionIgnored,
+    ];
+
+    /// Those that show only with share groups.
+    #[cfg(any(test, feature = "simulator"))]
+    pub const OF_QUEUES: [PlantedBug; 7] = [
+        PlantedBug::AckConfirmedEarly,
+        PlantedBug::DeliveryUnconfirmed,
+        PlantedBug::AllLocksReleased,
+        PlantedBug::LocksStoredAsFinished,
+        PlantedBug::DeadLetterDropped,
+        PlantedBug::KeyUnblockedEarly,
+        PlantedBug::ReleaseUnblocksKey,
     ];
 
     /// Those that show only where keys are used, beside all others.

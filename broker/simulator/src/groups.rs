@@ -262,7 +262,8 @@ impl World {
             }
             _ => {
                 let floor = self.invariants.offsets.floor(group);
-                let fetch = Fetch { group: claim.group, partitions: Some(vec![consumed()]), member: None };
+                let fetch =
+                    Fetch { group: claim.group, partitions: Some(vec![consumed()]), member: None };
                 self.ask_coordinator(index, |reply| GroupRequest::Fetch(fetch, reply))
                     .map(|answer| Doing::Fetching(answer, floor, consumes))
             }

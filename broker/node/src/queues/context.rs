@@ -11,7 +11,11 @@ use synod_wire::ErrorCode;
 use super::batch::LogBatch;
 use crate::groups::partition_state::{ReadState, StateError, StateRead, WriteState};
 use crate::kafka_config::ShareSettings;
+use crate::planted::{PlantedBug, is_planted};
 use crate::state_log::Now;
+
+/// A fetch that has waited gets records only if a quorum was heard this recently.
+const HEARD_MS: u64 = 100;
 
 /// What the metadata says about a share partition.
 #[derive(Clone, Debug, Default)]
@@ -80,6 +84,14 @@ pub(super) struct Leadership {
 }
 
 impl Leadership {
+    pub(super) fn has_confirmed(&self, number: u64) -> bool {
+        self.confirmed >= number || is_planted(PlantedBug::DeliveryUnconfirmed)
+    }
+
+    pub(super) fn is_recent(&self, now_ms: u64) -> bool {
+        now_ms <= self.heard_ms + HEARD_MS || is_planted(PlantedBug::DeliveryUnconfirmed)
+    }
+
     /// The number of a confirmation that is requested from now on.
     pub(super) fn request(&mut self) -> u64 {
         self.wanted += 1;

@@ -18,6 +18,7 @@ use super::records::{Failure, Records};
 use super::store::Store;
 use crate::groups::partition_state::StateKey;
 use crate::limits::DECOMPRESSED_SIZE;
+use crate::planted::{PlantedBug, is_planted};
 
 /// Most records in one append, and the size after which no more are added.
 const BATCH_COUNT: usize = 1000;
@@ -59,9 +60,10 @@ impl Archiver {
         now_ms: u64,
     ) {
         for (offsets, failure) in self.sending.drain(..) {
-            match result {
-                Ok(_) => records.archiving.remove(&offsets),
-                Err(_) => self.due.insert(offsets, failure),
+            if result.is_ok() || is_planted(PlantedBug::DeadLetterDropped) {
+                records.archiving.remove(&offsets);
+            } else {
+                self.due.insert(offsets, failure);
             }
         }
         records.is_dirty |= result.is_ok();

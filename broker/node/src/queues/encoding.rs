@@ -17,6 +17,7 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use super::records::{Attempts, Failure, Records, Retry};
+use crate::planted::{PlantedBug, is_planted};
 use crate::state_log::Now;
 
 const VERSION: u64 = 0;
@@ -81,6 +82,7 @@ impl Records {
                 let size = if count == 0 { 0 } else { u16::try_from(length).unwrap_or(u16::MAX) };
                 let attempts = Attempts { count, first_size: size, is_abandoned: false };
                 match section {
+                    1 if is_planted(PlantedBug::LocksStoredAsFinished) => {}
                     0 | 1 => records.available.insert(offsets, attempts),
                     2 => {
                         let due_ms = now.mono_ms + extra.saturating_sub(elapsed_ms);

@@ -7,6 +7,7 @@ use super::context::Step;
 use super::key_order::KeyOrder;
 use super::records::{Attempts, Records};
 use crate::kafka_config::ShareSettings;
+use crate::planted::{PlantedBug, is_planted};
 
 /// Most offsets that get a state, or a key, at once.
 const CHUNK: u64 = 4096;
@@ -73,10 +74,18 @@ impl Queue {
         }
         self.records.expire(settings, step.now.mono_ms);
         let has_skipped = self.records.skip(&(0..step.log.start()));
-        for offsets in self.records.returned.drain(..) {
-            self.order.iter_mut().for_each(|order| order.handle_returned(offsets.clone()));
+        let returned = std::mem::take(&mut self.records.returned);
+        let Some(order) = &mut self.order else { return false };
+        returned.iter().for_each(|offsets| order.handle_returned(offsets.clone()));
+        for (bug, ranges) in [
+            (PlantedBug::KeyUnblockedEarly, &self.records.ended),
+            (PlantedBug::ReleaseUnblocksKey, &returned),
+        ] {
+            if is_planted(bug) {
+                ranges.iter().for_each(|it| order.handle_ended(it, &self.records, 0));
+            }
         }
-        self.order.is_some() && (is_switched || has_skipped)
+        is_switched || has_skipped
     }
 
     /// The first records within `offsets` that may be delivered.

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use super::range_map::RangeMap;
 use super::{Ack, AckKind, QueueError};
 use crate::kafka_config::ShareSettings;
+use crate::planted::{PlantedBug, is_planted};
 
 /// Least time between two searches for expired locks and due retries.
 const TIMER_INTERVAL_MS: u64 = 10;
@@ -169,7 +170,8 @@ impl Records {
     }
 
     pub(super) fn release_member(&mut self, member: &str, settings: &ShareSettings, now_ms: u64) {
-        for (offsets, lock) in self.acquired.extract(|lock| *lock.member == *member) {
+        let is_all = is_planted(PlantedBug::AllLocksReleased);
+        for (offsets, lock) in self.acquired.extract(|lock| *lock.member == *member || is_all) {
             let attempts = Attempts { is_abandoned: true, ..lock.attempts };
             self.release(offsets, attempts, settings, now_ms);
         }

@@ -9,7 +9,7 @@ use super::context::{Command, Event, Leadership, Settings, Step, Target};
 use super::share_partition::{BASE_SIZE, SharePartition};
 use super::{Action, QueueError, QueueRequest};
 use crate::attached::{Attached, AttachedKind, Context, Next};
-use crate::calls::Caller;
+use crate::calls::{Caller, Port};
 use crate::groups::partition_state::StateError;
 use crate::kafka_config::{ConfigView, ShareSettings, StaticConfigs, TopicConfig};
 use crate::memory::{Budget, Charge};
@@ -26,30 +26,15 @@ const CONFIRM_RETRY_MS: u64 = 20;
 
 /// The share partitions of one broker.
 pub fn kind(broker: BrokerId, statics: Arc<StaticConfigs>, budget: Arc<Budget>) -> AttachedKind {
-    AttachedKind::on_request(move |port, context| Queues {
-        broker,
-        statics: statics.clone(),
-        caller: Caller::new(port),
-        key: context.view.key(),
-        round: context.round.unwrap_or_default(),
-        charge: Charge::new(&budget),
-        groups: BTreeMap::new(),
-        ready: VecDeque::new(),
-        timers: BTreeSet::new(),
-        waiting: BTreeSet::new(),
-        floors: BTreeMap::new(),
-        ends: (context.view.high_watermark(), context.view.last_stable_offset()),
-        leadership: Leadership::default(),
-        unconfirmed: VecDeque::new(),
-        confirm_ms: 0,
-        effort: 0,
+    AttachedKind::on_request(move |port, context| {
+        Queues::new(broker, statics.clone(), &budget, port, context)
     })
 }
 
 type Group = Arc<str>;
 
 #[derive(Debug)]
-struct Queues {
+pub(super) struct Queues {
     broker: BrokerId,
     statics: Arc<StaticConfigs>,
     caller: Caller<Response>,
@@ -113,9 +98,10 @@ impl Attached for Queues {
                 Action::Describe { reply } => return reply.send(Ok(None)),
                 Action::Release { .. } => return,
             }
+            let size = BASE_SIZE as u64;
+            self.charge.set(self.charge.size() + size);
             let partition = SharePartition::new(&group, self.key, self.round, context.now.mono_ms);
-            let loaded =
-                Loaded { partition, image_end: None, is_ready: false, wake_ms: 0, size: 0 };
+            let loaded = Loaded { partition, image_end: None, is_ready: false, wake_ms: 0, size };
             self.groups.insert(group.clone(), Box::new(loaded));
         }
         self.run(&group, Input::Action(action), context);
@@ -172,6 +158,33 @@ impl Attached for Queues {
 }
 
 impl Queues {
+    pub(super) fn new(
+        broker: BrokerId,
+        statics: Arc<StaticConfigs>,
+        budget: &Arc<Budget>,
+        port: Port,
+        context: &Context<'_>,
+    ) -> Queues {
+        Queues {
+            broker,
+            statics,
+            caller: Caller::new(port),
+            key: context.view.key(),
+            round: context.round.unwrap_or_default(),
+            charge: Charge::new(budget),
+            groups: BTreeMap::new(),
+            ready: VecDeque::new(),
+            timers: BTreeSet::new(),
+            waiting: BTreeSet::new(),
+            floors: BTreeMap::new(),
+            ends: (context.view.high_watermark(), context.view.last_stable_offset()),
+            leadership: Leadership::default(),
+            unconfirmed: VecDeque::new(),
+            confirm_ms: 0,
+            effort: 0,
+        }
+    }
+
     fn schedule(&mut self, group: &Group) {
         if self.groups.get_mut(group).is_some_and(|it| !std::mem::replace(&mut it.is_ready, true)) {
             self.ready.push_back(group.clone());

@@ -21,6 +21,7 @@ use crate::groups::partition_state::{StateCounts, StateError, StateKey, StateRea
 use crate::kafka_config::OffsetReset;
 use crate::limits::DECOMPRESSED_SIZE;
 use crate::metadata::TopicId;
+use crate::planted::{PlantedBug, is_planted};
 use crate::reply::Reply;
 
 /// Memory of a share partition without records.
@@ -32,9 +33,6 @@ const IDLE_MS: u64 = 60_000;
 /// Time between two steps at most. The cache is emptied as often, so that it neither keeps deleted
 /// segments open nor outlives the pages whose checksums were verified.
 const MAINTENANCE_MS: u64 = 10_000;
-
-/// A fetch that has waited gets records only if a quorum was heard this recently.
-const HEARD_MS: u64 = 100;
 
 #[derive(Debug)]
 pub(super) struct SharePartition {
@@ -156,6 +154,7 @@ impl SharePartition {
             return reply.send(Err(QueueError::InvalidRequest));
         }
         match records.acknowledge(member, acks, &self.settings.share, now_ms) {
+            Ok(()) if is_planted(PlantedBug::AckConfirmedEarly) => reply.send(Ok(())),
             Ok(()) if acks.iter().any(|it| it.kind != AckKind::Renew) => {
                 self.store.confirm(reply, now_ms);
             }
@@ -322,7 +321,7 @@ impl SharePartition {
             return true;
         }
         let is_admitted = self.store.succeeded >= waiter.call.max(self.required_call)
-            && step.leadership.confirmed >= waiter.confirmation;
+            && step.leadership.has_confirmed(waiter.confirmation);
         let Some(queue) = self.queue.as_mut().filter(|_| is_admitted) else { return true };
         let (settings, now_ms) = (&self.settings.share, step.now.mono_ms);
         let search = &mut Search { cache: &mut self.cache, settings, step };
@@ -335,7 +334,7 @@ impl SharePartition {
                 *is_drained = true;
                 None
             }
-            Ok(Some(_)) if now_ms > search.step.leadership.heard_ms + HEARD_MS => {
+            Ok(Some(_)) if !search.step.leadership.is_recent(now_ms) => {
                 waiter.confirmation = search.step.leadership.request();
                 return true;
             }

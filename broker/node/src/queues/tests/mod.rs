@@ -3,4 +3,5 @@ mod delivery;
 mod durability;
 mod model;
 mod ordering;
+mod service;
 mod world;

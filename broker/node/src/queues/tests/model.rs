@@ -9,6 +9,7 @@ use synod_wire::batch::Compression;
 
 use super::world::{LOCK_MS, Waiting, World, acks, dead_letters, exactly, offsets_of};
 use crate::groups::partition_state::StateError;
+use crate::planted::{PlantedBug, plant};
 use crate::queues::AckKind::{self, Accept, Reject, Release, Renew};
 use crate::queues::context::Event;
 use crate::queues::records::Records;
@@ -211,12 +212,25 @@ impl Model {
     }
 }
 
+fn run(seed: u64) {
+    println!("seed {seed}");
+    let mut model = Model::new(seed);
+    (0..400).for_each(|_| model.act());
+    model.drain();
+}
+
 #[test]
 fn every_record_has_one_holder_keeps_its_order_and_ends_accepted_or_dead() {
-    for seed in 0..100 {
-        println!("seed {seed}");
-        let mut model = Model::new(seed);
-        (0..400).for_each(|_| model.act());
-        model.drain();
+    (0..100).for_each(run);
+}
+
+#[test]
+fn model_finds_planted_bugs() {
+    // The model has no second leader.
+    for bug in PlantedBug::OF_QUEUES.into_iter().filter(|it| *it != PlantedBug::DeliveryUnconfirmed)
+    {
+        plant(Some(bug));
+        let is_found = (0..30).any(|seed| std::panic::catch_unwind(|| run(seed)).is_err());
+        assert!(is_found, "{bug:?}");
     }
 }

@@ -40,7 +40,8 @@ fn hot_key_blocks_no_other_and_its_backlog_takes_little_memory() {
     let mut world = World::new(|it| it.ordered_by_key = true);
     (0..20).for_each(|_| world.produce(&"h".repeat(5000)));
     world.produce("c");
-    assert_eq!(world.fetch("x", 9), [0, 100_000]);
+    assert_eq!(world.fetch("x", 9), [0], "the look-ahead takes several turns");
+    assert_eq!(world.fetch("x", 9), [100_000]);
     world.ack("x", &[100_000], Accept);
     world.pass(10_000);
     assert!(world.partition.size() < 8 << 10);
