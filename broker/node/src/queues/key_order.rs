@@ -13,8 +13,10 @@ const SHORT_LOOK_AHEAD: u64 = 4096;
 /// Most runs of blocked records. A run is consecutive offsets of one key, however many.
 const MAX_RUNS: usize = 1 << 16;
 
-/// While this many records are unblocked every [`BUSY_MS`], the look-ahead stays short. The keys
-/// then keep the workers busy, and a longer one would only enlarge every write of the state.
+/// While there are this many keys, and this many records are unblocked every [`BUSY_MS`], the
+/// look-ahead stays short. No hot key is the cause then, and a longer one would only enlarge every
+/// write of the state.
+const BUSY_KEYS: usize = 64;
 const BUSY_COUNT: u64 = 256;
 const BUSY_MS: u64 = 250;
 
@@ -40,8 +42,9 @@ impl KeyOrder {
     pub(super) fn look_ahead_ms(&self) -> u64 {
         match self.blocked_count {
             0..SHORT_LOOK_AHEAD => 0,
-            _ if self.run_count < MAX_RUNS => self.busy_until_ms,
-            _ => u64::MAX,
+            _ if self.run_count >= MAX_RUNS => u64::MAX,
+            _ if self.blocked.len() < BUSY_KEYS => 0,
+            _ => self.busy_until_ms,
         }
     }
 

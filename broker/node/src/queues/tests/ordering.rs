@@ -67,6 +67,27 @@ fn hot_key_between_other_records_blocks_them_only_at_the_look_ahead_limit() {
 }
 
 #[test]
+fn look_ahead_pauses_while_many_keys_advance_but_not_for_a_fast_hot_key() {
+    for key_count in [1, 128] {
+        let mut world = World::new(|it| it.ordered_by_key = true);
+        let keys = ('\u{100}'..).take(key_count).collect::<String>().repeat(5120 / key_count);
+        world.produce(&keys);
+        for _ in 0..256 / key_count {
+            let offsets = world.fetch("x", 500);
+            world.ack("x", &offsets, Accept);
+        }
+        world.fetch("x", 500);
+        let waiting = world.wait("y", exactly(9));
+        world.produce("c");
+        if key_count > 1 {
+            assert_eq!(waiting.poll(), None);
+            world.pass(250);
+        }
+        assert_eq!(waiting.poll(), Some(vec![5120]));
+    }
+}
+
+#[test]
 fn record_of_a_key_is_sent_without_the_blocked_records_of_its_batch() {
     let mut world = World::new(|it| it.ordered_by_key = true);
     world.value_size = 1000;
