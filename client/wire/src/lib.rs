@@ -76,6 +76,7 @@ mod error;
 mod error_code;
 mod frame;
 mod message;
+mod partitioner;
 mod reader;
 mod records;
 mod schema;
@@ -94,6 +95,7 @@ pub use message::{
     Message, Request, RequestHeader, ResponseHeader, decode_body, decode_request, decode_response,
     encode_request, encode_response,
 };
+pub use partitioner::partition_for_key;
 pub use reader::Reader;
 pub use records::Records;
 pub use str::Str;
