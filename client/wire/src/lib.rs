@@ -66,6 +66,7 @@ pub mod health;
 pub mod messages;
 pub mod modern_groups;
 pub mod offsets_topic;
+pub mod schedule;
 pub mod security;
 pub mod size;
 pub mod transactions_topic;

@@ -10,6 +10,9 @@ use crate::Str;
 /// Largest batch the length field can tell.
 const MAX_BATCH_SIZE: usize = i32::MAX as usize;
 
+/// Most bytes before a record's key: length 5, attributes 1, timestamp delta 10, offset delta 5.
+const MAX_PREFIX_SIZE: usize = 21;
+
 /// A record about to be appended to a batch.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct NewRecord<'a> {
@@ -26,8 +29,7 @@ pub struct NewRecord<'a> {
 impl NewRecord<'_> {
     /// Most bytes this record can take in a batch, whatever its place there.
     pub fn max_size(&self) -> usize {
-        // Length 5, attributes 1, timestamp delta 10, offset delta 5.
-        21 + self.content_size()
+        MAX_PREFIX_SIZE + self.content_size()
     }
 
     /// Bytes of key, value and headers with their lengths.
@@ -134,27 +136,8 @@ impl BatchBuilder {
     /// # Errors
     /// [`BatchError::TooLarge`] when the batch would outgrow 2 GiB; the batch is as before.
     pub fn append(&mut self, record: &NewRecord<'_>) -> Result<usize, BatchError> {
-        let too_large = BatchError::TooLarge { limit: MAX_BATCH_SIZE };
-        if self.buffer.len().saturating_add(record.max_size()) > MAX_BATCH_SIZE {
-            return Err(too_large);
-        }
-        if self.count == 0 {
-            self.base_timestamp = record.timestamp;
-            self.max_timestamp = record.timestamp;
-        }
-        let index = self.count;
-        // Wrapping like the reader's sum: a delta of any two timestamps survives the round trip.
-        let timestamp_delta = record.timestamp.wrapping_sub(self.base_timestamp);
-        let size = 1
-            + varint::size(timestamp_delta)
-            + varint::size(i64::from(index))
-            + record.content_size();
+        let index = self.begin_record(record.timestamp, record.content_size())?;
         let out = &mut self.buffer;
-        out.reserve(size + 5);
-        varint::put(out, size as i64);
-        out.extend_from_slice(&[0]);
-        varint::put(out, timestamp_delta);
-        varint::put(out, i64::from(index));
         put_nullable(out, record.key);
         put_nullable(out, record.value);
         varint::put(out, record.headers.len() as i64);
@@ -162,7 +145,42 @@ impl BatchBuilder {
             put_nullable(out, Some(key.as_bytes()));
             put_nullable(out, value.as_deref());
         }
-        self.max_timestamp = self.max_timestamp.max(record.timestamp);
+        Ok(index)
+    }
+
+    /// As [`append`](Self::append), for a key, value and headers that
+    /// [`RecordIter::next_encoded`](super::RecordIter::next_encoded) returned.
+    ///
+    /// # Errors
+    /// As [`append`](Self::append).
+    pub fn append_encoded(&mut self, timestamp: i64, content: &[u8]) -> Result<usize, BatchError> {
+        let index = self.begin_record(timestamp, content.len())?;
+        self.buffer.extend_from_slice(content);
+        Ok(index)
+    }
+
+    /// Writes the fields that precede a record's key, and returns the record's place.
+    #[inline]
+    fn begin_record(&mut self, timestamp: i64, content_size: usize) -> Result<usize, BatchError> {
+        if self.buffer.len().saturating_add(MAX_PREFIX_SIZE + content_size) > MAX_BATCH_SIZE {
+            return Err(BatchError::TooLarge { limit: MAX_BATCH_SIZE });
+        }
+        if self.count == 0 {
+            self.base_timestamp = timestamp;
+            self.max_timestamp = timestamp;
+        }
+        let index = self.count;
+        // Wrapping like the reader's sum: a delta of any two timestamps survives the round trip.
+        let timestamp_delta = timestamp.wrapping_sub(self.base_timestamp);
+        let size =
+            1 + varint::size(timestamp_delta) + varint::size(i64::from(index)) + content_size;
+        let out = &mut self.buffer;
+        out.reserve(size + 5);
+        varint::put(out, size as i64);
+        out.extend_from_slice(&[0]);
+        varint::put(out, timestamp_delta);
+        varint::put(out, i64::from(index));
+        self.max_timestamp = self.max_timestamp.max(timestamp);
         self.count += 1;
         Ok(index as usize)
     }

@@ -66,6 +66,7 @@ impl RecordIter {
         };
         let scan = Scan {
             position: 0,
+            content_position: 0,
             index: 0,
             count,
             previous_offset: None,
@@ -95,6 +96,20 @@ impl RecordIter {
     /// The next record, as [`Iterator::next`] would give it, without taking part in its memory.
     pub fn next_ref(&mut self) -> Option<Result<RecordRef<'_>, BatchError>> {
         self.scan.next(&self.data, |key, _| std::str::from_utf8(key).map(drop))
+    }
+
+    /// As [`next_ref`](Self::next_ref), and calls `header` with the key and value of each header.
+    /// Also returns the record's key, value and headers as they are encoded, for
+    /// [`BatchBuilder::append_encoded`](super::BatchBuilder::append_encoded).
+    pub fn next_encoded<'a>(
+        &'a mut self,
+        mut header: impl FnMut(&'a str, Option<&'a [u8]>),
+    ) -> Option<Result<(RecordRef<'a>, &'a [u8]), BatchError>> {
+        let Self { data, scan } = self;
+        let data: &'a [u8] = data;
+        let record =
+            scan.next(data, |key, value| std::str::from_utf8(key).map(|key| header(key, value)))?;
+        Some(record.map(|record| (record, &data[scan.content_position..scan.position])))
     }
 }
 
@@ -130,6 +145,8 @@ impl std::iter::FusedIterator for RecordIter {}
 struct Scan {
     /// Where the next record begins.
     position: usize,
+    /// Where the key of the last record begins.
+    content_position: usize,
     index: u32,
     count: u32,
     /// The next record's offset must lie above this one.
@@ -196,6 +213,7 @@ impl Scan {
         // Wraps as the writer's difference does: any two timestamps may share a batch.
         let timestamp = self.base_timestamp.wrapping_add(timestamp_delta);
         let timestamp = self.append_time.unwrap_or(timestamp);
+        self.content_position = data.len() - rest.len() - body.len();
         let key = take_bytes(&mut body).ok_or("bad key length")?;
         let value = take_bytes(&mut body).ok_or("bad value length")?;
         take_headers(&mut body, header)?;
