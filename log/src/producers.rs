@@ -29,6 +29,18 @@ use crate::transactions::Transactions;
 /// How many of a producer's last batches are remembered.
 pub const REMEMBERED_BATCH_COUNT: usize = 5;
 
+/// The first producer id of those that brokers use for scheduled delivery; the low 56 bits vary.
+pub const SCHEDULER_IDS: i64 = 0x53 << 56;
+
+/// Least time for which a scheduler is remembered. Unlike a client, it retries without a timeout.
+const SCHEDULER_EXPIRATION_MS: u64 = 30 * 86_400_000;
+
+/// Whether a producer is a broker's scheduler. Its epoch and base sequence together number its
+/// batches in ascending order, with gaps, and it has one batch in flight to each partition.
+pub fn is_scheduler(producer_id: i64) -> bool {
+    producer_id >> 56 == SCHEDULER_IDS >> 56
+}
+
 const MAGIC: &[u8; 4] = b"SYPS";
 /// Of a log that knows of no transaction.
 const PLAIN_VERSION: u32 = 1;
@@ -217,6 +229,11 @@ impl ProducerStates {
         let Some(state) = self.states.get(&batch.producer_id) else {
             return ProducerCheck::Append;
         };
+        if let Some(newest) = state.batches.back().filter(|_| is_scheduler(batch.producer_id)) {
+            let is_new = (batch.producer_epoch, batch.base_sequence)
+                > (state.producer_epoch, newest.first_sequence);
+            return if is_new { ProducerCheck::Append } else { ProducerCheck::Duplicate(*newest) };
+        }
         if batch.producer_epoch < state.producer_epoch {
             return ProducerCheck::OldEpoch { current_epoch: state.producer_epoch };
         }
@@ -292,7 +309,8 @@ impl ProducerStates {
             self.states.values_mut().for_each(|state| state.seen = Seen(now_ms));
         }
         self.states.retain(|id, state| {
-            now_ms.saturating_sub(state.seen.0) < expiration_ms || is_open(*id)
+            let least_ms = if is_scheduler(*id) { SCHEDULER_EXPIRATION_MS } else { 0 };
+            now_ms.saturating_sub(state.seen.0) < expiration_ms.max(least_ms) || is_open(*id)
         });
         if self.states.len() < self.states.capacity() / 4 {
             self.states.shrink_to_fit();

@@ -171,3 +171,16 @@ fn a_snapshot_with_a_right_checksum_and_wrong_counts_is_refused() {
     image.extend_from_slice(&checksum.to_le_bytes());
     assert_eq!(ProducerStates::decode(&image), None);
 }
+
+#[test]
+fn scheduler_may_skip_numbers_but_not_repeat_them_and_is_remembered_for_longer() {
+    let id = SCHEDULER_IDS | 7;
+    let mut s = states(&[batch(id, 0, 5, 3, 0), batch(id, 0, 6, 1, 3), batch(id, 1, 2, 1, 4)]);
+    [0, 86_400_000].into_iter().for_each(|now_ms| s.expire(now_ms, 1000, |_| false));
+    for (epoch, sequence) in [(0, 5), (0, 9), (1, 1), (1, 2)] {
+        let check = s.check(&batch(id, epoch, sequence, 2, 0));
+        assert!(matches!(check, ProducerCheck::Duplicate(it) if it.base_offset == 4), "{check:?}");
+    }
+    s.expire(SCHEDULER_EXPIRATION_MS, 1000, |_| false);
+    assert!(s.is_empty());
+}
