@@ -31,6 +31,7 @@ mod quorum;
 mod quotas;
 mod reassignments;
 mod records;
+mod schedules;
 mod share_groups;
 mod topics;
 mod transactions;
@@ -58,6 +59,7 @@ pub use quorum::ReplicaStatus as ReplicaStanding;
 pub use quorum::{Ballot, RegisteredBroker, ReplicaFault, ReplicaRole, ReplicaStatus};
 pub use quotas::QuotaEntity;
 pub use reassignments::Reassignment;
+pub use schedules::ScheduleStatus;
 pub use share_groups::{ShareCounts, ShareOffset};
 pub use synod_wire::health::{MajorityLost, MetadataFault};
 pub use synod_wire::messages::operate_cluster::{

@@ -45,6 +45,7 @@ mod quota;
 mod reassign;
 mod recover;
 mod replace;
+mod schedule;
 mod sizes;
 mod stop;
 mod stuck;
@@ -83,6 +84,7 @@ pub use properties::{Property, read_properties};
 pub use queue::QueueCommand;
 pub use quota::QuotaCommand;
 pub use replace::replace_file;
+pub use schedule::ScheduleArgs;
 pub use toml_text::{text_of_toml, toml_error};
 // The released name.
 #[doc(hidden)]

@@ -16,6 +16,7 @@ use super::input::{Cut, Input, MAX_RECORD_SIZE, Piece};
 use super::json::{self, Given};
 use super::output::Failure;
 use super::progress::Progress;
+use super::schedule::ScheduleArgs;
 use super::topic_names::{suggestion, warn_if_mistyped};
 use super::{complete, stop};
 use crate::producer::{Acks, Delivery, Producer, ProducerConfig, ProducerRecord, Receipt};
@@ -88,6 +89,9 @@ pub struct ProduceArgs {
     #[allow(missing_docs)]
     #[command(flatten)]
     pub connect: Connect,
+    #[allow(missing_docs)]
+    #[command(flatten)]
+    pub schedule: ScheduleArgs,
 }
 
 pub(super) async fn run(args: ProduceArgs) -> Result<(), Failure> {
@@ -98,7 +102,12 @@ pub(super) async fn run(args: ProduceArgs) -> Result<(), Failure> {
     let cluster = args.access.cluster(&args.connect).await?;
     let topic = args.topic.as_deref().or(args.topic_option.as_deref()).unwrap_or_default();
     warn_if_mistyped(&cluster, topic).await;
+    shape.keyless_partition = args.schedule.prepare(&cluster, topic).await?;
     let producer = Producer::new(cluster.clone(), config)?;
+    if args.schedule.cancel {
+        let receipt = producer.write(shape.build(Given::default())).await?;
+        return Ok(Sent::new(args.json).tell(&receipt)?);
+    }
     let in_bytes = input.size.filter(|_| args.count.is_none());
     let progress = progress(&args, in_bytes);
     let pieces = input
@@ -319,6 +328,8 @@ struct Shape {
     form: Option<Form>,
     topic: Arc<str>,
     partition: Option<i32>,
+    /// For records with neither a partition nor a key.
+    keyless_partition: Option<i32>,
     key: Option<Bytes>,
     key_delimiter: Option<Vec<u8>>,
     headers: Vec<(String, Option<Bytes>)>,
@@ -342,9 +353,10 @@ impl Shape {
             form: (!may_be_json).then_some(Form::Plain),
             topic: topic.unwrap_or_default().into(),
             partition: args.partition,
+            keyless_partition: None,
             key: args.key.clone().map(Bytes::from),
             key_delimiter,
-            headers: args.header.iter().map(header).collect(),
+            headers: args.header.iter().map(header).chain(args.schedule.headers()).collect(),
             empty_is_null: args.null,
         })
     }
@@ -362,14 +374,19 @@ impl Shape {
             Form::Json if piece.trim_ascii().is_empty() => return Ok(None),
             Form::Json => json::parse_record(&piece)?,
         };
-        let partition = match self.partition {
+        Ok(Some(self.build(given)))
+    }
+
+    fn build(&self, given: Given) -> ProducerRecord {
+        let mut partition = match self.partition {
             None => given.partition,
             // kcat's word for "any" is -1.
             Some(partition) => Some(partition).filter(|&partition| partition >= 0),
         };
         let mut record = ProducerRecord::new(self.topic.clone());
-        if let Some(key) = given.key.or_else(|| self.key.clone()) {
-            record = record.key(key);
+        match given.key.or_else(|| self.key.clone()) {
+            Some(key) => record = record.key(key),
+            None => partition = partition.or(self.keyless_partition),
         }
         if let Some(value) = given.value {
             record = record.value(value);
@@ -384,7 +401,7 @@ impl Shape {
         for (name, value) in given.headers.iter().chain(&self.headers) {
             record = record.header(name, value.clone());
         }
-        Ok(Some(record))
+        record
     }
 
     fn plain(&self, piece: Bytes) -> Given {

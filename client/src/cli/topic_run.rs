@@ -17,9 +17,11 @@ use super::topic::{
     AddPartitionsArgs, CreateArgs, DeleteArgs, DescribeArgs, ListArgs, TopicCommand, TrimArgs,
 };
 use super::topic_names::{self, Patterns, suggesting};
-use super::{consume, moves, place, produce, time, topic_alter};
+use super::{consume, moves, place, produce, schedule, time, topic_alter};
 use crate::Error;
-use crate::admin::{Admin, ConfigEntry, ConfigResource, ConfigSource, NewTopic, ReplicaCompaction};
+use crate::admin::{
+    Admin, ConfigEntry, ConfigResource, ConfigSource, NewTopic, ReplicaCompaction, ScheduleStatus,
+};
 use crate::cluster::{
     FoundOffset, Isolation, OffsetSpec, Partition, PerPartition, Topic, TopicPartition,
 };
@@ -186,6 +188,8 @@ struct DescribedPartition {
     error: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     compaction: Option<ReplicaCompaction>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    schedule: Option<ScheduleStatus>,
 }
 
 #[derive(Serialize)]
@@ -215,7 +219,12 @@ async fn describe(args: DescribeArgs) -> Result<(), Failure> {
             let value = config.value.as_deref().unwrap_or_default();
             config.name == "cleanup.policy" && value.contains("compact")
         });
+        let mut schedules = match schedule::is_scheduled(&configs) {
+            true => schedule::statuses(&admin, &topic).await,
+            false => BTreeMap::new(),
+        };
         let mut topic = describe_topic(&topic, configs, &starts, &ends, args.all);
+        topic.partitions.iter_mut().for_each(|it| it.schedule = schedules.remove(&it.partition));
         if is_compacted {
             describe_compaction(&admin, &mut topic).await;
         }
@@ -278,6 +287,7 @@ fn describe_topic(
             end_offset: offset_in(ends, &key),
             error: error.map(Error::to_string),
             compaction: None,
+            schedule: None,
         }
     };
     DescribedTopic {
@@ -319,6 +329,9 @@ fn print_description(topic: &DescribedTopic) -> Result<(), Failure> {
         }
     }
     print_compaction(topic)?;
+    let partitions = topic.partitions.iter();
+    let schedules = partitions.filter_map(|it| Some((it.partition, it.schedule.as_ref()?)));
+    schedule::print_statuses(&schedules.collect::<Vec<_>>())?;
     if topic.configs.is_empty() {
         return Ok(());
     }
