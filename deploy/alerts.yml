@@ -54,6 +54,10 @@ groups:
         for: 20m
         annotations:
           summary: "A hanging transaction blocks read_committed consumers of {{ $labels.topic }}-{{ $labels.partition }}"
+      - alert: SynodScheduleLate
+        expr: synod_schedule_lateness_seconds > 60
+        annotations:
+          summary: "Due records of {{ $labels.topic }}-{{ $labels.partition }} have not been delivered for {{ $value | humanizeDuration }}"
       - alert: SynodDescriptorsRunningOut
         expr: process_open_fds{job="synod"} / process_max_fds{job="synod"} > 0.4
         annotations:

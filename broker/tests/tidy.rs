@@ -229,7 +229,7 @@ const MODULES: [(&str, &[&str]); 4] = [
             "calls",
             "attached host",
             "groups kv",
-            "metadata_quorum queues transactions",
+            "metadata_quorum queues schedule transactions",
             "routes",
             "shard",
         ],

@@ -12,6 +12,7 @@
 //! | [`metadata_quorum`] | the metadata group's replica, and the controller while this broker leads it |
 //! | [`controller`] | the controller's decisions: placement, failover, reassignment |
 //! | [`groups`] | consumer groups and committed offsets |
+//! | [`schedule`] | scheduled delivery: pending records, and appending them when they are due |
 //! | [`transactions`] | the coordinator of transactions |
 //! | [`queues`] | share partitions: locks, acknowledgements, retries, dead letters |
 //! | [`kv`] | keys, leases, watches and locks |
@@ -52,6 +53,7 @@ pub mod planted;
 pub mod queues;
 pub mod reply;
 pub mod routes;
+pub mod schedule;
 pub mod security;
 pub mod shard;
 pub mod state_log;

@@ -20,6 +20,7 @@ const LOG_INTERVAL: u64 = 1 << 16;
 #[derive(Clone, Debug)]
 pub struct Budgets {
     pub producers: Arc<Budget>,
+    pub schedules: Arc<Budget>,
     pub offsets: Arc<Budget>,
     pub members: Arc<Budget>,
     pub transactional_ids: Arc<Budget>,
@@ -39,6 +40,7 @@ impl Budgets {
                 config.producers,
                 "reuse producers, lower producer.id.expiration.ms",
             ),
+            schedules: budget("schedules", config.schedules, "schedule fewer records"),
             offsets: budget(
                 "offsets",
                 config.offsets,
@@ -59,10 +61,16 @@ impl Budgets {
         }
     }
 
-    pub fn all(&self) -> [&Budget; 6] {
-        let Budgets { producers, offsets, members, transactional_ids, open_transactions, queues } =
-            self;
-        [producers, offsets, members, transactional_ids, open_transactions, queues]
+    pub fn all(&self) -> [&Budget; 7] {
+        [
+            &self.producers,
+            &self.offsets,
+            &self.members,
+            &self.transactional_ids,
+            &self.open_transactions,
+            &self.queues,
+            &self.schedules,
+        ]
     }
 }
 

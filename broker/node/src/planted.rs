@@ -92,6 +92,22 @@ pub enum PlantedBug {
     PlainBatchInTransaction,
     /// A request starts while an earlier one of its connection still waits.
     RequestsOvertake,
+    /// A scheduler believes a wall clock that has just jumped ahead.
+    ClockJumpBelieved,
+    /// A record that arrives overdue counts as delivered.
+    OverdueRecordSkipped,
+    /// A record that is replaced or cancelled stays pending.
+    ReplacedRecordKept,
+    /// Records of aborted transactions are scheduled.
+    AbortedRecordScheduled,
+    /// A delivery is appended before it is stored.
+    DeliveredBeforeStored,
+    /// A new leader repeats a stored delivery under a new number.
+    DeliveryRenumbered,
+    /// A step does not wait for the index, and misses cancellations.
+    DeliveredBeforeIndexed,
+    /// Retention deletes pending records.
+    PendingRecordExpired,
     /// A marker that comes again ends the next transaction.
     LateMarkerObeyed,
     /// A batch may begin a transaction that its coordinator does not know of.
@@ -222,6 +238,19 @@ impl PlantedBug {
         PlantedBug::RequestsOvertake,
         PlantedBug::NewRoundFailsTransaction,
         PlantedBug::PlainBatchInTransaction,
+    ];
+
+    /// Those that show only with scheduled delivery.
+    #[cfg(any(test, feature = "simulator"))]
+    pub const OF_SCHEDULES: [PlantedBug; 8] = [
+        PlantedBug::ClockJumpBelieved,
+        PlantedBug::OverdueRecordSkipped,
+        PlantedBug::ReplacedRecordKept,
+        PlantedBug::AbortedRecordScheduled,
+        PlantedBug::DeliveredBeforeStored,
+        PlantedBug::DeliveryRenumbered,
+        PlantedBug::DeliveredBeforeIndexed,
+        PlantedBug::PendingRecordExpired,
     ];
 
     /// Whether it shows only where producers write in transactions.

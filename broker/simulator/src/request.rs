@@ -47,6 +47,7 @@ pub(crate) fn is_definite(error: AppendError) -> bool {
         | AppendError::Fenced
         | AppendError::ResourceExhausted
         | AppendError::TooManyProducers
+        | AppendError::TooManySchedules
         | AppendError::Faulty => true,
     }
 }

@@ -320,6 +320,11 @@ pub(super) static SETTINGS: &[Setting] = &[
         "Memory for the state of idempotent producers. Default: 1/8 of memory.total."
     ),
     setting!(
+        memory.schedules,
+        MEMORY_RANGE,
+        "Memory for the index of pending scheduled records. Default: 1/8 of memory.total."
+    ),
+    setting!(
         memory.offsets,
         MEMORY_RANGE,
         "Memory for consumer groups and their offsets. Default: 1/8 of memory.total."

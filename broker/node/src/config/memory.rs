@@ -14,6 +14,7 @@ pub struct MemoryConfig {
     /// Memory that the process may use. `None`: unknown.
     pub total: Option<ByteSize>,
     pub producers: ByteSize,
+    pub schedules: ByteSize,
     pub offsets: ByteSize,
     pub members: ByteSize,
     pub transactional_ids: ByteSize,
@@ -30,6 +31,7 @@ impl MemoryConfig {
         MemoryConfig {
             total,
             producers: share(8),
+            schedules: share(8),
             offsets: share(8),
             members: share(16),
             transactional_ids: share(8),
@@ -65,6 +67,7 @@ impl Config {
         for (key, size, default) in [
             ("limits.in_flight_size", &mut limits.in_flight_size, in_flight),
             ("memory.producers", &mut memory.producers, shares.producers),
+            ("memory.schedules", &mut memory.schedules, shares.schedules),
             ("memory.offsets", &mut memory.offsets, shares.offsets),
             ("memory.members", &mut memory.members, shares.members),
             ("memory.transactional_ids", &mut memory.transactional_ids, shares.transactional_ids),

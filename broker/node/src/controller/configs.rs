@@ -8,6 +8,7 @@ use super::{
     draft::Draft,
     group_configs::group_records,
     operations::check_sole_maintenance,
+    schedules::check_schedule,
 };
 use crate::controller::request::{
     AlterConfigs, ConfigChange, ConfigOperation, ConfigResource, Outcomes, ResourceChange,
@@ -95,6 +96,9 @@ fn resource_records(
         };
         after.get(name).cloned().or_else(|| inherited(scope, name, key, &view))
     })?;
+    if let ConfigResource::Topic(name) = &change.resource {
+        check_schedule(image, name, &after)?;
+    }
     let removed = before.keys().filter(|name| !after.contains_key(*name));
     let removed =
         removed.map(|name| MetadataRecord::ConfigRemoved { resource: scope, name: name.clone() });

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::{ControllerContext, FIRST_ROUND, PARTITIONS_PER_REQUEST, draft::Draft};
+use super::{
+    ControllerContext, FIRST_ROUND, PARTITIONS_PER_REQUEST, draft::Draft, schedules::check_schedule,
+};
 use crate::controller::{
     placement::Placement,
     request::{CreateTopics, CreatedTopic, NewTopic, Outcomes},
@@ -317,15 +319,12 @@ fn config_records(
             let message = format!("Null value not supported for topic configs: {name}");
             AdminError::new(Kind::InvalidConfig, message)
         })?;
-        values.insert(key.name, key.canonical(value)?);
+        values.insert(key.name.to_owned(), key.canonical(value)?);
     }
     check_together(|key| values.get(key.name).cloned().or_else(|| view.topic_default(key).value))?;
+    check_schedule(view.image, &topic.name, &values)?;
     let resource = ConfigScope::Topic(topic.id);
-    let set = |(name, value): (&str, _)| MetadataRecord::ConfigSet {
-        resource,
-        name: name.to_owned(),
-        value,
-    };
+    let set = |(name, value)| MetadataRecord::ConfigSet { resource, name, value };
     Ok(values.into_iter().map(set).collect())
 }
 

@@ -24,6 +24,7 @@ pub mod placement;
 pub mod plan;
 mod replicas;
 pub mod request;
+mod schedules;
 mod security;
 mod voters;
 mod yielding;

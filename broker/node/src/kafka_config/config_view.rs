@@ -381,6 +381,7 @@ mod tests {
             taking: rate,
             is_internal: false,
             fence_lock: None,
+            schedule_target: None,
             delete: true,
             compact: true,
             compression: Some(synod_wire::batch::Compression::Zstd),

@@ -48,6 +48,8 @@ pub struct TopicConfig {
     pub compaction: CompactionConfig,
     /// The lock whose holder alone may produce.
     pub fence_lock: Option<Arc<str>>,
+    /// The topic to which records are appended when they are due.
+    pub schedule_target: Option<Arc<str>>,
     /// How fast this broker feeds new replicas.
     pub giving: CopyRate,
     /// How fast it copies for its own.
@@ -110,10 +112,11 @@ impl TopicConfig {
             beside_clients: view.changeable_number("synod.copy.rate"),
         };
         let longest = if is_internal { INTERNAL_SEGMENT_SIZE } else { u32::MAX };
+        let schedule_target = Some(text("schedule.target")).filter(|it| !it.is_empty());
         Self {
             is_internal,
             delete: has_policy("delete") && !is_internal,
-            compact: has_policy("compact") || is_internal,
+            compact: (has_policy("compact") && schedule_target.is_none()) || is_internal,
             compression: compression_of(&text("compression.type")),
             retention: limit("retention.ms").map(Duration::from_millis),
             retention_size: limit("retention.bytes"),
@@ -124,6 +127,8 @@ impl TopicConfig {
             min_in_sync_replicas: size("min.insync.replicas"),
             timestamp_type: match text("message.timestamp.type").as_str() {
                 "LogAppendTime" => TimestampType::LogAppendTime,
+                // Delays count from the timestamp, so it must not be the producer's.
+                _ if schedule_target.is_some() => TimestampType::LogAppendTime,
                 _ => TimestampType::CreateTime,
             },
             timestamp_before_max: millis("message.timestamp.before.max.ms"),
@@ -132,6 +137,7 @@ impl TopicConfig {
                 view.changeable_number("producer.id.expiration.ms"),
             ),
             fence_lock: Some(text("fence.lock")).filter(|it| !it.is_empty()).map(Arc::from),
+            schedule_target: schedule_target.map(Arc::from),
             giving: rate(
                 "leader.replication.throttled.replicas",
                 "leader.replication.throttled.rate",

@@ -61,7 +61,7 @@ macro_rules! key {
 const CODECS: &[&str] = &["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"];
 
 /// The settings that Kafka 4.3 does not have. Tools are told of one only where it is set.
-pub static EXTRA_TOPIC_KEYS: &[&ConfigKey] = &[&DEAD_LETTERS_ENABLE, &FENCE_LOCK];
+pub static EXTRA_TOPIC_KEYS: &[&ConfigKey] = &[&DEAD_LETTERS_ENABLE, &FENCE_LOCK, &SCHEDULE_TARGET];
 
 /// Kafka 4.4's permission to write dead letters to a topic.
 pub static DEAD_LETTERS_ENABLE: ConfigKey = key!(
@@ -82,6 +82,17 @@ pub static FENCE_LOCK: ConfigKey = key!(
     [],
     "The name of a lock. Only a producer whose client id contains fence-TOKEN, with the token of \
      the lock's holder, may write."
+);
+
+/// The topic that gets a scheduled topic's records.
+static SCHEDULE_TARGET: ConfigKey = key!(
+    "schedule.target",
+    String = "",
+    Rule::Any,
+    Acts,
+    [],
+    "The topic to which each record is appended when it is due, by its header synod-deliver-at \
+     or synod-delay. It implies message.timestamp.type=LogAppendTime."
 );
 
 /// All rows that Kafka has, ordered by name.

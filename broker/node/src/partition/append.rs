@@ -150,6 +150,8 @@ pub enum AppendError {
     ResourceExhausted,
     #[error("cannot add a producer to this partition: memory limit reached (memory.producers)")]
     TooManyProducers,
+    #[error("cannot schedule more records: memory limit reached (memory.schedules)")]
+    TooManySchedules,
     #[error("acknowledged records of the partition cannot be read")]
     Faulty,
     /// The batch may or may not be decided later.
@@ -178,14 +180,18 @@ impl AppendError {
             Self::InvalidProducerEpoch => ErrorCode::INVALID_PRODUCER_EPOCH,
             Self::Fenced => ErrorCode::PRODUCER_FENCED,
             Self::NoTransaction | Self::OpenTransaction => ErrorCode::INVALID_TXN_STATE,
-            Self::ResourceExhausted | Self::TooManyProducers | Self::Faulty
+            Self::ResourceExhausted
+            | Self::TooManyProducers
+            | Self::TooManySchedules
+            | Self::Faulty
                 if version < STORAGE_ERROR_FROM =>
             {
                 ErrorCode::NOT_LEADER_OR_FOLLOWER
             }
-            Self::ResourceExhausted | Self::TooManyProducers | Self::Faulty => {
-                ErrorCode::KAFKA_STORAGE_ERROR
-            }
+            Self::ResourceExhausted
+            | Self::TooManyProducers
+            | Self::TooManySchedules
+            | Self::Faulty => ErrorCode::KAFKA_STORAGE_ERROR,
         }
     }
 
@@ -201,6 +207,7 @@ impl AppendError {
             | Self::Busy
             | Self::ResourceExhausted
             | Self::TooManyProducers
+            | Self::TooManySchedules
             | Self::Faulty
             | Self::Unknown => Some(self),
             // Its response may be lost, and the success of the next batch would then stand for it.

@@ -122,6 +122,9 @@ impl Partition {
         now_ms: i64,
         written: &mut Vec<Batch>,
     ) -> Result<Result<Stored, AppendError>, PartitionError> {
+        if !self.admit_scheduled(item.batch.header()) {
+            return Ok(Err(AppendError::TooManySchedules));
+        }
         if !self.admit_producer(item.batch.header()) {
             return Ok(Err(AppendError::TooManyProducers));
         }

@@ -1,7 +1,9 @@
 //! Sequence numbers: whether a batch of an idempotent producer is the next one, or a retry.
 
 use synod_log::batch::BatchHeader;
-use synod_log::producers::{ProducerBatch, ProducerCheck, RememberedBatch, lies_behind};
+use synod_log::producers::{
+    ProducerBatch, ProducerCheck, RememberedBatch, is_scheduler, lies_behind,
+};
 
 use super::append::{Stored, Verdict};
 use super::rejections::Doubt;
@@ -69,7 +71,7 @@ impl Partition {
 
     /// Why a batch that the log would take may still have a missing predecessor.
     fn doubt(&self, header: &BatchHeader) -> Option<Doubt> {
-        let id = header.producer_id().filter(|_| !header.is_control())?;
+        let id = header.producer_id().filter(|id| !header.is_control() && !is_scheduler(*id))?;
         let Some(newest) = self.newest_batch(header) else {
             // The producer may have been forgotten, so any sequence can be its next one.
             let jumps = header.base_sequence() != 0 && !is_planted(PlantedBug::FirstBatchSkipped);

@@ -29,6 +29,9 @@ pub struct ReplicaStatus {
     /// Where the topic is compacted.
     #[serde(skip_serializing_if = "Option::is_none")]
     compaction: Option<CompactionStatus>,
+    /// On the leader of a topic with `schedule.target`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    schedule: Option<super::ScheduleStatus>,
 }
 
 /// How far a replica's log is compacted.
@@ -105,6 +108,7 @@ impl Partition {
             unreadable: self.unreadable(),
             fault: self.fault(),
             compaction: self.compaction_status(),
+            schedule: self.view.schedule().as_ref().and_then(|it| it.status.clone()),
         }
     }
 

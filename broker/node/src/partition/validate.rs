@@ -1,12 +1,16 @@
 //! What a producer's batch must be before it may enter a log.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use synod_log::batch::{Batch, BatchError, BatchHeader};
+use synod_log::producers::is_scheduler;
 use synod_wire::ErrorCode;
 use synod_wire::batch::{
     self as records, BatchBuilder, Compression, NewRecord, ProducerStamp, RecordIter,
 };
 
+use super::ScheduleHeaders;
 use crate::kafka_config::{TimestampType, TopicConfig};
 use crate::limits::DECOMPRESSED_SIZE;
 
@@ -88,6 +92,8 @@ pub fn validate(
 ) -> Result<Option<(Batch, bool)>, Refusal> {
     let Received { batch, is_intact } = received;
     let header = batch.header();
+    let lenient = header.producer_id().is_some_and(is_scheduler).then(|| without_limits(config));
+    let config = lenient.as_ref().unwrap_or(config);
     check_attributes(batch, version)?;
     let codec = config.compression.map_or(header.compression(), Compression::id);
     let (size_max, decompressed_max) = effort.sizes(header.compression(), codec);
@@ -108,6 +114,9 @@ pub fn validate(
         records => records.map_err(malformed)?,
     };
     let max_timestamp = check_records(records.clone(), config, (topic, partition), now_ms)?;
+    if config.schedule_target.is_some() {
+        check_schedules(records.clone(), now_ms)?;
+    }
     let log_append_time = config.timestamp_type == TimestampType::LogAppendTime;
     if log_append_time && header.is_log_append_time() {
         return Err(claims_append_time(header.record_count()));
@@ -126,6 +135,20 @@ pub fn validate(
     // What was small as it came may have grown.
     check_size(&rebuilt, config)?;
     Ok(Some((rebuilt, log_append_time)))
+}
+
+/// The settings for a scheduler's batch. Its records have been accepted by their own topic, and
+/// rejecting one would block all that are due after it.
+fn without_limits(config: &TopicConfig) -> TopicConfig {
+    TopicConfig {
+        compact: false,
+        max_batch_size: u32::MAX,
+        segment_size: u32::MAX,
+        timestamp_before_max: Duration::MAX,
+        timestamp_after_max: Duration::MAX,
+        schedule_target: None,
+        ..config.clone()
+    }
 }
 
 /// A batch must fit into what the topic allows, and into one segment.
@@ -214,7 +237,7 @@ fn check_counts(batch: &Batch) -> Result<(), Refusal> {
 }
 
 fn is_timely(timestamp: i64, config: &TopicConfig, now: i64) -> bool {
-    let ms = |age: std::time::Duration| i64::try_from(age.as_millis()).unwrap_or(i64::MAX);
+    let ms = |age: Duration| i64::try_from(age.as_millis()).unwrap_or(i64::MAX);
     let earliest = now.saturating_sub(ms(config.timestamp_before_max));
     let latest = now.saturating_add(ms(config.timestamp_after_max));
     timestamp < 0 || (earliest..=latest).contains(&timestamp)
@@ -258,6 +281,21 @@ fn check_records(
         }
     }
     Ok(max_timestamp)
+}
+
+/// Checks the scheduling headers of each record.
+fn check_schedules(mut records: RecordIter, now_ms: i64) -> Result<(), Refusal> {
+    let mut invalid = Vec::new();
+    for place in 0.. {
+        let mut headers = ScheduleHeaders::default();
+        let record = records.next_encoded(|name, value| headers.add(name, value));
+        if record.is_none() || invalid.len() == NAMED_RECORDS {
+            break;
+        }
+        invalid.extend(headers.check(now_ms).err().map(|message| (place, message)));
+    }
+    let Some((_, first)) = invalid.first().cloned() else { return Ok(()) };
+    Err(Refusal { records: invalid, ..Refusal::of_content(ErrorCode::INVALID_RECORD, first) })
 }
 
 /// The same records in a batch of another codec.

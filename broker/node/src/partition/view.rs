@@ -12,6 +12,7 @@ use synod_paxos::NodeId;
 use super::AppendError;
 use super::fence::Fence;
 use super::rejections::Rejections;
+use super::schedule::Schedule;
 use super::waiters::Waiters;
 use crate::kafka_config::TopicConfig;
 use crate::topic_metrics::TopicMetrics;
@@ -44,6 +45,7 @@ pub struct PartitionView {
     corrupt_count: AtomicU64,
     retention_floor: AtomicU64,
     fence: ArcSwapOption<Fence>,
+    schedule: ArcSwapOption<Schedule>,
     /// Connections also write here: they reject batches that never reach the shard.
     rejections: Mutex<Rejections>,
     waiters: Arc<Waiters>,
@@ -74,6 +76,7 @@ impl PartitionView {
             corrupt_count: AtomicU64::new(0),
             retention_floor: AtomicU64::new(u64::MAX),
             fence: ArcSwapOption::empty(),
+            schedule: ArcSwapOption::empty(),
             rejections: Mutex::default(),
             waiters: Arc::default(),
         }
@@ -95,6 +98,15 @@ impl PartitionView {
 
     pub(super) fn set_fence(&self, fence: Fence) {
         self.fence.store(Some(Arc::new(fence)));
+    }
+
+    /// Set while a scheduler runs on this replica.
+    pub fn schedule(&self) -> arc_swap::Guard<Option<Arc<Schedule>>> {
+        self.schedule.load()
+    }
+
+    pub(crate) fn set_schedule(&self, schedule: Option<Schedule>) {
+        self.schedule.store(schedule.map(Arc::new));
     }
 
     /// Records that a batch was rejected and will be retried. Until then its producer's later

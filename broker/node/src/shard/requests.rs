@@ -104,7 +104,8 @@ impl Shard {
                 batches.into_iter().for_each(|it| it.slot.fill(Err(AppendError::NotHosted)));
                 continue;
             };
-            let rest = partition.append(batches, now.wall_ms, &mut self.effects)?;
+            let time_ms = partition.append_time_ms(now);
+            let rest = partition.append(batches, time_ms, &mut self.effects)?;
             if !rest.is_empty() {
                 self.appends.insert(key, rest);
             }

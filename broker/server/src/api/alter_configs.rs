@@ -1,6 +1,7 @@
 //! AlterConfigs, which replaces all of a resource's settings, and IncrementalAlterConfigs.
 
 use synod_wire::messages::{alter_configs as replacing, incremental_alter_configs as incremental};
+use synod_wire::schedule::TARGET;
 use synod_wire::security::ResourceType;
 use synod_wire::{ApiKey, ErrorCode, RequestHeader, Str};
 
@@ -89,6 +90,16 @@ impl Resource {
         changes.iter().map(|change| change.name.as_str()).find(|name| is_operation(name))
     }
 
+    /// The `schedule.target` that the change sets.
+    fn schedule_target(&self) -> Option<String> {
+        let changes = &self.change.as_ref().ok().filter(|_| self.kind == TOPIC)?.changes;
+        let target = changes.iter().find_map(|change| match &change.operation {
+            ConfigOperation::Set(value) if change.name == TARGET => Some(value.trim().to_owned()),
+            _ => None,
+        });
+        target.filter(|target| !target.is_empty())
+    }
+
     /// The dead-letter topic that the change has the broker write to, or write whole records to.
     fn dead_letter_topic(&self, context: &Context) -> Option<String> {
         let changes = &self.change.as_ref().ok().filter(|_| self.kind == GROUP)?.changes;
@@ -117,7 +128,7 @@ struct Altered {
 async fn alter(context: &Context, resources: Vec<Resource>, validate_only: bool) -> Vec<Altered> {
     let (resources, denied) = sift(resources, |it| {
         check(context, it.kind, &it.name).and(check_open(&it.name))?;
-        if let Some(topic) = it.dead_letter_topic(context) {
+        if let Some(topic) = it.dead_letter_topic(context).or_else(|| it.schedule_target()) {
             context.with_rights(rights(ApiKey::PRODUCE)).check(ResourceType::Topic, &topic)?;
         }
         match it.operation() {
@@ -148,6 +159,9 @@ async fn alter(context: &Context, resources: Vec<Resource>, validate_only: bool)
             (GROUP, ErrorCode::TOPIC_AUTHORIZATION_FAILED) => {
                 Some("Configuring dead letters needs Write on the dead-letter topic.".into())
             }
+            (TOPIC, _) if resource.schedule_target().is_some() => Some(
+                format!("Setting {TARGET} needs AlterConfigs, and Write on the target.").into(),
+            ),
             _ => resource.operation().map(|name| needs(name).into()),
         };
         Altered { kind: resource.kind, name: resource.name, error_code, error_message }

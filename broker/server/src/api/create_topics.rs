@@ -6,12 +6,14 @@ use synod_wire::messages::create_topics::{
     CreatableTopic, CreatableTopicConfigs, CreatableTopicResult, CreateTopicsRequest,
     CreateTopicsResponse,
 };
+use synod_wire::schedule::TARGET;
 use synod_wire::security::{Operation, ResourceType};
-use synod_wire::{ErrorCode, RequestHeader, Str, Uuid};
+use synod_wire::{ApiKey, ErrorCode, RequestHeader, Str, Uuid};
 
 use super::config_entries::source_code;
 use super::error_codes::of_admin_error;
 use super::mutations::{self, sift};
+use super::rights;
 use super::timeout::within;
 use crate::context::Context;
 use crate::handles::controller::ControllerHandle;
@@ -36,7 +38,12 @@ pub(crate) async fn handle(
     let timeout_ms = request.timeout_ms;
     let (asked, duplicates) = once_each(request.topics);
     let judge = mutations::judge(context, header.api_version >= QUOTA_FROM);
-    let (asked, denied) = sift(asked, |topic| judge(&topic.name));
+    let (asked, denied) = sift(asked, |topic| {
+        judge(&topic.name)?;
+        let may_write =
+            |it| context.with_rights(rights(ApiKey::PRODUCE)).check(ResourceType::Topic, it);
+        schedule_targets(topic).try_for_each(may_write)
+    });
     let is_made =
         |it: &&CreatableTopic| !request.validate_only && context.image().topic(&it.name).is_none();
     mutations::charge(context, asked.iter().filter(is_made).map(|it| partition_count(context, it)));
@@ -57,7 +64,11 @@ pub(crate) async fn handle(
         },
         Err(error) => refused(name, &error),
     });
-    let denied = denied.into_iter().map(|(topic, code)| result(topic.name, code, None));
+    let denied = denied.into_iter().map(|(topic, code)| {
+        let needs = format!("Setting {TARGET} needs Create, and Write on the target.");
+        let message = schedule_targets(&topic).next().map(|_| needs.into());
+        result(topic.name, code, message.filter(|_| code == ErrorCode::TOPIC_AUTHORIZATION_FAILED))
+    });
     let duplicates = duplicates.into_iter().map(|name| {
         let error_message = Some(Str::from_static("Duplicate topic name."));
         result(name, ErrorCode::INVALID_REQUEST, error_message)
@@ -66,6 +77,12 @@ pub(crate) async fn handle(
         topics: results.chain(duplicates).chain(denied).collect(),
         ..CreateTopicsResponse::default()
     }
+}
+
+/// The values given for `schedule.target`.
+fn schedule_targets(topic: &CreatableTopic) -> impl Iterator<Item = &str> {
+    let values = topic.configs.iter().filter(|config| config.name == TARGET);
+    values.filter_map(|config| Some(config.value.as_deref()?.trim())).filter(|it| !it.is_empty())
 }
 
 fn partition_count(context: &Context, topic: &CreatableTopic) -> usize {

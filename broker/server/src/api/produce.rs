@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use futures_util::future::FutureExt;
 use synod_log::batch::{Batch, BatchHeader};
+use synod_log::producers::is_scheduler;
 use synod_wire::messages::produce::{
     BatchIndexAndErrorMessage, PartitionProduceData, PartitionProduceResponse, ProduceRequest,
     ProduceResponse, TopicProduceResponse,
@@ -224,6 +225,10 @@ async fn check(
         let tells = refusal.tells_start;
         (refusal, if tells { wire_offset(view.log().start()) } else { -1 })
     })?;
+    if batch.header().producer_id().is_some_and(is_scheduler) {
+        let message = Some("the producer id is reserved for scheduled delivery".to_owned());
+        return Err((Refusal { message, ..ErrorCode::INVALID_RECORD.into() }, -1));
+    }
     let claim = claims.make(call, &view).await.map_err(|refusal| (refusal, -1))?;
     let (key, connection) = (view.key(), call.context.number());
     let item = AppendItem { key, batch, log_append_time, verified: None, claim, connection };
@@ -294,7 +299,9 @@ async fn collect(
                 answer.log_start_offset = wire_offset(appended.log_start_offset);
             }
             Some(Err(error)) => {
-                let message = (error == AppendError::TooManyProducers).then(|| error.to_string());
+                let is_memory =
+                    matches!(error, AppendError::TooManyProducers | AppendError::TooManySchedules);
+                let message = is_memory.then(|| error.to_string());
                 let refusal = Refusal { message, ..error.code(version).into() };
                 *answer = refused(answer.index, refusal, log_start_offset);
             }

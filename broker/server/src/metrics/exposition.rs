@@ -8,6 +8,7 @@ use super::encode::{CONTENT_TYPE, Encoder, Kind, label};
 use super::groups::groups;
 use super::names::{api_name, error_name};
 use super::process::Process;
+use super::schedules::schedules;
 use super::selection::{Omitted, select};
 use super::source::{LogSnapshot, PartitionSnapshot, Snapshot};
 use super::{Metrics, TopicMetrics, device};
@@ -48,6 +49,7 @@ impl Metrics {
             device::disk(&mut out, snapshot.disk);
             health(&mut out, &snapshot);
             partitions(&mut out, &snapshot.partitions);
+            schedules(&mut out, &snapshot.partitions);
             kafka_exporter(&mut out, &snapshot, &counts);
             groups(&mut out, &snapshot.groups);
         }
@@ -252,7 +254,7 @@ fn health(out: &mut Encoder, snapshot: &Snapshot) {
     }
 }
 
-fn partition_labels(partition: &PartitionSnapshot) -> String {
+pub(super) fn partition_labels(partition: &PartitionSnapshot) -> String {
     format!("{},partition=\"{}\"", label("topic", &partition.topic), partition.partition)
 }
 

@@ -14,6 +14,7 @@ mod names;
 mod peer_links;
 mod process;
 mod queues;
+mod schedules;
 mod security;
 mod selection;
 mod source;

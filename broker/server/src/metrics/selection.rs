@@ -17,6 +17,9 @@ const TOPIC_LINES: usize = 8;
 const REPLICA_LINES: usize = 7;
 const CLUSTER_LINES: usize = 7;
 
+/// Lines for each scheduled partition that this broker leads.
+const SCHEDULE_LINES: usize = 4;
+
 /// Lines for each group, and at most for each of its offsets.
 const GROUP_LINES: usize = 2;
 const OFFSET_LINES: usize = 5;
@@ -51,6 +54,7 @@ pub(super) fn select(snapshot: &mut Snapshot) -> Omitted {
         let lines = 1
             + TOPIC_LINES * usize::from(topics.contains(&it.topic))
             + REPLICA_LINES * usize::from(it.log.is_some())
+            + SCHEDULE_LINES * usize::from(it.schedule.is_some())
             + CLUSTER_LINES * usize::from(it.is_told_here);
         let fits = take(&mut left, lines * (LINE_SIZE + it.topic.len()));
         if fits {
@@ -70,6 +74,7 @@ fn partition_rank(partition: &PartitionSnapshot) -> u8 {
         partition.leader.is_none() || partition.in_sync_count < partition.replica_count;
     match partition.log {
         _ if is_degraded && partition.is_told_here => 0,
+        _ if partition.schedule.as_ref().is_some_and(|it| it.late_ms > 0) => 0,
         Some(log) if log.corrupt_count > 0 || log.open_transactions > 0 => 0,
         Some(log) if log.end_offset > 0 => 1,
         _ => 2,

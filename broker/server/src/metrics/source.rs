@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use synod_node::partition::ScheduleStatus;
+
 use super::budgets::BudgetSnapshot;
 use super::device::DiskSpace;
 use super::groups::GroupsSnapshot;
@@ -70,6 +72,8 @@ pub struct PartitionSnapshot {
     pub leader_epoch: u32,
     /// What this broker holds of it; `None` when it is not a replica.
     pub log: Option<LogSnapshot>,
+    /// Set if the topic has `schedule.target` and this broker leads.
+    pub schedule: Option<ScheduleStatus>,
 }
 
 /// A replica's log on this broker.

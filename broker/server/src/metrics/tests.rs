@@ -90,6 +90,13 @@ fn snapshot() -> Snapshot {
         replica_count: 3,
         in_sync_count: 3 - number,
         leader_epoch: 4,
+        schedule: (leader == Some(1)).then(|| synod_node::partition::ScheduleStatus {
+            pending: 7,
+            next_due_ms: None,
+            late_ms: 3500,
+            delivered: 2,
+            blocked: Some("the target topic does not exist".into()),
+        }),
         log: Some(LogSnapshot {
             start_offset: 10,
             end_offset: 25,

@@ -50,6 +50,7 @@ impl Observer {
             replica_count: count(partition.replicas.len()),
             in_sync_count: ready.map_or(0, |view| count(view.in_sync_count())),
             leader_epoch: partition.round,
+            schedule: ready.and_then(|view| view.schedule().as_ref()?.status.clone()),
             log: view.map(|view| LogSnapshot {
                 start_offset: view.log().start(),
                 end_offset: view.log_end(),

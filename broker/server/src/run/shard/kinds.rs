@@ -10,6 +10,7 @@ use synod_node::groups::{Coordinator, OFFSETS_TOPIC};
 use synod_node::host::Kind;
 use synod_node::kv::{KV_TOPIC, KvService};
 use synod_node::queues;
+use synod_node::schedule;
 use synod_node::transactions::{self, Outbox, TRANSACTIONS_TOPIC};
 
 /// Every kind of state that has a topic for its logs.
@@ -43,6 +44,9 @@ pub(super) fn kinds(broker: &Broker) -> Vec<Kind> {
 
 /// Every kind of service that runs beside a user partition.
 pub(super) fn attached(broker: &Broker) -> Vec<AttachedKind> {
-    let budget = broker.state_budgets().queues.clone();
-    vec![queues::kind(broker.id(), broker.statics().clone(), budget)]
+    let budgets = broker.state_budgets();
+    vec![
+        queues::kind(broker.id(), broker.statics().clone(), budgets.queues.clone()),
+        schedule::kind(budgets.schedules.clone()),
+    ]
 }

@@ -1,0 +1,56 @@
+//! What the scheduler of a topic with `schedule.target` shows to its replica and to other threads.
+
+use std::sync::Arc;
+
+use serde::Serialize;
+use synod_log::batch::BatchHeader;
+
+use super::Partition;
+use crate::memory::Charge;
+use crate::metadata::named;
+use crate::state_log::Now;
+
+/// Least memory of a pending record.
+const RECORD_SIZE: u64 = 8;
+
+#[derive(Debug)]
+pub struct Schedule {
+    /// The memory of the pending records.
+    pub charge: Arc<Charge>,
+    /// Wall time minus monotonic time, from before any recent jump of the wall clock.
+    pub clock_offset_ms: i64,
+    /// Only on the leader.
+    pub status: Option<ScheduleStatus>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct ScheduleStatus {
+    /// Records that are neither delivered nor cancelled.
+    pub pending: u64,
+    /// When the next one is due, in Unix milliseconds; 0 for at once.
+    pub next_due_ms: Option<u64>,
+    /// For how long due records have been waiting.
+    pub late_ms: u64,
+    /// Records that this leader has delivered.
+    pub delivered: u64,
+    /// Why due records are not delivered.
+    pub blocked: Option<String>,
+}
+
+impl Partition {
+    /// The log append time. Delays count from it, so it ignores a clock that has just jumped back.
+    pub fn append_time_ms(&self, now: Now) -> i64 {
+        let steady = |it: &Arc<Schedule>| it.clock_offset_ms.saturating_add_unsigned(now.mono_ms);
+        self.view.schedule().as_ref().map_or(now.wall_ms, |it| now.wall_ms.max(steady(it)))
+    }
+
+    /// Whether there is memory to schedule a batch's records. Markers always pass.
+    pub(super) fn admit_scheduled(&self, header: &BatchHeader) -> bool {
+        let growth = u64::from(header.record_count().unsigned_abs()) * RECORD_SIZE;
+        let admits = |Schedule { charge, .. }: &Schedule| {
+            header.is_control() || charge.budget().admits(named(self.key), charge.size(), growth)
+        };
+        self.view.config().schedule_target.is_none()
+            || self.view.schedule().as_deref().is_none_or(admits)
+    }
+}
