@@ -58,6 +58,8 @@ pub enum PlantedBug {
     ReleaseUnblocksKey,
     /// Keys are read without asking a quorum who leads (etcd #20418).
     ReadUnconfirmed,
+    /// A forwarded write whose response is lost is reported as safe to retry.
+    ForwardedWriteRepeated,
     /// A watch on a broker that lags goes on from where that broker is (etcd #15271).
     WatchGoesBack,
     /// A watch that fell behind goes on after what is compacted (as etcd #17529 lost events).
@@ -112,6 +114,8 @@ pub enum PlantedBug {
     LateMarkerObeyed,
     /// A batch may begin a transaction that its coordinator does not know of.
     UnverifiedBatchTaken,
+    /// A verification counts as passed although the coordinator on another broker rejected it.
+    RemoteRejectionIgnored,
     /// An EndTxn that comes over an older connection ends the next transaction.
     LateEndObeyed,
     /// The next producer of a transactional id gets the epoch of the last.
@@ -159,7 +163,7 @@ pub enum PlantedBug {
 impl PlantedBug {
     /// All of them.
     #[cfg(any(test, feature = "simulator"))]
-    pub const ALL: [PlantedBug; 40] = [
+    pub const ALL: [PlantedBug; 41] = [
         PlantedBug::WatermarkLowered,
         PlantedBug::MessagesNotHeld,
         PlantedBug::MarkNotLowered,
@@ -179,6 +183,7 @@ impl PlantedBug {
         PlantedBug::ReopenedWithOldJournal,
         PlantedBug::LateMarkerObeyed,
         PlantedBug::UnverifiedBatchTaken,
+        PlantedBug::RemoteRejectionIgnored,
         PlantedBug::LateEndObeyed,
         PlantedBug::EpochReused,
         PlantedBug::MarkedByOne,
@@ -216,8 +221,9 @@ impl PlantedBug {
 
     /// Those that show only where keys are used, beside all others.
     #[cfg(any(test, feature = "simulator"))]
-    pub const OF_KV: [PlantedBug; 10] = [
+    pub const OF_KV: [PlantedBug; 11] = [
         PlantedBug::ReadUnconfirmed,
+        PlantedBug::ForwardedWriteRepeated,
         PlantedBug::WatchGoesBack,
         PlantedBug::CompactedEventsSkipped,
         PlantedBug::DeletionCompactedEarly,

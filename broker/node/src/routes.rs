@@ -2,10 +2,15 @@
 
 use crate::calls::{Append, Route};
 use crate::groups::partition_state::{PeekState, ReadOffsets, ReadState, WriteState};
+use crate::kv::Forwarder;
+use crate::transactions::{serve_verification, write_markers};
 
 /// One route for each kind of call.
-pub fn routes() -> Vec<Route> {
+pub fn routes(kv: &Forwarder) -> Vec<Route> {
     vec![
+        Route::kafka(write_markers),
+        Route::kafka(serve_verification),
+        kv.route(),
         // Dead letters and scheduled records.
         Route::of::<Append>(),
         // The states of share partitions and schedules.

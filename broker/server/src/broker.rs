@@ -10,12 +10,11 @@ use synod_log::ProducerState;
 use synod_log::key::PartitionKey;
 use synod_paxos::NodeId;
 use synod_wire::health::{MajorityLost, MetadataFault};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 
 use crate::fetch_sessions::Sessions;
 use crate::handles::controller::ControllerHandle;
 use crate::handles::image::ImageReader;
-use crate::handles::producer_ids::ProducerIds;
 use crate::handles::response::answer;
 use crate::handles::shard::ShardHandle;
 use crate::health::faults::Condition;
@@ -26,9 +25,8 @@ use crate::memory::request_budget::Budget;
 use crate::metrics::Metrics;
 use crate::net::UnauthenticatedConnections;
 use crate::open_connections::OpenConnections;
-use crate::peers::calls::Calls as EncodedCalls;
 use crate::peers::transport::PeerTransport;
-use crate::peers::{Contacts, PresenceReader};
+use crate::peers::{Contacts, ControlLinks, PresenceReader};
 use crate::security::throttles::Throttles;
 use synod_node::calls::{Calls, CallsParts};
 use synod_node::config::Config;
@@ -36,6 +34,7 @@ use synod_node::controller::awaits_vote;
 use synod_node::directory::Directory;
 use synod_node::groups::{GroupCounters, Overviews};
 use synod_node::kafka_config::{ConfigView, StaticConfigs, TopicConfig, address_limits};
+use synod_node::kv::Forwarder;
 use synod_node::memory::Budgets;
 use synod_node::metadata::{BrokerId, IncarnationId, Membership, MetadataImage, TopicImage};
 use synod_node::metadata_quorum::METADATA_KEY;
@@ -44,7 +43,6 @@ use synod_node::partition::{ReplicaFault, ReplicaFaults};
 use synod_node::routes::routes;
 use synod_node::security::Quota;
 use synod_node::shard::{ShardRequest, shard_of};
-use synod_node::transactions::Ended;
 
 /// A running broker's shared state. Everything in it is read without a lock on the request path.
 #[derive(Debug)]
@@ -54,10 +52,10 @@ pub(crate) struct Broker {
     state_budgets: Budgets,
     directory: Arc<Directory>,
     calls: Calls,
+    kv: Forwarder,
     sessions: Sessions,
     unauthenticated: UnauthenticatedConnections,
     throttles: Throttles,
-    producer_ids: ProducerIds,
     group_counters: Arc<GroupCounters>,
     group_overviews: Arc<Overviews>,
     isr_reports: IsrReports,
@@ -89,8 +87,8 @@ pub(crate) struct BrokerParts {
     /// Where Kafka clients connect.
     pub(crate) kafka_address: SocketAddr,
     pub(crate) presences: PresenceReader,
-    pub(crate) calls: EncodedCalls,
-    pub(crate) ended_transactions: mpsc::UnboundedSender<Ended>,
+    /// `None`: there are no other brokers.
+    pub(crate) call_links: Option<ControlLinks>,
     /// Which other brokers are heard from.
     pub(crate) contacts: Arc<Contacts>,
 }
@@ -100,15 +98,16 @@ impl Broker {
         let limits = &parts.config.limits;
         let budget = Arc::new(Budget::new(limits.in_flight_size.bytes()));
         let faults = parts.shards.iter().map(|_| Mutex::default()).collect();
-        let directory = Arc::<Directory>::default();
-        let transport = PeerTransport { links: parts.calls.links(), image: parts.image.clone() };
+        let (directory, kv) = (Arc::<Directory>::default(), Forwarder::default());
+        let transport =
+            PeerTransport { links: parts.call_links.clone(), image: parts.image.clone() };
         let calls = Calls::new(CallsParts {
             broker: parts.id,
             incarnation: parts.incarnation,
             shard_count: parts.shards.len(),
             config: parts.config.clone(),
             directory: directory.clone(),
-            routes: routes(),
+            routes: routes(&kv),
             transport: Box::new(transport),
         });
         Broker {
@@ -122,8 +121,8 @@ impl Broker {
             budget,
             directory,
             calls,
+            kv,
             sessions: Sessions::new(crate::limits::FETCH_SESSIONS),
-            producer_ids: ProducerIds::default(),
             group_counters: Arc::default(),
             group_overviews: Arc::default(),
             isr_reports: IsrReports::default(),
@@ -180,10 +179,6 @@ impl Broker {
         &self.throttles
     }
 
-    pub(crate) fn producer_ids(&self) -> &ProducerIds {
-        &self.producer_ids
-    }
-
     pub(crate) fn group_counters(&self) -> &Arc<GroupCounters> {
         &self.group_counters
     }
@@ -220,19 +215,14 @@ impl Broker {
         &self.open_connections
     }
 
-    /// What this broker asks others on behalf of transactions.
-    pub(crate) fn encoded_calls(&self) -> &EncodedCalls {
-        &self.parts.calls
-    }
-
     /// Requests to the leaders of partitions, on any broker.
     pub(crate) fn calls(&self) -> &Calls {
         &self.calls
     }
 
-    /// Where coordinators leave transactions whose partitions are to be marked.
-    pub(crate) fn ended_transactions(&self) -> &mpsc::UnboundedSender<Ended> {
-        &self.parts.ended_transactions
+    /// Requests to the KV store, wherever it is led.
+    pub(crate) fn kv(&self) -> &Forwarder {
+        &self.kv
     }
 
     pub(crate) fn controller(&self) -> &ControllerHandle {

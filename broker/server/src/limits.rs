@@ -72,9 +72,6 @@ pub(crate) const SLOW_SYNC: Duration = Duration::from_millis(1);
 /// Most bytes that a sync may have to move to the device for it to be done there.
 pub(crate) const QUICK_SYNC_SIZE: usize = 128 << 10;
 
-/// Producer ids handed to a broker in one decided block, as in Kafka.
-pub(crate) const PRODUCER_ID_BLOCK: u32 = 1000;
-
 const _: () = assert!(SHARD_TURN <= SHARD_INBOX);
 const _: () = assert!(WRITE_SLICES <= 1024);
 
@@ -192,9 +189,6 @@ pub(crate) const CONTROL_RECEIVED: usize = 256;
 /// Calls of other brokers, and answers to this one's, that were received and not yet taken up;
 /// beyond that their connections are not read.
 pub(crate) const CALLS_RECEIVED: usize = 1024;
-
-/// How long a call waits for its answer before whoever made it tries again.
-pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Questions and answers about lag received and not yet processed, over all peers; more are
 /// dropped.

@@ -11,7 +11,6 @@ mod kv_port;
 mod lags;
 mod limits;
 mod listeners;
-mod markers;
 mod new_users;
 mod observe;
 mod observe_groups;
@@ -45,7 +44,6 @@ use crate::limits::{
     BLOCKING_THREADS, CONTROLLER_INBOX, SHARD_INBOX, START_TIMEOUT, STOP_TIMEOUT, WAITING_WARNING,
 };
 use crate::node_identity::sole_membership;
-use crate::peers::calls::Calls;
 use crate::peers::{ControlLinks, Inbound, Peers, Received};
 use entry::Entry;
 pub use error::ServeError;
@@ -69,7 +67,6 @@ use synod_node::metadata_quorum::{
     GroupParts, KeepMembership, METADATA_KEY, MetadataConfig, Publish,
 };
 use synod_node::shard::shard_of;
-use synod_node::transactions::Ended;
 
 /// The line of Kafka's log that Testcontainers waits for.
 const KAFKA_READY: &str = "Transitioning from RECOVERY to RUNNING\n";
@@ -206,14 +203,13 @@ async fn turn_away(waits: bool, listeners: impl Iterator<Item = &Bound>) {
     std::future::pending().await
 }
 
-/// Takes up what other brokers send, and has the partitions that they lead marked.
+/// Takes up what other brokers send.
 fn serve_peers(
     broker: &Arc<Broker>,
     peers: &Peers,
     shards: &[ShardThread],
     control: mpsc::Sender<Received>,
     links: ControlLinks,
-    ended: mpsc::UnboundedReceiver<Ended>,
 ) -> Arc<Lags> {
     let shards = shards.iter().map(ShardThread::peers).collect();
     let (lags, reported) = Inbound::lags();
@@ -223,7 +219,6 @@ fn serve_peers(
     peers.serve(Inbound { shards, control, lags, calls, controller, join_needs_mtls });
     tokio::spawn(calls::serve(broker.clone(), called));
     tokio::spawn(calls::watch_links(broker.clone()));
-    tokio::spawn(markers::send(broker.clone(), ended));
     LagMonitor::start(broker.clone(), links, reported)
 }
 
@@ -256,8 +251,6 @@ impl Server {
             (0..config.shards).map(|_| ShardHandle::new(SHARD_INBOX)).unzip();
         let (carried_out, carried_out_readers): (Vec<_>, Vec<_>) =
             (0..config.shards).map(|_| watch::channel(0)).unzip();
-        let first_call = u64::from_be_bytes(*incarnation.random.first_chunk().expect("16 bytes"));
-        let (ended_transactions, ended) = mpsc::unbounded_channel();
         let broker = Arc::new(Broker::new(BrokerParts {
             id,
             incarnation: IncarnationId(incarnation.random),
@@ -270,8 +263,7 @@ impl Server {
             carried_out: carried_out_readers,
             kafka_address: listeners.kafka[0].address,
             presences: peers.presences(),
-            calls: Calls::new(Some(peers.call_links()), first_call),
-            ended_transactions,
+            call_links: Some(peers.call_links()),
             contacts: peers.contacts(),
         }));
         let endpoints = endpoints(&config, &peers, &listeners, http.local_addr());
@@ -306,7 +298,7 @@ impl Server {
             });
             shards.push(shard.map_err(ServeError::Thread)?);
         }
-        let lags = serve_peers(&broker, &peers, &shards, control, links, ended);
+        let lags = serve_peers(&broker, &peers, &shards, control, links);
         metrics.set_source(Arc::new(Observer::new(broker.clone(), lags)));
         let peer_address = listeners.peer_address;
         Ok(Server { broker, shards, storage, http, health, peers, peer_address })

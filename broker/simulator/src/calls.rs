@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use synod_node::calls::Transport;
+use synod_node::kv::Forwarder;
 use synod_node::messages::ControlMessage;
 use synod_node::metadata::MetadataImage;
 use synod_paxos::NodeId;
@@ -13,13 +14,14 @@ use synod_server::simulation::ImageReader;
 #[derive(Clone, Debug)]
 pub(crate) struct Outbox {
     pub(crate) image: ImageReader,
+    pub(crate) kv: Forwarder,
     wall_ms: Arc<AtomicI64>,
     sent: Arc<Mutex<Vec<(NodeId, ControlMessage)>>>,
 }
 
 impl Outbox {
     pub(crate) fn new(image: ImageReader) -> Outbox {
-        Outbox { image, wall_ms: Arc::default(), sent: Arc::default() }
+        Outbox { image, kv: Forwarder::default(), wall_ms: Arc::default(), sent: Arc::default() }
     }
 
     pub(crate) fn set_wall_ms(&self, wall_ms: i64) {

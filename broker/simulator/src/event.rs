@@ -66,8 +66,6 @@ pub(crate) enum Event {
     Transact(usize),
     /// A producer that behaves as a third-party library acts.
     ThirdParty(usize),
-    /// Partitions are told how a transaction ended.
-    Mark(usize),
     /// A writer of the compacted topic acts.
     SetKeys(usize),
     /// A reader of it does.

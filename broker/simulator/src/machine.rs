@@ -202,7 +202,7 @@ impl Machine {
             shard_count: 1,
             config: setting.config.clone(),
             directory: Arc::clone(&directory),
-            routes: synod_node::routes::routes(),
+            routes: synod_node::routes::routes(&outbox.kv),
             transport: Box::new(outbox.clone()),
         });
         let mut shard = Shard::new(ShardParts {

@@ -19,6 +19,7 @@ use super::markers::Outgoing;
 use super::request::{Answered, Produce};
 use synod_node::calls::Calls;
 use synod_node::controller::{Answer, Ask, ControllerRequest};
+use synod_node::kv;
 use synod_node::messages::{ControlMessage, Incarnation, PartitionMessage};
 use synod_node::metadata::{BrokerId, MetadataImage, TopicId};
 use synod_node::metadata_quorum::METADATA_KEY;
@@ -55,8 +56,9 @@ pub(crate) enum Input {
     /// Somebody asks the service whose log is a partition.
     Serve(PartitionKey, Box<dyn Request>),
     /// A client's connection uses this broker's calls.
-    #[allow(dead_code)]
     Call(Reply<Calls>),
+    /// A client asks the KV store by way of this broker.
+    Forward(Box<kv::Ask>, Reply<kv::Answer>),
     /// Another broker's process has ended, as it seems.
     Departed(NodeId, Incarnation),
 }
@@ -96,8 +98,8 @@ pub(crate) struct Flushed {
     /// What is asked of the script that assigns leaders.
     pub(crate) requests: Vec<Ask>,
     pub(crate) answers: Vec<Answered>,
-    /// Transactions whose partitions are to be marked.
-    pub(crate) ended: Vec<Ended>,
+    /// Transactions whose markers began to be sent.
+    pub(crate) ended: Vec<Arc<Ended>>,
     /// Partition, round, and where the log starts since records were deleted.
     pub(crate) deleted: Vec<(PartitionKey, u32, u64)>,
 }
@@ -236,6 +238,10 @@ impl Process {
                 Ok(())
             }
             Input::LazyMarks | Input::More => Ok(()),
+            Input::Forward(ask, reply) => {
+                self.outbox.kv.ask(&self.calls, *ask, reply);
+                Ok(())
+            }
             Input::Call(task) => {
                 task.send(self.calls.clone());
                 Ok(())

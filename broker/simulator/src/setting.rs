@@ -24,7 +24,7 @@ use synod_node::metadata::{BrokerId, MetadataImage, TopicImage};
 use synod_node::metadata_quorum::{METADATA_KEY, MetadataConfig};
 use synod_node::partition::{log_config, replica_config};
 use synod_node::shard::Configs;
-use synod_node::transactions::{self, Outbox, TRANSACTIONS_TOPIC};
+use synod_node::transactions::{self, TRANSACTIONS_TOPIC};
 
 /// What replicas and logs are configured with.
 #[derive(Debug)]
@@ -95,8 +95,8 @@ impl Setting {
         let ended = ended.clone();
         let coordinate_transactions = move |_, log| {
             let ended = ended.clone();
-            let outbox = Outbox(Box::new(move |it| ended.push(it)));
-            transactions::Coordinator::new(log, Arc::default(), outbox)
+            transactions::Coordinator::new(log, Arc::default())
+                .with_observer(move |it| ended.push(it))
         };
         let serve_keys = |_, log| KvService::new(log, &Default::default(), Arc::default());
         vec![

@@ -4,6 +4,7 @@
 //! Requests may take long: then they come in the middle of a later transaction.
 
 use std::collections::BTreeMap;
+use std::sync::Weak;
 use std::sync::mpsc::{self, TryRecvError};
 
 use synod_log::batch::Batch;
@@ -12,7 +13,6 @@ use synod_wire::Str;
 use synod_wire::batch::{BatchBuilder, Compression, NewRecord, ProducerStamp};
 
 use super::agenda::{MS, Micros, SECOND};
-use super::markers::Sending;
 use super::process::Input;
 use super::process::machine_of;
 use super::world::{Event, World, budget_share};
@@ -23,7 +23,7 @@ use synod_node::partition::{
 };
 use synod_node::reply::Reply;
 use synod_node::transactions::{
-    End, Init, Next, Outcome, Producer, TransactionError, TransactionRequest, check_adding,
+    End, Ended, Init, Next, Outcome, Producer, TransactionError, TransactionRequest, Verification,
 };
 
 /// The topic that has the coordinators' logs.
@@ -39,7 +39,7 @@ pub(crate) const PARTITIONS: u32 = 2;
 const IDS: usize = 2;
 
 /// After this time without an answer a client connects again and repeats its request.
-pub(super) const TIMEOUT: Micros = 300 * MS;
+const TIMEOUT: Micros = 300 * MS;
 
 /// Whether a partition is a log of coordinators of transactions.
 pub(crate) fn is_of_transactions(key: PartitionKey) -> bool {
@@ -121,7 +121,8 @@ pub(crate) struct Told {
 pub(crate) struct Transactions {
     writers: Vec<Writer>,
     forsaken: Vec<Forsaken>,
-    pub(super) markings: Vec<Option<Sending>>,
+    /// Each is alive for as long as a coordinator sends its markers.
+    pub(super) marking: Vec<Weak<Ended>>,
     pub(crate) told: Vec<Told>,
     /// The ids and epochs with which producers began.
     pub(crate) begun: Vec<Producer>,
@@ -129,7 +130,7 @@ pub(crate) struct Transactions {
     pub(crate) to_commit: BTreeMap<u64, u32>,
     count: u64,
     next_id: i64,
-    pub(super) random: Random,
+    random: Random,
 }
 
 impl Transactions {
@@ -151,7 +152,7 @@ impl Transactions {
         Transactions {
             writers: (0..IDS).map(writer).collect(),
             forsaken: Vec::new(),
-            markings: Vec::new(),
+            marking: Vec::new(),
             told: Vec::new(),
             begun: Vec::new(),
             to_commit: BTreeMap::new(),
@@ -164,14 +165,14 @@ impl Transactions {
     /// Whether nobody has anything open any more, and all partitions know.
     pub(crate) fn are_done(&self) -> bool {
         let idle = self.writers.iter().all(|writer| matches!(writer.doing, Doing::Out));
-        idle && self.markings.iter().all(Option::is_none)
+        idle && self.marking.iter().all(|ended| ended.strong_count() == 0)
     }
 
     /// What producers and coordinators still do, for the report of a failed run.
     pub(crate) fn unfinished(&self) -> Vec<String> {
         let writers = self.writers.iter().filter(|it| !matches!(it.doing, Doing::Out));
         let writers = writers.map(|it| format!("{}: {:?}", it.id, it.doing));
-        let markings = self.markings.iter().flatten().map(|it| format!("{:?}", it.marking));
+        let markings = self.marking.iter().filter_map(Weak::upgrade).map(|it| format!("{it:?}"));
         writers.chain(markings).collect()
     }
 }
@@ -371,16 +372,25 @@ impl World {
         };
         self.transactions.writers[index].asked_at = self.now;
         let id = self.transactions.writers[index].id.clone();
-        Doing::Verifying(self.verify(id, who, partition, verified), verified)
+        Doing::Verifying(self.verify(broker, id, who, partition, verified), verified)
     }
 
-    /// Asks the coordinator whether a producer may write to a partition, as its leader does.
-    pub(crate) fn verify(&mut self, id: Str, who: Producer, at: u32, how: Verified) -> Answer<u64> {
-        let (partitions, to) = ([data_partition(at)].into(), self.way_to_coordinator(&id));
-        self.ask_for_id(id, to, |id, reply| match how.has_own_epoch {
-            true => TransactionRequest::Add(id, who, partitions, 0, reply),
-            false => TransactionRequest::Verify(id, who, partitions, reply),
-        })
+    /// Has a partition's leader ask the coordinator whether a producer may write there.
+    pub(crate) fn verify(
+        &mut self,
+        broker: usize,
+        id: Str,
+        who: Producer,
+        at: u32,
+        how: Verified,
+    ) -> Answer<u64> {
+        let (partition, verify_only) = (data_partition(at), !how.has_own_epoch);
+        let verification = Verification { id, who, partition, verify_only };
+        let (reply, answer) = Reply::channel();
+        let input = Input::Call(Reply::new(move |calls| verification.send(&calls, reply)));
+        let at = self.now + self.way();
+        self.agenda.add(at, Event::Input { broker, pid: self.pid(broker), input });
+        answer
     }
 
     fn next_batch(&self, index: usize, verified: Option<Verified>) -> Option<AppendItem> {
@@ -470,13 +480,6 @@ impl World {
         let (key, (reply, answer)) = (state_key(&id), Reply::channel());
         if let Some((broker, delay)) = to {
             let (request, at) = (request(id, reply), self.now + delay);
-            if let TransactionRequest::Add(_, _, partitions, ..) = &request
-                && let Some(process) = &self.machines[broker].process
-                && let round = process.replica(key).and_then(|it| it.view().leading_round())
-                && check_adding(&process.image(), (key, round), partitions).is_err()
-            {
-                return answer;
-            }
             let (pid, input) = (self.pid(broker), Input::Serve(key, Box::new(request)));
             self.agenda.add(at, Event::Input { broker, pid, input });
         }
@@ -484,7 +487,7 @@ impl World {
     }
 
     /// How long a request is on its way: now and then for longer than its client waits.
-    fn way(&mut self) -> Micros {
+    pub(crate) fn way(&mut self) -> Micros {
         let random = &mut self.transactions.random;
         let is_slow = self.healed_at.is_none() && random.chance(4);
         if is_slow { random.range(100 * MS, 2 * SECOND) } else { random.range(100, 2 * MS) }

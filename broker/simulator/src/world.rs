@@ -254,7 +254,6 @@ impl World {
                 Ok(())
             }
             Event::ThirdParty(index) => self.run_third_party(index),
-            Event::Mark(number) => self.mark(number),
             Event::SetKeys(writer) => {
                 self.set_keys(writer);
                 Ok(())
@@ -422,7 +421,7 @@ impl World {
         for ask in flushed.requests {
             self.hear_resignation(broker, &ask);
         }
-        self.mark_all(broker, pid, flushed.ended);
+        self.check_markers(broker, flushed.ended)?;
         for answered in flushed.answers {
             self.answer(answered)?;
         }
@@ -467,7 +466,11 @@ impl World {
         if let Some(at) = again.filter(|_| !matches!(packet, Packet::Call(_))) {
             self.agenda.add(at, Event::Replay { broker: to, route, packet: packet.clone() });
         }
-        if let Some(at) = first {
+        if let Some(mut at) = first {
+            // Calls have a connection of their own, which may stall while replication goes on.
+            if matches!(packet, Packet::Call(_)) {
+                at += self.way();
+            }
             let input = Input::Packet(route, packet);
             self.agenda.add(at, Event::Input { broker: to, pid: None, input });
         }

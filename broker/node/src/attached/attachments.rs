@@ -97,6 +97,11 @@ impl Attachments {
         self.timers.first().map(|(at_ms, _)| *at_ms)
     }
 
+    /// Whether a service wants the next turn at once.
+    pub fn has_more(&self) -> bool {
+        !self.due.is_empty()
+    }
+
     /// Steps the services that were woken, or are due for another reason.
     pub fn step<'a>(
         &mut self,
@@ -127,6 +132,9 @@ impl Attachments {
         if before != timer_ms {
             before.inspect(|at_ms| _ = self.timers.remove(&(*at_ms, id)));
             self.timers.extend(timer_ms.map(|at_ms| (at_ms, id)));
+        }
+        if timer_ms.is_some_and(|at_ms| at_ms <= context.now.mono_ms) {
+            self.due.insert(id);
         }
         if next == Next::Stop && self.kinds[id.1].is_wanted.is_none() {
             self.stop(id);

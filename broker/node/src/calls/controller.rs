@@ -12,28 +12,32 @@ use crate::limits::INTERNAL_SEGMENT_SIZE;
 use crate::metadata::internal_topics::{
     KV_TOPIC, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, coordinator_key, replication_factors,
 };
-use crate::metadata::{MetadataImage, TopicId};
+use crate::metadata::{AdminError, MetadataImage, TopicId};
 use crate::reply::Reply;
+use crate::state_log::NotDone;
 
-/// Producer ids that one request to the controller allocates.
+/// Producer ids that one request to the controller allocates, as in Kafka.
 const PRODUCER_ID_BLOCK: u32 = 1000;
+
+type IdReply = Reply<Result<i64, AdminError>>;
 
 #[derive(Default)]
 pub(super) struct Requests {
     producer_ids: Range<u64>,
     /// A block is being allocated if this is not empty.
-    waiting: Vec<Reply<Option<i64>>>,
+    waiting: Vec<IdReply>,
     is_creating: bool,
     creation_count: u128,
 }
 
 impl Calls {
-    /// Obtains an id that no producer ever had; `None` if the controller gave none.
-    pub fn producer_id(&self, reply: Reply<Option<i64>>) {
+    /// Obtains an id that no producer ever had. What a restart leaves of a block is never used.
+    pub fn producer_id(&self, reply: IdReply) {
         let mut requests = lock(&self.0.controller);
         if let Some(id) = requests.producer_ids.next() {
             drop(requests);
-            return reply.send(i64::try_from(id).ok());
+            // The controller allocates ids below 2^63 only.
+            return reply.send(Ok(i64::try_from(id).unwrap_or(i64::MAX)));
         }
         requests.waiting.push(reply);
         let is_first = requests.waiting.len() == 1;
@@ -44,16 +48,22 @@ impl Calls {
         }
     }
 
-    fn handle_producer_ids(&self, answer: Option<Answer>) {
+    fn handle_producer_ids(&self, answer: Result<Answer, NotDone>) {
+        let block = match answer {
+            Ok(Answer::ProducerIds(block)) => block,
+            other => Err(other.err().unwrap_or(NotDone::Unknown).into()),
+        };
         let mut requests = lock(&self.0.controller);
-        let waiting = std::mem::take(&mut requests.waiting);
-        if let Some(Answer::ProducerIds(Ok(block))) = answer {
+        if let Ok(block) = &block {
             requests.producer_ids = block.start..block.start + u64::from(block.count);
-            drop(requests);
-            waiting.into_iter().for_each(|reply| self.producer_id(reply));
-        } else {
-            drop(requests);
-            waiting.into_iter().for_each(|reply| reply.send(None));
+        }
+        let waiting = std::mem::take(&mut requests.waiting);
+        drop(requests);
+        for reply in waiting {
+            match &block {
+                Ok(_) => self.producer_id(reply),
+                Err(error) => reply.send(Err(error.clone())),
+            }
         }
     }
 
@@ -83,7 +93,7 @@ impl Calls {
         let ask = Ask::CreateTopics(CreateTopics { topics, validate_only: false });
         self.ask_controller(ask, |calls, answer| {
             lock(&calls.0.controller).is_creating = false;
-            if let Some(Answer::TopicsCreated(outcomes)) = answer
+            if let Ok(Answer::TopicsCreated(outcomes)) = answer
                 && let Some(Err(error)) = outcomes.first()
             {
                 tracing::debug!(%error, "cannot create the internal topic {OFFSETS_TOPIC}");
@@ -92,10 +102,11 @@ impl Calls {
     }
 
     /// `handle` runs exactly once.
-    fn ask_controller(&self, ask: Ask, handle: fn(&Calls, Option<Answer>)) {
+    fn ask_controller(&self, ask: Ask, handle: fn(&Calls, Result<Answer, NotDone>)) {
         let calls = self.clone();
-        let reply = Reply::new(move |answer| handle(&calls, answer)).or_if_dropped(None);
-        self.submit(0, Job::Controller(ControllerRequest { ask, reply: reply.map(Result::ok) }));
+        let reply =
+            Reply::new(move |answer| handle(&calls, answer)).or_if_dropped(Err(NotDone::Unknown));
+        self.submit(0, Job::Controller(ControllerRequest { ask, reply }));
     }
 }
 

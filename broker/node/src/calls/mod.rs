@@ -17,12 +17,14 @@ mod append;
 mod caller;
 mod controller;
 mod inbox;
+mod kafka;
 mod pending;
 #[cfg(test)]
 pub(crate) mod tests;
 mod typed;
 
 use std::fmt;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
@@ -45,6 +47,9 @@ pub use inbox::{Inbox, Job, ServiceId, Task};
 pub use pending::Target;
 use pending::{Pending, Response};
 pub use typed::Call;
+
+/// Longest time for which another broker's request counts against the memory budget.
+const SHARE_HELD_MS: u64 = 5000;
 
 /// What calls need from the server or the simulator.
 pub trait Transport: Send + Sync {
@@ -116,6 +121,7 @@ struct Shared {
     parts: CallsParts,
     queues: Box<[Mutex<Queue>]>,
     pending: Mutex<Pending>,
+    tick_count: AtomicU64,
     controller: Mutex<controller::Requests>,
 }
 
@@ -128,7 +134,13 @@ impl Calls {
         }
         let queues = (0..parts.shard_count).map(|_| Mutex::default()).collect();
         let pending = Mutex::new(Pending::new(u128::from_be_bytes(parts.incarnation.0) as u64));
-        Calls(Arc::new(Shared { parts, queues, pending, controller: Mutex::default() }))
+        Calls(Arc::new(Shared {
+            parts,
+            queues,
+            pending,
+            tick_count: AtomicU64::new(0),
+            controller: Mutex::default(),
+        }))
     }
 
     pub fn broker(&self) -> BrokerId {
@@ -197,12 +209,7 @@ impl Calls {
                 self.finish(BrokerId(from.0), id, Ok(Response::Encoded(body)));
             }
             ControlMessage::Request { id, body } => {
-                let calls = self.clone();
-                let respond = move |body| {
-                    calls.0.parts.transport.send(from, ControlMessage::Answer { id, body });
-                    drop(share);
-                };
-                let reply = Reply::new(respond).or_if_dropped(Bytes::new());
+                let reply = self.responding(from, id, share).or_if_dropped(Bytes::new());
                 let kind = body.first_chunk().map(|it| i16::from_be_bytes(*it));
                 match self.0.parts.routes.iter().find(|route| Some(route.kind) == kind) {
                     Some(route) => (route.serve)(self, Incoming { from, id, body }, reply),
@@ -217,6 +224,16 @@ impl Calls {
                 "dropped an unexpected message on the channel for peer requests"
             ),
         }
+    }
+
+    /// The reply to another broker's request. Replication shares the memory budget, so the request
+    /// gives its share back after a while even if it is stuck.
+    fn responding(&self, to: NodeId, id: u64, share: MemoryShare) -> Reply<Bytes> {
+        let (calls, hold) = (self.clone(), self.after(SHARE_HELD_MS, move || drop(share)));
+        Reply::new(move |body| {
+            calls.0.parts.transport.send(to, ControlMessage::Answer { id, body });
+            calls.finish(calls.broker(), hold, Err(CallError::Unknown));
+        })
     }
 
     fn shard_of(&self, key: PartitionKey) -> usize {

@@ -2,6 +2,7 @@
 
 use std::any::Any;
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use synod_log::key::PartitionKey;
@@ -11,6 +12,8 @@ use super::{CallError, Calls, lock};
 use crate::limits::REPLICA_TICK;
 use crate::metadata::{BrokerId, MetadataImage, TopicId};
 use crate::reply::Reply;
+
+const TICK_MS: u64 = REPLICA_TICK.as_millis() as u64;
 
 /// Where a call goes, and how long it waits.
 #[derive(Clone, Copy, Debug)]
@@ -31,12 +34,12 @@ impl Target {
         image.is_live(broker).then_some(target)
     }
 
-    fn is_current(&self, image: &MetadataImage) -> bool {
+    fn is_current(&self, image: &MetadataImage, own: BrokerId) -> bool {
         let leads = |key: PartitionKey| {
             let partition = image.partition(TopicId::of(key), key.partition);
             partition.is_some_and(|it| it.leader == self.broker)
         };
-        image.is_live(self.broker) && self.partition.is_none_or(leads)
+        (self.broker == own || image.is_live(self.broker)) && self.partition.is_none_or(leads)
     }
 }
 
@@ -67,7 +70,7 @@ impl Pending {
 
 /// Ticks after which at least this time has passed.
 fn ticks(ms: u64) -> u64 {
-    ms.div_ceil(REPLICA_TICK.as_millis() as u64) + u64::from(ms > 0)
+    ms.div_ceil(TICK_MS) + u64::from(ms > 0)
 }
 
 impl Calls {
@@ -78,6 +81,17 @@ impl Calls {
         pending.next_id = id.wrapping_add(1);
         pending.calls.insert(id, InFlight { target, ticks_left: ticks(target.timeout_ms), reply });
         id
+    }
+
+    /// Runs `then` after some time, or when the broker stops. Returns the id that ends it earlier.
+    pub(crate) fn after(&self, timeout_ms: u64, then: impl FnOnce() + Send + 'static) -> u64 {
+        let target = Target { broker: self.broker(), partition: None, timeout_ms, grace_ms: 0 };
+        self.expect(target, Reply::new(move |_| then()))
+    }
+
+    /// A coarse monotonic clock.
+    pub(crate) fn ticked_ms(&self) -> u64 {
+        self.0.tick_count.load(Ordering::Relaxed) * TICK_MS
     }
 
     /// Ends a call to a broker, unless it has ended.
@@ -100,7 +114,7 @@ impl Calls {
     pub(crate) fn handle_image(&self) {
         let image = self.image();
         self.fail(|call| {
-            if !call.target.is_current(&image) {
+            if !call.target.is_current(&image, self.broker()) {
                 call.ticks_left = call.ticks_left.min(ticks(call.target.grace_ms));
             }
             call.ticks_left == 0
@@ -109,6 +123,7 @@ impl Calls {
 
     /// Fails the calls that have timed out. One shard calls this.
     pub(crate) fn handle_tick(&self) {
+        self.0.tick_count.fetch_add(1, Ordering::Relaxed);
         // A call may have been made with an image that was outdated a moment later.
         self.handle_image();
         self.fail(|call| {

@@ -36,7 +36,7 @@ impl Transport for Arc<Recorder> {
 
 /// The calls of a broker with one shard.
 pub(crate) fn calls(broker: u32, directory: Arc<Directory>, recorder: &Arc<Recorder>) -> Calls {
-    let mut routes = crate::routes::routes();
+    let mut routes = crate::routes::routes(&crate::kv::Forwarder::default());
     routes.push(Route::of::<Double>());
     Calls::new(CallsParts {
         broker: BrokerId(broker),
@@ -222,14 +222,14 @@ fn producer_ids_share_one_block_and_fail_together() {
     };
     let failed = [next_id(), next_id()];
     drop(broker.inbox.take_jobs());
-    assert_eq!(failed.map(|it| it.try_recv().unwrap()), [None, None]);
+    assert_eq!(failed.map(|it| it.try_recv().unwrap().ok()), [None, None]);
     let [first, second] = [next_id(), next_id()];
     let Ok([Job::Controller(request)]) = <[Job; 1]>::try_from(broker.inbox.take_jobs()) else {
         panic!("one request");
     };
     request.reply.send(Ok(Answer::ProducerIds(Ok(ProducerIdBlock { start: 10, count: 3 }))));
     let ids = [first, second, next_id()].map(|it| it.try_recv().unwrap());
-    assert_eq!(ids, [Some(10), Some(11), Some(12)]);
+    assert_eq!(ids, [Ok(10), Ok(11), Ok(12)]);
 }
 
 #[test]

@@ -15,8 +15,10 @@ mod check;
 mod checkpoint;
 mod effort;
 mod expiry;
+pub mod forward;
 mod keys;
 mod leases;
+mod limiter;
 pub mod limits;
 pub mod lock;
 mod pages;
@@ -36,6 +38,7 @@ pub mod watch;
 
 pub use ask::{Answer, Ask, KvRequest, Outcome};
 pub use changes::{Changes, ChangesRequest, event_size};
+pub use forward::Forwarder;
 pub use pages::{Outline, OutlineRequest, Page, PageRequest};
 pub use service::{KvService, Usage};
 pub use store::Store;

@@ -6,6 +6,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::state_log::NotDone;
+
 /// A refusal with its kind, which decides the wire's error code, and a sentence for the user.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("{message}")]
@@ -31,6 +33,19 @@ impl AdminError {
     #[must_use]
     pub fn new(kind: AdminErrorKind, message: impl fmt::Display) -> Self {
         Self { kind, message: message.to_string() }
+    }
+}
+
+impl From<NotDone> for AdminError {
+    fn from(reason: NotDone) -> AdminError {
+        let kind = match reason {
+            NotDone::NotLeading => AdminErrorKind::NotController,
+            NotDone::Busy | NotDone::Refused => AdminErrorKind::Busy,
+            NotDone::TooLarge => AdminErrorKind::LimitExceeded,
+            NotDone::Unknown => AdminErrorKind::OutcomeUnknown,
+            NotDone::DiskFull => AdminErrorKind::DiskFull,
+        };
+        AdminError::new(kind, reason)
     }
 }
 

@@ -163,9 +163,9 @@ pub enum AppendError {
 const STORAGE_ERROR_FROM: i16 = 4;
 
 impl AppendError {
-    /// The code for a batch that was not appended, or not certainly, in this version of Produce.
+    /// The code for this error in a version of Produce.
     ///
-    /// Only codes after which a producer sends the very same batch again stand for an unknown outcome.
+    /// An unknown outcome always gets a code after which a producer sends the same batch again.
     pub fn code(self, version: i16) -> ErrorCode {
         match self {
             Self::NotHosted | Self::NotLeader | Self::NotReady => ErrorCode::NOT_LEADER_OR_FOLLOWER,

@@ -333,7 +333,10 @@ impl Shard {
     /// Whether this turn has left something to write: the next one follows at once, with whatever
     /// has arrived.
     pub fn has_more(&self) -> bool {
-        !self.appends.is_empty() || !self.effects.unfinished.is_empty() || !self.inbox.is_empty()
+        !self.appends.is_empty()
+            || !self.effects.unfinished.is_empty()
+            || !self.inbox.is_empty()
+            || self.attachments.has_more()
     }
 
     /// What is to be done now, to be taken out by whoever does it.

@@ -1,22 +1,25 @@
 //! The coordinator of the transactions of one partition of the coordinators' topic.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::sync::Arc;
 
 use synod_wire::Str;
 
 use super::error::TransactionError;
 use super::expiry::Expiry;
+use super::marker_sender::MarkerSender;
+use super::marking::{Marking, check_adding};
 use super::memory::TransactionMemory;
 use super::record::TransactionRecord;
 use super::request::{End, Ended, Next, TransactionRequest};
 use super::rules::{self, Step};
 use super::state::{Outcome, Phase, Producer, Transaction, TransactionsState};
+use crate::calls::Port;
 use crate::config::TransactionConfig;
 use crate::groups::TopicPartition;
 use crate::host::TopicService;
 use crate::memory::Budgets;
+use crate::metadata::internal_topics::{TRANSACTIONS_TOPIC, coordinator_key};
 use crate::planted::{PlantedBug, is_planted};
 use crate::reply::Reply;
 use crate::state_log::{Now, Request, Service, StateLog, Unserved};
@@ -24,14 +27,15 @@ use crate::state_log::{Now, Request, Service, StateLog, Unserved};
 /// How long whoever begins too early waits for the last transaction to be over.
 pub(super) const EARLY_MS: u64 = 1000;
 
-/// Takes transactions whose partitions are to be marked. Whoever does it repeats it until each
-/// partition has its marker, is deleted, or another broker coordinates the id; and reports by
-/// [`TransactionRequest::Marked`].
-pub struct Outbox(pub Box<dyn Fn(Ended) + Send>);
+/// Is shown each transaction whose markers begin to be sent. The sender keeps its reference until
+/// all partitions have theirs.
+#[cfg(any(test, feature = "simulator"))]
+struct Observer(Box<dyn Fn(Arc<Ended>) + Send>);
 
-impl fmt::Debug for Outbox {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Outbox")
+#[cfg(any(test, feature = "simulator"))]
+impl std::fmt::Debug for Observer {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Observer")
     }
 }
 
@@ -57,7 +61,10 @@ struct Connections {
 pub struct Coordinator {
     log: StateLog<TransactionsState>,
     config: Arc<TransactionConfig>,
-    outbox: Outbox,
+    /// `None` until it is connected.
+    markers: Option<MarkerSender>,
+    #[cfg(any(test, feature = "simulator"))]
+    observer: Option<Observer>,
     round: u32,
     now: Now,
     /// Open transactions with their deadlines in monotonic time, so that no jump of the wall clock
@@ -138,8 +145,31 @@ impl Service for Coordinator {
 impl TopicService for Coordinator {
     type Request = TransactionRequest;
 
+    fn connect(&mut self, port: Port) {
+        self.markers = Some(MarkerSender::new(port));
+    }
+
+    fn step(&mut self, now: Now) {
+        self.now = now;
+        let marked = self.markers.as_mut().map(|markers| markers.step(now));
+        marked.into_iter().flatten().for_each(|request| self.serve(request));
+    }
+
+    fn next_timer_ms(&self) -> Option<u64> {
+        self.markers.as_ref()?.next_timer_ms()
+    }
+
     fn handle(&mut self, request: TransactionRequest, now: Now) {
         self.now = now;
+        let request = match request {
+            TransactionRequest::Add(id, who, partitions, connection, reply) => {
+                if let Err(error) = self.may_add(&id, &partitions) {
+                    return reply.send(Err(error));
+                }
+                TransactionRequest::Add(id, who, partitions, connection, reply)
+            }
+            other => other,
+        };
         match &request {
             TransactionRequest::Init(id, ..) | TransactionRequest::Add(id, ..)
                 if self.ended.contains_key(id) && !is_planted(PlantedBug::NextBeforeMarkers) =>
@@ -170,7 +200,7 @@ impl TopicService for Coordinator {
             open.filter_map(|(id, _)| Some((id.clone(), self.log.state().get(id)?.producer)));
         for (id, who) in open.collect::<Vec<_>>() {
             let ignored = Reply::new(drop);
-            self.step(id, ignored, move |known| rules::expire(known, who, now.wall_ms));
+            self.decide(id, ignored, move |known| rules::expire(known, who, now.wall_ms));
         }
         let marked = self.ended.iter().filter(|(_, unmarked)| unmarked.partitions.is_empty());
         let marked: Vec<_> = marked.map(|(id, it)| (id.clone(), it.producer)).collect();
@@ -190,15 +220,13 @@ impl TopicService for Coordinator {
 impl Coordinator {
     /// A coordinator of a log. It does not begin yet.
     #[must_use]
-    pub fn new(
-        log: StateLog<TransactionsState>,
-        config: Arc<TransactionConfig>,
-        outbox: Outbox,
-    ) -> Self {
+    pub fn new(log: StateLog<TransactionsState>, config: Arc<TransactionConfig>) -> Self {
         Self {
             log,
             config,
-            outbox,
+            markers: None,
+            #[cfg(any(test, feature = "simulator"))]
+            observer: None,
             round: 0,
             now: Now::default(),
             open: BTreeMap::new(),
@@ -219,6 +247,23 @@ impl Coordinator {
         Self { memory: Arc::new(TransactionMemory::new(budgets)), ..self }
     }
 
+    #[cfg(any(test, feature = "simulator"))]
+    #[must_use]
+    pub fn with_observer(self, observe: impl Fn(Arc<Ended>) + Send + 'static) -> Self {
+        Self { observer: Some(Observer(Box::new(observe))), ..self }
+    }
+
+    fn may_add(
+        &self,
+        id: &str,
+        partitions: &BTreeSet<TopicPartition>,
+    ) -> Result<(), TransactionError> {
+        let Some(markers) = &self.markers else { return Ok(()) };
+        let image = markers.calls().image();
+        let log = coordinator_key(&image, TRANSACTIONS_TOPIC, id);
+        check_adding(&image, (log.ok_or(TransactionError::NotCoordinator)?, self.round), partitions)
+    }
+
     fn serve(&mut self, request: TransactionRequest) {
         let now_ms = self.now.wall_ms;
         match request {
@@ -227,7 +272,7 @@ impl Coordinator {
                 if !u128::try_from(init.timeout_ms).is_ok_and(|ms| ms > 0 && ms <= longest) {
                     return reply.send(Err(TransactionError::InvalidTimeout));
                 }
-                self.step(id, reply, move |known| rules::init(known, &init, now_ms));
+                self.decide(id, reply, move |known| rules::init(known, &init, now_ms));
             }
             TransactionRequest::Add(id, who, partitions, connection, reply) => {
                 self.note_connection(&id, connection, false);
@@ -236,7 +281,7 @@ impl Coordinator {
                     false => self.unopened.remove(&id),
                 };
                 let last_marker = self.last_marker();
-                self.step(id, reply, move |known| {
+                self.decide(id, reply, move |known| {
                     let (next, answer) = rules::add(known, who, &partitions, now_ms);
                     (next, answer.map(|()| last_marker))
                 });
@@ -244,7 +289,7 @@ impl Coordinator {
             TransactionRequest::Verify(id, who, partitions, reply) => {
                 // No earlier transaction can end any more once this one is open.
                 let last_marker = self.last_marker();
-                self.step(id, reply, move |known| {
+                self.decide(id, reply, move |known| {
                     (None, rules::verify(known, who, &partitions).map(|()| last_marker))
                 });
             }
@@ -258,7 +303,7 @@ impl Coordinator {
                 {
                     self.send_markers(&id, &next, end.outcome);
                 }
-                self.step(id, reply, move |known| rules::end(known, &end, now_ms));
+                self.decide(id, reply, move |known| rules::end(known, &end, now_ms));
             }
             TransactionRequest::Marked(id, number, partitions) => {
                 self.handle_marked(&id, number, &partitions);
@@ -310,7 +355,7 @@ impl Coordinator {
 
     /// Has decided what `rule` makes of a transaction as it is when all before is decided, and
     /// answers then.
-    fn step<T: Send + 'static>(
+    fn decide<T: Send + 'static>(
         &mut self,
         id: Str,
         reply: Reply<Result<T, TransactionError>>,
@@ -363,7 +408,15 @@ impl Coordinator {
         let Transaction { producer, partitions, .. } = transaction.clone();
         let (id, number, coordinator_round) = (id.clone(), self.last_marker(), self.round);
         if !partitions.is_empty() {
-            (self.outbox.0)(Ended { id, number, producer, outcome, coordinator_round, partitions });
+            let ended =
+                Arc::new(Ended { id, number, producer, outcome, coordinator_round, partitions });
+            #[cfg(any(test, feature = "simulator"))]
+            if let Some(Observer(observe)) = &self.observer {
+                observe(ended.clone());
+            }
+            if let Some(markers) = &mut self.markers {
+                markers.add(Marking::new(ended));
+            }
         }
         number
     }
@@ -391,6 +444,6 @@ impl Coordinator {
 
     fn complete(&mut self, id: Str, who: Producer) {
         let now_ms = self.now.wall_ms;
-        self.step(id, Reply::new(drop), move |known| rules::complete(known, who, now_ms));
+        self.decide(id, Reply::new(drop), move |known| rules::complete(known, who, now_ms));
     }
 }

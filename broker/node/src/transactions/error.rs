@@ -1,5 +1,7 @@
 //! Why a coordinator of transactions does not do what it is asked.
 
+use synod_wire::ErrorCode;
+
 use crate::state_log::{NotDone, Unserved};
 
 /// Why a coordinator of transactions does not do what it is asked.
@@ -35,6 +37,38 @@ pub enum TransactionError {
     /// The transaction would stay open for too long, or for no time.
     #[error("the transaction timeout must be positive and at most transactions.max_timeout")]
     InvalidTimeout,
+}
+
+impl TransactionError {
+    /// Kafka's code. Clients of old versions do not know the one for a fenced producer.
+    pub fn code(self, knows_fenced: bool) -> ErrorCode {
+        match self {
+            Self::NotCoordinator => ErrorCode::NOT_COORDINATOR,
+            Self::Loading | Self::Busy => ErrorCode::COORDINATOR_LOAD_IN_PROGRESS,
+            Self::NotAvailable => ErrorCode::COORDINATOR_NOT_AVAILABLE,
+            Self::TooManyIds => ErrorCode::POLICY_VIOLATION,
+            Self::UnknownProducer => ErrorCode::INVALID_PRODUCER_ID_MAPPING,
+            Self::Fenced if knows_fenced => ErrorCode::PRODUCER_FENCED,
+            Self::Fenced => ErrorCode::INVALID_PRODUCER_EPOCH,
+            Self::Concurrent => ErrorCode::CONCURRENT_TRANSACTIONS,
+            Self::InvalidState => ErrorCode::INVALID_TXN_STATE,
+            Self::InvalidTimeout => ErrorCode::INVALID_TRANSACTION_TIMEOUT,
+        }
+    }
+
+    /// The error behind a code in another broker's response to a verification.
+    pub(super) fn of_code(code: ErrorCode) -> TransactionError {
+        let known = [
+            Self::NotCoordinator,
+            Self::Loading,
+            Self::TooManyIds,
+            Self::UnknownProducer,
+            Self::Fenced,
+            Self::Concurrent,
+            Self::InvalidState,
+        ];
+        known.into_iter().find(|error| error.code(true) == code).unwrap_or(Self::NotAvailable)
+    }
 }
 
 impl From<NotDone> for TransactionError {

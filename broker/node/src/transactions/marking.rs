@@ -5,49 +5,32 @@ use std::sync::Arc;
 
 use synod_log::batch::Marker;
 use synod_log::key::PartitionKey;
-use synod_wire::{ErrorCode, Str};
+use synod_wire::ErrorCode;
 
 use super::{Ended, Outcome, TransactionError, TransactionRequest};
 use crate::groups::TopicPartition;
 use crate::metadata::{BrokerId, MetadataImage, TopicId};
 
-/// Partitions of one transaction that lack their marker. While it [is wanted](Self::is_wanted), the
-/// driver sends them the [marker](Self::marker) and hands in the [answers](Self::handle_answers).
+/// Partitions of one transaction that lack their marker.
 #[derive(Debug)]
-pub struct Marking {
+pub(super) struct Marking {
     ended: Arc<Ended>,
     partitions: Vec<TopicPartition>,
 }
 
 impl Marking {
     /// All partitions of a transaction.
-    #[must_use]
-    pub fn new(ended: Ended) -> Marking {
-        Marking { partitions: ended.partitions.iter().cloned().collect(), ended: Arc::new(ended) }
-    }
-
-    /// The transactional id.
-    #[must_use]
-    pub fn id(&self) -> &Str {
-        &self.ended.id
+    pub(super) fn new(ended: Arc<Ended>) -> Marking {
+        Marking { partitions: ended.partitions.iter().cloned().collect(), ended }
     }
 
     /// The partitions that are left, in order.
-    #[must_use]
-    pub fn partitions(&self) -> &[TopicPartition] {
+    pub(super) fn partitions(&self) -> &[TopicPartition] {
         &self.partitions
     }
 
-    /// Whether to go on, given the round in which this broker leads the coordinator's log. The
-    /// coordinator of another round sends markers of its own.
-    #[must_use]
-    pub fn is_wanted(&self, leading_round: Option<u32>) -> bool {
-        leading_round == Some(self.ended.coordinator_round)
-    }
-
     /// What each partition is sent.
-    #[must_use]
-    pub fn marker(&self) -> Marker {
+    pub(super) fn marker(&self) -> Marker {
         let Ended { producer, outcome, coordinator_round, number, .. } = *self.ended;
         Marker {
             producer_id: producer.id,
@@ -61,7 +44,7 @@ impl Marking {
     /// Takes out the partitions that need no marker any more, and returns what tells the
     /// coordinator of them. One that knows a newer epoch of the producer had the marker before; a
     /// deleted one has taken the transaction's records with it. No other refusal proves anything.
-    pub fn handle_answers(
+    pub(super) fn handle_answers(
         &mut self,
         image: &MetadataImage,
         answers: &BTreeMap<TopicPartition, ErrorCode>,
@@ -78,8 +61,7 @@ impl Marking {
 
     /// A part for each broker that leads some of the partitions; under `None`, those that have to
     /// wait for a live leader.
-    #[must_use]
-    pub fn by_leader(self, image: &MetadataImage) -> BTreeMap<Option<BrokerId>, Marking> {
+    pub(super) fn by_leader(self, image: &MetadataImage) -> BTreeMap<Option<BrokerId>, Marking> {
         let mut parts = BTreeMap::new();
         for partition in self.partitions {
             let leader = leader(image, &partition).filter(|leader| image.is_live(*leader));
@@ -94,13 +76,13 @@ impl Marking {
 /// transaction. It has to know them from an image in which its round is the last. Every successor
 /// is assigned after that, and knows them too: so a partition that a coordinator misses is deleted,
 /// and never one that it has yet to hear of.
-pub fn check_adding(
+pub(super) fn check_adding(
     image: &MetadataImage,
-    (log, leading_round): (PartitionKey, Option<u32>),
+    (log, leading_round): (PartitionKey, u32),
     partitions: &BTreeSet<TopicPartition>,
 ) -> Result<(), TransactionError> {
     let assigned = image.partition(TopicId::of(log), log.partition);
-    if assigned.is_none_or(|it| leading_round < Some(it.round)) {
+    if assigned.is_none_or(|it| leading_round < it.round) {
         return Err(TransactionError::NotCoordinator);
     }
     let are_known = partitions.iter().all(|it| leader(image, it).is_some());
@@ -128,8 +110,8 @@ mod tests {
             let partitions = [TopicPartition { topic: name.into(), partition: 0 }].into();
             check_adding(&image, (log, round), &partitions).is_ok()
         };
-        assert!(adds(Some(round), "t"));
-        assert!(!adds(Some(round - 1), "t") && !adds(None, "t") && !adds(Some(round), "new"));
+        assert!(adds(round, "t"));
+        assert!(!adds(round - 1, "t") && !adds(round, "new"));
     }
 
     #[test]
@@ -144,18 +126,14 @@ mod tests {
             ("t", Some(ErrorCode::KAFKA_STORAGE_ERROR), false),
         ] {
             let partition = TopicPartition { topic: topic.into(), partition: 0 };
-            let mut marking = Marking::new(Ended {
+            let mut marking = Marking::new(Arc::new(Ended {
                 id: "id".into(),
                 number: 7,
                 producer: Producer { id: 1, epoch: 0 },
                 outcome: Outcome::Commit,
                 coordinator_round: 2,
                 partitions: [partition.clone()].into(),
-            });
-            assert_eq!(
-                [None, Some(2), Some(3)].map(|it| marking.is_wanted(it)),
-                [false, true, false]
-            );
+            }));
             let answers = answer.map(|code| (partition, code)).into_iter().collect();
             let told = marking.handle_answers(&image("t"), &answers);
             assert_eq!(told.is_some(), is_done, "{topic}: {answer:?}");

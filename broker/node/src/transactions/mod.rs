@@ -18,11 +18,13 @@
 //!
 //! Whoever coordinates next finds every Prepared transaction in the log, and sends its markers
 //! again. Nothing in here does IO or reads a clock: a [`Host`](crate::host::Host) hands in requests
-//! and what was decided, and an [`Outbox`] takes what is to be marked.
+//! and what was decided, and markers leave as [calls](crate::calls).
 
 mod coordinator;
 mod error;
 mod expiry;
+mod marker_sender;
+mod marker_writer;
 mod marking;
 mod memory;
 mod record;
@@ -31,12 +33,18 @@ mod rules;
 mod state;
 #[cfg(test)]
 mod tests;
+mod verification;
 
-pub use coordinator::{Coordinator, Outbox};
+pub use coordinator::Coordinator;
 pub use error::TransactionError;
-pub use marking::{Marking, check_adding};
+pub use marker_writer::{reject_markers, write_markers};
+use marking::Marking;
 pub use record::TransactionRecord;
 pub use request::{End, Ended, Init, Next, TransactionRequest};
 pub use state::{Outcome, Phase, Producer, Transaction, TransactionsState};
+pub use verification::{Verification, serve_verification};
 
 pub use crate::metadata::internal_topics::TRANSACTIONS_TOPIC;
+
+/// How long markers and verifications wait for another broker.
+const CALL_TIMEOUT_MS: u64 = 1000;

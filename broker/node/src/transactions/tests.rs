@@ -15,8 +15,8 @@ use synod_wire::Str;
 use super::coordinator::EARLY_MS;
 use super::rules::LAST_EPOCH;
 use super::{
-    Coordinator, End, Ended, Init, Next, Outbox, Outcome, Phase, Producer, Transaction,
-    TransactionError, TransactionRecord, TransactionRequest, TransactionsState,
+    Coordinator, End, Ended, Init, Next, Outcome, Phase, Producer, Transaction, TransactionError,
+    TransactionRecord, TransactionRequest, TransactionsState,
 };
 use crate::config::TransactionConfig;
 use crate::groups::TopicPartition;
@@ -40,9 +40,9 @@ struct Lab {
 
 fn coordinator(applied: AppliedState<TransactionsState>) -> (Coordinator, mpsc::Receiver<Ended>) {
     let (sender, ended) = mpsc::channel();
-    let outbox = Outbox(Box::new(move |it| drop(sender.send(it))));
+    let observe = move |it| drop(sender.send(Arc::unwrap_or_clone(it)));
     let config = Arc::new(TransactionConfig::default());
-    (Coordinator::new(StateLog::new(applied), config, outbox), ended)
+    (Coordinator::new(StateLog::new(applied), config).with_observer(observe), ended)
 }
 
 impl Lab {

@@ -7,7 +7,6 @@ use synod_wire::security::ResourceType::{Group, TransactionalId};
 use synod_wire::{ErrorCode, RequestHeader};
 
 use super::coordinator::partition_key;
-use super::error_codes::of_transaction_error;
 use super::internal_topics::ensure;
 use super::transactions::ask_partitions;
 use crate::context::Context;
@@ -41,7 +40,7 @@ async fn add(
     let who = Producer { id: request.producer_id, epoch: request.producer_epoch };
     let partitions = BTreeSet::from([partition]);
     let added = ask_partitions(context, &request.transactional_id, who, partitions, false).await;
-    added.map(drop).map_err(|error| of_transaction_error(error, header.api_version >= FENCED_FROM))
+    added.map(drop).map_err(|error| error.code(header.api_version >= FENCED_FROM))
 }
 
 /// The partition that the offsets of a group go to.

@@ -10,7 +10,6 @@ use synod_wire::messages::add_partitions_to_txn::{
 use synod_wire::security::ResourceType::TransactionalId;
 use synod_wire::{ErrorCode, RequestHeader, Str};
 
-use super::error_codes::of_transaction_error;
 use super::topic_rights::TopicRights;
 use super::transactions::ask_partitions;
 use crate::context::Context;
@@ -75,7 +74,7 @@ async fn add(
     let asked = ask_partitions(context, &transactional_id, who, partitions, verify_only).await;
     let (code, last_marker) = match asked {
         Ok(last_marker) => (ErrorCode::NONE, last_marker),
-        Err(error) => (of_transaction_error(error, knows_fenced), 0),
+        Err(error) => (error.code(knows_fenced), 0),
     };
     let topic_results = results(topics, |_, _| code);
     AddPartitionsToTxnResult { transactional_id, topic_results, synod: last_marker.cast_signed() }

@@ -20,7 +20,6 @@ use crate::handles::controller::ControllerHandle;
 use crate::handles::image::ImagePublisher;
 use crate::metrics::Metrics;
 use crate::peers::Contacts;
-use crate::peers::calls::Calls;
 use synod_node::config::Config;
 use synod_node::controller::{BeginControl, ControllerContext, ControllerRequest, RegisterBroker};
 use synod_node::failure_detection::connectivity::Connectivity;
@@ -57,8 +56,7 @@ pub(super) async fn with_shards<T>(
         carried_out,
         kafka_address: address(9092),
         presences: tokio::sync::watch::channel(Default::default()).1,
-        calls: Calls::new(None, 0),
-        ended_transactions: mpsc::unbounded_channel().0,
+        call_links: None,
         contacts: Arc::new(Contacts::among(config.voter_count() as u32).heard()),
     };
     let broker = Arc::new(Broker::new(parts));

@@ -10,7 +10,6 @@ use synod_wire::messages::describe_transactions::{
 use synod_wire::security::ResourceType::{Topic, TransactionalId};
 use synod_wire::{ErrorCode, RequestHeader, Str};
 
-use super::error_codes::of_transaction_error;
 use super::transactions::ask;
 use crate::context::Context;
 use synod_node::transactions::{Transaction, TransactionRequest};
@@ -33,7 +32,7 @@ async fn describe(context: &Context, id: Str) -> TransactionState {
     match ask(context, &id, TransactionRequest::Describe).await {
         Ok(Some(transaction)) => state_of(context, &transaction, none),
         Ok(None) => TransactionState { error_code: ErrorCode::TRANSACTIONAL_ID_NOT_FOUND, ..none },
-        Err(error) => TransactionState { error_code: of_transaction_error(error, true), ..none },
+        Err(error) => TransactionState { error_code: error.code(true), ..none },
     }
 }
 

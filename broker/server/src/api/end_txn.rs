@@ -4,7 +4,6 @@ use synod_wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
 use synod_wire::security::ResourceType::TransactionalId;
 use synod_wire::{ErrorCode, RequestHeader};
 
-use super::error_codes::of_transaction_error;
 use super::init_producer_id::next_id;
 use super::transactions::ask;
 use crate::context::Context;
@@ -46,5 +45,5 @@ async fn end(
     let asked = ask(context, &request.transactional_id, |id, reply| {
         TransactionRequest::End(id, end, reply)
     });
-    asked.await.map_err(|it| of_transaction_error(it, header.api_version >= FENCED_FROM))
+    asked.await.map_err(|it| it.code(header.api_version >= FENCED_FROM))
 }

@@ -7,7 +7,6 @@ use crate::fetch_sessions::SessionError;
 use synod_node::groups::GroupError;
 use synod_node::metadata::{AdminError, AdminErrorKind};
 use synod_node::partition::DeletionError;
-use synod_node::transactions::TransactionError;
 
 /// The code of an administrative refusal.
 pub(crate) fn of_admin_error(error: &AdminError) -> ErrorCode {
@@ -67,25 +66,6 @@ pub(crate) fn of_group_error(error: GroupError) -> ErrorCode {
         // As Kafka answers what does not fit into its log.
         GroupError::TooLarge => ErrorCode::UNKNOWN_SERVER_ERROR,
         GroupError::CommitTooLarge => ErrorCode::INVALID_COMMIT_OFFSET_SIZE,
-    }
-}
-
-/// The code of a refusal by a coordinator of transactions. Clients of old versions do not know the
-/// code for a producer that was superseded.
-pub(crate) fn of_transaction_error(error: TransactionError, knows_fenced: bool) -> ErrorCode {
-    match error {
-        TransactionError::NotCoordinator => ErrorCode::NOT_COORDINATOR,
-        TransactionError::Loading | TransactionError::Busy => {
-            ErrorCode::COORDINATOR_LOAD_IN_PROGRESS
-        }
-        TransactionError::NotAvailable => ErrorCode::COORDINATOR_NOT_AVAILABLE,
-        TransactionError::TooManyIds => ErrorCode::POLICY_VIOLATION,
-        TransactionError::UnknownProducer => ErrorCode::INVALID_PRODUCER_ID_MAPPING,
-        TransactionError::Fenced if knows_fenced => ErrorCode::PRODUCER_FENCED,
-        TransactionError::Fenced => ErrorCode::INVALID_PRODUCER_EPOCH,
-        TransactionError::Concurrent => ErrorCode::CONCURRENT_TRANSACTIONS,
-        TransactionError::InvalidState => ErrorCode::INVALID_TXN_STATE,
-        TransactionError::InvalidTimeout => ErrorCode::INVALID_TRANSACTION_TIMEOUT,
     }
 }
 

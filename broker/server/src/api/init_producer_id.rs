@@ -4,9 +4,10 @@ use synod_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducer
 use synod_wire::security::ResourceType::{Topic, TransactionalId};
 use synod_wire::{ErrorCode, RequestHeader};
 
-use super::error_codes::{of_admin_error, of_transaction_error};
+use super::error_codes::of_admin_error;
 use super::transactions::ask;
 use crate::context::Context;
+use crate::handles::response::answer;
 use synod_node::transactions::{Init, Producer, TransactionRequest};
 
 /// First version whose clients know `PRODUCER_FENCED`.
@@ -61,12 +62,12 @@ async fn begin(
     let begin = Init { timeout_ms, was, fresh_id };
     let id = request.transactional_id.clone().unwrap_or_default();
     let begun = ask(context, &id, |id, reply| TransactionRequest::Init(id, begin, reply)).await;
-    begun.map_err(|error| of_transaction_error(error, header.api_version >= FENCED_FROM))
+    begun.map_err(|error| error.code(header.api_version >= FENCED_FROM))
 }
 
 /// An id that no producer ever had.
 pub(super) async fn next_id(context: &Context) -> Result<i64, ErrorCode> {
-    let broker = context.broker();
-    let id = broker.producer_ids().next(broker.id(), context.controller()).await;
-    id.map_err(|error| of_admin_error(&error))
+    let (reply, id) = answer();
+    context.broker().calls().producer_id(reply);
+    id.await.or(Err(ErrorCode::REQUEST_TIMED_OUT))?.map_err(|error| of_admin_error(&error))
 }

@@ -9,7 +9,6 @@ use synod_wire::security::ResourceType::TransactionalId;
 use synod_wire::{ErrorCode, RequestHeader, Str};
 
 use super::coordinator::{ask_service, hosted};
-use super::error_codes::of_transaction_error;
 use crate::clock::unix_time_ms;
 use crate::context::Context;
 use synod_node::transactions::{
@@ -66,7 +65,7 @@ pub(super) async fn handle(
             }
             // Another broker leads this partition and lists its transactions.
             Err(TransactionError::NotCoordinator) => {}
-            Err(error) => return failed(of_transaction_error(error, true)),
+            Err(error) => return failed(error.code(true)),
         }
     }
     let mut unknown_state_filters = request.state_filters;

@@ -69,7 +69,7 @@ mod topic_rights;
 mod transactions;
 mod txn_offset_commit;
 mod users;
-pub(crate) mod write_txn_markers;
+mod write_txn_markers;
 
 use std::ops::RangeInclusive;
 use std::pin::pin;
@@ -79,10 +79,8 @@ use bytes::Bytes;
 use futures_util::future::{FutureExt, LocalBoxFuture, lazy};
 use synod_node::metadata::QUEUE_LEVEL;
 use synod_wire::field::Field;
-use synod_wire::messages::add_partitions_to_txn::AddPartitionsToTxnRequest;
 use synod_wire::messages::create_partitions::{CreatePartitionsRequest, CreatePartitionsResponse};
 use synod_wire::messages::create_topics::{CreateTopicsRequest, CreateTopicsResponse};
-use synod_wire::messages::write_txn_markers::WriteTxnMarkersRequest;
 use synod_wire::security::{Operation, ResourceType};
 use synod_wire::{
     ApiKey, DecodeError, EncodeError, ErrorCode, Frame, LENGTH_SIZE, Message, Reader, Request,
@@ -351,29 +349,6 @@ apis! {
     operate_cluster::OperateClusterRequest, 0..=0, [Alter Cluster] => operate_cluster::handle;
     sasl_handshake::SaslHandshakeRequest, 0..=1, [] => sasl::handshake;
     sasl_authenticate::SaslAuthenticateRequest, 0..=2, [] => sasl::authenticate;
-}
-
-/// Answers a request that another broker makes on behalf of a transaction.
-///
-/// # Errors
-/// It is none of those, or not well formed.
-pub(crate) async fn answer_peer(context: &Context, body: Bytes) -> Result<Bytes, ApiError> {
-    let (header, mut reader) = read_header(body)?;
-    let RequestHeader { api_key, api_version: version, correlation_id, .. } = header;
-    let frame = match ApiKey(api_key) {
-        AddPartitionsToTxnRequest::KEY => {
-            let request = AddPartitionsToTxnRequest::decode(&mut reader, version)?;
-            let response = add_partitions_to_txn::handle(context, &header, request).await;
-            encode_response(correlation_id, version, &response)?
-        }
-        WriteTxnMarkersRequest::KEY => {
-            let request = WriteTxnMarkersRequest::decode(&mut reader, version)?;
-            let response = write_txn_markers::handle(context, &header, request).await;
-            encode_response(correlation_id, version, &response)?
-        }
-        other => return Err(ApiError::UnknownApi(other)),
-    };
-    Ok(Bytes::from(frame.segments().concat()).split_off(size_of::<i32>()))
 }
 
 async fn create_topics_and_wait(

@@ -5,15 +5,11 @@ use synod_node::controller::{
     dispatch::{Answer, Ask, ControllerRequest},
     request::{
         AlterConfigs, AlterSecurity, ChangeReplicas, CreatePartitions, CreateTopics, CreatedTopic,
-        DeletedTopic, ElectLeaders, ElectionOutcome, Outcomes, ProducerIdBlock, SecurityItem,
-        ShutDown, TopicRef,
+        DeletedTopic, ElectLeaders, ElectionOutcome, Outcomes, SecurityItem, ShutDown, TopicRef,
     },
 };
 use synod_node::metadata::Membership;
-use synod_node::metadata::{
-    BrokerId,
-    error::{AdminError, AdminErrorKind},
-};
+use synod_node::metadata::error::{AdminError, AdminErrorKind};
 use synod_node::security::{Change, Secret};
 use synod_node::state_log::NotDone;
 use synod_wire::messages::operate_cluster::Outlook;
@@ -89,21 +85,6 @@ impl ControllerHandle {
         request: AlterConfigs,
     ) -> Result<Outcomes<()>, AdminError> {
         self.items(Ask::AlterConfigs(request)).await
-    }
-
-    /// Takes `count` producer ids for `broker` that no other broker will ever get.
-    ///
-    /// # Errors
-    /// The request was not carried out, nothing is known about it, or the ids are used up.
-    pub(crate) async fn allocate_producer_ids(
-        &self,
-        broker: BrokerId,
-        count: u32,
-    ) -> Result<ProducerIdBlock, AdminError> {
-        match self.ask(Ask::AllocateProducerIds(broker, count)).await? {
-            Answer::ProducerIds(block) => block,
-            _ => Err(mismatch()),
-        }
     }
 
     /// Moves leaders. Outcomes stand in the request's order, each partition once.
@@ -196,28 +177,17 @@ impl ControllerHandle {
     async fn ask(&self, ask: Ask) -> Result<Answer, AdminError> {
         let (reply, answer) = answer();
         let request = ControllerRequest { ask, reply };
-        let stopped = |_| not_done(NotDone::NotLeading);
+        let stopped = |_| AdminError::from(NotDone::NotLeading);
         self.inbox.send(request).await.map_err(stopped)?;
         // An inbox that goes away with a request inside leaves open how far it got.
         let outcome = answer.await.unwrap_or(Err(NotDone::Unknown));
-        outcome.map_err(not_done)
+        outcome.map_err(AdminError::from)
     }
 }
 
 /// The answer is to something else: the controller is of another version. It may have been done.
 fn mismatch() -> AdminError {
     AdminError::new(AdminErrorKind::OutcomeUnknown, "cannot decode the controller's response")
-}
-
-fn not_done(reason: NotDone) -> AdminError {
-    let kind = match reason {
-        NotDone::NotLeading => AdminErrorKind::NotController,
-        NotDone::Busy | NotDone::Refused => AdminErrorKind::Busy,
-        NotDone::TooLarge => AdminErrorKind::LimitExceeded,
-        NotDone::Unknown => AdminErrorKind::OutcomeUnknown,
-        NotDone::DiskFull => AdminErrorKind::DiskFull,
-    };
-    AdminError::new(kind, reason)
 }
 
 #[cfg(test)]
@@ -232,6 +202,7 @@ mod tests {
     use synod_node::controller::ControllerContext;
     use synod_node::controller::request::{BeginControl, NewTopic, RegisterBroker};
     use synod_node::failure_detection::connectivity::Connectivity;
+    use synod_node::metadata::BrokerId;
     use synod_node::metadata::{IncarnationId, LEVEL, MetadataImage};
     use synod_node::state_log::{AppliedState, StateLog};
 
@@ -322,7 +293,8 @@ mod tests {
             assert_eq!(error, AdminErrorKind::InvalidTopicName);
             let deleted = handle.delete_topics(vec![TopicRef::Name("t".into())]).await.unwrap();
             assert_eq!(deleted[0].as_ref().unwrap().name, "t");
-            let block = handle.allocate_producer_ids(BrokerId(1), 5).await.unwrap();
+            let block = handle.ask(Ask::AllocateProducerIds(BrokerId(1), 5)).await;
+            let Ok(Answer::ProducerIds(Ok(block))) = block else { panic!("{block:?}") };
             assert_eq!((block.start, block.count), (0, 5));
         };
         tokio::join!(client, serve(inbox));

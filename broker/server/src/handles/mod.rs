@@ -4,7 +4,6 @@
 //! |---|---|
 //! | [`shard`] | sends input to a shard |
 //! | [`controller`] | sends requests to the controller |
-//! | [`producer_ids`] | allocates producer ids from the controller's blocks |
 //! | [`response`] | waits for the response of a shard or the controller |
 //! | [`image`] | publishes and reads the metadata image |
 //! | [`partition_changes`] | waits for partitions to change |
@@ -14,6 +13,5 @@ pub(crate) mod controller;
 pub(crate) mod disconnect;
 pub(crate) mod image;
 pub(crate) mod partition_changes;
-pub(crate) mod producer_ids;
 pub(crate) mod response;
 pub(crate) mod shard;

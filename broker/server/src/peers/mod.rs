@@ -18,7 +18,6 @@
 
 mod admission;
 mod backoff;
-pub(crate) mod calls;
 mod channel;
 mod contacts;
 mod dial;
@@ -53,7 +52,7 @@ pub use hello::Introduction;
 pub use hello::Mismatch;
 pub(crate) use links::{ControlLinks, Links};
 pub(crate) use listener::{Inbound, Received};
-pub(crate) use presence::{Presence, PresenceReader};
+pub(crate) use presence::PresenceReader;
 pub(crate) use reader::Introduced;
 #[cfg(feature = "simulator")]
 pub use tunnel::Tunnel;
@@ -191,8 +190,8 @@ impl Peers {
     }
 
     /// The links for [`calls`], on this runtime, and what tells that they are broken.
-    pub(crate) fn call_links(&self) -> (ControlLinks, PresenceReader) {
-        (self.links(Channel::Calls), self.presences())
+    pub(crate) fn call_links(&self) -> ControlLinks {
+        self.links(Channel::Calls)
     }
 
     fn links(&self, channel: Channel) -> ControlLinks {

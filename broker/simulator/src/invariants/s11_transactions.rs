@@ -10,7 +10,7 @@ use super::s23_compaction::Compacted;
 use super::s25_deliveries::FIRST_PRODUCER_ID;
 use crate::transactions::Told;
 use crate::violation::{Checked, Violation, demand};
-use synod_node::transactions::{Marking, Outcome, Phase, Producer, TransactionRecord};
+use synod_node::transactions::{Ended, Outcome, Phase, Producer, TransactionRecord};
 
 const NAME: &str = "S11 transactions are whole";
 
@@ -24,17 +24,16 @@ struct Seen {
 
 /// A coordinator whose log is decided up to `end` sends markers: the last thing decided of their
 /// transactional id is their outcome.
-pub(crate) fn check_marking(log: &Compacted, end: u64, marking: &Marking) -> Checked {
+pub(crate) fn check_markers(log: &Compacted, end: u64, ended: &Ended) -> Checked {
     let Some(mut records) = log.records_before(end) else { return Ok(()) };
     let phase = records.find_map(|record| match TransactionRecord::decode(&record) {
-        Ok(TransactionRecord::Known { id, transaction }) if id == *marking.id() => {
+        Ok(TransactionRecord::Known { id, transaction }) if id == ended.id => {
             Some(transaction.phase)
         }
         _ => None,
     });
-    let outcome = if marking.marker().is_commit { Outcome::Commit } else { Outcome::Abort };
-    demand(NAME, phase == Some(Phase::Prepared(outcome)), || {
-        format!("decided is {phase:?}, and markers are sent: {marking:?}")
+    demand(NAME, phase == Some(Phase::Prepared(ended.outcome)), || {
+        format!("decided is {phase:?}, and markers are sent: {ended:?}")
     })
 }
 

@@ -25,6 +25,7 @@ pub(super) struct Stage {
     pub(super) is_over: bool,
     /// The broker that is assigned to lead the store.
     pub(super) leader: usize,
+    pub(super) broker_count: usize,
     /// The leader of the fenced topic, and its replica.
     pub(super) fenced: Option<(usize, Arc<PartitionView>)>,
     /// By broker.
@@ -36,6 +37,7 @@ pub(super) struct Stage {
 
 pub(super) enum Sent {
     Ask(Box<KvRequest>),
+    Forward(Box<Ask>, Reply<Answer>),
     Append(AppendItem, Reply<Vec<AppendOutcome>>),
 }
 
@@ -46,6 +48,7 @@ impl Stage {
             now: 0,
             is_over: false,
             leader: 0,
+            broker_count: 1,
             fenced: None,
             sent,
             told,
@@ -95,11 +98,17 @@ impl Client {
         !self.stage().is_over
     }
 
-    /// Asks once.
+    /// Asks once: by way of any broker, or directly a broker that it takes for the leader.
     pub(super) async fn ask<R>(&self, ask: impl Into<Ask>) -> Result<R, Error>
     where
         Option<R>: From<Answer>,
     {
+        if self.chance(30) {
+            let count = self.stage().broker_count as u64;
+            let forward = |reply| Sent::Forward(Box::new(ask.into()), reply);
+            let sent = self.send(self.below(count) as usize, forward);
+            return sent.await.ok_or(Error::TIMED_OUT)?.into_result();
+        }
         let broker = self.broker.take().unwrap_or(self.stage().leader);
         let sent =
             self.send(broker, |reply| Sent::Ask(Box::new(KvRequest { ask: ask.into(), reply })));

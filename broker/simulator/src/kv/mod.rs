@@ -82,6 +82,7 @@ impl World {
         let mut stage = self.kv.stage.borrow_mut();
         (stage.now, stage.is_over) = (self.now, self.clients.quiet);
         (stage.leader, stage.fenced) = (self.leader(STORE_KEY).unwrap_or(0), fenced);
+        stage.broker_count = self.machines.len();
         drop(stage);
         for mut client in std::mem::take(&mut self.kv.clients) {
             match client.poll_unpin(&mut Context::from_waker(Waker::noop())) {
@@ -91,15 +92,17 @@ impl World {
         }
         let sent = std::mem::take(&mut self.kv.stage.borrow_mut().sent);
         for (broker, sent) in sent {
-            match sent {
-                Sent::Append(item, reply) => self.append(broker, item, reply),
-                Sent::Ask(request) => {
-                    self.trace.say(self.now, format_args!("to n{}: {:?}", broker + 1, request.ask));
-                    let (at, input) =
-                        (self.now + self.random.range(100, MS), Input::Serve(STORE_KEY, request));
-                    self.agenda.add(at, Event::Input { broker, pid: None, input });
+            let input = match sent {
+                Sent::Append(item, reply) => {
+                    self.append(broker, item, reply);
+                    continue;
                 }
-            }
+                Sent::Ask(request) => Input::Serve(STORE_KEY, request),
+                Sent::Forward(ask, reply) => Input::Forward(ask, reply),
+            };
+            self.trace.say(self.now, format_args!("to n{}: {input:?}", broker + 1));
+            let at = self.now + self.random.range(100, MS);
+            self.agenda.add(at, Event::Input { broker, pid: None, input });
         }
         if !self.kv.is_done() {
             self.agenda.add(self.now + 3 * MS, Event::UseKv);

@@ -1,6 +1,6 @@
 //! Attached services and the append call, on a shard that leads alone.
 
-use std::sync::{Mutex, mpsc};
+use std::sync::Mutex;
 
 use bytes::Bytes;
 use synod_wire::ErrorCode;
@@ -155,8 +155,11 @@ fn service_starts_on_request_and_steps_only_when_something_happens() {
     assert_eq!(world.driven.shard.partitions.active().count(), 0);
     world.driven.append_to_all();
     world.set("retention.ms", "5");
+    assert_eq!(world.seen(), ["Some(1) 2"; 2]);
+    world.order(Order::Next(Next::At(0)));
+    assert_eq!(world.seen(), ["Some(1) 2"; 2], "a time in the past means the next turn");
     world.order(Order::Next(Next::Stop));
-    assert_eq!(world.seen(), ["Some(1) 2", "Some(1) 2", "Some(1) 2", "stop"]);
+    assert_eq!(world.seen(), ["Some(1) 2", "stop"]);
 }
 
 #[test]
@@ -169,7 +172,7 @@ fn service_on_request_ends_with_its_round_and_is_refused_without_a_replica() {
         world.seen(),
         ["Some(1) 0", "Some(1) 0 true", "Some(1) 0", "Some(1) 0 false", "stop"]
     );
-    let (reply, refusal): (_, mpsc::Receiver<_>) = Reply::channel();
+    let (reply, refusal) = Reply::channel();
     let elsewhere = PartitionKey { partition: 99, ..KEY };
     world.driven.shard.calls().serve(elsewhere, Order::Refused(reply));
     world.driven.settle();

@@ -11,7 +11,7 @@ use synod_node::host::Kind;
 use synod_node::kv::{KV_TOPIC, KvService};
 use synod_node::queues;
 use synod_node::schedule;
-use synod_node::transactions::{self, Outbox, TRANSACTIONS_TOPIC};
+use synod_node::transactions::{self, TRANSACTIONS_TOPIC};
 
 /// Every kind of state that has a topic for its logs.
 pub(super) fn kinds(broker: &Broker) -> Vec<Kind> {
@@ -25,13 +25,9 @@ pub(super) fn kinds(broker: &Broker) -> Vec<Kind> {
             .with_statics(statics.clone(), id)
     };
     let config = Arc::new(broker.config().transactions.clone());
-    let ended = broker.ended_transactions().clone();
     let budgets = broker.state_budgets().clone();
     let coordinate_transactions = move |_: PartitionKey, log| {
-        let ended = ended.clone();
-        // Nobody takes them once the broker stops.
-        let outbox = Outbox(Box::new(move |it| drop(ended.send(it))));
-        transactions::Coordinator::new(log, config.clone(), outbox).with_budgets(&budgets)
+        transactions::Coordinator::new(log, config.clone()).with_budgets(&budgets)
     };
     let (config, usage) = (broker.config().kv.clone(), broker.metrics().kv.usage.clone());
     let serve_keys = move |_: PartitionKey, log| KvService::new(log, &config, usage.clone());

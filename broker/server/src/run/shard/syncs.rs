@@ -83,7 +83,7 @@ impl EventLoop {
         let Some(sync) = self.syncs.lone.take() else { return Ok(false) };
         // Connections and links have their turn meanwhile.
         tokio::task::yield_now().await;
-        if !(self.inbox.is_empty() && self.events.is_empty()) {
+        if !(self.inbox.is_empty() && self.events.is_empty()) || self.shard.has_more() {
             self.submit_sync(sync);
             return Ok(false);
         }
