@@ -238,7 +238,7 @@ const MODULES: [(&str, &[&str]); 4] = [
         "broker/server/src/",
         &[
             "clock limits metrics node_identity random",
-            "fetch_sessions health memory",
+            "fetch_sessions health memory share_sessions",
             "handles net",
             "security",
             "http open_connections peers",

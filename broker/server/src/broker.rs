@@ -28,6 +28,7 @@ use crate::open_connections::OpenConnections;
 use crate::peers::transport::PeerTransport;
 use crate::peers::{Contacts, ControlLinks, PresenceReader};
 use crate::security::throttles::Throttles;
+use crate::share_sessions::ShareSessions;
 use synod_node::calls::{Calls, CallsParts};
 use synod_node::config::Config;
 use synod_node::controller::awaits_vote;
@@ -54,6 +55,7 @@ pub(crate) struct Broker {
     calls: Calls,
     kv: Forwarder,
     sessions: Sessions,
+    share_sessions: ShareSessions,
     unauthenticated: UnauthenticatedConnections,
     throttles: Throttles,
     group_counters: Arc<GroupCounters>,
@@ -110,13 +112,15 @@ impl Broker {
             routes: routes(&kv),
             transport: Box::new(transport),
         });
+        let state_budgets = Budgets::new(&parts.config.memory);
         Broker {
             unauthenticated: UnauthenticatedConnections::new(
                 crate::limits::UNAUTHENTICATED_CLIENTS,
                 limits.authentication_timeout,
             ),
             throttles: Throttles::new(),
-            state_budgets: Budgets::new(&parts.config.memory),
+            share_sessions: ShareSessions::new(&state_budgets.members),
+            state_budgets,
             parts,
             budget,
             directory,
@@ -168,6 +172,10 @@ impl Broker {
 
     pub(crate) fn sessions(&self) -> &Sessions {
         &self.sessions
+    }
+
+    pub(crate) fn share_sessions(&self) -> &ShareSessions {
+        &self.share_sessions
     }
 
     /// The clients that are in their handshakes.

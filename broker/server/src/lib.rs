@@ -28,6 +28,7 @@ mod peers;
 mod random;
 mod run;
 mod security;
+mod share_sessions;
 #[cfg(feature = "simulator")]
 pub mod simulation;
 

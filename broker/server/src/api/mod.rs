@@ -60,6 +60,7 @@ mod quotas;
 #[cfg(test)]
 mod reading_tests;
 mod sasl;
+pub(crate) mod share;
 mod share_offsets;
 mod succession;
 mod sync_group;
@@ -250,6 +251,9 @@ macro_rules! apis {
 
 apis! {
     fetch::FetchRequest, 4..=18, [Read Topic, ClusterAction Cluster] => fetch::handle;
+    share_fetch::ShareFetchRequest, 1..=2, [Read Group, Read Topic] => share::fetch;
+    share_acknowledge::ShareAcknowledgeRequest, 1..=2, [Read Group, Read Topic]
+        => share::acknowledge;
     list_offsets::ListOffsetsRequest, 1..=11, [Describe Topic] => list_offsets::handle;
     metadata::MetadataRequest, 0..=13, [Describe Topic, Describe Cluster] => metadata::handle;
     offset_commit::OffsetCommitRequest, 2..=10, [Read Group, Read Topic] => offset_commit::handle;

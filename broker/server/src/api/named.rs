@@ -36,6 +36,12 @@ named! {
         let forgotten = it.forgotten_topics_data.iter().map(|topic| topic.partitions.len());
         it.topics.iter().map(|topic| topic.partitions.len()).chain(forgotten)
     };
+    share_fetch::ShareFetchRequest => |it| {
+        let forgotten = it.forgotten_topics_data.iter().map(|topic| topic.partitions.len());
+        it.topics.iter().map(|topic| topic.partitions.len()).chain(forgotten)
+    };
+    share_acknowledge::ShareAcknowledgeRequest
+        => |it| it.topics.iter().map(|topic| topic.partitions.len());
     list_offsets::ListOffsetsRequest => |it| it.topics.iter().map(|topic| topic.partitions.len());
     offset_commit::OffsetCommitRequest
         => |it| it.topics.iter().map(|topic| topic.partitions.len());

@@ -51,6 +51,7 @@ pub(crate) async fn serve(accepted: Accepted, broker: Arc<Broker>) {
         Ok(()) => tracing::debug!(%peer, "client connection closed"),
         Err(error) => error.report(&context),
     }
+    api::share::close_sessions(&context).await;
 }
 
 async fn wait_for_quota(context: &Context) -> Result<(), ConnectionError> {

@@ -87,7 +87,7 @@ pub(crate) async fn handle(
         denied: denied(context, &request, &turn),
         ..Limits::new(context, &request, header.api_version)
     };
-    let wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0)).min(MAX_WAIT);
+    let wait = max_wait(request.max_wait_ms);
     let deadline = tokio::time::Instant::now() + wait;
     let min_size = usize::try_from(request.min_bytes).unwrap_or(0).min(limits.response_size);
     let mut look = look(context, &turn, &limits).await;
@@ -101,6 +101,11 @@ pub(crate) async fn handle(
     }
     context.charge(QuotaKey::ConsumerByteRate, look.size);
     respond(turn, look)
+}
+
+/// How long a fetch may be parked.
+pub(super) fn max_wait(max_wait_ms: i32) -> Duration {
+    Duration::from_millis(u64::try_from(max_wait_ms).unwrap_or(0)).min(MAX_WAIT)
 }
 
 /// The topics of a session that this client may not read now. An id that names none stays unknown
