@@ -3,6 +3,10 @@
 use std::fmt::Debug;
 
 use crate::messages::describe_log_dirs::{DescribeLogDirsResponse, DescribeLogDirsResult};
+use crate::messages::describe_share_group_offsets::{
+    DescribeShareGroupOffsetsResponse, DescribeShareGroupOffsetsResponseGroup,
+    DescribeShareGroupOffsetsResponsePartition, DescribeShareGroupOffsetsResponseTopic,
+};
 use crate::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
     OffsetCommitResponse, OffsetCommitResponsePartition, OffsetCommitResponseTopic,
@@ -11,6 +15,8 @@ use crate::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics, OffsetFetchResponse,
     OffsetFetchResponseGroup, OffsetFetchResponsePartitions, OffsetFetchResponseTopics,
 };
+use crate::messages::share_acknowledge::{ShareAcknowledgeRequest, ShareAcknowledgeResponse};
+use crate::messages::share_fetch::ShareFetchRequest;
 use crate::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
@@ -126,4 +132,57 @@ fn a_marker_tells_the_version_of_its_transaction() {
     };
     let request = WriteTxnMarkersRequest { markers: vec![marker] };
     check(2, &request, "02000000000000000500030102027402000000010000000004020000");
+}
+
+#[test]
+fn share_requests_have_an_acquire_mode_and_renewals() {
+    let fetch = ShareFetchRequest {
+        group_id: Some("g".into()),
+        member_id: Some("m".into()),
+        share_session_epoch: 1,
+        max_wait_ms: 2,
+        min_bytes: 3,
+        max_bytes: 4,
+        max_records: 5,
+        batch_size: 6,
+        share_acquire_mode: 1,
+        ..Default::default()
+    };
+    check(2, &fetch, "0267026d0000000100000002000000030000000400000005000000060100010100");
+    let acknowledge = ShareAcknowledgeRequest {
+        group_id: fetch.group_id,
+        member_id: fetch.member_id,
+        share_session_epoch: 1,
+        is_renew_ack: true,
+        topics: Vec::new(),
+    };
+    check(2, &acknowledge, "0267026d00000001010100");
+    let response =
+        ShareAcknowledgeResponse { acquisition_lock_timeout_ms: 7, ..Default::default() };
+    check(2, &response, "0000000000000000000007010100");
+}
+
+#[test]
+fn share_group_offsets_have_a_lag() {
+    let partition = DescribeShareGroupOffsetsResponsePartition {
+        partition_index: 1,
+        start_offset: 2,
+        leader_epoch: 3,
+        lag: 4,
+        ..Default::default()
+    };
+    let topic = DescribeShareGroupOffsetsResponseTopic {
+        topic_name: "t".into(),
+        partitions: vec![partition],
+        ..Default::default()
+    };
+    let group = DescribeShareGroupOffsetsResponseGroup {
+        group_id: "g".into(),
+        topics: vec![topic],
+        ..Default::default()
+    };
+    let response = DescribeShareGroupOffsetsResponse { groups: vec![group], ..Default::default() };
+    let hex = "00000000020267020274000000000000000000000000000000000200000001000000000000000200\
+               000003000000000000000400000000000000000000";
+    check(1, &response, hex);
 }

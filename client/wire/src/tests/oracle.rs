@@ -30,7 +30,7 @@ fn field_names(text: &str) -> Vec<&str> {
         }
         start = index + 1;
     }
-    // Theirs keeps unknown tags by number, such as our own, lacks a young field, lacks or renames
+    // Theirs keeps unknown tags by number, such as our own, lacks young fields, lacks or renames
     // two of an API that is not released, and one whose name is a word of the language.
     names.retain(|name| {
         !matches!(
@@ -49,7 +49,6 @@ fn field_names(text: &str) -> Vec<&str> {
                 | "share_acquire_mode"
                 | "is_renew_ack"
                 | "lag"
-                | "partition_max_bytes"
                 | "acquisition_lock_timeout_ms"
         )
     });
@@ -91,7 +90,10 @@ where
 
     // The same names at the same places: a swap of two fields of one type shows only here.
     let (our_text, their_text) = (format!("{ours:?}"), format!("{theirs:?}"));
-    assert_eq!(field_names(&our_text), field_names(&their_text), "{what}");
+    let mut their_names = field_names(&their_text);
+    // Theirs keeps a field of ShareFetch version 0, which Kafka has withdrawn.
+    their_names.retain(|name| Ours::KEY != ApiKey::SHARE_FETCH || *name != "partition_max_bytes");
+    assert_eq!(field_names(&our_text), their_names, "{what}");
 }
 
 /// Versions that theirs lacks. They have the fields of the ones before, or are in `golden`.
