@@ -65,3 +65,8 @@ struct Readme;
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/quickstart.md")]
 struct Quickstart;
+
+/// The examples for queue workers compile.
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/queue-workers.md")]
+struct QueueWorkers;

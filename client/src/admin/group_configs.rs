@@ -43,12 +43,7 @@ impl Admin {
     /// # Errors
     /// [`Error::Broker`], for example `GROUP_AUTHORIZATION_FAILED`.
     pub async fn group_configs(&self, id: &str) -> Result<Vec<GroupConfigEntry>, Error> {
-        let resource = DescribeConfigsResource {
-            resource_type: GROUP,
-            resource_name: id.into(),
-            configuration_keys: None,
-        };
-        let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
+        let request = describe_request(id);
         let what = format!("group {id}");
         let asked = self.ask(&request, |response| {
             response
@@ -98,4 +93,32 @@ impl Admin {
         let done = only(changed.await?.responses, &what)?;
         answered(&what, done.error_code, &done.error_message)
     }
+
+    /// Waits until every broker that responds has the group's own value of a config.
+    #[cfg(feature = "cli")]
+    pub(crate) async fn wait_for_group_config(&self, id: &str, name: &str) -> Result<(), Error> {
+        let (request, metadata) = (describe_request(id), self.cluster.metadata());
+        let check = async |broker| {
+            let asked = async { self.cluster.broker(broker).await?.send(&request).await };
+            let Ok(response) = asked.await else { return Ok(()) };
+            let mut configs = response.results.iter().flat_map(|result| &result.configs);
+            let lags = configs.any(|it| &*it.name == name && it.config_source != GROUP_SOURCE);
+            let code = if lags { ErrorCode::REQUEST_TIMED_OUT } else { ErrorCode::NONE };
+            let reason = format!("broker {broker} has not applied {name}");
+            Error::check(code, || format!("group {id}"), Some(&reason))
+        };
+        for broker in metadata.brokers() {
+            self.cluster.retry(|| check(broker.id)).await?;
+        }
+        Ok(())
+    }
+}
+
+fn describe_request(id: &str) -> DescribeConfigsRequest {
+    let resource = DescribeConfigsResource {
+        resource_type: GROUP,
+        resource_name: id.into(),
+        configuration_keys: None,
+    };
+    DescribeConfigsRequest { resources: vec![resource], ..Default::default() }
 }

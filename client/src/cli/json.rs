@@ -68,16 +68,23 @@ pub(super) fn write_record(out: &mut impl Write, record: &ConsumerRecord) -> io:
         partition: record.partition,
         offset: record.offset,
         timestamp: record.timestamp,
-        headers: record
-            .headers
-            .iter()
-            .map(|(name, value)| Header { name, value: value.as_deref().map(Content) })
-            .collect(),
+        headers: header_list(record),
         key: record.key.as_deref().map(Content),
         value: record.value.as_deref().map(Content),
     };
     serde_json::to_writer(&mut *out, &line)?;
     out.write_all(b"\n")
+}
+
+/// The headers of a record, as [`write_record`] prints them.
+pub(super) fn headers_of(record: &ConsumerRecord) -> Vec<u8> {
+    // Strings and lists always serialize.
+    serde_json::to_vec(&header_list(record)).unwrap_or_default()
+}
+
+fn header_list(record: &ConsumerRecord) -> Vec<Header<'_>> {
+    let all = record.headers.iter();
+    all.map(|(name, value)| Header { name, value: value.as_deref().map(Content) }).collect()
 }
 
 /// A record of the input; what it leaves out is chosen as for any other.

@@ -19,7 +19,7 @@ use crate::cluster::{Isolation, OffsetSpec};
 pub(super) const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 const DEAD_LETTER_COPY: &str = "errors.deadletterqueue.copy.record.enable";
 const DEAD_LETTER_ENABLE: &str = "errors.deadletterqueue.group.enable";
-const OFFSET_RESET: &str = "share.auto.offset.reset";
+pub(super) const OFFSET_RESET: &str = "share.auto.offset.reset";
 
 /// Arguments of `queue create`.
 #[derive(Debug, Args)]

@@ -2,8 +2,10 @@
 
 mod configure;
 mod describe;
+mod job;
 mod redrive;
 mod reset;
+mod work;
 
 use std::process::ExitCode;
 
@@ -20,6 +22,8 @@ pub enum QueueCommand {
     Create(configure::CreateArgs),
     /// Change the ordering, retries or dead-letter topic of a queue
     Alter(configure::AlterArgs),
+    /// Run a command for each record of a queue
+    Work(work::WorkArgs),
     /// List queues with their numbers of waiting, in-flight, retrying and dead records
     #[command(visible_alias = "ls")]
     List(ListArgs),
@@ -40,6 +44,7 @@ impl QueueCommand {
         output::conclude(match self {
             Self::Create(args) => configure::create(args).await,
             Self::Alter(args) => configure::alter(args).await,
+            Self::Work(args) => Box::pin(work::run(args)).await,
             Self::List(args) => describe::list(args).await,
             Self::Describe(args) => describe::describe(args).await,
             Self::Reset(args) => reset::run(args).await,

@@ -1,0 +1,211 @@
+//! `synod queue work` against a live broker.
+
+use std::fs;
+use std::io::{BufRead, BufReader, Lines};
+use std::os::unix::fs::PermissionsExt;
+use std::process::{Child, ChildStderr, Stdio};
+
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::Value;
+
+use super::block_on;
+use super::share::{broker, group, short_lock_ms};
+use crate::support::broker::Broker;
+use crate::support::cli::{command, feed, json, printed, refused, run, topic, unique};
+
+/// A topic with one partition and these lines.
+fn queue(broker: &Broker, lines: &str) -> String {
+    let topic = topic(broker, "jobs", "1");
+    feed(broker, &["produce", &topic], lines.as_bytes());
+    topic
+}
+
+fn work<'a>(topic: &'a str, group: &'a str, flags: &[&'a str], script: &'a str) -> Vec<&'a str> {
+    [&["queue", "work", topic, "-g", group], flags, &["--", "sh", "-c", script]].concat()
+}
+
+/// Offset, delivery count and outcome of each job, sorted.
+fn outcomes(output: &[u8]) -> Vec<String> {
+    let line = |line| {
+        let job = json(line);
+        assert_eq!(job["error"], Value::Null, "{job}");
+        format!("{} {} {}", job["offset"], job["delivery_count"], job["outcome"]).replace('"', "")
+    };
+    let mut lines: Vec<_> = str::from_utf8(output).expect("text").lines().map(line).collect();
+    lines.sort();
+    lines
+}
+
+#[test]
+fn a_new_group_runs_earlier_jobs_and_the_exit_code_decides_the_outcome() {
+    let broker = broker();
+    let (topic, group) = (queue(&broker, "ok\nbad\nflaky\ncrash\n"), unique("workers"));
+    let script = r#"echo noise; case $(cat)-$SYNOD_JOB_DELIVERY_COUNT in
+        bad-*) exit 65;; flaky-1) exit 1;; crash-*) kill -9 $$;; esac"#;
+    let output = run(&broker, &work(&topic, &group, &["-j", "3", "-e", "-J"], script));
+    assert!(output.status.success(), "{output:?}");
+    let mut expected = vec!["0 1 accepted", "1 1 rejected", "2 1 released", "2 2 accepted"];
+    expected.extend([
+        "3 1 released",
+        "3 2 released",
+        "3 3 released",
+        "3 4 released",
+        "3 5 released",
+    ]);
+    assert_eq!(outcomes(&output.stdout), expected);
+    assert_eq!(String::from_utf8_lossy(&output.stderr), "noise\n".repeat(9));
+    assert_eq!(printed(&broker, &work(&topic, &group, &["-e"], "cat")), "");
+}
+
+#[test]
+fn a_job_gets_any_key_and_headers_without_a_shell() {
+    let broker = broker();
+    let topic = topic(&broker, "jobs", "2");
+    let large = "k".repeat(200_000);
+    let now = std::time::UNIX_EPOCH.elapsed().expect("a clock").as_millis();
+    let records = [
+        r#""key":"$(id) *","headers":[{"name":"trace-id","value":"a=b"},{"name":"x","value":null}]"#,
+        r#""key":{"base64":"AP8="},"headers":[{"name":"=\u0000","value":"\u0000"}]"#,
+        &format!(r#""key":"{large}""#),
+    ];
+    let line =
+        |fields| format!(r#"{{"partition":1,"timestamp":{now},"value":"{large}",{fields}}}"#);
+    feed(&broker, &["produce", &topic, "--json"], records.map(line).join("\n").as_bytes());
+    let args = ["queue", "work", &topic, "-g", &topic, "-e", "--", "env"];
+    let output = command(&broker, &args).env("SYNOD_JOB_KEY", "inherited").output();
+    let output = output.expect("the binary runs");
+    assert!(output.status.success(), "{output:?}");
+    let output = String::from_utf8_lossy(&output.stdout);
+    let variables: Vec<_> = output.lines().filter_map(|it| it.strip_prefix("SYNOD_JOB_")).collect();
+    let expected = format!(
+        r#"DELIVERY_COUNT=1
+HEADERS=[{{"name":"trace-id","value":"a=b"}},{{"name":"x","value":null}}]
+HEADER_TRACE_ID=a=b
+KEY=$(id) *
+KEY_BASE64=JChpZCkgKg==
+OFFSET=0
+PARTITION=1
+TIMESTAMP={now}
+TOPIC={topic}
+DELIVERY_COUNT=1
+HEADERS=[{{"name":"=\u0000","value":"\u0000"}}]
+KEY_BASE64=AP8=
+OFFSET=1
+PARTITION=1
+TIMESTAMP={now}
+TOPIC={topic}
+DELIVERY_COUNT=1
+HEADERS=[]
+OFFSET=2
+PARTITION=1
+TIMESTAMP={now}
+TOPIC={topic}
+TRUNCATED=1"#
+    );
+    assert_eq!(variables.join("\n"), expected);
+}
+
+#[test]
+fn jobs_run_concurrently_and_a_count_leaves_the_rest_untouched() {
+    let broker = broker();
+    let topic = queue(&broker, &"job\n".repeat(6));
+    let directory = tempfile::tempdir().expect("a directory");
+    // No job ends before three have started.
+    let script = format!(
+        "cd {}; touch $SYNOD_JOB_OFFSET; until [ $(ls | wc -l) -ge 3 ]; do sleep 0.05; done",
+        directory.path().display()
+    );
+    let flags = ["-j", "3", "-c", "4", "--job-timeout", "30", "-J"];
+    let first = printed(&broker, &work(&topic, &topic, &flags, &script));
+    assert_eq!(outcomes(first.as_bytes()), [0, 1, 2, 3].map(|it| format!("{it} 1 accepted")));
+    let rest = printed(&broker, &work(&topic, &topic, &["-j", "3", "-e", "-J"], "true"));
+    assert_eq!(outcomes(rest.as_bytes()), ["4 1 accepted", "5 1 accepted"]);
+}
+
+#[test]
+fn a_job_keeps_its_lock_until_it_ends_or_times_out() {
+    let broker = broker();
+    let topic = queue(&broker, "slow\n");
+    let group = block_on(group(&broker, &[("share.record.lock.duration.ms", short_lock_ms())]));
+    let output =
+        run(&broker, &work(&topic, &group, &["-c", "1", "--job-timeout", "0.1"], "sleep 600"));
+    let expected =
+        format!("synod: {topic}-0, offset 0, delivery 1: killed at the job timeout; released\n");
+    assert_eq!(String::from_utf8_lossy(&output.stderr), expected);
+    let script = format!("sleep $(({} * 3 / 2000))", short_lock_ms());
+    let output = printed(&broker, &work(&topic, &group, &["-j", "2", "-e", "-J"], &script));
+    assert_eq!(outcomes(output.as_bytes()), ["0 2 accepted"]);
+}
+
+#[test]
+fn a_command_that_cannot_start_costs_at_most_one_delivery() {
+    let broker = broker();
+    let topic = queue(&broker, "a\nb\nc\n");
+    let directory = tempfile::tempdir().expect("a directory");
+    let script = directory.path().join("job");
+    let path = script.to_str().expect("text");
+    let fails = |program| {
+        let args = ["queue", "work", &topic, "-g", &topic, "-j", "3", "--", program];
+        let (code, error) = refused(&broker, &args);
+        assert!(code == 1 && error.contains(&format!("cannot run {program}")), "{error}");
+    };
+    fails("no-such-program");
+    fs::write(&script, "#!/no/such/interpreter\n").expect("written");
+    fails(path);
+    fs::set_permissions(&script, fs::Permissions::from_mode(0o755)).expect("executable");
+    fails(path);
+    let output = printed(&broker, &work(&topic, &topic, &["-e", "-J"], "true"));
+    assert_eq!(outcomes(output.as_bytes()), ["0 2 accepted", "1 1 accepted", "2 1 accepted"]);
+}
+
+#[test]
+fn a_missing_topic_or_a_consumer_group_is_an_error() {
+    let broker = broker();
+    let topic = queue(&broker, "a\n");
+    let (_, error) = refused(&broker, &work("no-such-topic", &topic, &[], "true"));
+    assert!(error.contains("no-such-topic"), "{error}");
+    printed(&broker, &["consume", &topic, "-g", &topic, "-e"]);
+    let (_, error) = refused(&broker, &work(&topic, &topic, &[], "true"));
+    assert!(error.contains("is a consumer group"), "{error}");
+}
+
+/// A worker whose job runs, and that has taken note of a first signal.
+fn stopping(broker: &Broker, topic: &str, script: &str) -> (Child, Lines<BufReader<ChildStderr>>) {
+    let mut command = command(broker, &work(topic, topic, &["-J"], script));
+    let mut worker =
+        command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it runs");
+    let mut lines = BufReader::new(worker.stderr.take().expect("a pipe")).lines();
+    assert_eq!(lines.next().expect("a line").expect("text"), "started");
+    kill_process(Pid::from_child(&worker), Signal::TERM).expect("signalled");
+    let line = lines.next().expect("a line").expect("text");
+    assert!(line.contains("a second signal kills"), "{line}");
+    (worker, lines)
+}
+
+#[test]
+fn one_signal_lets_jobs_finish_and_a_second_kills_and_releases_them() {
+    let broker = broker();
+    let topic = queue(&broker, "a\nb\n");
+    let (worker, lines) = stopping(&broker, &topic, "sleep 600 & echo started; wait");
+    kill_process(Pid::from_child(&worker), Signal::INT).expect("signalled");
+    // The pipe closes only when the job's own child is gone too.
+    assert_eq!(lines.count(), 1);
+    let output = worker.wait_with_output().expect("it ends");
+    assert_eq!(
+        (output.status.code(), outcomes(&output.stdout)),
+        (Some(1), vec!["0 1 released".into()])
+    );
+
+    let directory = tempfile::tempdir().expect("a directory");
+    let gate = directory.path().join("gate");
+    let script = format!("echo started; until [ -e {} ]; do sleep 0.05; done", gate.display());
+    let (worker, _lines) = stopping(&broker, &topic, &script);
+    fs::write(gate, "").expect("written");
+    let output = worker.wait_with_output().expect("it ends");
+    assert_eq!(
+        (output.status.code(), outcomes(&output.stdout)),
+        (Some(0), vec!["0 2 accepted".into()])
+    );
+    let rest = printed(&broker, &work(&topic, &topic, &["-e", "-J"], "true"));
+    assert_eq!(outcomes(rest.as_bytes()), ["1 1 accepted"]);
+}
