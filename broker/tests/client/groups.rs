@@ -39,7 +39,7 @@ async fn cluster(broker: &Broker) -> Cluster {
 }
 
 /// A topic with these many partitions, and records that are numbers from 0.
-async fn filled(broker: &Broker, partitions: i32, count: usize) -> String {
+pub(super) async fn filled(broker: &Broker, partitions: i32, count: usize) -> String {
     let topic = unique("groups");
     let cluster = cluster(broker).await;
     let new = NewTopic::new(&topic).partitions(partitions);
@@ -65,19 +65,19 @@ fn group(name: &str) -> GroupConfig {
         .max_poll_interval(Duration::from_secs(20))
 }
 
-async fn member(broker: &Broker, group: GroupConfig, topic: &str) -> Consumer {
+pub(super) async fn member(broker: &Broker, group: GroupConfig, topic: &str) -> Consumer {
     let config = ConsumerConfig::default().group(group).max_fetch_wait(Duration::from_millis(50));
     let mut consumer = Consumer::new(cluster(broker).await, config).expect("a consumer");
     consumer.subscribe([topic]).expect("subscribed");
     consumer
 }
 
-fn number(value: Option<bytes::Bytes>) -> usize {
+pub(super) fn number(value: Option<bytes::Bytes>) -> usize {
     std::str::from_utf8(&value.expect("a value")).expect("text").parse().expect("a number")
 }
 
 /// Polls all members until they share the partitions as given; returns what was read meanwhile.
-async fn until_shares(members: &mut [&mut Consumer], expected: &[usize]) -> Vec<usize> {
+pub(super) async fn until_shares(members: &mut [&mut Consumer], expected: &[usize]) -> Vec<usize> {
     let mut read = Vec::new();
     let all = async {
         loop {

@@ -2,7 +2,10 @@
 //! that `SYNOD_INTEROP_BROKERS` names (for example a real Apache Kafka, see `tests/oracle`).
 
 mod admin;
+mod consumer_protocol;
 mod groups;
+mod queue_work;
+mod share;
 mod topics;
 mod transaction_faults;
 pub(crate) mod transactions;

@@ -68,8 +68,8 @@ impl GroupConfig {
         self
     }
 
-    /// The broker's assignor for the consumer protocol: `uniform` or `range`. The group uses the one
-    /// that most members name. Default: the broker's choice.
+    /// The broker's assignor for the consumer protocol: `uniform` or `range`. The group uses the
+    /// one that most members name. Default: the broker's choice.
     pub fn server_assignor(mut self, name: impl Into<Arc<str>>) -> Self {
         self.server_assignor = Some(name.into());
         self
