@@ -98,10 +98,10 @@ pub(super) fn finalized(image: &MetadataImage) -> Vec<FinalizedFeatureKey> {
 }
 
 /// The answer to a version that is not known, in the form of version 0, which every client reads.
-pub(super) fn refuse_version(correlation_id: i32) -> Result<Frame, EncodeError> {
+pub(super) fn refuse_version(context: &Context, correlation_id: i32) -> Result<Frame, EncodeError> {
     let response = ApiVersionsResponse {
         error_code: ErrorCode::UNSUPPORTED_VERSION,
-        api_keys: api_keys(false),
+        api_keys: api_keys(context.image().has_level(QUEUE_LEVEL)),
         ..Default::default()
     };
     encode_response(correlation_id, 0, &response)

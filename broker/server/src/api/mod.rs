@@ -383,6 +383,6 @@ fn refuse_version(call: &Call, served: RangeInclusive<i16>) -> Result<Pending, A
     }
     let metrics = call.context.broker().metrics();
     metrics.error(api_key, ErrorCode::UNSUPPORTED_VERSION.code());
-    let frame = api_versions::refuse_version(correlation_id)?;
+    let frame = api_versions::refuse_version(&call.context, correlation_id)?;
     Ok(std::future::ready(Ok(Answer::Frame(frame))).boxed_local())
 }
