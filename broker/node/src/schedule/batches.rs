@@ -114,6 +114,8 @@ impl Source {
             producer_epoch: (number >> 30) as i16,
             base_sequence: (number % (1 << 30)) as i32,
         };
-        Ok(builder.build(Compression::None, stamp)?)
+        // Such a record may have fit into its own topic only because it was compressed.
+        let codec = if builder.size() > 1 << 20 { Compression::Lz4 } else { Compression::None };
+        Ok(builder.build(codec, stamp)?)
     }
 }

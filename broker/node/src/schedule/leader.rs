@@ -169,14 +169,16 @@ impl Leader {
         let producer_id = self.progress.producer_id;
         let source = || Source::new(context, producer_id);
         let outbox_timer = self.outbox.step(number, context.image, &source, now_ms);
+        let is_due = self.is_due(tail, context, time_ms);
+        if is_due || tail.fault.is_some() || matches!(self.phase, Phase::Loading) {
+            self.waiting_since_ms.get_or_insert(now_ms);
+        } else {
+            (self.waiting_since_ms, self.fault, self.has_backlog) = (None, None, false);
+        }
         let timer = match self.phase {
             Phase::Idle => self.idle(tail, context, time_ms),
             Phase::Indexing(mark) => self.select(mark, tail, context),
-            Phase::Loading => {
-                self.waiting_since_ms.get_or_insert(now_ms);
-                None
-            }
-            Phase::Busy | Phase::Storing => None,
+            Phase::Loading | Phase::Busy | Phase::Storing => None,
         };
         let timers = [outbox_timer, timer, self.store.step(context)];
         timers.into_iter().flatten().min().unwrap_or(u64::MAX)
@@ -229,17 +231,15 @@ impl Leader {
         (self.next_step_ms, self.has_backlog) = (context.now.mono_ms + 2 * RETRY_MS, false);
     }
 
+    fn is_due(&self, tail: &Tail, context: &Context<'_>, time_ms: u64) -> bool {
+        tail.index.next_due_ms().is_some_and(|due| due <= time_ms)
+            || self.outbox.orphan(context.image).is_some()
+    }
+
     /// Begins a step if records are due.
     fn idle(&mut self, tail: &Tail, context: &Context<'_>, time_ms: u64) -> Option<u64> {
         let now_ms = context.now.mono_ms;
         let until_due_ms = tail.index.next_due_ms().map(|due| due.saturating_sub(time_ms));
-        let has_orphan = self.outbox.orphan(context.image).is_some();
-        let is_due = until_due_ms == Some(0) || has_orphan;
-        if is_due || tail.fault.is_some() {
-            self.waiting_since_ms.get_or_insert(now_ms);
-        } else {
-            (self.waiting_since_ms, self.fault, self.has_backlog) = (None, None, false);
-        }
         if until_due_ms.is_none_or(|ms| ms > READ_AHEAD_MS) {
             self.reader = Reader::default();
         }
@@ -252,10 +252,10 @@ impl Leader {
                 return None;
             }
         }
-        if !is_due {
+        if !self.is_due(tail, context, time_ms) {
             return until_due_ms.map(|ms| now_ms + ms);
         }
-        if self.outbox.is_full() && !has_orphan {
+        if self.outbox.is_full() && self.outbox.orphan(context.image).is_none() {
             return None;
         }
         if now_ms < self.next_step_ms {
@@ -282,6 +282,11 @@ impl Leader {
                 self.mark.get_or_insert(mark);
             }
         }
+        if !self.is_due(tail, context, mark.time_ms) {
+            // The due records have been cancelled.
+            self.phase = Phase::Idle;
+            return Some(context.now.mono_ms);
+        }
         let chosen = self.target(context).and_then(|target| {
             let offer = self.offer(mark.time_ms, tail, context);
             match (offer.records.is_empty(), tail.is_paused) {
@@ -292,17 +297,9 @@ impl Leader {
         });
         let (target, offer) = match chosen {
             Ok(chosen) => chosen,
-            Err(fault)
-                if tail.index.next_due_ms().is_some_and(|due| due <= mark.time_ms)
-                    || self.outbox.orphan(context.image).is_some() =>
-            {
+            Err(fault) => {
                 self.fail(&fault, context);
                 return Some(self.next_step_ms);
-            }
-            // The due records have been cancelled.
-            Err(_) => {
-                self.phase = Phase::Idle;
-                return Some(context.now.mono_ms);
             }
         };
         let mut reader = mem::take(&mut self.reader);

@@ -113,8 +113,11 @@ impl Tail {
         }
     }
 
+    /// Producers are rejected well before this. It takes a log that was written without that check,
+    /// such as that of a topic which has just got its target.
     pub(super) fn is_out_of_memory(&self) -> bool {
-        !self.has_spare_memory() && self.index.size() > GUARANTEED_SIZE
+        let budget = self.charge.budget();
+        budget.used() > budget.limit + budget.limit / 2 && self.index.size() > GUARANTEED_SIZE
     }
 
     /// On a follower: asks what the leader has delivered, if it can have delivered anything.
