@@ -26,6 +26,7 @@ mod operator;
 mod outage;
 mod power_cut;
 mod probe;
+mod schedules;
 mod scrape;
 mod suite;
 mod tamper;

@@ -5,6 +5,7 @@ mod admin;
 mod consumer_protocol;
 mod groups;
 mod queue_work;
+mod schedules;
 mod share;
 mod topics;
 mod transaction_faults;

@@ -153,6 +153,20 @@ async fn draining_through_a_setting_needs_alter_on_the_cluster() {
 }
 
 #[test]
+fn setting_a_schedule_target_needs_write_on_it() {
+    let (site, _broker) = closed("");
+    site.run(
+        "synod user create bob < password; synod topic create due old
+         synod acl allow bob -t new -t old -o all",
+    );
+    let commands = ["create new -c", "alter old --set"].map(|command| {
+        format!("synod topic {command} schedule.target=due --user bob --password-file password")
+    });
+    commands.iter().for_each(|command| fails(&site, command, 1, "TOPIC_AUTHORIZATION_FAILED"));
+    site.run(&format!("synod acl allow bob -t due -o write\n{}", commands.join("\n")));
+}
+
+#[test]
 fn users_rules_and_quotas_come_and_go() {
     let (site, _broker) = closed("");
     let count = |command: &str| json(&site.run(command)).as_array().expect("a list").len();
