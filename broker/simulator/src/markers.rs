@@ -2,8 +2,11 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
+use synod_node::messages::ControlMessage;
 use synod_node::transactions::Ended;
+use synod_wire::ApiKey;
 
+use super::agenda::{MS, Micros};
 use super::invariants::s11_transactions;
 use super::transactions::state_key;
 use super::violation::Checked;
@@ -22,6 +25,14 @@ impl World {
             self.transactions.marking.push(Arc::downgrade(&ended));
         }
         Ok(())
+    }
+
+    /// After how long a request with markers arrives again, if it does. A request that timed out
+    /// can arrive behind its retry in this way, but runs are too short to see that often.
+    pub(crate) fn marker_repeat_delay(&mut self, message: &ControlMessage) -> Option<Micros> {
+        let ControlMessage::Request { body, .. } = message else { return None };
+        let has_markers = body.starts_with(&ApiKey::WRITE_TXN_MARKERS.0.to_be_bytes());
+        (has_markers && self.random.chance(20)).then(|| self.random.range(MS, 500 * MS))
     }
 }
 

@@ -468,8 +468,12 @@ impl World {
         }
         if let Some(mut at) = first {
             // Calls have a connection of their own, which may stall while replication goes on.
-            if matches!(packet, Packet::Call(_)) {
+            if let Packet::Call(message) = &packet {
                 at += self.way();
+                if let Some(delay) = self.marker_repeat_delay(message) {
+                    let again = Event::Replay { broker: to, route, packet: packet.clone() };
+                    self.agenda.add(at + delay, again);
+                }
             }
             let input = Input::Packet(route, packet);
             self.agenda.add(at, Event::Input { broker: to, pid: None, input });
