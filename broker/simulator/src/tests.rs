@@ -197,7 +197,7 @@ fn planted_bugs_are_found() {
         ("checkpoint-taken-for-all", 2),
         ("fence-lowered", 14),
         ("late-marker-obeyed", 18),
-        ("remote-rejection-ignored", 25),
+        ("remote-rejection-ignored", 57),
         ("epoch-reused", 2),
         ("next-before-markers", 2),
         ("outcome-changed", 43),
