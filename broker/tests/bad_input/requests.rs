@@ -53,6 +53,7 @@ pub(crate) fn one_of_each(topic: &str) -> Vec<(&'static str, Vec<u8>)> {
     frames.extend(descriptions(topic));
     frames.extend(changes(topic));
     frames.extend(transactions());
+    frames.extend(share_requests());
     frames
 }
 
@@ -190,4 +191,30 @@ fn transactions() -> Vec<(&'static str, Vec<u8>)> {
         named("EndTxn v5", 5, &EndTxnRequest::default().with_transactional_id(id)),
         named("WriteTxnMarkers v1", 1, &markers),
     ]
+}
+
+fn share_requests() -> Vec<(&'static str, Vec<u8>)> {
+    use kafka_protocol::messages::share_acknowledge_request::{
+        self as ack, ShareAcknowledgeRequest,
+    };
+    use kafka_protocol::messages::share_fetch_request::{self as fetch, ShareFetchRequest};
+
+    let (group, member) = (Some(GroupId(text("g"))), Some(text("m")));
+    let topic = fetch::FetchTopic::default().with_partitions(vec![Default::default()]);
+    let fetch = ShareFetchRequest::default()
+        .with_group_id(group.clone())
+        .with_member_id(member.clone())
+        .with_max_records(1)
+        .with_topics(vec![topic])
+        .with_forgotten_topics_data(vec![
+            fetch::ForgottenTopic::default().with_partitions(vec![1]),
+        ]);
+    let batch = ack::AcknowledgementBatch::default().with_acknowledge_types(vec![1]);
+    let partition = ack::AcknowledgePartition::default().with_acknowledgement_batches(vec![batch]);
+    let ack = ShareAcknowledgeRequest::default()
+        .with_group_id(group)
+        .with_member_id(member)
+        .with_share_session_epoch(1)
+        .with_topics(vec![ack::AcknowledgeTopic::default().with_partitions(vec![partition])]);
+    vec![named("ShareFetch v1", 1, &fetch), named("ShareAcknowledge v1", 1, &ack)]
 }

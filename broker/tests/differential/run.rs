@@ -68,6 +68,10 @@ impl Run {
         }
     }
 
+    pub(crate) fn address(&self) -> &str {
+        &self.address
+    }
+
     pub(crate) fn connect(&self) -> Connection {
         Connection::open(&self.address)
     }

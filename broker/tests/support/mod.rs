@@ -19,4 +19,5 @@ pub(crate) mod metrics;
 pub(crate) mod namespaces;
 pub(crate) mod random;
 pub(crate) mod requests;
+pub(crate) mod share;
 pub(crate) mod wire;

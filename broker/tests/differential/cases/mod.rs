@@ -17,6 +17,7 @@ mod offsets;
 mod produce;
 mod quorum;
 mod reassign;
+mod share_fetch;
 mod stored;
 mod topic_ids;
 mod topics;
@@ -45,6 +46,7 @@ pub(crate) fn run_all(run: &mut Run) {
     entrances::run(run);
     consoles::run(run);
     frames::run(run);
+    share_fetch::run(run);
 }
 
 /// What only a partition's leader answers.

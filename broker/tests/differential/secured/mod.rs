@@ -8,6 +8,7 @@ mod quotas;
 mod records;
 mod rules;
 mod sasl;
+mod share_fetch;
 mod topics;
 mod transactions;
 mod trial;
@@ -57,6 +58,7 @@ fn run_all(plain: &str, sasl: &str) -> Trial {
     rules::run(&mut trial);
     users::run(&mut trial);
     sasl::run(&mut trial);
+    share_fetch::run(&mut trial);
     quotas::run(&mut trial);
     trial
 }
