@@ -13,4 +13,5 @@ mod interop;
 mod kv;
 mod operations;
 mod security;
+mod share_groups;
 mod support;

@@ -1,0 +1,81 @@
+//! The state of a share partition follows its leadership.
+
+use std::time::Duration;
+
+use kafka_protocol::messages::alter_partition_reassignments_request::{
+    ReassignablePartition, ReassignableTopic,
+};
+use kafka_protocol::messages::{
+    AlterPartitionReassignmentsRequest, ListPartitionReassignmentsRequest, MetadataRequest,
+};
+
+use super::{GROUP, NOT_LEADER_OR_FOLLOWER, TOPIC, produce};
+use crate::support::cluster::start_three;
+use crate::support::requests::until_ok;
+use crate::support::share::{ACCEPT, REJECT, RELEASE, Worker, configure};
+use crate::support::wire::{Connection, create_topic_on, topic_name};
+
+/// Follows the leader hints from the broker at `address` until a leader other than `old` responds.
+fn find_leader(mut address: String, old: &str) -> String {
+    until_ok(|| {
+        let mut worker = Worker::new(Connection::open(&address), GROUP, TOPIC);
+        let request = worker.fetch_request(&[]);
+        worker.connection.call(1, &request.with_topics(Vec::new()));
+        // Offsets below the start offset are ignored.
+        let request = worker.ack_request(&[(0, 0, ACCEPT)]);
+        let response = worker.connection.call(1, &request);
+        let partition = &response.responses[0].partitions[0];
+        if partition.error_code != NOT_LEADER_OR_FOLLOWER {
+            return i16::from(address == old);
+        }
+        let leader = response.node_endpoints.first().map(|leader| {
+            assert_eq!(leader.node_id, partition.current_leader.leader_id);
+            format!("{}:{}", leader.host, leader.port)
+        });
+        address = leader.filter(|leader| leader != old).unwrap_or(address.clone());
+        partition.error_code
+    });
+    address
+}
+
+#[test]
+fn confirmed_acknowledgements_survive_a_reassignment_and_a_killed_leader() {
+    let args = ["--set=groups.offsets_partitions=1"];
+    let (mut brokers, _directory) = start_three(&args, Duration::from_secs(60));
+    let [one, two, three] = [1, 2, 3].map(|node| brokers.kafka(node).to_string());
+    let connection = &mut Connection::open(&one);
+    create_topic_on(connection, TOPIC, 1, &[], &[1]);
+    configure(connection, GROUP, &[]);
+    produce(connection, 0, &["job"; 6]);
+    let mut first = Worker::join(&one, GROUP, TOPIC);
+    assert_eq!(first.take(500), [(0, 5, 1)]);
+    assert_eq!(first.ack(&[(0, 0, ACCEPT), (2, 2, RELEASE), (3, 3, REJECT)]), 0);
+
+    let mut reassign = |replicas: &[i32]| {
+        let replicas = replicas.iter().map(|&id| id.into()).collect();
+        let partitions = vec![ReassignablePartition::default().with_replicas(Some(replicas))];
+        let topic =
+            ReassignableTopic::default().with_name(topic_name(TOPIC)).with_partitions(partitions);
+        let request = AlterPartitionReassignmentsRequest::default().with_topics(vec![topic]);
+        let response = connection.call(0, &request.with_timeout_ms(10_000));
+        assert_eq!(response.responses[0].partitions[0].error_code, 0, "{response:?}");
+    };
+    reassign(&[2]);
+    assert_eq!(find_leader(three.clone(), &one), two);
+    let mut second = Worker::join(&two, GROUP, TOPIC);
+    // A delivery that the leadership change interrupts is not counted.
+    assert_eq!(second.take(500), [(1, 1, 1), (2, 2, 2), (4, 5, 1)]);
+    assert_eq!(second.ack(&[(2, 2, ACCEPT), (5, 5, ACCEPT)]), 0);
+
+    reassign(&[2, 3, 1]);
+    until_ok(|| {
+        let topic = connection.call(12, &MetadataRequest::default().with_topics(None)).topics;
+        let moving =
+            connection.call(0, &ListPartitionReassignmentsRequest::default().with_topics(None));
+        let in_sync = topic.iter().flat_map(|it| &it.partitions).all(|it| it.isr_nodes.len() == 3);
+        i16::from(!in_sync || !moving.topics.is_empty())
+    });
+    brokers.kill(2);
+    let mut third = Worker::new(Connection::open(&find_leader(three, &two)), GROUP, TOPIC);
+    assert_eq!(third.take(500), [(1, 1, 1), (4, 4, 1)]);
+}
