@@ -90,7 +90,8 @@ pub(crate) fn node() -> PathBuf {
 /// Builds the driver of franz-go and kafka-go. Returns its path.
 pub(crate) fn go() -> PathBuf {
     let source = drivers().join("go");
-    let files = ["main.go", "combined.go", "kafkago.go", "secured.go", "go.mod", "go.sum"];
+    let files =
+        ["main.go", "combined.go", "kafkago.go", "secured.go", "work.go", "go.mod", "go.sum"];
     let texts = files.map(|name| fs::read_to_string(source.join(name)).expect("a Go source file"));
     let dir = once("franz-go", &texts.concat(), |dir| {
         let hint = "go cannot build (is Go present and the module proxy reachable?)";
@@ -123,13 +124,15 @@ pub(crate) fn franz_go_suite() -> PathBuf {
     })
 }
 
-/// Builds librdkafka with its own tests, from the crate that brings its source. Returns the folder
-/// that `librdkafka` is in.
-pub(crate) fn librdkafka_suite() -> PathBuf {
-    const MANIFEST: &str = "[package]\nname = \"suite\"\nedition = \"2024\"\n[workspace]\n\
-        [lib]\npath = \"/dev/null\"\n[dependencies]\nrdkafka-sys = \"=4.10.0\"\n";
-    once("librdkafka-suite", MANIFEST, |dir| {
-        fs::write(dir.join("Cargo.toml"), MANIFEST).expect("a manifest");
+/// Builds librdkafka with its own tests, from this version of the crate that brings its source.
+/// Returns the folder that `librdkafka` is in.
+pub(crate) fn librdkafka_suite(version: &str) -> PathBuf {
+    let manifest = format!(
+        "[package]\nname = \"suite\"\nedition = \"2024\"\n[workspace]\n\
+        [lib]\npath = \"/dev/null\"\n[dependencies]\nrdkafka-sys = \"={version}\"\n"
+    );
+    once("librdkafka-suite", &manifest, |dir| {
+        fs::write(dir.join("Cargo.toml"), &manifest).expect("a manifest");
         let hint = "cargo cannot fetch the source (is the registry reachable?)";
         run(Command::new("cargo").args(["vendor", "crates"]).current_dir(dir), hint);
         let source = dir.join("librdkafka");
@@ -145,7 +148,14 @@ pub(crate) fn librdkafka_suite() -> PathBuf {
             command.args(args).current_dir(&source).env("CPLUS_INCLUDE_PATH", &headers);
             command
         };
-        run(&mut at("bash", &["configure", "--disable-curl", "--disable-gssapi"]), hint);
+        let options = [
+            "configure",
+            "--disable-curl",
+            "--disable-gssapi",
+            "--disable-zstd",
+            "--disable-optimization",
+        ];
+        run(&mut at("bash", &options), hint);
         run(&mut at("make", &["-j2", "libs"]), hint);
         run(&mut at("make", &["-j2", "-C", "tests", "build"]), hint);
     })
@@ -165,7 +175,8 @@ pub(crate) fn java() -> String {
 /// Compiles the driver of the Java client. Returns a class path that has Apache Kafka's jars too.
 pub(crate) fn java_driver() -> String {
     let jars = java();
-    let sources = ["Driver.java", "Combined.java"].map(|name| drivers().join("java").join(name));
+    let sources =
+        ["Driver.java", "Combined.java", "Work.java"].map(|name| drivers().join("java").join(name));
     let texts =
         sources.each_ref().map(|file| fs::read_to_string(file).expect("a Java source file"));
     let recipe = texts.concat() + &jars;

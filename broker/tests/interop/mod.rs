@@ -33,6 +33,7 @@ mod reassignment;
 mod release;
 mod rewritten;
 mod secured;
+mod share_groups;
 mod streams;
 mod suites;
 mod tools;

@@ -66,22 +66,42 @@ const PARTS: [(&str, &[&str]); 5] = [
 /// Its time limits are for machines that do nothing else.
 const SLOW: &str = "test.timeout.multiplier=3";
 
+/// A version of `rdkafka-sys`, and the version of Kafka that its tests are told to expect.
+type Versions = (&'static str, &'static str);
+
+/// librdkafka 2.12, and 2.16 for share groups.
+const CLASSIC: Versions = ("4.10.0", "3.9.0");
+const SHARE: Versions = ("4.11.1", "4.3.0");
+
 pub(super) fn suite() -> Suite {
-    of_scenario("librdkafka", "default", &["--set", "num_partitions=4"])
+    of_scenario("librdkafka", CLASSIC, "default", &["--set", "num_partitions=4"])
 }
 
 /// Its tests for clusters where topics are not created by themselves.
 pub(super) fn suite_without_creation() -> Suite {
     let brokers = &["--set", "num_partitions=4", "--set", "auto_create_topics=false"];
-    of_scenario("librdkafka-noautocreate", "noautocreate", brokers)
+    of_scenario("librdkafka-noautocreate", CLASSIC, "noautocreate", brokers)
+}
+
+/// The tests of its share consumer.
+pub(super) fn share_suite() -> Suite {
+    let brokers = &[
+        "--set=num_partitions=4",
+        "--set=group_defaults.group.share.min.record.lock.duration.ms=1000",
+    ];
+    let mut suite = of_scenario("librdkafka-share", SHARE, "default", brokers);
+    suite.tests.retain(|test| test.contains("_share_"));
+    suite
 }
 
 fn of_scenario(
     name: &'static str,
+    (version, kafka): Versions,
     scenario: &'static str,
     brokers: &'static [&'static str],
 ) -> Suite {
-    let (folder, jars) = (install::librdkafka_suite().join("librdkafka/tests"), install::java());
+    let (folder, jars) =
+        (install::librdkafka_suite(version).join("librdkafka/tests"), install::java());
     Suite {
         name,
         brokers,
@@ -97,7 +117,7 @@ fn of_scenario(
             // Some create and change topics by Kafka's own tool, one writes with a Java program.
             command.env("KAFKA_PATH", super::folder().join("kafka")).env("CLASSPATH", &jars);
             command.env("KAFKA_JARS", jars.trim_end_matches("/*"));
-            command.env("BROKERS", bootstrap).env("TEST_KAFKA_VERSION", "3.9.0");
+            command.env("BROKERS", bootstrap).env("TEST_KAFKA_VERSION", kafka);
             command.env("TESTS", number(test));
             command.envs(test.split_once(' ').map(|(_, part)| ("SUBTESTS", part)));
             command

@@ -71,7 +71,12 @@ fn suites_of_the_clients() {
     let mut expected = Differences::load(&folder().join("expected.toml"));
     let known: Vec<String> = expected.unmet().into_iter().map(str::to_owned).collect();
     let mut wrong = Vec::new();
-    let suites = [franz_go::suite(), librdkafka::suite(), librdkafka::suite_without_creation()];
+    let suites = [
+        franz_go::suite(),
+        librdkafka::suite(),
+        librdkafka::suite_without_creation(),
+        librdkafka::share_suite(),
+    ];
     for mut suite in suites {
         suite.tests.retain(|test| only.as_ref().is_none_or(|only| test.contains(only)));
         for (test, end, log) in run(&suite, &known) {

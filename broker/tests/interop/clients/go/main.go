@@ -48,6 +48,8 @@ type job struct {
 	Want       int      `json:"want"`
 	ID         string   `json:"id"`
 	Count      int      `json:"count"`
+	Workers    int      `json:"workers"`
+	Together   int      `json:"together"`
 	PaceMs     int      `json:"pace_ms"`
 	Ready      string   `json:"ready"`
 	Running    string   `json:"running"`
@@ -86,6 +88,8 @@ func main() {
 			results = append(results, transact(ctx, request.Bootstrap, job))
 		case "combined":
 			results = append(results, runCombined(request.Bootstrap, job))
+		case "work":
+			results = append(results, work(ctx, request.Bootstrap, job))
 		case "watch":
 			results = append(results, watch(request.Bootstrap, job))
 		case "secured":

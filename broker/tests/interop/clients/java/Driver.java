@@ -75,6 +75,7 @@ public final class Driver {
                 case "follow" -> results.add(driver.follow(job));
                 case "transact" -> results.add(driver.transact(job));
                 case "combined" -> results.addPOJO(new Combined(driver.bootstrap, job).run());
+                case "work" -> results.addPOJO(new Work(driver.bootstrap, job).run());
                 case "watch" -> results.add(driver.watch(job));
                 case "admin" -> results.add(driver.admin(job.get("topic").asText()));
                 case "secured" -> results.add(secured(job));

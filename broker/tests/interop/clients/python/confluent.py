@@ -18,6 +18,7 @@ from confluent_kafka.admin import (
 
 import combined
 import driver
+import work
 
 WAIT_S = 60
 
@@ -342,6 +343,7 @@ driver.run({
     "transact": transact,
     "combined": combined.run,
     "group": group,
+    "work": work.run,
     "watch": watch,
     "admin": admin,
     "secured": secured,
