@@ -47,7 +47,7 @@ fn waiting_fetches_share_new_records_and_acquire_only_what_they_deliver() {
 #[test]
 fn a_backlog_does_not_starve_other_partitions_and_a_forgotten_one_is_not_fetched() {
     let (broker, mut connection) = start(4, &[]);
-    (0..80).for_each(|index| produce(&mut connection, index % 4, &["job"]));
+    (0..120).for_each(|index| produce(&mut connection, index % 4, &["job"]));
     let worker = &mut worker(&broker);
     let mut sources = |forgotten: &[i32]| -> BTreeSet<i32> {
         let forgotten =
@@ -56,7 +56,7 @@ fn a_backlog_does_not_starve_other_partitions_and_a_forgotten_one_is_not_fetched
             let request = poll_all(worker).with_forgotten_topics_data(vec![forgotten.clone()]);
             source(&worker.connection.call(1, &request))
         };
-        (0..12).map(fetch).collect()
+        (0..24).map(fetch).collect()
     };
     assert_eq!(sources(&[]), [0, 1, 2, 3].into());
     assert_eq!(sources(&[0, 2]), [1, 3].into());
