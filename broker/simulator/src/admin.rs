@@ -9,6 +9,7 @@ use super::compaction::{COMPACTED_ID, COMPACTED_KEY, COMPACTED_TOPIC, RETENTION,
 use super::groups::{OFFSETS_ID, OFFSETS_PARTITIONS, is_of_groups};
 use super::kv::{KV_TOPICS, STORE_KEY};
 use super::process::Input;
+use super::queues::{JOBS_KEY, is_of_queues};
 use super::transactions::{self, DATA_ID, DATA_TOPIC, STATE_ID, is_transacted};
 use super::world::{Event, World};
 use synod_node::controller::request::{
@@ -57,7 +58,7 @@ impl World {
             let lasting = (key_of(0).topic, "lasting", count, self.options.replica_count);
             return self.ask(create(lasting));
         }
-        if self.options.groups && !self.has_offsets_topic() {
+        if (self.options.groups || self.options.queues) && !self.has_offsets_topic() {
             let (count, replicas) = (OFFSETS_PARTITIONS as i32, self.options.replica_count);
             return self.ask(create((OFFSETS_ID, OFFSETS_TOPIC, count, replicas)));
         }
@@ -75,11 +76,13 @@ impl World {
             return self.ask(create((key.topic, name, 1, self.options.replica_count)));
         }
         if self.options.compacts && !self.controller.has_topic(COMPACTED_TOPIC) {
-            let mut ask = create((COMPACTED_ID, COMPACTED_TOPIC, 1, self.options.replica_count));
-            if let Ask::CreateTopics(CreateTopics { topics, .. }) = &mut ask {
-                let retention_ms = (RETENTION / MS).to_string();
-                topics[0].configs = vec![("delete.retention.ms".into(), Some(retention_ms))];
-            }
+            let topic = (COMPACTED_ID, COMPACTED_TOPIC, 1, self.options.replica_count);
+            let retention_ms = (RETENTION / MS).to_string();
+            return self.ask(create_with(topic, &[("delete.retention.ms", &retention_ms)]));
+        }
+        if self.options.queues
+            && let Some(ask) = self.set_up_queues()
+        {
             return self.ask(ask);
         }
         if self.options.passing_topics && self.healed_at.is_none() && self.now >= self.admin.due {
@@ -157,7 +160,7 @@ impl World {
         };
         let image = process.image();
         let news = self.controller.follow(&image, self.now);
-        if news.created.iter().any(|key| is_of_groups(*key)) {
+        if self.options.groups && news.created.iter().any(|key| is_of_groups(*key)) {
             self.begin_groups();
         }
         if news.created.iter().any(|key| is_transacted(*key)) {
@@ -175,8 +178,14 @@ impl World {
                 self.begin_third_party_on_compacted();
             }
         }
+        if news.created.contains(&JOBS_KEY) {
+            self.begin_writers(JOBS_KEY);
+        }
         let is_passing = |key: &PartitionKey| {
-            key.topic != key_of(0).topic && !is_transacted(*key) && !is_compacted(*key)
+            key.topic != key_of(0).topic
+                && !is_transacted(*key)
+                && !is_compacted(*key)
+                && !is_of_queues(*key)
         };
         for key in news.created.into_iter().filter(is_passing) {
             let producer = self.clients.add_passing(key);
@@ -189,8 +198,16 @@ impl World {
 }
 
 /// A request for one topic: its id, name, partitions and replicas of each.
-fn create((id, name, partitions, replicas): ([u8; 16], &str, i32, usize)) -> Ask {
+fn create(topic: ([u8; 16], &str, i32, usize)) -> Ask {
+    create_with(topic, &[])
+}
+
+pub(crate) fn create_with(
+    (id, name, partitions, replicas): ([u8; 16], &str, i32, usize),
+    configs: &[(&str, &str)],
+) -> Ask {
     let topic = NewTopic {
+        configs: configs.iter().map(|&(name, value)| (name.into(), Some(value.into()))).collect(),
         partition_count: Some(partitions),
         replication_factor: Some(replicas as i16),
         ..NewTopic::with_defaults(TopicId::from_bytes(id), name)

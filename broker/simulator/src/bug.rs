@@ -30,6 +30,7 @@ impl Bug {
         let log = synod_log::planted::PlantedBug::ALL.map(Bug::Log);
         let broker = planted::PlantedBug::ALL.into_iter().chain(planted::PlantedBug::OF_KV);
         let broker = broker.chain(planted::PlantedBug::OF_THIRD_PARTY);
+        let broker = broker.chain(planted::PlantedBug::OF_QUEUES);
         core.into_iter().chain(log).chain(broker.map(Bug::Broker)).collect()
     }
 
@@ -77,6 +78,11 @@ impl Bug {
     /// Whether it shows only where keys are used.
     pub(crate) fn is_of_kv(self) -> bool {
         matches!(self, Bug::Broker(bug) if planted::PlantedBug::OF_KV.contains(&bug))
+    }
+
+    /// Whether it shows only with share groups.
+    pub(crate) fn is_of_queues(self) -> bool {
+        matches!(self, Bug::Broker(bug) if planted::PlantedBug::OF_QUEUES.contains(&bug))
     }
 
     /// Whether it shows only where a topic is compacted.

@@ -56,6 +56,9 @@ pub(crate) struct Arguments {
     /// Add a compacted topic, with the real controller.
     #[arg(long)]
     compacts: bool,
+    /// Run share groups with ordering, backoff and dead letters, with the real controller.
+    #[arg(long)]
+    queues: bool,
     /// Disable membership changes and reassignments. A script assigns leaders unless another flag
     /// enables the real controller.
     #[arg(long)]
@@ -130,7 +133,7 @@ pub(crate) fn run_of(arguments: &Arguments) -> Option<Run> {
 /// A seed's run with what there is to be in it.
 fn run_as_told(arguments: &Arguments, seed: u64, scale: Scale) -> Run {
     let Arguments { governed, wal, transacts, third_party, kv, compacts, still, .. } = *arguments;
-    let run = Run { third_party, ..Run::new(seed, scale) };
+    let run = Run { third_party, queues: arguments.queues, ..Run::new(seed, scale) };
     Run { governed, wal, transacts, kv, compacts, moves: !still, ..run }
 }
 
@@ -279,6 +282,7 @@ pub(crate) fn find(bug: Bug, scale: Scale, seeds: std::ops::Range<u64>) -> Optio
         let kv = bug.is_of_kv();
         let (transacts, compacts) = (bug.is_of_transactions(), bug.is_of_compaction());
         let run = Run { third_party: bug.is_of_third_party(), ..Run::new(seed, scale) };
+        let run = Run { queues: bug.is_of_queues(), ..run };
         let moves = bug.is_of_replicas() || run.third_party;
         let clean = Run { governed, wal, transacts, kv, compacts, moves, ..run };
         let outcome = Run { bug: Some(bug), ..clean.clone() }.execute();

@@ -1,5 +1,7 @@
 //! What can happen in a run.
 
+use synod_log::key::PartitionKey;
+
 use super::process::{Input, Packet};
 use super::request::Answered;
 use super::strike::Undo;
@@ -66,9 +68,11 @@ pub(crate) enum Event {
     Transact(usize),
     /// A producer that behaves as a third-party library acts.
     ThirdParty(usize),
-    /// A writer of the compacted topic acts.
-    SetKeys(usize),
-    /// A reader of it does.
+    /// A writer of the compacted topic or of the jobs acts.
+    SetKeys(PartitionKey, usize),
+    /// A member of a share group acts.
+    Work(usize),
+    /// A reader of the compacted topic acts.
     ReadKeys(usize),
     /// The clients of the store of keys act.
     UseKv,

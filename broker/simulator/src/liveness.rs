@@ -11,6 +11,7 @@ use super::compaction::is_compacted;
 use super::invariants::{s05_acked, s06_prefixes, s11_transactions, s16_definite, s23_compaction};
 use super::process::machine_of;
 use super::process::node;
+use super::queues::is_of_queues;
 use super::transactions::is_transacted;
 use super::violation::{Checked, Violation, demand};
 use super::world::{Event, World, is_ready};
@@ -110,13 +111,18 @@ impl World {
         }
         self.clients.quiet = true;
         let are_done = self.clients.are_done() && self.transactions.are_done() && self.kv.is_done();
-        if are_done && self.third_party.are_done() && self.compaction.is_done() && self.are_equal()
-        {
+        let have_written = self.compaction.writers.is_done() && self.queues.writers.is_done();
+        let is_calm = are_done && have_written && self.third_party.are_done() && self.are_equal();
+        let drained = if is_calm { self.check_queues_are_drained() } else { Ok(()) };
+        if is_calm && drained.is_ok() {
             self.trace.say(self.now, format_args!("all replicas are equal"));
             self.is_over = true;
             return self.check_end();
         }
         let is_late = since > EQUAL_LIMIT && since > EQUAL_LIMIT + self.scrub_time();
+        if is_late {
+            drained?;
+        }
         demand(NAME_EQUAL, !is_late, || self.describe())?;
         self.agenda.add(self.now + 250 * MS, Event::CheckLiveness);
         Ok(())
@@ -185,7 +191,7 @@ impl World {
     }
 
     /// A replica's bytes of `[from, end)`.
-    fn bytes_of(
+    pub(crate) fn bytes_of(
         &self,
         broker: usize,
         key: PartitionKey,
@@ -246,6 +252,7 @@ impl World {
         }
         self.check_transactions()?;
         self.check_kv()?;
+        self.check_queues()?;
         for broker in 0..self.machines.len() {
             let process = self.machines[broker].process.as_ref();
             let found = process.and_then(|process| process.data_dir.partitions().ok());
@@ -291,7 +298,8 @@ impl World {
             return Ok(());
         };
         // What was not looked at when it was decided may be missing here or there.
-        if self.options.forgets_producers || self.unseen.contains(&key) || is_transacted(key) {
+        let is_untracked = is_transacted(key) || is_of_queues(key);
+        if self.options.forgets_producers || self.unseen.contains(&key) || is_untracked {
             return Ok(());
         }
         self.invariants.producers.check_end(key, voter, partition.log().producers())

@@ -56,6 +56,8 @@ pub(crate) struct Options {
     pub(crate) kv: bool,
     /// There is a compacted topic; with the real controller only.
     pub(crate) compacts: bool,
+    /// Share groups consume jobs; with the real controller only.
+    pub(crate) queues: bool,
     /// Partitions get other replicas; with the real controller only.
     pub(crate) moves: bool,
     /// A log of a replicated state that is larger than this may be written again.
@@ -129,6 +131,7 @@ impl Options {
             third_party: false,
             kv: false,
             compacts: false,
+            queues: false,
             moves: false,
             passing_topics: false,
             trims: false,
@@ -196,6 +199,7 @@ impl Options {
             third_party: false,
             kv: false,
             compacts: false,
+            queues: false,
             moves: false,
         }
     }

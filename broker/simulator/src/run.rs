@@ -39,6 +39,8 @@ pub(crate) struct Run {
     pub(crate) kv: bool,
     /// There is a compacted topic. The real controller assigns leaders then.
     pub(crate) compacts: bool,
+    /// Share groups consume jobs, with the real controller.
+    pub(crate) queues: bool,
     /// Brokers come and go; replicas and voters move. The real controller assigns leaders then.
     pub(crate) moves: bool,
     pub(crate) printed: bool,
@@ -72,6 +74,7 @@ impl Run {
             third_party: false,
             kv: false,
             compacts: false,
+            queues: false,
             moves: false,
             printed: false,
         }
@@ -82,13 +85,14 @@ impl Run {
         let Run { governed, wal, third_party, kv, compacts, moves, .. } = *self;
         let transacts = self.transacts || third_party;
         let drawn = Options::draw(self.seed, self.scale);
-        let scripted = ![governed, transacts, kv, compacts, moves].contains(&true);
+        let scripted = ![governed, transacts, kv, compacts, moves, self.queues].contains(&true);
         let options = Options {
             scripted,
             wal,
             transacts,
             kv,
             compacts,
+            queues: self.queues,
             third_party,
             // They retry for longer than such brokers remember them.
             forgets_producers: drawn.forgets_producers && !third_party,
@@ -168,6 +172,9 @@ impl fmt::Display for Run {
         }
         if self.compacts {
             f.write_str(" --compacts")?;
+        }
+        if self.queues {
+            f.write_str(" --queues")?;
         }
         if !self.moves {
             f.write_str(" --still")?;

@@ -12,6 +12,7 @@ use super::compaction::{COMPACTED_KEY, COMPACTED_TOPIC, is_compacted};
 use super::kv::{FENCED_TOPIC, LOCK};
 use super::markers::Outgoing;
 use super::options::Options;
+use super::queues::GROUP_BOUNDS;
 use synod_node::attached::AttachedKind;
 use synod_node::config::{Config, GroupConfig};
 use synod_node::controller::ControllerContext;
@@ -53,6 +54,7 @@ impl Setting {
         config
             .topic_defaults
             .insert("min.insync.replicas".into(), options.tuning.min_in_sync.to_string());
+        config.group_defaults.extend(GROUP_BOUNDS.map(|(name, it)| (name.into(), it.into())));
         config.storage.carrier_size.0 = u64::from(options.wal);
         let config = Arc::new(config);
         let topic_config = Arc::new(topic_config(&config, options));

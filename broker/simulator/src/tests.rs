@@ -17,6 +17,7 @@ const SCRIPTED_SEED_COUNT: usize = 40;
 const TRANSACTION_SEED_COUNT: u64 = 50;
 const THIRD_PARTY_SEED_COUNT: u64 = 30;
 const COMPACTION_SEED_COUNT: u64 = 40;
+const QUEUE_SEED_COUNT: u64 = 24;
 
 /// Small seeds beyond the first that failed once, each for another reason.
 const SEEDS: [u64; 8] = [673, 1253, 1769, 1783, 1867, 1956, 2180, 2864];
@@ -128,6 +129,18 @@ fn keys_watches_and_locks_hold_whatever_fails() {
 fn compaction_keeps_the_last_values_whatever_fails() {
     all_hold((0..COMPACTION_SEED_COUNT).map(|seed| Run {
         compacts: true,
+        moves: true,
+        ..Run::new(seed, Scale::Small)
+    }));
+}
+
+#[test]
+#[ignore = "slow"]
+fn share_groups_finish_every_record_once_and_in_order_under_faults() {
+    all_hold((0..QUEUE_SEED_COUNT).map(|seed| Run {
+        queues: true,
+        compacts: seed % 3 == 0,
+        wal: seed % 2 == 0,
         moves: true,
         ..Run::new(seed, Scale::Small)
     }));

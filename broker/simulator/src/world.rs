@@ -26,6 +26,7 @@ use super::network::Network;
 use super::options::Options;
 use super::process::machine_of;
 use super::process::{Input, Packet, node};
+use super::queues::Queues;
 use super::request::Answered;
 use super::run::Run;
 use super::setting::Setting;
@@ -67,6 +68,7 @@ pub(crate) struct World {
     pub(crate) third_party: ThirdParty,
     pub(crate) compaction: Compaction,
     pub(crate) kv: Kv,
+    pub(crate) queues: Queues,
     pub(crate) history: History,
     pub(crate) invariants: Invariants,
     pub(crate) faults: Vec<Planned>,
@@ -115,6 +117,7 @@ impl World {
             third_party: ThirdParty::new(seed),
             compaction: Compaction::new(seed),
             kv: Kv::new(seed),
+            queues: Queues::new(seed),
             options,
             setting,
             random,
@@ -254,10 +257,11 @@ impl World {
                 Ok(())
             }
             Event::ThirdParty(index) => self.run_third_party(index),
-            Event::SetKeys(writer) => {
-                self.set_keys(writer);
+            Event::SetKeys(key, writer) => {
+                self.set_keys(key, writer);
                 Ok(())
             }
+            Event::Work(worker) => self.run_worker(worker),
             Event::ReadKeys(reader) => self.read_keys(reader),
             Event::UseKv => self.use_kv(),
             Event::Trim => {

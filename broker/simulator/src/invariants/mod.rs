@@ -24,6 +24,7 @@
 //! | S23 compaction keeps the last values | for each reader that comes to the end, and at the end |
 //! | S24 keys, watches, leases and locks | at the end, each answer against the log |
 //! | S25 deliveries to third-party producers | for each response, and at the end against the log |
+//! | S26 share groups | for each response to a worker, and at the end against the logs |
 //!
 //! S14 (a superseded leader acks nothing) is S5 at the time of the ack: what it acks would not be
 //! decided.
@@ -53,6 +54,7 @@ pub(super) mod s22_deleted;
 pub(super) mod s23_compaction;
 pub(super) mod s24_keys;
 pub(super) mod s25_deliveries;
+pub(super) mod s26_queues;
 
 use std::collections::BTreeMap;
 
@@ -76,8 +78,10 @@ use self::s20_known_voters::KnownVoters;
 use self::s22_deleted::Deleted;
 use self::s23_compaction::Compacted;
 use self::s25_deliveries::Deliveries;
+use self::s26_queues::Ledger;
 use super::compaction::{COMPACTED_ID, COMPACTED_KEY, is_compacted};
 use super::history::{FIRST_TIMESTAMP, History};
+use super::queues::is_of_queues;
 use super::transactions::is_transacted;
 use super::violation::Checked;
 use synod_node::metadata_quorum::METADATA_KEY;
@@ -102,6 +106,8 @@ pub(crate) struct Invariants {
     /// By topic.
     deliveries: BTreeMap<[u8; 16], Deliveries>,
     pub(crate) compaction: BTreeMap<PartitionKey, Compacted>,
+    /// By the group's index and the partition.
+    pub(crate) queues: BTreeMap<(usize, PartitionKey), Ledger>,
 }
 
 impl Invariants {
@@ -144,8 +150,8 @@ impl Invariants {
         if !self.decided.observe(who, key, header)? {
             return Ok(());
         }
-        if is_transacted(key) {
-            // What producers are to find there is S11's.
+        if is_transacted(key) || is_of_queues(key) {
+            // S11 and S26 check their content.
             return Ok(());
         }
         if let Some(expected) = self.order.observe(key, header) {
