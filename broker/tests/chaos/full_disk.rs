@@ -1,6 +1,7 @@
 //! A broker whose disk is full: the others go on, and it follows again by itself when there is
 //! space.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::PathBuf;
@@ -9,15 +10,19 @@ use std::time::Duration;
 
 use synod_client::admin::{Admin, NewTopic};
 use synod_client::cluster::TopicPartition;
-use synod_client::consumer::{Consumer, ConsumerConfig, Start};
+use synod_client::consumer::{
+    Acknowledgement, AcknowledgementMode, Consumer, ConsumerConfig, ShareConfig, ShareConsumer,
+    Start,
+};
 use synod_client::producer::{
-    ProducerConfig, ProducerRecord, TransactionError, TransactionalProducer,
+    Producer, ProducerConfig, ProducerRecord, TransactionError, TransactionalProducer,
 };
 use synod_client::{ClientConfig, Cluster, Connection};
 use synod_wire::messages::create_topics::{
     CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest,
 };
 use synod_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
+use synod_wire::schedule::{DELAY, TARGET};
 use synod_wire::{ErrorCode, Str};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
@@ -26,6 +31,7 @@ use crate::chaos::cluster::{TestCluster, WAIT_TIMEOUT};
 use crate::chaos::scrape::{has_said, readiness, says, until};
 use crate::support::broker::Broker;
 use crate::support::cli::{command, printed};
+use crate::support::queues::start_offset;
 use crate::support::wire::{self, new_topic_request};
 
 /// Size of the file system in bytes: enough for a broker that holds no records.
@@ -277,5 +283,79 @@ async fn transactions_wait_for_space_and_are_whole() {
         let record = tokio::time::timeout(WAIT_TIMEOUT, reader.next()).await.expect("in time");
         assert_eq!(record.expect("a record").value.as_deref(), Some(value.as_bytes()));
     }
+    drop(broker);
+}
+
+/// Polls once, accepts the even jobs and rejects the odd ones. Notes for each job whether that was
+/// confirmed. If it was not, it may still have been stored.
+async fn work(worker: &ShareConsumer, jobs: &mut BTreeMap<usize, bool>) {
+    for job in worker.poll(PAUSE).await.unwrap_or_default() {
+        let number = number_of(job.value.as_deref());
+        let verdict = [Acknowledgement::Accept, Acknowledgement::Reject][number % 2];
+        assert_ne!(jobs.insert(number, false), Some(true), "job {number} is delivered again");
+        jobs.insert(number, worker.acknowledge(&job, verdict).await.is_ok());
+    }
+}
+
+fn number_of(value: Option<&[u8]>) -> usize {
+    String::from_utf8_lossy(value.expect("a value")).parse().expect("a number")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "root: mounts small file systems"]
+async fn scheduled_jobs_and_dead_letters_wait_for_space_and_none_is_lost() {
+    const JOBS: usize = 100;
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let disk = SmallDisk::mount(directory.path().join("disk"));
+    let broker = Broker::start_in(&disk.0.join("data"));
+    let mut connection = wire::Connection::open(broker.kafka());
+    wire::create_topic(&mut connection, "jobs", 1, &[]);
+    wire::create_topic(&mut connection, "later", 1, &[(TARGET, "jobs")]);
+    printed(&broker, &["queue", "create", "workers", "--topic", "jobs"]);
+    let cluster = Cluster::connect(ClientConfig::new([broker.kafka()])).await.expect("a cluster");
+    let config = ShareConfig::new("workers").acknowledgement_mode(AcknowledgementMode::Explicit);
+    let worker = ShareConsumer::new(cluster.clone(), config).expect("a share consumer");
+    worker.subscribe(["jobs"]);
+    let producer = Producer::new(cluster.clone(), ProducerConfig::default()).expect("a producer");
+    let (mut jobs, deadline) = (BTreeMap::new(), Instant::now() + 2 * WAIT_TIMEOUT);
+    for number in 0..JOBS {
+        let delay = if number < JOBS / 2 { "0s" } else { "1s" };
+        let job = ProducerRecord::new("later").value(format!("{number:060000}"));
+        producer.write(job.header(DELAY, Some(delay.into()))).await.expect("a scheduled job");
+        // The group exists before the disk is full, and all dead letters are written afterwards.
+        while jobs.is_empty() {
+            assert!(Instant::now() < deadline, "{}", broker.stderr());
+            work(&worker, &mut jobs).await;
+        }
+    }
+    disk.fill();
+    let working = async {
+        while Instant::now() < deadline {
+            work(&worker, &mut jobs).await;
+        }
+    };
+    let (admin, partition) = (Admin::new(cluster), TopicPartition::new("jobs", 0));
+    let finished = async {
+        until("a full disk is noticed", || broker.stderr().contains("No space left")).await;
+        disk.empty();
+        while start_offset(&admin, "workers", &partition).await < Some(JOBS as i64) {
+            sleep(PAUSE).await;
+        }
+    };
+    tokio::select! {
+        () = working => panic!("the jobs are never finished: {}", broker.stderr()),
+        () = finished => {}
+    }
+    let mut read = |topic| -> Vec<usize> {
+        let records = wire::read_partition(&mut connection, topic, 0, 0);
+        let mut numbers: Vec<_> = records.iter().map(|it| number_of(it.value.as_deref())).collect();
+        numbers.sort_unstable();
+        numbers
+    };
+    assert_eq!(read("jobs"), Vec::from_iter(0..JOBS), "each is scheduled exactly once");
+    let mut dead = read("dlq.workers");
+    dead.dedup();
+    assert_eq!(dead, Vec::from_iter((1..JOBS).step_by(2)));
+    assert!(jobs.into_keys().eq(0..JOBS), "each job reaches the worker");
     drop(broker);
 }

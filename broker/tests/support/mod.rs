@@ -18,6 +18,7 @@ pub(crate) mod issuer;
 pub(crate) mod metrics;
 pub(crate) mod namespaces;
 pub(crate) mod random;
+pub(crate) mod queues;
 pub(crate) mod requests;
 pub(crate) mod share;
 pub(crate) mod wire;

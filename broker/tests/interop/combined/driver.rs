@@ -13,6 +13,7 @@ use synod_client::admin::Admin;
 use synod_client::cluster::TopicPartition;
 use tempfile::TempDir;
 
+use super::queue::Delivery;
 use super::{PARTITIONS, pace_ms};
 use crate::chaos::cluster::{LOOK_PAUSE, WAIT_TIMEOUT};
 use crate::interop::client::Client;
@@ -21,10 +22,12 @@ use crate::interop::client::Client;
 pub(super) type Row = (String, i32, i64, String);
 
 /// What a client saw. The README of the drivers describes the fields.
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Default, Deserialize)]
 pub(super) struct Observed {
     pub(super) acked: Vec<Row>,
     pub(super) read: Vec<Row>,
+    pub(super) followed: Vec<Row>,
+    pub(super) jobs: Vec<Delivery>,
     pub(super) copied: Vec<i64>,
     pub(super) commits: u64,
     pub(super) failures: Vec<String>,
@@ -69,10 +72,14 @@ impl Driver {
             if ends.iter().all(|(at, end)| offsets.get(at).is_some_and(|it| it.offset > *end)) {
                 return;
             }
-            assert!(self.is_running(), "{name} has exited:\n{}", self.last_errors());
+            self.assert_is_running();
             assert!(started.elapsed() < WAIT_TIMEOUT, "{name} stays at {offsets:?} of {ends:?}");
             tokio::time::sleep(10 * LOOK_PAUSE).await;
         }
+    }
+
+    pub(super) fn assert_is_running(&mut self) {
+        assert!(self.is_running(), "{} has exited:\n{}", self.name(), self.last_errors());
     }
 
     fn is_running(&mut self) -> bool {

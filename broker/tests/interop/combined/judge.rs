@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use synod_client::Cluster;
 use synod_client::cluster::Isolation;
-use synod_client::consumer::{Consumer, ConsumerConfig, Start};
+use synod_client::consumer::{Consumer, ConsumerConfig, ConsumerRecord, Start};
 use synod_client::history::{AnomalyKind, Guarantee, History, Outcome, Report};
 
 use super::driver::{Observed, Row};
@@ -19,7 +19,7 @@ type Sends = Vec<(i32, String, Outcome)>;
 pub(super) async fn topics(cluster: &Cluster, clients: &[Observed]) -> u64 {
     let mut stored = Vec::new();
     for topic in [INPUT, COMPACTED, OUTPUT] {
-        stored.extend(read(cluster, topic).await);
+        stored.extend(read(cluster, topic).await.iter().map(row));
     }
     let reports = reports(clients, &stored);
     for (topic, report) in &reports {
@@ -30,19 +30,21 @@ pub(super) async fn topics(cluster: &Cluster, clients: &[Observed]) -> u64 {
 }
 
 /// Reads the committed records up to the high watermark, which a hanging transaction prevents.
-async fn read(cluster: &Cluster, topic: &str) -> Vec<Row> {
+pub(super) async fn read(cluster: &Cluster, topic: &str) -> Vec<ConsumerRecord> {
     let config = ConsumerConfig::default().isolation(Isolation::ReadCommitted);
     let mut consumer = Consumer::new(cluster.clone(), config).expect("a consumer");
     consumer.assign_topic(topic, Start::Beginning).await.expect("the topic");
-    let (ends, started, mut rows) = (ends(cluster, topic).await, Instant::now(), Vec::new());
+    let (ends, started, mut records) = (ends(cluster, topic).await, Instant::now(), Vec::new());
     while ends.iter().any(|(at, end)| consumer.position(at).expect("a position") < *end) {
         assert!(started.elapsed() < WAIT_TIMEOUT, "{topic} cannot be read up to {ends:?}");
-        for record in consumer.poll(Duration::from_millis(50)).await.expect("records") {
-            let value = String::from_utf8_lossy(&record.value.unwrap_or_default()).into_owned();
-            rows.push((topic.to_owned(), record.partition, record.offset, value));
-        }
+        records.extend(consumer.poll(Duration::from_millis(50)).await.expect("records"));
     }
-    rows
+    records
+}
+
+pub(super) fn row(record: &ConsumerRecord) -> Row {
+    let value = String::from_utf8_lossy(record.value.as_deref().unwrap_or_default()).into_owned();
+    (record.topic.to_string(), record.partition, record.offset, value)
 }
 
 /// Two reports for each topic. The first has only the final read, so that a record which was read
@@ -136,7 +138,7 @@ fn lost_duplicated_and_aborted_records_are_anomalies() {
     let acked = acked.map(|(topic, offset, value)| row(topic, offset, value)).to_vec();
     let stored = [&acked[..], &[row(OUTPUT, 0, "java 0"), row(OUTPUT, 2, "java 1")]].concat();
     let read = stored.clone();
-    let clients = [Observed { acked, read, copied: vec![2, 0], commits: 2, failures: Vec::new() }];
+    let clients = [Observed { acked, read, copied: vec![2, 0], ..Observed::default() }];
     let anomalies = |stored: &[Row]| -> BTreeSet<AnomalyKind> {
         let reports = reports(&clients, stored);
         reports.iter().flat_map(|(_, it)| it.anomalies()).map(|it| it.kind).collect()

@@ -1,11 +1,13 @@
-//! Java, librdkafka and franz-go run transactional pipelines and idempotent writes, next to
-//! compare-and-set on the KV store, while brokers are killed, paused, joined, drained, replaced and
-//! removed. The history checker judges the result. See `docs/internals/testing.md`.
+//! Java, librdkafka and franz-go run transactional pipelines, idempotent writes, a queue and a
+//! KIP-848 group, next to scheduled records and compare-and-set on the KV store, while brokers are
+//! killed, paused, joined, drained, replaced and removed. See `docs/internals/testing.md`.
 
 mod driver;
 mod faults;
 mod judge;
+mod queue;
 mod register;
+mod schedule;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -18,6 +20,7 @@ use tempfile::NamedTempFile;
 
 use self::driver::Driver;
 use self::register::Register;
+use self::schedule::Schedule;
 use crate::chaos::cluster::TestCluster;
 use crate::chaos::variable;
 use crate::interop::client::Client;
@@ -31,12 +34,14 @@ const COMPACTED: &str = "compacted";
 
 const PARTITIONS: i32 = 2;
 
-/// Few internal partitions keep the reassignments short.
-const BROKER_ARGS: [&str; 4] = [
+/// Few internal partitions keep the reassignments short, and frequent heartbeats the rebalances.
+const BROKER_ARGS: [&str; 6] = [
     "--kv-listen=127.0.0.1:0",
     "--set=groups.offsets_partitions=2",
     "--set=transactions.state_partitions=2",
     "--set=groups.initial_rebalance_delay=0ms",
+    "--set=group.consumer.heartbeat.interval.ms=500",
+    "--set=group.share.heartbeat.interval.ms=500",
 ];
 
 /// Time between two writes of a client to a topic. Transactions, reads and swaps take four times as
@@ -88,6 +93,8 @@ async fn run(seed: u64) -> String {
     let compacted =
         [("cleanup.policy", "compact"), ("segment.ms", "2000"), ("min.cleanable.dirty.ratio", "0")];
     cluster.create_with(&[(COMPACTED, PARTITIONS)], 3, &compacted).await;
+    queue::set_up(&cluster).await;
+    schedule::set_up(&cluster).await;
     let running = NamedTempFile::new().expect("a temporary file");
     let bootstrap = cluster.bootstrap().join(",");
     let admin = cluster.admin().await;
@@ -99,12 +106,17 @@ async fn run(seed: u64) -> String {
         drivers.push(driver);
     }
     let register = Register::start(&cluster, seed);
+    let schedule = Schedule::start(admin.cluster(), seed);
 
     let changes = faults::inject(&mut cluster, &register, &mut Random::new(seed));
     let (version, ends) = (register.version(), ends(admin.cluster(), INPUT).await);
     for driver in &mut drivers {
         driver.wait_for_commit(&admin, &ends).await;
     }
+    let scheduled = schedule.stop().await;
+    let mut check_drivers = || drivers.iter_mut().for_each(Driver::assert_is_running);
+    queue::wait_until_finished(&admin, &ends, &mut check_drivers).await;
+    let delivered = scheduled.wait_until_consumed(&admin, &mut check_drivers).await;
     cluster.until("a swap succeeds", |_| register.version() > version);
     assert!(was_compacted(&admin).await, "{COMPACTED} was never compacted");
 
@@ -112,10 +124,12 @@ async fn run(seed: u64) -> String {
     let swaps = register.judge();
     let results: Vec<_> = drivers.into_iter().map(Driver::finish).collect();
     let records = judge::topics(admin.cluster(), &results).await;
+    let jobs = queue::judge(admin.cluster(), &results, &ends).await;
+    let timers = scheduled.judge(&delivered, &results);
     let commits: Vec<_> = results.iter().map(|result| result.commits).collect();
     let failures: Vec<_> = results.iter().map(|result| result.failures.len()).collect();
     format!(
-        "no anomaly; {changes}; {records} records, {swaps} swaps, \
+        "no anomaly; {changes}; {records} records, {swaps} swaps, {jobs}, {timers}, \
          transactions committed {commits:?}, failed {failures:?}"
     )
 }

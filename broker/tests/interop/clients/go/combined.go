@@ -1,4 +1,5 @@
-// The job "combined": idempotent writes, a transactional pipeline and a reader, all with default settings.
+// The job "combined": idempotent writes, a transactional pipeline, a reader, a worker of a share group
+// and a member of a KIP-848 group, all with default settings.
 
 package main
 
@@ -10,6 +11,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -20,6 +22,8 @@ import (
 type combined struct {
 	Acked    [][]any  `json:"acked"`
 	Read     [][]any  `json:"read"`
+	Jobs     [][]any  `json:"jobs"`
+	Followed [][]any  `json:"followed"`
 	Copied   []int64  `json:"copied"`
 	Commits  int      `json:"commits"`
 	Failures []string `json:"failures"`
@@ -29,6 +33,7 @@ type combined struct {
 
 func runCombined(bootstrap string, job job) any {
 	c := &combined{Read: [][]any{}, Copied: make([]int64, job.Partitions), Failures: []string{}, job: job}
+	c.Jobs, c.Followed = [][]any{}, [][]any{}
 	c.options = []kgo.Opt{
 		kgo.SeedBrokers(strings.Split(bootstrap, ",")...),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
@@ -39,6 +44,8 @@ func runCombined(bootstrap string, job job) any {
 	parts.Go(c.write)
 	parts.Go(c.copy)
 	parts.Go(c.read)
+	parts.Go(c.work)
+	parts.Go(c.follow)
 	parts.Wait()
 	return c
 }
@@ -177,6 +184,54 @@ func (c *combined) read() {
 	for c.goesOn(4) {
 		for _, record := range available(client.PollFetches) {
 			c.Read = append(c.Read, row(record))
+		}
+	}
+}
+
+func (c *combined) work() {
+	var failures atomic.Int64
+	count := kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
+		if !results.Ok() {
+			failures.Add(1)
+		}
+	})
+	options := []kgo.Opt{kgo.ShareGroup("workers"), kgo.ConsumeTopics("input"), count}
+	client, err := kgo.NewClient(append(options, c.options...)...)
+	check(err)
+	defer client.Close()
+	for c.goesOn(1) {
+		polledAt, before := time.Now().UnixMilli(), failures.Load()
+		records := available(client.PollFetches)
+		for _, record := range records {
+			record.Ack(verdict(record))
+		}
+		check(client.FlushAcks(context.Background()))
+		confirmed, endedAt := failures.Load() == before, time.Now().UnixMilli()
+		for _, record := range records {
+			c.Jobs = append(c.Jobs, []any{record.Partition, record.Offset, verdict(record), confirmed, polledAt, endedAt})
+		}
+	}
+}
+
+func verdict(record *kgo.Record) kgo.AckStatus {
+	if record.Offset%7 == 6 {
+		return kgo.AckReject
+	}
+	if record.Offset%7 == 3 && record.DeliveryCount() == 1 {
+		return kgo.AckRelease
+	}
+	return kgo.AckAccept
+}
+
+func (c *combined) follow() {
+	options := []kgo.Opt{kgo.ConsumerGroup("followers"), kgo.ConsumeTopics("delivered"), kgo.ServerSideBalancer()}
+	options = append(options, kgo.AutoCommitInterval(500*time.Millisecond))
+	client, err := kgo.NewClient(append(options, c.options...)...)
+	check(err)
+	defer client.Close()
+	for c.goesOn(4) {
+		for _, record := range available(client.PollFetches) {
+			c.Followed = append(c.Followed, row(record))
 		}
 	}
 }

@@ -6,13 +6,16 @@ import java.util.Collection;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.concurrent.Callable;
 import java.util.concurrent.ExecutorCompletionService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
+import org.apache.kafka.clients.consumer.AcknowledgeType;
 import org.apache.kafka.clients.consumer.ConsumerRebalanceListener;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.clients.consumer.KafkaShareConsumer;
 import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
@@ -22,7 +25,10 @@ import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
-/** The job "combined": idempotent writes, a transactional pipeline and a reader, all with default settings. */
+/**
+ * The job "combined": idempotent writes, a transactional pipeline, a reader, a worker of a share group and a member of
+ * a KIP-848 group, all with default settings.
+ */
 final class Combined implements ConsumerRebalanceListener {
     private final String bootstrap;
     private final String id;
@@ -41,7 +47,7 @@ final class Combined implements ConsumerRebalanceListener {
     }
 
     Map<String, Object> run() {
-        List<Callable<Map<String, Object>>> parts = List.of(this::write, this::copy, this::read);
+        List<Callable<Map<String, Object>>> parts = List.of(this::write, this::copy, this::read, this::work, this::follow);
         var finished = new ExecutorCompletionService<Map<String, Object>>(Executors.newCachedThreadPool());
         parts.forEach(finished::submit);
         Map<String, Object> result = new HashMap<>();
@@ -163,5 +169,51 @@ final class Combined implements ConsumerRebalanceListener {
             }
         }
         return Map.of("read", read);
+    }
+
+    private Map<String, Object> work() throws Exception {
+        List<Object> jobs = new ArrayList<>();
+        Map<String, Object> config = Map.of("bootstrap.servers", bootstrap, "group.id", "workers",
+            "share.acknowledgement.mode", "explicit");
+        try (var consumer = new KafkaShareConsumer<>(config, new StringDeserializer(), new StringDeserializer())) {
+            consumer.subscribe(List.of("input"));
+            while (running.exists()) {
+                long polledAt = System.currentTimeMillis();
+                var records = consumer.poll(Duration.ofMillis(4 * paceMs));
+                records.forEach(record -> consumer.acknowledge(record, verdict(record)));
+                var results = consumer.commitSync().values();
+                boolean confirmed = !results.isEmpty() && results.stream().allMatch(Optional::isEmpty);
+                long endedAt = System.currentTimeMillis();
+                for (var record : records) {
+                    jobs.add(List.of(record.partition(), record.offset(), verdict(record).id, confirmed, polledAt, endedAt));
+                }
+                Thread.sleep(paceMs);
+            }
+        }
+        return Map.of("jobs", jobs);
+    }
+
+    private static AcknowledgeType verdict(ConsumerRecord<?, ?> record) {
+        if (record.offset() % 7 == 6) {
+            return AcknowledgeType.REJECT;
+        }
+        boolean isFirst = record.deliveryCount().orElseThrow() == 1;
+        return isFirst && record.offset() % 7 == 3 ? AcknowledgeType.RELEASE : AcknowledgeType.ACCEPT;
+    }
+
+    private Map<String, Object> follow() throws Exception {
+        List<Object> followed = new ArrayList<>();
+        Map<String, Object> config = Map.of("bootstrap.servers", bootstrap, "group.id", "followers",
+            "group.protocol", "consumer", "auto.offset.reset", "earliest", "auto.commit.interval.ms", 500);
+        try (var consumer = new KafkaConsumer<>(config, new StringDeserializer(), new StringDeserializer())) {
+            consumer.subscribe(List.of("delivered"));
+            while (running.exists()) {
+                Thread.sleep(4 * paceMs);
+                for (var record : consumer.poll(Duration.ofMillis(paceMs))) {
+                    followed.add(List.of(record.topic(), record.partition(), record.offset(), record.value()));
+                }
+            }
+        }
+        return Map.of("followed", followed);
     }
 }

@@ -1,4 +1,5 @@
-"""The job "combined" of confluent-kafka: idempotent writes, a transactional pipeline and a reader.
+"""The job "combined" of confluent-kafka: idempotent writes, a transactional pipeline, a reader, a
+worker of a share group and a member of a KIP-848 group.
 
 All have default settings, apart from those that switch these features on."""
 
@@ -10,10 +11,12 @@ import traceback
 from concurrent.futures import Future, ThreadPoolExecutor
 
 from confluent_kafka import (
+    AcknowledgeType,
     Consumer,
     KafkaError,
     KafkaException,
     Producer,
+    ShareConsumer,
     TopicPartition,
 )
 
@@ -26,8 +29,8 @@ def run(bootstrap, job):
             traceback.print_exc()
             os._exit(1)
 
-    with ThreadPoolExecutor() as pool:
-        results = pool.map(or_exit, [write, copy, read])
+    with ThreadPoolExecutor(5) as pool:
+        results = pool.map(or_exit, [write, copy, read, work, follow])
         return {name: value for result in results for name, value in result.items()}
 
 
@@ -163,3 +166,38 @@ def read(bootstrap, job):
     rows = [row(message) for _ in rounds(job, 4) for message in available(consumer)]
     consumer.close()
     return {"read": rows}
+
+
+def verdict(message):
+    if message.offset() % 7 == 6:
+        return AcknowledgeType.REJECT
+    if message.offset() % 7 == 3 and message.delivery_count() == 1:
+        return AcknowledgeType.RELEASE
+    return AcknowledgeType.ACCEPT
+
+
+def work(bootstrap, job):
+    settings = {"group.id": "workers", "share.acknowledgement.mode": "explicit"}
+    consumer, jobs = ShareConsumer({"bootstrap.servers": bootstrap, **settings}), []
+    consumer.subscribe(["input"])
+    for _ in rounds(job, 1):
+        polled_at = time.time_ns() // 1_000_000
+        messages = list(consumer.poll(4 * job["pace_ms"] / 1000))
+        for message in messages:
+            consumer.acknowledge(message, verdict(message))
+        errors = consumer.commit_sync().values()
+        confirmed = bool(errors) and all(error is None for error in errors)
+        outcome = [confirmed, polled_at, time.time_ns() // 1_000_000]
+        jobs += [[it.partition(), it.offset(), verdict(it), *outcome] for it in messages]
+    consumer.close()
+    return {"jobs": jobs}
+
+
+def follow(bootstrap, job):
+    settings = {"group.id": "followers", "group.protocol": "consumer"}
+    settings |= {"auto.offset.reset": "earliest", "auto.commit.interval.ms": 500}
+    consumer = Consumer({"bootstrap.servers": bootstrap, **settings})
+    consumer.subscribe(["delivered"])
+    rows = [row(message) for _ in rounds(job, 4) for message in available(consumer)]
+    consumer.close()
+    return {"followed": rows}
