@@ -56,6 +56,10 @@ pub enum PlantedBug {
     KeyUnblockedEarly,
     /// A released record lets the next record of its key pass.
     ReleaseUnblocksKey,
+    /// A released record is available at once.
+    BackoffIgnored,
+    /// A share group with `read_committed` gets aborted records.
+    AbortedJobDelivered,
     /// Keys are read without asking a quorum who leads (etcd #20418).
     ReadUnconfirmed,
     /// A forwarded write whose response is lost is reported as safe to retry.
@@ -209,7 +213,7 @@ impl PlantedBug {
 
     /// Those that show only with share groups.
     #[cfg(any(test, feature = "simulator"))]
-    pub const OF_QUEUES: [PlantedBug; 7] = [
+    pub const OF_QUEUES: [PlantedBug; 9] = [
         PlantedBug::AckConfirmedEarly,
         PlantedBug::DeliveryUnconfirmed,
         PlantedBug::AllLocksReleased,
@@ -217,6 +221,8 @@ impl PlantedBug {
         PlantedBug::DeadLetterDropped,
         PlantedBug::KeyUnblockedEarly,
         PlantedBug::ReleaseUnblocksKey,
+        PlantedBug::BackoffIgnored,
+        PlantedBug::AbortedJobDelivered,
     ];
 
     /// Those that show only where keys are used, beside all others.

@@ -50,7 +50,9 @@ impl Search<'_, '_> {
     /// which that is the same, and the offsets of their batch.
     fn run(&mut self, offsets: &Range<u64>, need: Need) -> Result<(bool, u64, Range<u64>), Stall> {
         let batch = self.cache.get(offsets.start, need, self.step)?;
-        if self.settings.read_committed && batch.is_aborted(self.step.log) {
+        let hides_aborted =
+            self.settings.read_committed && !is_planted(PlantedBug::AbortedJobDelivered);
+        if hides_aborted && batch.is_aborted(self.step.log) {
             return Ok((false, offsets.end.min(batch.offsets().end), batch.offsets()));
         }
         let (has_records, end) = batch.run(offsets);

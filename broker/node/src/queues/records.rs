@@ -207,6 +207,7 @@ impl Records {
         let factor = 2u64.saturating_pow(attempts.count.saturating_sub(1).into());
         match settings.retry_backoff_ms.saturating_mul(factor).min(settings.retry_backoff_max_ms) {
             0 => self.make_available(offsets, attempts),
+            _ if is_planted(PlantedBug::BackoffIgnored) => self.make_available(offsets, attempts),
             backoff_ms => {
                 let due_ms = now_ms.saturating_add(backoff_ms);
                 self.timer_ms = self.timer_ms.min(due_ms);

@@ -202,7 +202,8 @@ impl Ledger {
             !(is_hidden || dead.contains(offset) || self.jobs.get(offset).is_some_and(is_finished))
         });
         demand(FINISHED, left.is_none(), || {
-            format!("{rules:?}: offset {left:?} is {:?}", left.and_then(|it| self.jobs.get(it)))
+            let job = left.and_then(|it| self.jobs.get(it));
+            format!("{rules:?}: offset {left:?} is {job:?}; the dead letters are {dead:?}")
         })
     }
 
