@@ -167,7 +167,7 @@ pub enum PlantedBug {
 impl PlantedBug {
     /// All of them.
     #[cfg(any(test, feature = "simulator"))]
-    pub const ALL: [PlantedBug; 41] = [
+    pub const ALL: [PlantedBug; 42] = [
         PlantedBug::WatermarkLowered,
         PlantedBug::MessagesNotHeld,
         PlantedBug::MarkNotLowered,
@@ -184,6 +184,7 @@ impl PlantedBug {
         PlantedBug::LogDroppedEarly,
         PlantedBug::GapSkipped,
         PlantedBug::DeadGenerationCommits,
+        PlantedBug::AssignedBeforeRevoked,
         PlantedBug::ReopenedWithOldJournal,
         PlantedBug::LateMarkerObeyed,
         PlantedBug::UnverifiedBatchTaken,

@@ -64,6 +64,8 @@ pub(crate) enum Event {
     Fetch(usize),
     /// A member of a group acts.
     Consume(usize),
+    /// A member of the consumer group (KIP-848) acts.
+    Reconcile(usize),
     /// A producer with a transactional id acts.
     Transact(usize),
     /// A producer that behaves as a third-party library acts.

@@ -7,6 +7,7 @@ use synod_log::key::PartitionKey;
 use synod_wire::Str;
 
 use super::agenda::{MS, Micros, SECOND};
+use super::consumer_groups::{CONSUMERS, Consumer};
 use super::process::Input;
 use super::process::machine_of;
 use super::violation::{Checked, Violation};
@@ -39,11 +40,16 @@ struct Member {
     id: Str,
     /// The generation that it was told of last.
     generation: i32,
-    /// The broker that it asked last, and whether that has answered as its coordinator. It stays
-    /// with that one until it is refused, as long as others may know a newer one.
-    asked: usize,
-    is_answered: bool,
+    route: Route,
     doing: Doing,
+}
+
+/// The broker that a member asked last, and whether that has answered as its coordinator. It stays
+/// with that one until it is refused, as long as others may know a newer one.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Route {
+    asked: usize,
+    pub(crate) is_answered: bool,
 }
 
 #[derive(Debug)]
@@ -68,6 +74,7 @@ enum Doing {
 #[derive(Debug)]
 pub(crate) struct Groups {
     members: Vec<Member>,
+    pub(crate) consumers: [Consumer; CONSUMERS],
 }
 
 impl Default for Groups {
@@ -76,11 +83,13 @@ impl Default for Groups {
             group: index % GROUPS,
             id: Str::EMPTY,
             generation: -1,
-            asked: 0,
-            is_answered: false,
+            route: Route::default(),
             doing: Doing::Out,
         };
-        Groups { members: (0..GROUPS * MEMBERS).map(member).collect() }
+        Groups {
+            members: (0..GROUPS * MEMBERS).map(member).collect(),
+            consumers: Default::default(),
+        }
     }
 }
 
@@ -99,6 +108,7 @@ impl World {
             let at = self.now + self.random.below(300 * MS);
             self.agenda.add(at, Event::Consume(member));
         }
+        (0..CONSUMERS).for_each(|member| self.agenda.add(self.now, Event::Reconcile(member)));
     }
 
     /// A member looks at the answer that came, and asks the next thing.
@@ -147,7 +157,7 @@ impl World {
                     // again after a failover.
                     tell(&synced);
                     offsets.generation_told(member.group, member.generation, beginnings);
-                    member.is_answered = true;
+                    member.route.is_answered = true;
                     Doing::Idle { consumes: !synced.assignment.is_empty() }
                 }
                 Ok(Err(GroupError::UnknownMember)) => {
@@ -160,7 +170,7 @@ impl World {
                 Err(TryRecvError::Empty) => Doing::Beating(answer, consumes),
                 Ok(Err(error)) => after(member, error, consumes),
                 answered => {
-                    member.is_answered = answered.is_ok();
+                    member.route.is_answered = answered.is_ok();
                     Doing::Idle { consumes }
                 }
             },
@@ -171,7 +181,7 @@ impl World {
                     Some(Ok(())) => {
                         tell(&("committed", offset, newest));
                         offsets.committed(member.group, offset, member.generation, newest)?;
-                        member.is_answered = true;
+                        member.route.is_answered = true;
                         Doing::Idle { consumes: true }
                     }
                     Some(Err(error)) => after(member, *error, true),
@@ -184,7 +194,7 @@ impl World {
                 Ok(Ok(fetched)) => {
                     let offset = fetched.first().and_then(|it| it.offset.as_ref());
                     offsets.fetched(member.group, offset.map(|it| it.offset), floor)?;
-                    member.is_answered = true;
+                    member.route.is_answered = true;
                     Doing::Idle { consumes }
                 }
                 _ => Doing::Idle { consumes },
@@ -198,7 +208,7 @@ impl World {
         match answer {
             JoinAnswer { error: None, member: id, joined: Some(joined) } => {
                 (member.id, member.generation) = (id, joined.generation);
-                member.is_answered = true;
+                member.route.is_answered = true;
                 let shares = joined.members.iter().enumerate().map(|(place, it)| {
                     let share = if place == 0 { "consume" } else { "" };
                     (it.id.clone(), Bytes::from_static(share.as_bytes()))
@@ -276,23 +286,34 @@ impl World {
         Claim { group: name(*group), member: id.clone(), instance: None, generation: *generation }
     }
 
-    /// Sends a request to the coordinator, or now and then to another broker.
     fn ask_coordinator<T: Send + 'static>(
         &mut self,
         index: usize,
         request: impl FnOnce(Reply<T>) -> GroupRequest,
     ) -> Option<mpsc::Receiver<T>> {
-        let partition = partition_of(&name(self.groups.members[index].group), OFFSETS_PARTITIONS);
+        let Member { group, mut route, .. } = self.groups.members[index];
+        let answer = self.send_to_coordinator(&name(group), &mut route, request);
+        self.groups.members[index].route = route;
+        answer
+    }
+
+    /// Sends a request to the coordinator, or now and then to another broker.
+    pub(crate) fn send_to_coordinator<T: Send + 'static>(
+        &mut self,
+        group: &str,
+        route: &mut Route,
+        request: impl FnOnce(Reply<T>) -> GroupRequest,
+    ) -> Option<mpsc::Receiver<T>> {
+        let partition = partition_of(group, OFFSETS_PARTITIONS);
         let key = PartitionKey { topic: OFFSETS_ID, partition };
         let leader = machine_of(self.controller.get(key)?.ballot.node.0);
         let astray = self.random.chance(20);
-        let member = &mut self.groups.members[index];
         let broker = match astray {
             true => self.random.index(self.machines.len()),
-            false if std::mem::take(&mut member.is_answered) => member.asked,
+            false if std::mem::take(&mut route.is_answered) => route.asked,
             false => leader,
         };
-        member.asked = broker;
+        route.asked = broker;
         let (reply, answer) = Reply::channel();
         let input = Input::Serve(key, Box::new(request(reply)));
         let at = self.now + self.random.range(100, 2 * MS as Micros);

@@ -34,6 +34,7 @@ mod calls;
 mod cli;
 mod clients;
 mod compaction;
+mod consumer_groups;
 mod controller;
 mod copies;
 mod corruption;

@@ -55,6 +55,9 @@ impl Setting {
             .topic_defaults
             .insert("min.insync.replicas".into(), options.tuning.min_in_sync.to_string());
         config.group_defaults.extend(GROUP_BOUNDS.map(|(name, it)| (name.into(), it.into())));
+        for (name, ms) in [("session.timeout", "1000"), ("assignment.interval", "50")] {
+            config.group_defaults.insert(format!("group.consumer.{name}.ms"), ms.into());
+        }
         config.storage.carrier_size.0 = u64::from(options.wal);
         let config = Arc::new(config);
         let topic_config = Arc::new(topic_config(&config, options));
@@ -92,8 +95,11 @@ impl Setting {
             initial_rebalance_delay: Duration::from_millis(50),
             ..GroupConfig::default()
         });
-        let coordinate =
-            move |_, log| Coordinator::new(log, config.clone(), Arc::default(), Shown::default());
+        let statics = Arc::new(StaticConfigs::new(&self.config).unwrap_or_default());
+        let coordinate = move |_, log| {
+            Coordinator::new(log, config.clone(), Arc::default(), Shown::default())
+                .with_statics(statics.clone(), BrokerId(0))
+        };
         let ended = ended.clone();
         let coordinate_transactions = move |_, log| {
             let ended = ended.clone();

@@ -197,6 +197,7 @@ fn planted_bugs_are_found() {
         ("answered-before-decided", 14),
         ("snapshot-part-missing", 9),
         ("dead-generation-commits", 18),
+        ("assigned-before-revoked", 1),
         ("reopened-with-old-journal", 9),
         ("read-unconfirmed", 77),
         ("forwarded-write-repeated", 17),

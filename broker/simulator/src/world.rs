@@ -252,6 +252,7 @@ impl World {
             }
             Event::Fetch(consumer) => self.fetch(consumer),
             Event::Consume(member) => self.consume(member),
+            Event::Reconcile(member) => self.send_heartbeat(member),
             Event::Transact(writer) => {
                 self.transact(writer);
                 Ok(())

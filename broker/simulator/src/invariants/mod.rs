@@ -13,6 +13,7 @@
 //! | S9 last stable offset | after each turn of a leader |
 //! | S11 transactions are whole | for each marker, and at the end over all that was written |
 //! | S12 committed offsets | for each answer to a member of a group |
+//! | S13 one owner per partition | for each accepted heartbeat in a consumer group |
 //! | S15 state matches its log | the metadata image after each turn, producers at the end |
 //! | S16 definite errors | at the end |
 //! | S17 faulty never denies | at each restart, and by S1 and S10 |
@@ -42,6 +43,7 @@ pub(super) mod s09_stable_offset;
 pub(super) mod s10_fetched;
 pub(super) mod s11_transactions;
 pub(super) mod s12_offsets;
+pub(super) mod s13_one_owner;
 pub(super) mod s15_producers;
 pub(super) mod s15_state;
 pub(super) mod s16_definite;
@@ -69,6 +71,7 @@ use self::s07_order::Order;
 use self::s09_high_watermark::HighWatermark;
 use self::s09_stable_offset::StableOffset;
 use self::s12_offsets::Offsets;
+use self::s13_one_owner::Owners;
 use self::s15_producers::Producers;
 use self::s15_state::ExpectedState;
 use self::s17_corruption::Corruption;
@@ -98,6 +101,7 @@ pub(crate) struct Invariants {
     pub(crate) corruption: Corruption,
     pub(crate) deletion: Deletion,
     pub(crate) offsets: Offsets,
+    pub(crate) owners: Owners,
     pub(crate) state: ExpectedState,
     pub(crate) producers: Producers,
     pub(crate) quorums: Quorums,
