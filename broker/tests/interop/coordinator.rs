@@ -183,7 +183,12 @@ impl Scene {
     }
 
     /// Lets the members finish, and judges all that happened.
-    pub(crate) fn judge(mut self) {
+    pub(crate) fn judge(self) {
+        self.judge_with(Vec::new());
+    }
+
+    /// As [`Scene::judge`], with members that were stopped earlier.
+    pub(crate) fn judge_with(mut self, stopped: Vec<Member>) {
         let end = |scene: &Scene, at| scene.world.end(&scene.job.topic, at);
         let ends: Committed = (0..PARTITIONS).map(|at| (at, end(&self, at))).collect();
         self.until("all is processed", |scene| {
@@ -193,7 +198,7 @@ impl Scene {
         File::create(&self.job.stop).expect("the sign to stop");
         let mut processed = BTreeSet::new();
         let mut count = 0;
-        for member in std::mem::take(&mut self.members) {
+        for member in std::mem::take(&mut self.members).into_iter().chain(stopped) {
             let places = member.join();
             assert!(!places.is_empty(), "a member got nothing to do");
             count += places.len();

@@ -165,19 +165,3 @@ fn group_of_java() {
 fn group_of_franz_go() {
     survives(Client::FranzGo);
 }
-
-#[test]
-#[ignore = "interop"]
-fn librdkafka_hears_that_the_newer_protocol_is_not_served() {
-    let broker = Broker::start();
-    let script = "
-import sys, confluent_kafka
-settings = {'bootstrap.servers': sys.argv[1], 'group.id': 'g', 'group.protocol': 'consumer'}
-consumer = confluent_kafka.Consumer(settings)
-consumer.subscribe(['orders'])
-print(consumer.poll(60).error())";
-    let mut python = std::process::Command::new("python3");
-    python.env("PYTHONPATH", super::install::python("confluent-kafka.txt"));
-    let output = python.args(["-c", script, broker.kafka()]).output().expect("Python runs");
-    assert!(String::from_utf8_lossy(&output.stdout).contains("not supported"), "{output:?}");
-}

@@ -16,6 +16,8 @@ use crate::interop::world::World;
 pub(crate) enum Library {
     Own,
     Other(Client),
+    /// With `group.protocol=consumer`.
+    ConsumerProtocol(Client),
 }
 
 /// What a group's members have in common.
@@ -51,9 +53,11 @@ impl Member {
                 let brokers = world.brokers.bootstrap();
                 thread::spawn(move || runtime.block_on(own(&job, brokers)))
             }
-            Library::Other(client) => {
+            Library::Other(client) | Library::ConsumerProtocol(client) => {
+                let protocol =
+                    if library == Library::Other(client) { "classic" } else { "consumer" };
                 client.install();
-                thread::spawn(move || other(client, &job, &bootstrap))
+                thread::spawn(move || other(client, protocol, &job, &bootstrap))
             }
         };
         Member { library, running }
@@ -90,11 +94,12 @@ async fn own(job: &Job, brokers: Vec<String>) -> Vec<(i32, i64)> {
     places
 }
 
-fn other(client: Client, job: &Job, bootstrap: &str) -> Vec<(i32, i64)> {
+fn other(client: Client, protocol: &str, job: &Job, bootstrap: &str) -> Vec<(i32, i64)> {
     let job = json!({
         "do": "follow",
         "topic": job.topic,
         "group": job.group,
+        "group_protocol": protocol,
         "assignor": job.assignor.name(),
         "commit_ms": COMMIT_INTERVAL.as_millis() as u64,
         "session_ms": SESSION_TIMEOUT.as_millis() as u64,

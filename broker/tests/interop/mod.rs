@@ -10,6 +10,7 @@ mod client;
 mod combined;
 mod compaction;
 mod connect;
+mod consumer_protocol;
 mod coordinator;
 mod corpus;
 mod empty_batches;

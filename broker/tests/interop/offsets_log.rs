@@ -8,6 +8,7 @@ use synod_client::cluster::{Isolation, OffsetSpec, TopicPartition};
 use synod_client::consumer::{Consumer, ConsumerConfig, ConsumerRecord, Start};
 use synod_client::wire::consumer_protocol::Assignment;
 use synod_client::wire::offsets_topic::{GroupMetadataValue, OffsetCommitValue, OffsetsKey};
+use synod_wire::modern_groups::{ModernRecord, Part};
 
 use crate::interop::world::World;
 
@@ -23,6 +24,8 @@ pub(crate) struct OffsetsLog {
     generations: BTreeMap<i32, Owners>,
     /// Which member led the group, by generation.
     leaders: BTreeMap<i32, String>,
+    /// In a consumer group, the member that has each partition.
+    holders: BTreeMap<i32, String>,
     /// Commits of less than was committed before: the doing of a client that sends an older one
     /// again after a newer one.
     pub(crate) steps_back: Vec<String>,
@@ -36,12 +39,12 @@ impl OffsetsLog {
         let mut log = OffsetsLog::default();
         for record in world.runtime.block_on(records(world)) {
             let Some(key) = record.key.clone() else { continue };
-            match OffsetsKey::decode(key).expect("a key") {
+            match OffsetsKey::decode(key.clone()).expect("a key") {
                 OffsetsKey::Offset(key) if *key.group == *group => {
                     log.note_commit(key.partition, &record);
                 }
                 OffsetsKey::Group(key) if *key.group == *group => log.note_group(&record),
-                _ => {}
+                _ => log.note_modern(group, &key, &record),
             }
         }
         log
@@ -97,6 +100,21 @@ impl OffsetsLog {
             self.steps_back.push(format!(
                 "{at}: partition {partition} goes from {before} to {now} after {newest:?}"
             ));
+        }
+    }
+
+    /// In a consumer group, no record may give a partition to a member while another has it.
+    fn note_modern(&mut self, group: &str, key: &[u8], record: &ConsumerRecord) {
+        let decoded = ModernRecord::decode(key, record.value.as_deref()).expect("a record");
+        let part = decoded.filter(|it| *it.group == *group).map(|it| it.part);
+        let Some(Part::Current(member, current)) = part else { return };
+        self.holders.retain(|_, holder| *holder != *member);
+        let topics = current.iter().flat_map(|it| it.assigned.iter().chain(&it.revoking));
+        for partition in topics.flat_map(|it| &it.partitions) {
+            if let Some(other) = self.holders.insert(*partition, member.to_string()) {
+                let at = record.offset;
+                self.faults.push(format!("{at}: {member} and {other} both have {partition}"));
+            }
         }
     }
 

@@ -13,6 +13,7 @@ mod hanging;
 mod idempotence;
 mod members;
 mod metadata;
+mod modern_groups;
 mod offsets;
 mod produce;
 mod quorum;
@@ -41,6 +42,7 @@ pub(crate) fn run_all(run: &mut Run) {
     hanging::run(run);
     groups::run(run);
     committed::run(run);
+    modern_groups::run(run);
     topic_ids::run(run);
     twice::run(run);
     entrances::run(run);

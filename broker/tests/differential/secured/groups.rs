@@ -12,10 +12,10 @@ use kafka_protocol::messages::offset_fetch_request::{
     OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
 };
 use kafka_protocol::messages::{
-    ConsumerGroupHeartbeatRequest, DeleteGroupsRequest, DescribeGroupsRequest,
-    FindCoordinatorRequest, GroupId, HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest,
-    ListGroupsRequest, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest,
-    SyncGroupRequest,
+    ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest, DeleteGroupsRequest,
+    DescribeGroupsRequest, FindCoordinatorRequest, GroupId, HeartbeatRequest, JoinGroupRequest,
+    LeaveGroupRequest, ListGroupsRequest, OffsetCommitRequest, OffsetDeleteRequest,
+    OffsetFetchRequest, ShareGroupDescribeRequest, ShareGroupHeartbeatRequest, SyncGroupRequest,
 };
 
 use super::topics::MIXED;
@@ -38,6 +38,7 @@ pub(super) fn run(trial: &mut Trial) {
     let find = FindCoordinatorRequest::default().with_coordinator_keys(each(GROUPS, text));
     trial.under("groups", 6, &find, &["describe group g*", "all txn *, all cluster"]);
     members(trial);
+    modern_members(trial);
     commits(trial);
     lookups(trial);
     administration(trial);
@@ -85,8 +86,34 @@ fn members(trial: &mut Trial) {
     trial.under("", 2, &leave.clone().with_member_id(member.clone()), &["describe group m"]);
     let members = vec![MemberIdentity::default().with_member_id(member)];
     trial.row("", 3..=5, &leave.with_members(members), "read group m");
-    // It is refused to all, by the oracle too, whose newer protocol is switched off.
-    trial.row("", 0..=1, &ConsumerGroupHeartbeatRequest::default().with_group_id(group("m")), "");
+}
+
+/// Both groups are deleted afterwards, since later cases list all groups.
+fn modern_members(trial: &mut Trial) {
+    let topics = Some(vec![topic_name("t")]);
+    let beat = ConsumerGroupHeartbeatRequest::default()
+        .with_group_id(group("consumers"))
+        .with_member_id(text("a"))
+        .with_rebalance_timeout_ms(300_000)
+        .with_subscribed_topic_names(topics.clone())
+        .with_topic_partitions(Some(Vec::new()));
+    trial.until(1, &beat, |it| it.assignment.iter().any(|it| !it.topic_partitions.is_empty()));
+    trial.row("", 0..=1, &beat, "read group consumers, describe topic t");
+    let describe = ConsumerGroupDescribeRequest::default().with_group_ids(vec![group("consumers")]);
+    trial.row("", 0..=1, &describe, "describe group consumers, describe topic t");
+    trial.admin.call(1, &beat.with_member_epoch(-1));
+
+    let beat = ShareGroupHeartbeatRequest::default()
+        .with_group_id(group("members"))
+        .with_member_id(text("a"))
+        .with_subscribed_topic_names(topics);
+    trial.until(1, &beat, |it| it.assignment.iter().any(|it| !it.topic_partitions.is_empty()));
+    trial.row("", 1..=1, &beat, "read group members, describe topic t");
+    let describe = ShareGroupDescribeRequest::default().with_group_ids(vec![group("members")]);
+    trial.row("", 1..=1, &describe, "describe group members, describe topic t");
+    trial.admin.call(1, &beat.with_member_epoch(-1));
+    let both = each(&["consumers", "members"], group);
+    trial.case("of both new types", 2, &DeleteGroupsRequest::default().with_groups_names(both));
 }
 
 fn commits(trial: &mut Trial) {

@@ -51,6 +51,8 @@ type job struct {
 	Workers    int      `json:"workers"`
 	Together   int      `json:"together"`
 	PaceMs     int      `json:"pace_ms"`
+	CommitMs   int      `json:"commit_ms"`
+	Stop       string   `json:"stop"`
 	Ready      string   `json:"ready"`
 	Running    string   `json:"running"`
 	security
@@ -74,6 +76,8 @@ func main() {
 	for _, job := range request.Jobs {
 		ctx, cancel := context.WithTimeout(context.Background(), 2*wait)
 		switch job.Do {
+		case "follow":
+			results = append(results, follow(request.Bootstrap, job))
 		case "produce":
 			results = append(results, produce(ctx, request.Bootstrap, job))
 		case "consume":
@@ -251,6 +255,25 @@ func group(bootstrap string, job job) any {
 			}
 			return places
 		}
+	}
+}
+
+// follow reads as a member that uses the consumer protocol (KIP-848) until the file "stop" exists.
+func follow(bootstrap string, job job) any {
+	optIn := context.WithValue(context.Background(), "opt_in_kafka_next_gen_balancer_beta", true)
+	client := connect(bootstrap, kgo.WithContext(optIn), kgo.ConsumerGroup(job.Group), kgo.ConsumeTopics(job.Topic),
+		kgo.AutoCommitInterval(time.Duration(job.CommitMs)*time.Millisecond))
+	defer client.Close()
+	places := [][2]int64{}
+	for {
+		if _, err := os.Stat(job.Stop); err == nil {
+			return places
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
+		client.PollFetches(ctx).EachRecord(func(message *kgo.Record) {
+			places = append(places, [2]int64{int64(message.Partition), message.Offset})
+		})
+		cancel()
 	}
 }
 

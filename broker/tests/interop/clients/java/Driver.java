@@ -254,10 +254,14 @@ public final class Driver {
             case "cooperative-sticky" -> CooperativeStickyAssignor.class.getName();
             default -> throw new IllegalArgumentException("unknown assignor " + job.get("assignor"));
         };
-        Map<String, Object> config = Map.of("bootstrap.servers", bootstrap, "group.id", job.get("group").asText(),
-            "partition.assignment.strategy", assignor, "auto.offset.reset", "earliest",
-            "auto.commit.interval.ms", job.get("commit_ms").asInt(), "session.timeout.ms", job.get("session_ms").asInt(),
-            "heartbeat.interval.ms", job.get("commit_ms").asInt());
+        String protocol = job.path("group_protocol").asText("classic");
+        Map<String, Object> config = new HashMap<>(Map.of("bootstrap.servers", bootstrap,
+            "group.id", job.get("group").asText(), "group.protocol", protocol, "auto.offset.reset", "earliest",
+            "auto.commit.interval.ms", job.get("commit_ms").asInt()));
+        if (protocol.equals("classic")) {
+            config.putAll(Map.of("partition.assignment.strategy", assignor,
+                "session.timeout.ms", job.get("session_ms").asInt(), "heartbeat.interval.ms", job.get("commit_ms").asInt()));
+        }
         File stop = new File(job.get("stop").asText());
         ArrayNode places = JSON.createArrayNode();
         ByteArrayDeserializer deserializer = new ByteArrayDeserializer();

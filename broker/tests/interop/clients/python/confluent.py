@@ -112,14 +112,17 @@ def group(bootstrap, job):
 
 def follow(bootstrap, job):
     """Reads as a member until the file "stop" is there, whatever happens to brokers meanwhile."""
+    classic = {
+        "partition.assignment.strategy": job["assignor"],
+        "session.timeout.ms": job["session_ms"],
+        "heartbeat.interval.ms": job["commit_ms"],
+    }
     consumer = Consumer({
         "bootstrap.servers": bootstrap,
         "group.id": job["group"],
-        "partition.assignment.strategy": job["assignor"],
         "auto.offset.reset": "earliest",
         "auto.commit.interval.ms": job["commit_ms"],
-        "session.timeout.ms": job["session_ms"],
-        "heartbeat.interval.ms": job["commit_ms"],
+        **({"group.protocol": "consumer"} if job.get("group_protocol") == "consumer" else classic),
     })
     consumer.subscribe([job["topic"]])
     places = []
