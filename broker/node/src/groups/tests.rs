@@ -139,6 +139,7 @@ impl Lab {
         if self.confirming {
             reads.handle_confirmed(self.questions);
         }
+        self.coordinator.handle_answered();
         let is_same = !self.replaying || *self.coordinator.state() == self.replay();
         assert!(is_same, "live state and replay differ");
         assert_eq!(self.coordinator.log().end(), self.log.len() as u64);

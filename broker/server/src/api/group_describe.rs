@@ -138,7 +138,7 @@ fn members(context: &Context, group: &ModernGroup) -> Vec<Member> {
             client_host: member.client_host.clone(),
             subscribed_topic_names: member.topics.clone(),
             subscribed_topic_regex: Some(member.regex.clone().unwrap_or_default()),
-            assignment: named(&current.assigned),
+            assignment: named(&group.held_by(id)),
             target_assignment: named(group.target(id)),
             member_type: member.classic.is_none().into(),
         }

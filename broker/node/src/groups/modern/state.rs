@@ -118,6 +118,12 @@ impl ModernGroup {
         self.current.get(member).cloned().unwrap_or_default()
     }
 
+    /// The partitions that a member has assigned or has yet to revoke.
+    #[must_use]
+    pub fn held_by(&self, member: &Str) -> Vec<TopicPartitions> {
+        by_topic(held(&self.current(member)).into_iter().map(|partition| (partition, None)))
+    }
+
     /// The partitions that a member is to end up with.
     #[must_use]
     pub fn target(&self, member: &Str) -> &[TopicPartitions] {
@@ -270,10 +276,7 @@ impl ModernGroup {
         if self.is_share {
             return;
         }
-        let [old, new] = [old, new].map(|current| {
-            let lists = current.into_iter().flat_map(|it| [&it.assigned, &it.revoking]);
-            lists.flat_map(|list| partitions(list)).collect::<BTreeSet<_>>()
-        });
+        let [old, new] = [old, new].map(|current| current.map(held).unwrap_or_default());
         for partition in old.symmetric_difference(&new) {
             let count = self.held.get(partition).copied().unwrap_or_default();
             let count = if new.contains(partition) { count + 1 } else { count - 1 };
@@ -305,6 +308,10 @@ pub(super) fn size_of(part: &Part) -> u64 {
         _ => return 0,
     };
     PART_SIZE + own
+}
+
+fn held(current: &CurrentAssignment) -> BTreeSet<Partition> {
+    partitions(&current.assigned).chain(partitions(&current.revoking)).collect()
 }
 
 pub(super) fn partitions(topics: &[TopicPartitions]) -> impl Iterator<Item = Partition> {

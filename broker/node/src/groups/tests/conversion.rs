@@ -97,7 +97,8 @@ fn empty_group_takes_the_type_of_its_next_member_and_keeps_its_offsets() {
     assert_eq!(new.beat(&mut lab), [0, 1]);
     new.leave(&mut lab, -1);
     assert_eq!(lab.listed(), Some((GroupType::Consumer, "Empty")));
-    lab.stable(1);
+    let (id, answer) = lab.send_new_join();
+    lab.send_sync(claim(&id, joined(&answer.now()).generation), &[]).now().unwrap();
     lab.take_over();
     assert_eq!(lab.listed(), Some((GroupType::Classic, "Stable")));
     assert!(lab.coordinator.state().group("g").unwrap().modern.is_none());
