@@ -80,8 +80,7 @@ fn until(wanted: &str, mut ask: impl FnMut() -> Answer<String>) -> Answer<String
 
 fn describe(run: &Run, group: &str) -> Answer<String> {
     let request = ConsumerGroupDescribeRequest::default().with_group_ids(vec![group_id(group)]);
-    let mut group = run.call(1, &request)?.groups.remove(0);
-    group.members.sort_by_key(|it| it.member_epoch);
+    let group = run.call(1, &request)?.groups.remove(0);
     let mut members = Vec::from_iter(group.members.iter().map(|it| {
         let [assigned, target] = [&it.assignment, &it.target_assignment].map(|assignment| {
             list(&assignment.topic_partitions, |it| {
@@ -345,7 +344,7 @@ fn bad_share_heartbeats(run: &mut Run, topic: &str) {
         ("epoch 1 in an unknown group", |it| it.member_epoch = 1),
     ];
     for (case, change) in cases {
-        let mut request = worker(&run.topic("workers-bad"), "a", topic);
+        let mut request = worker(&run.topic("modern-share-bad"), "a", topic);
         change(&mut request);
         run.note(&format!("share heartbeat, {case}"), share(run, &mut request));
     }
@@ -355,7 +354,7 @@ fn bad_share_heartbeats(run: &mut Run, topic: &str) {
 }
 
 fn a_share_group_lives(run: &mut Run, topic: &str) {
-    let group = run.topic("workers");
+    let group = run.topic("modern-share");
     let [mut a, mut b] = ["a", "b"].map(|id| worker(&group, id, topic));
     run.note("share group: a joins", until("Some(2)", || share(run, &mut a)));
     run.note("share group: b joins", until("Some(1)", || share(run, &mut b)));
@@ -374,7 +373,7 @@ fn a_share_group_lives(run: &mut Run, topic: &str) {
         let answer = share(run, &mut member.with_member_epoch(-1));
         run.note(&format!("share group: {name} leaves"), answer);
     }
-    let mut consumer = joining(run, "workers", "c", topic);
+    let mut consumer = joining(run, "modern-share", "c", topic);
     run.note("share group: a consumer joins", beat(run, &mut consumer));
     let outsider = consumer.with_member_epoch(-1).with_member_id(text(""));
     for version in [8, 9] {
@@ -384,7 +383,7 @@ fn a_share_group_lives(run: &mut Run, topic: &str) {
         );
     }
     run.note("share group: offset deleted", delete_offset(run, &group, topic));
-    let mut script = Script::new(run, "workers");
+    let mut script = Script::new(run, "modern-share");
     let answer = script.join(&mut script.member(run, "old"), 9);
     run.note("share group: a classic member joins", answer);
     run.note("share group: empty, described", describe_share(run, &group));

@@ -63,6 +63,10 @@ const PARTS: [(&str, &[&str]); 5] = [
     ),
 ];
 
+/// Tests that are about consumer groups and use the brokers, not librdkafka's mock of them.
+const OF_GROUPS: &str = "0018 0026 0029 0030 0033 0045 0050 0056 0069 0073 0089 0091 0093 0099 0102 \
+    0103 0113 0116 0118 0122 0130 0153";
+
 /// Its time limits are for machines that do nothing else.
 const SLOW: &str = "test.timeout.multiplier=3";
 
@@ -75,6 +79,18 @@ const SHARE: Versions = ("4.11.1", "4.3.0");
 
 pub(super) fn suite() -> Suite {
     of_scenario("librdkafka", CLASSIC, "default", &["--set", "num_partitions=4"])
+}
+
+/// Its tests of consumer groups, with `group.protocol=consumer` (KIP-848).
+pub(super) fn consumer_protocol_suite() -> Suite {
+    let Suite { mut tests, command, .. } = suite();
+    tests.retain(|test| OF_GROUPS.contains(number(test)) || test.contains("Group"));
+    let command = move |test: &str, bootstrap: &str| {
+        let mut command = command(test, bootstrap);
+        command.env("TEST_CONSUMER_GROUP_PROTOCOL", "consumer").env("TEST_KAFKA_VERSION", "4.0.0");
+        command
+    };
+    Suite { name: "librdkafka-consumer", tests, command: Box::new(command), ..suite() }
 }
 
 /// Its tests for clusters where topics are not created by themselves.

@@ -74,11 +74,15 @@ fn suites_of_the_clients() {
     let suites = [
         franz_go::suite(),
         librdkafka::suite(),
+        librdkafka::consumer_protocol_suite(),
         librdkafka::suite_without_creation(),
         librdkafka::share_suite(),
     ];
     for mut suite in suites {
-        suite.tests.retain(|test| only.as_ref().is_none_or(|only| test.contains(only)));
+        let name = suite.name;
+        suite.tests.retain(|test| {
+            only.as_ref().is_none_or(|only| format!("{name}: {test}").contains(only))
+        });
         for (test, end, log) in run(&suite, &known) {
             let case = suite.case(test);
             let known = if end == End::Passed { None } else { expected.expected(&case) };
