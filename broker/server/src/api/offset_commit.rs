@@ -63,12 +63,9 @@ pub(super) async fn handle(
             };
             let error_code = match (allowed.and(checked), &mut outcomes) {
                 (Err(code), _) | (_, &mut Err(code)) => code,
-                (_, Ok(outcomes)) => match outcomes.next().map(code_of) {
-                    Some(ErrorCode::GROUP_ID_NOT_FOUND) if !has_member_epoch => {
-                        ErrorCode::ILLEGAL_GENERATION
-                    }
-                    code => code.unwrap_or(ErrorCode::UNKNOWN_SERVER_ERROR),
-                },
+                (_, Ok(outcomes)) => {
+                    outcomes.next().map_or(ErrorCode::UNKNOWN_SERVER_ERROR, code_of)
+                }
             };
             let partition_index = partition.partition_index;
             OffsetCommitResponsePartition { partition_index, error_code }

@@ -126,14 +126,13 @@ impl Coordinator {
     }
 
     pub(in crate::groups) fn join_modern(&mut self, join: Join, reply: Reply<JoinAnswer>) {
-        let given = join.member.clone();
-        let id = if given.is_empty() { join.new_member.clone() } else { given.clone() };
+        let id = if join.member.is_empty() { &join.new_member } else { &join.member }.clone();
         let (member, own) = (id.clone(), id.clone());
         let reply = Reply::new(move |outcome| {
             reply.send(match outcome {
                 Ok(joined) => JoinAnswer { error: None, member, joined: Some(joined) },
                 Err(error @ GroupError::MemberIdRequired) => JoinAnswer::refused(error, member),
-                Err(error) => JoinAnswer::refused(error, given),
+                Err(error) => JoinAnswer::refused(error, Str::EMPTY),
             });
         });
         self.change(join.group.clone(), id, false, reply, move |draft| {
