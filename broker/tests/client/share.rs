@@ -115,7 +115,8 @@ async fn implicit_members_receive_every_record_once() {
 #[tokio::test]
 async fn released_records_and_those_held_at_close_are_delivered_again() {
     let broker = broker();
-    let (topic, group) = (filled(&broker, 1, 5).await, group(&broker, &[]).await);
+    let topic = filled(&broker, 1, 5).await;
+    let group = group(&broker, &[("share.record.lock.duration.ms", "60000")]).await;
     let first = subscribed(&broker, explicit(&group), &topic).await;
     let records = take(&first, 5).await;
     for (index, kind) in [(2, Reject), (1, Release), (0, Accept)] {
@@ -133,8 +134,8 @@ async fn released_records_and_those_held_at_close_are_delivered_again() {
     assert!(first.close().await.values().all(Result::is_ok));
 
     let second = subscribed(&broker, explicit(&group), &topic).await;
-    // Sooner than the lock of 30 seconds expires.
-    let rest = second.poll(Duration::from_secs(25)).await.expect("polled");
+    // Sooner than the lock would expire.
+    let rest = second.poll(Duration::from_secs(50)).await.expect("polled");
     assert_eq!(deliveries(&rest), [(4, 2)]);
     second.acknowledge(&rest[0], Accept).await.expect("confirmed");
     until_no_lag(&broker, &group).await;

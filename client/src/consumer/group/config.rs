@@ -8,6 +8,11 @@ use synod_wire::assignor::Assignor;
 use crate::Error;
 
 /// How the members of a consumer group get their partitions.
+///
+/// ```
+/// use synod_client::consumer::{GroupConfig, GroupProtocol};
+/// let group = GroupConfig::new("billing").protocol(GroupProtocol::Consumer);
+/// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum GroupProtocol {
     /// All members rejoin for every rebalance, and one of them assigns.

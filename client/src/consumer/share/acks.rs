@@ -13,6 +13,15 @@ use crate::cluster::{PerPartition, TopicPartition};
 pub(super) const GAP: i8 = 0;
 
 /// The outcome of processing a record of a share group.
+///
+/// ```no_run
+/// use synod_client::consumer::{Acknowledgement, ShareConsumer, ShareRecord};
+/// # fn example(consumer: ShareConsumer, record: ShareRecord) {
+/// if record.value.is_none() {
+///     consumer.acknowledge(&record, Acknowledgement::Reject);
+/// }
+/// # }
+/// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Acknowledgement {
     /// The record is processed and is not delivered again.
@@ -27,6 +36,15 @@ pub enum Acknowledgement {
 
 /// The broker's response to an acknowledgement. Await it or drop it: the acknowledgement is sent
 /// either way.
+///
+/// ```no_run
+/// use synod_client::consumer::{Acknowledgement, ShareConsumer, ShareRecord};
+/// # async fn example(consumer: ShareConsumer, record: ShareRecord) {
+/// if let Err(error) = consumer.acknowledge(&record, Acknowledgement::Accept).await {
+///     eprintln!("offset {} may be delivered again: {error}", record.offset);
+/// }
+/// # }
+/// ```
 #[derive(Debug)]
 pub struct Confirmation(watch::Receiver<Option<Result<(), Error>>>);
 

@@ -6,6 +6,11 @@ use std::time::Duration;
 use crate::Error;
 
 /// How the records of a [`ShareConsumer`](super::ShareConsumer) are accepted.
+///
+/// ```
+/// use synod_client::consumer::{AcknowledgementMode, ShareConfig};
+/// let config = ShareConfig::new("mailers").acknowledgement_mode(AcknowledgementMode::Explicit);
+/// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum AcknowledgementMode {
     /// The next poll or commit accepts the returned records that are not acknowledged by then.

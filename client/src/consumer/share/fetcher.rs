@@ -117,6 +117,9 @@ impl Plan<'_> {
                 session.partitions = Arc::new(by_leader.remove(broker).unwrap_or_default());
             }
         }
+        // A broker that has failed is retried slowly, but its successor must be found quickly.
+        let has_failed = |it: &Session| !it.partitions.is_empty() && it.retry_at > self.now;
+        state.routes.wants_refresh |= state.sessions.values().any(has_failed);
         if let Some(at) = state.routes.resume_at() {
             self.is_due(at);
         }

@@ -32,6 +32,12 @@ pub use acks::{Acknowledgement, Confirmation};
 pub use config::{AcknowledgementMode, ShareConfig};
 
 /// One delivery of a record to a [`ShareConsumer`]. It dereferences to the record.
+///
+/// ```no_run
+/// # fn example(record: synod_client::consumer::ShareRecord) {
+/// println!("offset {}, attempt {}", record.offset, record.delivery_count);
+/// # }
+/// ```
 #[derive(Debug, Clone)]
 pub struct ShareRecord {
     /// The record.

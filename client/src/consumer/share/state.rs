@@ -1,6 +1,6 @@
 //! The state that a share consumer has in common with its task: sessions, and locked records.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -58,6 +58,8 @@ struct Lock {
     source: Arc<Source>,
     offset: i64,
     since: Instant,
+    /// The broker has delivered the record to this consumer again.
+    is_superseded: bool,
 }
 
 #[derive(Debug)]
@@ -185,7 +187,9 @@ impl State {
         {
             return Err("the record's lock was lost with the share session");
         }
-        if self.lock_duration.is_some_and(|duration| now > lock.since + duration) {
+        if lock.is_superseded
+            || self.lock_duration.is_some_and(|duration| now > lock.since + duration)
+        {
             return Err("the record's lock has expired");
         }
         Ok(())
@@ -243,12 +247,27 @@ impl State {
             session.push_ack((source.key, &source.name), offsets, kind, now);
         }
         self.error = acquired.error.or(self.error.take());
+        // The acknowledgement of an earlier delivery must not decide the new one.
+        let again = acquired.records.iter().filter(|record| record.delivery_count > 1);
+        let again: BTreeSet<_> = again.map(|record| record.offset).collect();
+        if !again.is_empty() {
+            for lock in self.locks.values_mut().filter(|lock| lock.source.key == source.key) {
+                lock.is_superseded |= again.contains(&lock.offset);
+            }
+        }
         let source = Arc::new(source);
         let first_id = NEXT_ID.fetch_add(acquired.records.len() as u64, Ordering::Relaxed);
         for (id, record) in (first_id..).zip(&mut acquired.records) {
             record.id = id;
-            self.locks
-                .insert(id, Lock { source: source.clone(), offset: record.offset, since: now });
+            self.locks.insert(
+                id,
+                Lock {
+                    source: source.clone(),
+                    offset: record.offset,
+                    since: now,
+                    is_superseded: false,
+                },
+            );
         }
         self.ready.append(&mut acquired.records);
     }
