@@ -36,5 +36,7 @@ mod reader;
 mod service;
 mod store;
 mod tail;
+#[cfg(test)]
+mod tests;
 
 pub use service::kind;
