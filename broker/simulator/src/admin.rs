@@ -10,6 +10,7 @@ use super::groups::{OFFSETS_ID, OFFSETS_PARTITIONS, is_of_groups};
 use super::kv::{KV_TOPICS, STORE_KEY};
 use super::process::Input;
 use super::queues::{JOBS_KEY, is_of_queues};
+use super::scheduled::{SOURCE_KEY, is_of_schedules};
 use super::transactions::{self, DATA_ID, DATA_TOPIC, STATE_ID, is_transacted};
 use super::world::{Event, World};
 use synod_node::controller::request::{
@@ -58,7 +59,8 @@ impl World {
             let lasting = (key_of(0).topic, "lasting", count, self.options.replica_count);
             return self.ask(create(lasting));
         }
-        if (self.options.groups || self.options.queues) && !self.has_offsets_topic() {
+        let needs_offsets = self.options.groups || self.options.queues || self.options.scheduled;
+        if needs_offsets && !self.has_offsets_topic() {
             let (count, replicas) = (OFFSETS_PARTITIONS as i32, self.options.replica_count);
             return self.ask(create((OFFSETS_ID, OFFSETS_TOPIC, count, replicas)));
         }
@@ -82,6 +84,11 @@ impl World {
         }
         if self.options.queues
             && let Some(ask) = self.set_up_queues()
+        {
+            return self.ask(ask);
+        }
+        if self.options.scheduled
+            && let Some(ask) = self.set_up_schedules()
         {
             return self.ask(ask);
         }
@@ -178,14 +185,15 @@ impl World {
                 self.begin_third_party_on_compacted();
             }
         }
-        if news.created.contains(&JOBS_KEY) {
-            self.begin_writers(JOBS_KEY);
+        for key in [JOBS_KEY, SOURCE_KEY].into_iter().filter(|key| news.created.contains(key)) {
+            self.begin_writers(key);
         }
         let is_passing = |key: &PartitionKey| {
             key.topic != key_of(0).topic
                 && !is_transacted(*key)
                 && !is_compacted(*key)
                 && !is_of_queues(*key)
+                && !is_of_schedules(*key)
         };
         for key in news.created.into_iter().filter(is_passing) {
             let producer = self.clients.add_passing(key);

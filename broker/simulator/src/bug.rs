@@ -31,6 +31,7 @@ impl Bug {
         let broker = planted::PlantedBug::ALL.into_iter().chain(planted::PlantedBug::OF_KV);
         let broker = broker.chain(planted::PlantedBug::OF_THIRD_PARTY);
         let broker = broker.chain(planted::PlantedBug::OF_QUEUES);
+        let broker = broker.chain(planted::PlantedBug::OF_SCHEDULES);
         core.into_iter().chain(log).chain(broker.map(Bug::Broker)).collect()
     }
 
@@ -83,6 +84,11 @@ impl Bug {
     /// Whether it shows only with share groups.
     pub(crate) fn is_of_queues(self) -> bool {
         matches!(self, Bug::Broker(bug) if planted::PlantedBug::OF_QUEUES.contains(&bug))
+    }
+
+    /// Whether it shows only with scheduled delivery.
+    pub(crate) fn is_of_schedules(self) -> bool {
+        matches!(self, Bug::Broker(bug) if planted::PlantedBug::OF_SCHEDULES.contains(&bug))
     }
 
     /// Whether it shows only where a topic is compacted.

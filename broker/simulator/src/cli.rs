@@ -59,6 +59,9 @@ pub(crate) struct Arguments {
     /// Run share groups with ordering, backoff and dead letters, with the real controller.
     #[arg(long)]
     queues: bool,
+    /// Schedule, replace and cancel records, with the real controller.
+    #[arg(long)]
+    scheduled: bool,
     /// Disable membership changes and reassignments. A script assigns leaders unless another flag
     /// enables the real controller.
     #[arg(long)]
@@ -134,6 +137,7 @@ pub(crate) fn run_of(arguments: &Arguments) -> Option<Run> {
 fn run_as_told(arguments: &Arguments, seed: u64, scale: Scale) -> Run {
     let Arguments { governed, wal, transacts, third_party, kv, compacts, still, .. } = *arguments;
     let run = Run { third_party, queues: arguments.queues, ..Run::new(seed, scale) };
+    let run = Run { scheduled: arguments.scheduled, ..run };
     Run { governed, wal, transacts, kv, compacts, moves: !still, ..run }
 }
 
@@ -282,7 +286,7 @@ pub(crate) fn find(bug: Bug, scale: Scale, seeds: std::ops::Range<u64>) -> Optio
         let kv = bug.is_of_kv();
         let (transacts, compacts) = (bug.is_of_transactions(), bug.is_of_compaction());
         let run = Run { third_party: bug.is_of_third_party(), ..Run::new(seed, scale) };
-        let run = Run { queues: bug.is_of_queues(), ..run };
+        let run = Run { queues: bug.is_of_queues(), scheduled: bug.is_of_schedules(), ..run };
         let moves = bug.is_of_replicas() || run.third_party;
         let clean = Run { governed, wal, transacts, kv, compacts, moves, ..run };
         let outcome = Run { bug: Some(bug), ..clean.clone() }.execute();

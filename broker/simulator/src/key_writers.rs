@@ -13,6 +13,7 @@ use synod_wire::batch::{BatchBuilder, Compression, NewRecord, ProducerStamp};
 
 use super::agenda::{MS, Micros};
 use super::compaction::COMPACTED_KEY;
+use super::scheduled::{self, SOURCE_KEY};
 use super::world::{Event, World};
 
 const WRITERS: usize = 2;
@@ -70,8 +71,9 @@ impl KeyWriters {
         self.writers.iter().all(|writer| writer.open.is_none())
     }
 
-    /// What a writer writes next. `None`: it has nothing to end.
-    fn next(&mut self, index: usize, is_over: bool) -> Option<Batch> {
+    /// What a writer writes next. `None`: it has nothing to end. With `scheduled_at`, the current
+    /// time, its records have scheduling headers.
+    fn next(&mut self, index: usize, is_over: bool, scheduled_at: Option<Micros>) -> Option<Batch> {
         let writer = &mut self.writers[index];
         if writer.has_begun && (is_over || self.random.chance(40)) {
             writer.has_begun = false;
@@ -85,11 +87,11 @@ impl KeyWriters {
             };
             return Some(marker.batch(0));
         }
-        (!is_over).then(|| self.batch(index))
+        (!is_over).then(|| self.batch(index, scheduled_at))
     }
 
     /// Some keys that get new values, or none.
-    fn batch(&mut self, index: usize) -> Batch {
+    fn batch(&mut self, index: usize, scheduled_at: Option<Micros>) -> Batch {
         let mut builder = BatchBuilder::new();
         if self.writers[index].is_transactional {
             builder = builder.transactional();
@@ -101,7 +103,9 @@ impl KeyWriters {
             let value = self.random.chance(70).then(|| self.count.to_be_bytes());
             let value = value.as_ref().map(|value| &value[..]);
             let key = (key[0] < b'a' + NAMED_KEYS).then_some(&key[..]);
-            let record = NewRecord { key, value, ..NewRecord::default() };
+            let headers = |now| scheduled::headers(&mut self.random, self.count, now);
+            let headers = &scheduled_at.map(headers).unwrap_or_default();
+            let record = NewRecord { key, value, headers, ..NewRecord::default() };
             assert!(builder.append(&record).is_ok(), "a small record fits");
         }
         let Writer { id: producer_id, sequence, .. } = self.writers[index];
@@ -119,14 +123,18 @@ impl World {
     }
 
     fn writers(&mut self, key: PartitionKey) -> &mut KeyWriters {
-        if key == COMPACTED_KEY { &mut self.compaction.writers } else { &mut self.queues.writers }
+        match key {
+            COMPACTED_KEY => &mut self.compaction.writers,
+            SOURCE_KEY => &mut self.scheduled.writers,
+            _ => &mut self.queues.writers,
+        }
     }
 
     /// A writer looks at its answer, and writes the same again or the next.
     pub(crate) fn set_keys(&mut self, key: PartitionKey, index: usize) {
-        let (now, is_over) = (self.now, self.clients.quiet);
+        let (now, is_over, is_scheduled) = (self.now, self.clients.quiet, key == SOURCE_KEY);
         let batch = match self.writers(key).writers[index].open.take() {
-            None => match self.writers(key).next(index, is_over) {
+            None => match self.writers(key).next(index, is_over, is_scheduled.then_some(now)) {
                 Some(batch) => batch,
                 None => return,
             },
@@ -150,7 +158,8 @@ impl World {
                 Some(Verified { round, end: view.log_end(), has_own_epoch: false })
             });
             let item = AppendItem { verified, ..AppendItem::new(key, batch.clone()) };
-            self.append(broker, item, reply);
+            let log_append_time = is_scheduled && !batch.header().is_control();
+            self.append(broker, AppendItem { log_append_time, ..item }, reply);
         }
         self.writers(key).writers[index].open = Some((batch, now, answer));
         let pause = self.writers(key).random.range(2 * MS, 30 * MS);

@@ -59,6 +59,7 @@ mod queues;
 mod request;
 mod run;
 mod schedule;
+mod scheduled;
 mod setting;
 mod shrink;
 mod strike;

@@ -12,6 +12,7 @@ use super::invariants::{s05_acked, s06_prefixes, s11_transactions, s16_definite,
 use super::process::machine_of;
 use super::process::node;
 use super::queues::is_of_queues;
+use super::scheduled::is_of_schedules;
 use super::transactions::is_transacted;
 use super::violation::{Checked, Violation, demand};
 use super::world::{Event, World, is_ready};
@@ -111,9 +112,17 @@ impl World {
         }
         self.clients.quiet = true;
         let are_done = self.clients.are_done() && self.transactions.are_done() && self.kv.is_done();
-        let have_written = self.compaction.writers.is_done() && self.queues.writers.is_done();
+        let have_written =
+            [&self.compaction.writers, &self.queues.writers, &self.scheduled.writers]
+                .iter()
+                .all(|it| it.is_done());
         let is_calm = are_done && have_written && self.third_party.are_done() && self.are_equal();
-        let drained = if is_calm { self.check_queues_are_drained() } else { Ok(()) };
+        let drained = match is_calm {
+            true => {
+                self.check_queues_are_drained().and(self.invariants.schedules.check_delivered())
+            }
+            false => Ok(()),
+        };
         if is_calm && drained.is_ok() {
             self.trace.say(self.now, format_args!("all replicas are equal"));
             self.is_over = true;
@@ -253,6 +262,7 @@ impl World {
         self.check_transactions()?;
         self.check_kv()?;
         self.check_queues()?;
+        self.invariants.schedules.check_cancelled()?;
         for broker in 0..self.machines.len() {
             let process = self.machines[broker].process.as_ref();
             let found = process.and_then(|process| process.data_dir.partitions().ok());
@@ -298,7 +308,7 @@ impl World {
             return Ok(());
         };
         // What was not looked at when it was decided may be missing here or there.
-        let is_untracked = is_transacted(key) || is_of_queues(key);
+        let is_untracked = is_transacted(key) || is_of_queues(key) || is_of_schedules(key);
         if self.options.forgets_producers || self.unseen.contains(&key) || is_untracked {
             return Ok(());
         }

@@ -11,6 +11,7 @@ use super::groups::is_of_groups;
 use super::invariants::{Invariants, s04_decided_end, s06_prefixes, s21_bounds};
 use super::process::machine_of;
 use super::process::{Begun, Process, node};
+use super::scheduled::{SOURCE_KEY, is_of_schedules, true_ms};
 use super::transactions::is_of_transactions;
 use super::violation::{Checked, Violation};
 use super::world::World;
@@ -24,6 +25,7 @@ const LOOK_SIZE: usize = 1 << 20;
 impl World {
     /// Looks at a broker's replicas after its last turn.
     pub(crate) fn observe(&mut self, broker: usize) -> Checked {
+        self.observe_schedules(broker)?;
         if self.is_set_back(broker) {
             return Ok(());
         }
@@ -158,7 +160,7 @@ impl World {
             if !self.unseen.contains(&key) {
                 self.invariants.state.check_start(node(broker), start)?;
             }
-        } else if !is_of_groups(key) && !is_of_transactions(key) {
+        } else if !is_of_groups(key) && !is_of_transactions(key) && key != SOURCE_KEY {
             self.invariants.deletion.check(node(broker), key, start)?;
         }
         if let Some(round) = partition.view().leading_round() {
@@ -213,6 +215,10 @@ impl World {
             for bytes in slice.batches {
                 if key == METADATA_KEY {
                     self.invariants.metadata_decided(&bytes)?;
+                }
+                if is_of_schedules(key) {
+                    let (place, now_ms) = ((key, key == SOURCE_KEY), true_ms(self.now));
+                    self.invariants.schedules.decided(place, bytes.clone(), now_ms)?;
                 }
                 if is_compacted(key) {
                     let end = slice.next_offset;

@@ -58,6 +58,8 @@ pub(crate) struct Options {
     pub(crate) compacts: bool,
     /// Share groups consume jobs; with the real controller only.
     pub(crate) queues: bool,
+    /// Records are scheduled; with the real controller only.
+    pub(crate) scheduled: bool,
     /// Partitions get other replicas; with the real controller only.
     pub(crate) moves: bool,
     /// A log of a replicated state that is larger than this may be written again.
@@ -132,6 +134,7 @@ impl Options {
             kv: false,
             compacts: false,
             queues: false,
+            scheduled: false,
             moves: false,
             passing_topics: false,
             trims: false,
@@ -200,6 +203,7 @@ impl Options {
             kv: false,
             compacts: false,
             queues: false,
+            scheduled: false,
             moves: false,
         }
     }

@@ -41,6 +41,8 @@ pub(crate) struct Run {
     pub(crate) compacts: bool,
     /// Share groups consume jobs, with the real controller.
     pub(crate) queues: bool,
+    /// Records are scheduled, with the real controller.
+    pub(crate) scheduled: bool,
     /// Brokers come and go; replicas and voters move. The real controller assigns leaders then.
     pub(crate) moves: bool,
     pub(crate) printed: bool,
@@ -75,6 +77,7 @@ impl Run {
             kv: false,
             compacts: false,
             queues: false,
+            scheduled: false,
             moves: false,
             printed: false,
         }
@@ -85,7 +88,8 @@ impl Run {
         let Run { governed, wal, third_party, kv, compacts, moves, .. } = *self;
         let transacts = self.transacts || third_party;
         let drawn = Options::draw(self.seed, self.scale);
-        let scripted = ![governed, transacts, kv, compacts, moves, self.queues].contains(&true);
+        let scripted = ![governed, transacts, kv, compacts, moves, self.queues, self.scheduled]
+            .contains(&true);
         let options = Options {
             scripted,
             wal,
@@ -93,6 +97,7 @@ impl Run {
             kv,
             compacts,
             queues: self.queues,
+            scheduled: self.scheduled,
             third_party,
             // They retry for longer than such brokers remember them.
             forgets_producers: drawn.forgets_producers && !third_party,
@@ -175,6 +180,9 @@ impl fmt::Display for Run {
         }
         if self.queues {
             f.write_str(" --queues")?;
+        }
+        if self.scheduled {
+            f.write_str(" --scheduled")?;
         }
         if !self.moves {
             f.write_str(" --still")?;

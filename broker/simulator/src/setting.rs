@@ -13,6 +13,7 @@ use super::kv::{FENCED_TOPIC, LOCK};
 use super::markers::Outgoing;
 use super::options::Options;
 use super::queues::GROUP_BOUNDS;
+use super::scheduled::{SOURCE_TOPIC, TARGET_TOPIC};
 use synod_node::attached::AttachedKind;
 use synod_node::config::{Config, GroupConfig};
 use synod_node::controller::ControllerContext;
@@ -59,6 +60,9 @@ impl Setting {
             config.group_defaults.insert(format!("group.consumer.{name}.ms"), ms.into());
         }
         config.storage.carrier_size.0 = u64::from(options.wal);
+        if options.scheduled {
+            config.storage.retention_check_interval = Duration::from_millis(500);
+        }
         let config = Arc::new(config);
         let topic_config = Arc::new(topic_config(&config, options));
         let mut compacted_topic =
@@ -118,7 +122,10 @@ impl Setting {
     pub(crate) fn attached(&self) -> Vec<AttachedKind> {
         let statics = StaticConfigs::new(&self.config)
             .unwrap_or_else(|error| unreachable!("the settings are valid: {error}"));
-        vec![synod_node::queues::kind(BrokerId(1), Arc::new(statics), Budgets::default().queues)]
+        vec![
+            synod_node::queues::kind(BrokerId(1), Arc::new(statics), Budgets::default().queues),
+            synod_node::schedule::kind(Budgets::default().schedules),
+        ]
     }
 
     /// What the controller on a broker knows besides the metadata.
@@ -141,11 +148,20 @@ impl Setting {
         let (others, compacted) = (self.topic_config.clone(), self.compacted_topic.clone());
         let internal = self.internal_topic.clone();
         let fenced = Arc::new(TopicConfig { fence_lock: Some(LOCK.into()), ..(*internal).clone() });
+        let scheduled = Arc::new(TopicConfig {
+            schedule_target: Some(TARGET_TOPIC.into()),
+            retention_size: Some(0),
+            segment_size: 2_000,
+            // A writer's retry must not be scheduled twice.
+            producer_expiration: Duration::from_secs(600),
+            ..(*others).clone()
+        });
         let topic = move |_: &MetadataImage, topic: &TopicImage| {
             Arc::clone(match &*topic.name {
                 COMPACTED_TOPIC => &compacted,
                 OFFSETS_TOPIC | TRANSACTIONS_TOPIC | KV_TOPIC => &internal,
                 FENCED_TOPIC => &fenced,
+                SOURCE_TOPIC => &scheduled,
                 _ => &others,
             })
         };

@@ -16,6 +16,7 @@ const SEED_COUNT: u64 = 64;
 const SCRIPTED_SEED_COUNT: usize = 40;
 const TRANSACTION_SEED_COUNT: u64 = 50;
 const THIRD_PARTY_SEED_COUNT: u64 = 30;
+const SCHEDULED_SEED_COUNT: u64 = 20;
 const COMPACTION_SEED_COUNT: u64 = 40;
 const QUEUE_SEED_COUNT: u64 = 24;
 
@@ -147,6 +148,17 @@ fn share_groups_finish_every_record_once_and_in_order_under_faults() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn scheduled_records_are_delivered_once_and_never_early_under_faults() {
+    all_hold((0..SCHEDULED_SEED_COUNT).map(|seed| Run {
+        scheduled: true,
+        wal: seed % 2 == 0,
+        moves: true,
+        ..Run::new(seed, Scale::Small)
+    }));
+}
+
+#[test]
 fn corruption_of_every_replica_or_of_the_metadata_log_is_repaired() {
     // A single broker corrects its metadata log itself; others have it repaired.
     for (target, brokers) in
@@ -221,6 +233,14 @@ fn planted_bugs_are_found() {
         ("aborted-outdates", 688),
         ("late-end-obeyed", 19),
         ("tombstones-dropped-at-once", 1),
+        ("clock-jump-believed", 210),
+        ("overdue-record-skipped", 48),
+        ("replaced-record-kept", 48),
+        ("aborted-record-scheduled", 48),
+        ("delivered-before-stored", 63),
+        ("delivery-renumbered", 48),
+        ("delivered-before-indexed", 141),
+        ("pending-record-expired", 48),
         ("released-votes", 2),
         ("observer-votes", 1),
         ("joint-skipped", 0),

@@ -29,6 +29,7 @@ use super::process::{Input, Packet, node};
 use super::queues::Queues;
 use super::request::Answered;
 use super::run::Run;
+use super::scheduled::Scheduled;
 use super::setting::Setting;
 use super::third_party::ThirdParty;
 use super::trace::Trace;
@@ -69,6 +70,7 @@ pub(crate) struct World {
     pub(crate) compaction: Compaction,
     pub(crate) kv: Kv,
     pub(crate) queues: Queues,
+    pub(crate) scheduled: Scheduled,
     pub(crate) history: History,
     pub(crate) invariants: Invariants,
     pub(crate) faults: Vec<Planned>,
@@ -118,6 +120,7 @@ impl World {
             compaction: Compaction::new(seed),
             kv: Kv::new(seed),
             queues: Queues::new(seed),
+            scheduled: Scheduled::new(seed),
             options,
             setting,
             random,

@@ -26,6 +26,7 @@
 //! | S24 keys, watches, leases and locks | at the end, each answer against the log |
 //! | S25 deliveries to third-party producers | for each response, and at the end against the log |
 //! | S26 share groups | for each response to a worker, and at the end against the logs |
+//! | S27 scheduled delivery | for each delivered record, and at the end |
 //!
 //! S14 (a superseded leader acks nothing) is S5 at the time of the ack: what it acks would not be
 //! decided.
@@ -57,6 +58,7 @@ pub(super) mod s23_compaction;
 pub(super) mod s24_keys;
 pub(super) mod s25_deliveries;
 pub(super) mod s26_queues;
+pub(super) mod s27_schedules;
 
 use std::collections::BTreeMap;
 
@@ -82,9 +84,11 @@ use self::s22_deleted::Deleted;
 use self::s23_compaction::Compacted;
 use self::s25_deliveries::Deliveries;
 use self::s26_queues::Ledger;
+use self::s27_schedules::Schedules;
 use super::compaction::{COMPACTED_ID, COMPACTED_KEY, is_compacted};
 use super::history::{FIRST_TIMESTAMP, History};
 use super::queues::is_of_queues;
+use super::scheduled::is_of_schedules;
 use super::transactions::is_transacted;
 use super::violation::Checked;
 use synod_node::metadata_quorum::METADATA_KEY;
@@ -112,6 +116,7 @@ pub(crate) struct Invariants {
     pub(crate) compaction: BTreeMap<PartitionKey, Compacted>,
     /// By the group's index and the partition.
     pub(crate) queues: BTreeMap<(usize, PartitionKey), Ledger>,
+    pub(crate) schedules: Schedules,
 }
 
 impl Invariants {
@@ -154,8 +159,8 @@ impl Invariants {
         if !self.decided.observe(who, key, header)? {
             return Ok(());
         }
-        if is_transacted(key) || is_of_queues(key) {
-            // S11 and S26 check their content.
+        if is_transacted(key) || is_of_queues(key) || is_of_schedules(key) {
+            // S11, S26 and S27 check their content.
             return Ok(());
         }
         if let Some(expected) = self.order.observe(key, header) {

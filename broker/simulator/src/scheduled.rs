@@ -1,0 +1,144 @@
+//! Scheduled delivery: writers schedule, replace and cancel records on a topic with the shortest
+//! retention. Its target may be missing at first, and may be deleted and created again.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+
+use bytes::Bytes;
+use synod_log::key::PartitionKey;
+use synod_log::random::Random;
+use synod_node::controller::Ask;
+use synod_node::controller::request::TopicRef;
+use synod_node::memory::Charge;
+use synod_node::metadata::{QUEUE_LEVEL, TopicId};
+use synod_node::partition::PartitionView;
+use synod_wire::Str;
+use synod_wire::schedule::{DELAY, DELIVER_AT, SCHEDULE_ID, TARGET};
+
+use super::admin::create_with;
+use super::agenda::{MS, Micros, SECOND};
+use super::history::FIRST_TIMESTAMP;
+use super::invariants::s27_schedules::{EARLIEST, NUMBER, TARGET_PARTITIONS};
+use super::key_writers::{KeyWriters, NAMED_KEYS};
+use super::violation::Checked;
+use super::world::World;
+
+pub(crate) const SOURCE_KEY: PartitionKey =
+    PartitionKey { topic: *b"scheduled topic!", partition: 0 };
+pub(crate) const SOURCE_TOPIC: &str = "later";
+pub(crate) const TARGET_TOPIC: &str = "due";
+
+/// The last byte counts the target's creations.
+const TARGET_ID: [u8; 16] = *b"schedule target\0";
+
+/// Whether a partition is the scheduled one, or belongs to a target.
+pub(crate) fn is_of_schedules(key: PartitionKey) -> bool {
+    key == SOURCE_KEY || key.topic[..15] == TARGET_ID[..15]
+}
+
+/// The true time in Unix milliseconds.
+pub(crate) fn true_ms(now: Micros) -> i64 {
+    FIRST_TIMESTAMP + (now / MS).cast_signed()
+}
+
+/// The headers of a record that is written at `now`.
+pub(crate) fn headers(random: &mut Random, number: u64, now: Micros) -> Vec<(Str, Option<Bytes>)> {
+    let longest = random.pick(&[100, 1_000, 4_000]);
+    let delay = random.below(longest).cast_signed();
+    let (later, earlier) = (true_ms(now) + delay, true_ms(now) - delay);
+    let (name, value, earliest) = match random.below(8) {
+        0 => ("other", String::new(), 0),
+        1 => (DELIVER_AT, earlier.to_string(), earlier),
+        2..=4 => (DELIVER_AT, later.to_string(), later),
+        _ => (DELAY, format!("{delay}ms"), later),
+    };
+    let id = random.chance(40).then(|| (SCHEDULE_ID, random.below(12).to_string()));
+    let own = [(name, value), (NUMBER, number.to_string()), (EARLIEST, earliest.to_string())];
+    own.into_iter().chain(id).map(|(name, value)| (name.into(), Some(value.into()))).collect()
+}
+
+#[derive(Debug)]
+pub(crate) struct Scheduled {
+    pub(crate) writers: KeyWriters,
+    /// When the target is created, and when it is deleted.
+    creation: Micros,
+    deletion: Micros,
+    creation_count: u8,
+    /// Identifies the scheduler that was last seen on each broker.
+    schedulers: BTreeMap<usize, Weak<Charge>>,
+    /// The replicas of targets that each broker had after its last turn.
+    targets: BTreeMap<usize, Vec<Arc<PartitionView>>>,
+}
+
+impl Scheduled {
+    pub(crate) fn new(seed: u64) -> Scheduled {
+        let mut random = Random::of(seed, 27);
+        Scheduled {
+            creation: random.pick(&[0, 0, 2 * SECOND]),
+            deletion: if random.chance(30) { random.range(1, 5) * SECOND } else { Micros::MAX },
+            writers: KeyWriters::new(random, u64::from(NAMED_KEYS) + 2, 60 * MS),
+            creation_count: 0,
+            schedulers: BTreeMap::new(),
+            targets: BTreeMap::new(),
+        }
+    }
+}
+
+impl World {
+    /// The next request that creates or deletes a topic.
+    pub(crate) fn set_up_schedules(&mut self) -> Option<Ask> {
+        let (replicas, scheduled) = (self.options.replica_count, &mut self.scheduled);
+        if !self.controller.image().has_level(QUEUE_LEVEL) {
+            return None;
+        }
+        if !self.controller.has_topic(SOURCE_TOPIC) {
+            let topic = (SOURCE_KEY.topic, SOURCE_TOPIC, 1, replicas);
+            return Some(create_with(topic, &[(TARGET, TARGET_TOPIC)]));
+        }
+        if !self.controller.has_topic(TARGET_TOPIC) && self.now >= scheduled.creation {
+            let mut id = TARGET_ID;
+            scheduled.creation_count = scheduled.creation_count.wrapping_add(1);
+            id[15] = scheduled.creation_count;
+            return Some(create_with((id, TARGET_TOPIC, TARGET_PARTITIONS as i32, replicas), &[]));
+        }
+        if self.now < scheduled.deletion || self.healed_at.is_some() {
+            return None;
+        }
+        scheduled.deletion = Micros::MAX;
+        Some(Ask::DeleteTopics(vec![TopicRef::Name(TARGET_TOPIC.into())]))
+    }
+
+    /// Looks at a broker after its turn.
+    pub(crate) fn observe_schedules(&mut self, broker: usize) -> Checked {
+        self.observe_scheduler(broker);
+        let process = self.machines[broker].process.as_ref();
+        let Some(process) = process.filter(|_| self.options.scheduled) else { return Ok(()) };
+        let is_target = |key| key != SOURCE_KEY && is_of_schedules(key);
+        let targets = process.shard.replicas().filter(|it| is_target(it.key()));
+        let targets = targets.map(|it| it.view().clone()).collect();
+        // A target may acknowledge a batch and be deleted in the same turn.
+        for view in self.scheduled.targets.insert(broker, targets).unwrap_or_default() {
+            let key = view.key();
+            if process.image().topic_by_id(TopicId::of(key)).is_none()
+                && let Ok(slice) = view.log().read(0, usize::MAX, true, view.high_watermark())
+            {
+                for batches in slice.batches {
+                    self.invariants.schedules.decided((key, false), batches, true_ms(self.now))?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Notes the error of a broker's clock if a scheduler has just started there.
+    fn observe_scheduler(&mut self, broker: usize) {
+        let machine = &self.machines[broker];
+        let replica = machine.process.as_ref().and_then(|process| process.replica(SOURCE_KEY));
+        let Some(schedule) = replica.and_then(|it| it.view().schedule().clone()) else { return };
+        let scheduler = Arc::downgrade(&schedule.charge);
+        let before = self.scheduled.schedulers.insert(broker, scheduler.clone());
+        if before.is_none_or(|before| !before.ptr_eq(&scheduler)) {
+            self.invariants.schedules.note_clock_error(machine.clock_ms - FIRST_TIMESTAMP);
+        }
+    }
+}
