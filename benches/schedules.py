@@ -35,13 +35,18 @@ def now_ms() -> float:
 
 def anonymous_mib(cluster: Cluster) -> list[float]:
     """Each broker's resident memory without mapped files."""
-    texts = (Path(f"/proc/{broker.pid}/status").read_text() for broker in cluster.running.values())
+    texts = (
+        Path(f"/proc/{broker.pid}/status").read_text()
+        for broker in cluster.running.values()
+    )
     return [int(text.split("RssAnon:")[1].split()[0]) / 1024 for text in texts]
 
 
 def pending(cluster: Cluster) -> int:
     partitions = cluster.run("topic describe later")[0]["partitions"]
-    return sum(partition.get("schedule", {}).get("pending", 0) for partition in partitions)
+    return sum(
+        partition.get("schedule", {}).get("pending", 0) for partition in partitions
+    )
 
 
 def produce(cluster: Cluster, args: argparse.Namespace, first_due_ms: int) -> None:
@@ -57,13 +62,26 @@ def produce(cluster: Cluster, args: argparse.Namespace, first_due_ms: int) -> No
     while math.gcd(stride, args.records) != 1:
         stride += 1
     brokers = ",".join(cluster.kafka.values())
-    command = [cluster.synod, "produce", "later", "--json", "-z", args.compression, "-b", brokers]
-    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL) as producer:
+    command = [
+        cluster.synod,
+        "produce",
+        "later",
+        "--json",
+        "-z",
+        args.compression,
+        "-b",
+        brokers,
+    ]
+    with subprocess.Popen(
+        command, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL
+    ) as producer:
         assert producer.stdin
         for start in range(0, args.records, CHUNK):
             numbers = range(start, min(start + CHUNK, args.records))
             places = (number * stride % args.records for number in numbers)
-            lines = [line % (n, first_due_ms + n * 1000 // args.rate, n) for n in places]
+            lines = [
+                line % (n, first_due_ms + n * 1000 // args.rate, n) for n in places
+            ]
             producer.stdin.write("".join(lines).encode())
     if producer.returncode:
         raise SystemExit("the producer failed")
@@ -82,7 +100,9 @@ def consume(cluster: Cluster, reads: list[tuple[float, bytes]]) -> None:
     threading.Thread(target=collect, daemon=True).start()
 
 
-def check(reads: list[tuple[float, bytes]], first_due_ms: int, rate: int, count: int) -> Arrivals:
+def check(
+    reads: list[tuple[float, bytes]], first_due_ms: int, rate: int, count: int
+) -> Arrivals:
     """Fails unless the first `count` records have arrived once and none was early."""
     arrived: dict[int, float] = {}
     rest = b""
@@ -94,13 +114,18 @@ def check(reads: list[tuple[float, bytes]], first_due_ms: int, rate: int, count:
             arrived[place] = at_ms
     if missing := sum(place not in arrived for place in range(count)):
         raise SystemExit(f"{missing} of {count} due records have not arrived")
-    return [(first_due_ms + place * 1000 // rate, arrived[place]) for place in range(count)]
+    return [
+        (first_due_ms + place * 1000 // rate, arrived[place]) for place in range(count)
+    ]
 
 
 def lateness(arrivals: Arrivals, start_ms: float, end_ms: float) -> dict[str, int]:
     late = sorted(at - due for due, at in arrivals if start_ms <= due < end_ms)
     shares = {"p50": 0.5, "p99": 0.99, "max": 1.0}
-    return {name: round(late[int(share * (len(late) - 1))]) for name, share in shares.items()}
+    return {
+        name: round(late[int(share * (len(late) - 1))])
+        for name, share in shares.items()
+    }
 
 
 def recovery_seconds(arrivals: Arrivals, killed_ms: float) -> float:
@@ -138,7 +163,9 @@ def measure(cluster: Cluster, args: argparse.Namespace) -> dict[str, object]:
     warm_ms = first_due_ms + args.warmup * 1000
     sleep_until(warm_ms + args.seconds * 1000)
     delivering = anonymous_mib(cluster)
-    leaders = Counter(it["leader"] for it in cluster.run("topic describe later")[0]["partitions"])
+    leaders = Counter(
+        it["leader"] for it in cluster.run("topic describe later")[0]["partitions"]
+    )
     killed_ms = now_ms()
     cluster.running[args.kill or leaders.most_common(1)[0][0]].kill()
     end_ms = killed_ms + 8000
@@ -167,14 +194,25 @@ def main() -> None:
     add("--partitions", type=int, default=6, help="partitions of each topic")
     add("--compression", default="lz4", help="the producer's codec")
     add("--no-ids", action="store_true", help="give the records no schedule ids")
-    add("--load-seconds", type=float, default=70, help="time until the first record is due")
+    add(
+        "--load-seconds",
+        type=float,
+        default=70,
+        help="time until the first record is due",
+    )
     add("--warmup", type=float, default=5, help="seconds that are reported separately")
     add("--seconds", type=float, default=30, help="time of delivery before the kill")
-    add("--kill", type=int, help="broker to kill (default: the one that leads most partitions)")
+    add(
+        "--kill",
+        type=int,
+        help="broker to kill (default: the one that leads most partitions)",
+    )
     add("--dir", help="parent of the data directories")
     args = parser.parse_args()
     if args.records < args.rate * (args.warmup + args.seconds + 10):
-        parser.error("the records would run out before the end; lower --rate or --seconds")
+        parser.error(
+            "the records would run out before the end; lower --rate or --seconds"
+        )
     synod = str(Path(shutil.which(args.synod) or args.synod).resolve())
     with ExitStack() as stack:
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=args.dir)))
