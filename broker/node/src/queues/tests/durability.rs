@@ -153,7 +153,7 @@ fn idle_share_partition_stores_its_counts_once_and_can_be_unloaded() {
     world.pass(60_000);
     assert!(world.partition.is_idle(world.now.mono_ms));
     assert_eq!(world.write_count, write_count);
-    assert_eq!(world.stored.state.unwrap().lag(2), 1);
+    assert_eq!(world.stored.state.unwrap().lag(0..2), 1);
 }
 
 #[test]
