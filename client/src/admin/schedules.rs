@@ -8,6 +8,15 @@ use crate::Error;
 use crate::cluster::TopicPartition;
 
 /// Scheduled delivery on one partition of a topic with `schedule.target`.
+///
+/// ```no_run
+/// # async fn example(admin: synod_client::admin::Admin) -> Result<(), synod_client::Error> {
+/// for (partition, status) in admin.schedules(1).await? {
+///     println!("{partition}: {} pending", status.pending);
+/// }
+/// # Ok(())
+/// # }
+/// ```
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ScheduleStatus {
@@ -29,15 +38,6 @@ struct Reported {
 
 impl Admin {
     /// The scheduled partitions that a broker leads. It needs Describe on the cluster.
-    ///
-    /// ```no_run
-    /// # async fn example(admin: synod_client::admin::Admin) -> Result<(), synod_client::Error> {
-    /// for (partition, status) in admin.schedules(1).await? {
-    ///     println!("{partition}: {} pending", status.pending);
-    /// }
-    /// # Ok(())
-    /// # }
-    /// ```
     ///
     /// # Errors
     /// The broker did not respond, or is not a Synod broker.
