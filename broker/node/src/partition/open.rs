@@ -88,6 +88,8 @@ pub struct ToOpen {
     pub key: PartitionKey,
     pub config: LogConfig,
     pub past: Past,
+    /// Its directory is known to hold a log that never had a batch.
+    pub is_blank: bool,
 }
 
 /// A partition's files after an attempt to open them.
@@ -112,9 +114,14 @@ pub fn open_partitions(
         true => Ok(()),
         false => data_dir.create_partitions(new.iter().copied()),
     };
-    let open = |ToOpen { key, config, past }: ToOpen| {
+    let open = |ToOpen { key, config, past, is_blank }: ToOpen| {
         let result = match &created {
             Err(error) if new.contains(&key) => Err(copy(error).into()),
+            _ if is_blank => {
+                let log =
+                    Log::open_blank(data_dir.storage(), &data_dir.partition_path(key), config);
+                durable(&log, past.journaled, None).map(|it| (log, it)).map_err(OpenError::from)
+            }
             _ => recover(data_dir, key, config, &past, &mut *journal),
         };
         Opened { key, result }

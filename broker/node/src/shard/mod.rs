@@ -23,6 +23,7 @@
 //!
 //! An error means that nothing is known any more of what is durable: the process has to end.
 
+mod blank;
 mod compaction;
 mod copying;
 mod faults;
@@ -255,6 +256,7 @@ impl Shard {
                 }
             }
             Done::Loaded(key, loaded) => self.hosts.handle_loaded(key, loaded),
+            Done::FoundBlank(keys) => self.reconciler.blank.handle_listed(keys),
             Done::Opened(opened) => self.install(opened)?,
             Done::MetadataOpened(opened) => {
                 let may_be_in_wal = self.wal.holds(METADATA_KEY);

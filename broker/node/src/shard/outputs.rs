@@ -68,6 +68,7 @@ impl Shard {
         let maintenance =
             effects.background.drain(..).map(|(key, job)| Work::Maintenance(key, job));
         outputs.work.extend(maintenance);
+        outputs.work.extend(self.reconciler.blank.poll().map(Work::FindBlank));
         outputs.work.extend(self.reconciler.take_opening().map(Work::Open));
         Ok(())
     }

@@ -14,6 +14,7 @@ use synod_log::journal::{JournalRecord, PartitionDurable};
 use synod_log::key::PartitionKey;
 use synod_paxos::{Ballot, NodeId, Replica, ReplicaSet};
 
+use super::blank::BlankSearch;
 use super::{Shard, Work};
 use crate::limits::{MOST_OPENED, OPENING_PARTITIONS, SHARD_BLOCKING_THREADS};
 use crate::metadata::membership::nodes;
@@ -34,6 +35,7 @@ pub(super) struct Reconciler {
     leftovers: Vec<PartitionKey>,
     /// Partitions that the journal had at startup, without a directory; not yet checked either.
     missing: Vec<PartitionKey>,
+    pub(super) blank: BlankSearch,
     /// Partitions whose files are being opened, and those of them that nobody works at yet.
     opening: BTreeSet<PartitionKey>,
     to_open: Vec<ToOpen>,
@@ -66,7 +68,10 @@ impl Reconciler {
         leftovers: Vec<PartitionKey>,
     ) -> Reconciler {
         let found: BTreeSet<&PartitionKey> = leftovers.iter().chain([&METADATA_KEY]).collect();
+        let unmarked =
+            leftovers.iter().filter(|key| recovered.get(key).is_none_or(|it| it.mark == 0));
         Reconciler {
+            blank: BlankSearch::new(unmarked.copied().collect()),
             missing: recovered.keys().filter(|key| !found.contains(key)).copied().collect(),
             recovered,
             leftovers,
@@ -103,7 +108,7 @@ impl Reconciler {
             let journaled = journaled.copied().unwrap_or_default();
             Past { journaled, corrupt: Vec::new(), copies }
         });
-        self.to_open.push(ToOpen { key, config, past });
+        self.to_open.push(ToOpen { key, config, past, is_blank: self.blank.has_found(key) });
     }
 
     /// What the turn wants opened, many at a time: what they cost together is then done once.
@@ -179,6 +184,7 @@ impl Shard {
         for topic in image.topics_changed_since(base) {
             self.reconcile_topic(image, topic)?;
         }
+        self.reconciler.blank.end();
         self.drop_leftovers(image);
         let place = self.place;
         self.hosts.follow(image, |key| place.owns(key));

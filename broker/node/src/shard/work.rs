@@ -2,12 +2,12 @@
 
 use std::io;
 
-use synod_log::LogError;
 use synod_log::data_dir::DataDir;
 use synod_log::jobs::{BackgroundDone, BackgroundJob, SyncDone, SyncJob};
 use synod_log::journal::{JournalError, JournalRecord};
 use synod_log::key::PartitionKey;
 use synod_log::wal::{WalDone, WalPreparation, WalPrepared, WalRound};
+use synod_log::{Log, LogError};
 
 use crate::calls::Task;
 use crate::compaction::{Pass, PassStep};
@@ -33,6 +33,8 @@ pub enum Work {
     Prepare(WalPreparation),
     /// Replaying the log of a replicated state.
     Load(PartitionKey, Load),
+    /// Finding which of these partitions' logs have never held a batch.
+    FindBlank(Vec<PartitionKey>),
     /// Opening partitions' files, or creating them.
     Open(Vec<ToOpen>),
     /// Opening the metadata log again.
@@ -55,6 +57,7 @@ pub enum Done {
     Maintenance(PartitionKey, BackgroundDone),
     Prepared(WalPrepared),
     Loaded(PartitionKey, Loaded),
+    FoundBlank(Vec<PartitionKey>),
     Opened(Vec<Opened>),
     MetadataOpened(Box<Result<OpenedMetadata, OpenError>>),
     Compacted(PartitionKey, Box<Pass>, Result<PassStep, LogError>),
@@ -93,6 +96,12 @@ impl Work {
             Work::Maintenance(key, job) => Done::Maintenance(key, job.run()),
             Work::Prepare(job) => Done::Prepared(job.run()),
             Work::Load(key, load) => Done::Loaded(key, load.run()),
+            Work::FindBlank(mut keys) => {
+                keys.retain(|key| {
+                    Log::is_blank(&**data_dir.storage(), &data_dir.partition_path(*key))
+                });
+                Done::FoundBlank(keys)
+            }
             Work::Open(partitions) => Done::Opened(open_partitions(data_dir, partitions, journal)),
             Work::OpenMetadata(it) => {
                 let (config, past) = *it;

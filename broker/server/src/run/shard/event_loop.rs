@@ -263,6 +263,7 @@ impl EventLoop {
                 )
             }
             Work::Load(..)
+            | Work::FindBlank(_)
             | Work::Open(_)
             | Work::OpenMetadata(_)
             | Work::Compact(..)
