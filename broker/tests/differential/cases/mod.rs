@@ -8,6 +8,7 @@ mod describe;
 mod entrances;
 mod fetch;
 mod frames;
+mod group_configs;
 mod groups;
 mod hanging;
 mod idempotence;
@@ -19,6 +20,7 @@ mod produce;
 mod quorum;
 mod reassign;
 mod share_fetch;
+pub(super) mod share_offsets;
 mod stored;
 mod topic_ids;
 mod topics;
@@ -47,6 +49,8 @@ pub(crate) fn run_all(run: &mut Run) {
     twice::run(run);
     entrances::run(run);
     consoles::run(run);
+    group_configs::run(run);
+    share_offsets::run(run);
     frames::run(run);
     share_fetch::run(run);
 }

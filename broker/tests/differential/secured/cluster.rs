@@ -26,7 +26,7 @@ const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
 const LOGGER: i8 = 8;
 const CLIENT_METRICS: i8 = 16;
-const GROUP: i8 = 32;
+pub(super) const GROUP: i8 = 32;
 
 pub(super) fn run(trial: &mut Trial) {
     configs(trial);
@@ -106,7 +106,7 @@ fn configs(trial: &mut Trial) {
     trial.under("", 0, &ListConfigResourcesRequest::default(), &["all topic *"]);
 }
 
-fn describe(kind: i8, names: &[&str]) -> DescribeConfigsRequest {
+pub(super) fn describe(kind: i8, names: &[&str]) -> DescribeConfigsRequest {
     DescribeConfigsRequest::default().with_resources(each(names, |name| {
         DescribeConfigsResource::default()
             .with_resource_type(kind)
@@ -126,7 +126,7 @@ fn replace(kind: i8, names: &[&str], key: &str) -> AlterConfigsRequest {
     }))
 }
 
-fn alter(kind: i8, names: &[&str], key: &str) -> IncrementalAlterConfigsRequest {
+pub(super) fn alter(kind: i8, names: &[&str], key: &str) -> IncrementalAlterConfigsRequest {
     let config =
         incremental::AlterableConfig::default().with_name(text(key)).with_value(Some(text("-1")));
     IncrementalAlterConfigsRequest::default().with_resources(each(names, |name| {

@@ -9,6 +9,7 @@ mod records;
 mod rules;
 mod sasl;
 mod share_fetch;
+mod share_offsets;
 mod topics;
 mod transactions;
 mod trial;
@@ -35,6 +36,7 @@ fn every_api_asks_for_the_rights_that_the_oracle_does() {
     for api in trial.admin.call(2, &ApiVersionsRequest::default()).api_keys {
         assert!(trial.has_row(api.api_key), "API {} has no row in the matrix", api.api_key);
     }
+    share_offsets::check_dead_letter_topic_needs_write(&mut trial);
     Recorded::of("differential/secured").check_all(trial.answers());
 }
 
@@ -59,6 +61,7 @@ fn run_all(plain: &str, sasl: &str) -> Trial {
     users::run(&mut trial);
     sasl::run(&mut trial);
     share_fetch::run(&mut trial);
+    share_offsets::run(&mut trial);
     quotas::run(&mut trial);
     trial
 }
