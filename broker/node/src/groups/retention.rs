@@ -74,11 +74,14 @@ impl Coordinator {
         let now_ms = self.retention.now_ms(now);
         let retention_ms =
             i64::try_from(ms(self.context.config.offsets_retention)).unwrap_or(i64::MAX);
+        let image = self.modern.image.clone();
         let handler = move |state: &GroupsState| {
             let mut records = Vec::new();
             for (id, age) in looked_at {
                 if let Some(facts) = state.group(&id) {
                     expire(&id, facts, &age, now_ms, retention_ms, &mut records);
+                    // A topic may have been deleted while the group had no coordinator.
+                    records.extend(deletions(&id, &facts.partitions, |it| image.has_deleted(it)));
                 }
             }
             (records, ())

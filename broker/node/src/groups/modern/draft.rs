@@ -160,3 +160,11 @@ impl Draft {
 pub(super) fn member_settings(settings: &GroupSettings, is_share: bool) -> MemberSettings {
     if is_share { settings.share_members } else { settings.consumer }
 }
+
+/// The record that creates a share group without members.
+pub(in crate::groups) fn empty_share_group(id: &Str, since_ms: i64) -> GroupRecord {
+    let epoch = GroupEpoch { epoch: super::state::FIRST_EPOCH, since_ms, metadata_hash: 0 };
+    let mut group = ModernGroup::default();
+    group.is_share = true;
+    group.record(id, Part::Epoch(Some(Arc::new(epoch))))
+}

@@ -25,6 +25,6 @@ mod state;
 mod target;
 
 pub use assignors::ASSIGNORS;
-pub(super) use draft::Progress;
+pub(super) use draft::{Progress, empty_share_group};
 pub(super) use service::ModernContext;
 pub use state::{GroupType, ModernGroup, Partition};

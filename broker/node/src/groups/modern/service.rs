@@ -28,7 +28,7 @@ const BUSY_DELAY_MS: u64 = 50;
 /// What a coordinator keeps in memory for consumer groups and share groups.
 #[derive(Debug, Default)]
 pub(in crate::groups) struct ModernContext {
-    image: Arc<MetadataImage>,
+    pub(in crate::groups) image: Arc<MetadataImage>,
     statics: Arc<StaticConfigs>,
     broker: Option<BrokerId>,
     /// The number of undecided joins of each group. They may change its type.

@@ -65,8 +65,8 @@ impl Coordinator {
                 reply.send(Err(GroupError::GroupNotFound));
             }
             StateRequest::Change(group, change, reply) => {
-                let (id, epoch) = (group.clone(), self.new_state_epoch());
-                self.update(group, reply, move |state| rules::change(state, &id, change, epoch));
+                let (id, stamp) = (group.clone(), (self.new_state_epoch(), self.context.stamp_ms));
+                self.update(group, reply, move |state| rules::change(state, &id, change, stamp));
             }
         }
     }

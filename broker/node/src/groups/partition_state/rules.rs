@@ -9,7 +9,7 @@ use super::record::{PartitionState, StateCounts, StateRecord, StoredState};
 use super::request::{ReadState, StateChange, StateError, StateKey, StateRead, States, WriteState};
 use crate::groups::config::RECORDS_SIZE;
 use crate::groups::error::GroupError;
-use crate::groups::modern::GroupType;
+use crate::groups::modern::{GroupType, empty_share_group};
 use crate::groups::record::GroupRecord;
 use crate::groups::state::{GroupFacts, GroupsState};
 use crate::metadata::TopicId;
@@ -69,7 +69,7 @@ pub(super) fn change(
     state: &GroupsState,
     group: &Str,
     change: StateChange,
-    epoch: u64,
+    (epoch, now_ms): (u64, i64),
 ) -> Outcome<States, GroupError> {
     let before = match (state.group(group), &change) {
         (None, StateChange::Reset(_)) => States::default(),
@@ -92,7 +92,9 @@ pub(super) fn change(
                 let state = Some(PartitionState { start_offset, counts, data: Default::default() });
                 StateRecord::of(group, partition, Some(StoredState { epoch, state, ..known }))
             };
-            starts.into_iter().map(reset).collect()
+            let is_new = state.group(group).is_none();
+            let created = is_new.then(|| empty_share_group(group, now_ms));
+            created.into_iter().chain(starts.into_iter().map(reset)).collect()
         }
         StateChange::Delete(topics) => {
             let topics = BTreeSet::from_iter(topics);

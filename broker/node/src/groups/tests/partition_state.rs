@@ -8,7 +8,7 @@ use crate::groups::partition_state::{
     StateKey, StateRead, StateRequest, WriteState,
 };
 use crate::memory::Budgets;
-use crate::metadata::TopicId;
+use crate::metadata::{MetadataImage, MetadataRecord, TopicId};
 
 const TOPIC: TopicId = TopicId::from_bytes([7; 16]);
 
@@ -133,6 +133,24 @@ fn states_do_not_expire_and_the_schedules_are_not_listed() {
     assert_eq!(lab.coordinator.state().group_count(), 2);
     let listed = lab.ask(GroupRequest::List).now().unwrap();
     assert_eq!(Vec::from_iter(listed.iter().map(|it| &*it.group)), ["g"]);
+}
+
+#[test]
+fn state_of_a_topic_deleted_without_a_coordinator_goes_at_the_retention_check() {
+    let mut lab = Lab::new();
+    lab.read_state("g", 1).unwrap();
+    let mut image = MetadataImage::default();
+    for record in [
+        MetadataRecord::ClusterFormed { cluster_id: "c".into(), version: 0 },
+        MetadataRecord::TopicCreated { topic: TOPIC, name: "t".into() },
+        MetadataRecord::TopicDeleted { topic: TOPIC },
+    ] {
+        image.apply(image.end(), &record).unwrap();
+    }
+    lab.take_over();
+    lab.coordinator.handle_image(&Arc::new(image), lab.now);
+    lab.pass(100);
+    assert_eq!(lab.coordinator.state().group_count(), 0);
 }
 
 #[test]
