@@ -35,18 +35,13 @@ def now_ms() -> float:
 
 def anonymous_mib(cluster: Cluster) -> list[float]:
     """Each broker's resident memory without mapped files."""
-    texts = (
-        Path(f"/proc/{broker.pid}/status").read_text()
-        for broker in cluster.running.values()
-    )
+    texts = (Path(f"/proc/{broker.pid}/status").read_text() for broker in cluster.running.values())
     return [int(text.split("RssAnon:")[1].split()[0]) / 1024 for text in texts]
 
 
 def pending(cluster: Cluster) -> int:
     partitions = cluster.run("topic describe later")[0]["partitions"]
-    return sum(
-        partition.get("schedule", {}).get("pending", 0) for partition in partitions
-    )
+    return sum(partition.get("schedule", {}).get("pending", 0) for partition in partitions)
 
 
 def produce(cluster: Cluster, args: argparse.Namespace, first_due_ms: int) -> None:
@@ -72,16 +67,12 @@ def produce(cluster: Cluster, args: argparse.Namespace, first_due_ms: int) -> No
         "-b",
         brokers,
     ]
-    with subprocess.Popen(
-        command, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL
-    ) as producer:
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL) as producer:
         assert producer.stdin
         for start in range(0, args.records, CHUNK):
             numbers = range(start, min(start + CHUNK, args.records))
             places = (number * stride % args.records for number in numbers)
-            lines = [
-                line % (n, first_due_ms + n * 1000 // args.rate, n) for n in places
-            ]
+            lines = [line % (n, first_due_ms + n * 1000 // args.rate, n) for n in places]
             producer.stdin.write("".join(lines).encode())
     if producer.returncode:
         raise SystemExit("the producer failed")
@@ -100,9 +91,7 @@ def consume(cluster: Cluster, reads: list[tuple[float, bytes]]) -> None:
     threading.Thread(target=collect, daemon=True).start()
 
 
-def check(
-    reads: list[tuple[float, bytes]], first_due_ms: int, rate: int, count: int
-) -> Arrivals:
+def check(reads: list[tuple[float, bytes]], first_due_ms: int, rate: int, count: int) -> Arrivals:
     """Fails unless the first `count` records have arrived once and none was early."""
     arrived: dict[int, float] = {}
     rest = b""
@@ -114,18 +103,13 @@ def check(
             arrived[place] = at_ms
     if missing := sum(place not in arrived for place in range(count)):
         raise SystemExit(f"{missing} of {count} due records have not arrived")
-    return [
-        (first_due_ms + place * 1000 // rate, arrived[place]) for place in range(count)
-    ]
+    return [(first_due_ms + place * 1000 // rate, arrived[place]) for place in range(count)]
 
 
 def lateness(arrivals: Arrivals, start_ms: float, end_ms: float) -> dict[str, int]:
     late = sorted(at - due for due, at in arrivals if start_ms <= due < end_ms)
     shares = {"p50": 0.5, "p99": 0.99, "max": 1.0}
-    return {
-        name: round(late[int(share * (len(late) - 1))])
-        for name, share in shares.items()
-    }
+    return {name: round(late[int(share * (len(late) - 1))]) for name, share in shares.items()}
 
 
 def recovery_seconds(arrivals: Arrivals, killed_ms: float) -> float:
@@ -163,9 +147,7 @@ def measure(cluster: Cluster, args: argparse.Namespace) -> dict[str, object]:
     warm_ms = first_due_ms + args.warmup * 1000
     sleep_until(warm_ms + args.seconds * 1000)
     delivering = anonymous_mib(cluster)
-    leaders = Counter(
-        it["leader"] for it in cluster.run("topic describe later")[0]["partitions"]
-    )
+    leaders = Counter(it["leader"] for it in cluster.run("topic describe later")[0]["partitions"])
     killed_ms = now_ms()
     cluster.running[args.kill or leaders.most_common(1)[0][0]].kill()
     end_ms = killed_ms + 8000
@@ -210,9 +192,7 @@ def main() -> None:
     add("--dir", help="parent of the data directories")
     args = parser.parse_args()
     if args.records < args.rate * (args.warmup + args.seconds + 10):
-        parser.error(
-            "the records would run out before the end; lower --rate or --seconds"
-        )
+        parser.error("the records would run out before the end; lower --rate or --seconds")
     synod = str(Path(shutil.which(args.synod) or args.synod).resolve())
     with ExitStack() as stack:
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=args.dir)))

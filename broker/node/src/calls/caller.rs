@@ -106,11 +106,6 @@ impl<E: Send + 'static> Caller<E> {
         self.calls().append(key, Append(batch), self.reply(event));
     }
 
-    /// Obtains an id that no producer ever had; `None` if the controller gave none.
-    pub fn producer_id(&self, event: impl FnOnce(Option<i64>) -> E + Send + 'static) {
-        self.calls().producer_id(self.reply(event).map(Result::ok));
-    }
-
     /// Asks a quorum whether this broker's replica still leads in a round.
     pub fn confirm(
         &self,

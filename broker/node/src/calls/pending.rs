@@ -138,9 +138,12 @@ impl Calls {
 
     fn fail(&self, mut has_failed: impl FnMut(&mut InFlight) -> bool) {
         let mut pending = lock(&self.0.pending);
-        let failed: Vec<_> = pending.calls.extract_if(.., |_, call| has_failed(call)).collect();
+        let calls = pending.calls.iter_mut();
+        let ids: Vec<u64> =
+            calls.filter_map(|(id, call)| has_failed(call).then_some(*id)).collect();
+        let failed: Vec<_> = ids.iter().filter_map(|id| pending.calls.remove(id)).collect();
         // A reply may make the next call.
         drop(pending);
-        failed.into_iter().for_each(|(_, call)| call.reply.send(Err(CallError::Unknown)));
+        failed.into_iter().for_each(|call| call.reply.send(Err(CallError::Unknown)));
     }
 }

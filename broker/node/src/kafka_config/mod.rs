@@ -1,5 +1,5 @@
-//! Topic, group and broker settings under Kafka's names, as DescribeConfigs and AlterConfigs see them:
-//! their tables, their validation and their effective values. [`crate::config`] has the settings
+//! Topic, group and broker settings under Kafka's names, as DescribeConfigs and AlterConfigs see
+//! them: their tables, validation and effective values. [`crate::config`] has the settings
 //! that a broker is started with.
 
 pub mod address_limits;

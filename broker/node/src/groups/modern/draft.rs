@@ -164,7 +164,6 @@ pub(super) fn member_settings(settings: &GroupSettings, is_share: bool) -> Membe
 /// The record that creates a share group without members.
 pub(in crate::groups) fn empty_share_group(id: &Str, since_ms: i64) -> GroupRecord {
     let epoch = GroupEpoch { epoch: super::state::FIRST_EPOCH, since_ms, metadata_hash: 0 };
-    let mut group = ModernGroup::default();
-    group.is_share = true;
+    let group = ModernGroup { is_share: true, ..ModernGroup::default() };
     group.record(id, Part::Epoch(Some(Arc::new(epoch))))
 }

@@ -77,7 +77,8 @@ impl Coordinator {
         self.state_epoch
     }
 
-    /// Writes the records of `rule` if there is memory for them, and responds once they are decided.
+    /// Writes the records of `rule` if there is memory for them, and responds when they are
+    /// decided.
     fn update<R: Send + 'static, E: From<GroupError> + Send + 'static>(
         &mut self,
         group: synod_wire::Str,

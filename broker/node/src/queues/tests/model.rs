@@ -18,6 +18,8 @@ use crate::queues::{FetchLimits, QueueError};
 const MEMBERS: [&str; 3] = ["x", "y", "z"];
 const MAX_LOCKS: usize = 12;
 
+type Confirmation = Receiver<Result<(), QueueError>>;
+
 struct Model {
     world: World,
     random: Random,
@@ -26,7 +28,7 @@ struct Model {
     fetches: Vec<(&'static str, Waiting)>,
     /// The holder of each record, and the time until which its lock certainly lasts.
     holders: BTreeMap<u64, (&'static str, u64)>,
-    acks: Vec<(u64, AckKind, Receiver<Result<(), QueueError>>)>,
+    acks: Vec<(u64, AckKind, Confirmation)>,
     /// Records that a member has tried to accept; confirmed ends and what they were.
     attempted: BTreeSet<u64>,
     confirmed: BTreeMap<u64, AckKind>,

@@ -22,11 +22,13 @@ def run(bootstrap: str, job: dict[str, Any]) -> list[tuple[int, int, bool]]:
     together = threading.Barrier(job.get("together", 1))
 
     def work(_worker: int) -> None:
-        consumer = ShareConsumer({
-            "bootstrap.servers": bootstrap,
-            "group.id": job["group"],
-            "share.acknowledgement.mode": "explicit",
-        })
+        consumer = ShareConsumer(
+            {
+                "bootstrap.servers": bootstrap,
+                "group.id": job["group"],
+                "share.acknowledgement.mode": "explicit",
+            }
+        )
         consumer.subscribe([job["topic"]])
         is_first = True
         while len(finished) < job["count"]:
