@@ -85,13 +85,13 @@ pub struct ProduceArgs {
     pub json: bool,
     #[allow(missing_docs)]
     #[command(flatten)]
+    pub schedule: ScheduleArgs,
+    #[allow(missing_docs)]
+    #[command(flatten)]
     pub access: Access,
     #[allow(missing_docs)]
     #[command(flatten)]
     pub connect: Connect,
-    #[allow(missing_docs)]
-    #[command(flatten)]
-    pub schedule: ScheduleArgs,
 }
 
 pub(super) async fn run(args: ProduceArgs) -> Result<(), Failure> {

@@ -38,10 +38,10 @@ const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 /// Arguments of `queue redrive`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Each record is appended to its partition again, so all groups that read the topic
-see it again. If a dead letter has only headers, the record is read from its topic.
-The progress is stored in the consumer group GROUP.redrive: a run that was
-interrupted can be repeated, and no run moves a dead letter that another has moved.")]
+Each record is appended to its partition again, so all groups that read the
+topic see it again. If a dead letter has only headers, the record is read from
+its topic. The progress is stored in the consumer group GROUP.redrive: an
+interrupted run can be repeated, and no dead letter is moved twice.")]
 pub struct RedriveArgs {
     /// Id of the share group
     #[arg(add = complete::groups())]
