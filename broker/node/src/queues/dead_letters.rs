@@ -144,11 +144,13 @@ impl Archiver {
                 Some(Ok(original)) => original,
                 None => None,
             };
+            let own = original.iter().flat_map(|it| it.headers.iter().cloned());
+            let added = headers(&store.key, &settings.topic, offset, failure);
             let record = NewRecord {
                 timestamp: step.now.wall_ms,
                 key: original.as_ref().and_then(|it| it.key.as_deref()),
                 value: original.as_ref().and_then(|it| it.value.as_deref()),
-                headers: &headers(&store.key, &settings.topic, offset, failure),
+                headers: &own.chain(added).collect::<Vec<_>>(),
             };
             let (size, offsets) = (record.max_size(), offset..offset + 1);
             step.spend(size);
