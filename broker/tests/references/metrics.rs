@@ -35,6 +35,7 @@ pub(crate) fn all() -> String {
     run("produce orders", b"apples\n");
     run("consume orders --group billing --exit", b"");
     run("queue create jobs", b"");
+    run("topic create later --config schedule.target=orders", b"");
     run("kv quota locks/ 1MiB", b"");
     cli::refused(&broker, &["topic", "describe", "unknown"]);
     let _peer = Broker::start_with(&["--join", broker.peer()]);

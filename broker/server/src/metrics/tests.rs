@@ -349,7 +349,9 @@ fn large_exposition_keeps_its_limit_and_the_series_that_matter() {
     for (index, name) in names.enumerate() {
         metrics.topics().topic(&*name);
         let (topic, log) = (name.clone(), Some(LogSnapshot::default()));
-        snapshot.partitions.insert(index, PartitionSnapshot { topic, log, ..partition.clone() });
+        snapshot
+            .partitions
+            .insert(index, PartitionSnapshot { topic, log, schedule: None, ..partition.clone() });
         let empty = GroupSnapshot { group: name, member_count: 0, ..group.clone() };
         snapshot.groups.groups.insert(index, empty);
     }

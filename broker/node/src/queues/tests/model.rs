@@ -228,9 +228,14 @@ fn every_record_has_one_holder_keeps_its_order_and_ends_accepted_or_dead() {
 
 #[test]
 fn model_finds_planted_bugs() {
-    // The model has no second leader.
-    for bug in PlantedBug::OF_QUEUES.into_iter().filter(|it| *it != PlantedBug::DeliveryUnconfirmed)
-    {
+    // The model has no second leader, and checks neither backoffs nor isolation. The simulator
+    // finds these.
+    let unmodelled = [
+        PlantedBug::DeliveryUnconfirmed,
+        PlantedBug::BackoffIgnored,
+        PlantedBug::AbortedJobDelivered,
+    ];
+    for bug in PlantedBug::OF_QUEUES.into_iter().filter(|it| !unmodelled.contains(it)) {
         plant(Some(bug));
         let is_found = (0..30).any(|seed| std::panic::catch_unwind(|| run(seed)).is_err());
         assert!(is_found, "{bug:?}");
