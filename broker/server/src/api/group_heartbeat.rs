@@ -114,8 +114,9 @@ async fn send(
     })
 }
 
+/// Begins with Kafka's sentence, which its tools print and scripts look for.
 pub(super) fn not_found(group: &str, group_type: GroupType) -> String {
-    format!("Group {group} does not exist or is not a {} group.", group_type.name())
+    format!("Group {group} not found. It does not exist or is not a {} group.", group_type.name())
 }
 
 fn heartbeat(
