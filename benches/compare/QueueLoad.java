@@ -66,7 +66,6 @@ public final class QueueLoad {
     private volatile boolean stopped;
     private volatile long killedAt = Long.MAX_VALUE;
     private volatile long resumedAt;
-    private volatile long lastAcknowledgedAt;
 
     // These three are guarded by `this`.
     private final BitSet delivered = new BitSet();
@@ -192,12 +191,15 @@ public final class QueueLoad {
         await("confirmed", () -> confirmed.get() == sent);
     }
 
+    /** A worker's last acknowledgement waits for an empty fetch, so the end is not timed. */
     private Map<String, Object> drain() throws InterruptedException {
-        long jobs = sent - acknowledged.get();
+        long before = acknowledged.get();
+        long jobs = sent - before;
         long begin = System.nanoTime();
         hold.countDown();
+        await("acknowledged", () -> acknowledged.get() - before >= jobs * 4 / 5);
+        long rate = (acknowledged.get() - before) * SECOND / (System.nanoTime() - begin);
         finish();
-        long rate = jobs * SECOND / (lastAcknowledgedAt - begin);
         return Map.of("jobs", jobs, "jobs_per_second", rate);
     }
 
@@ -302,10 +304,9 @@ public final class QueueLoad {
         @Override
         public void acknowledged(int count, boolean isConfirmed) {
             if (isConfirmed) {
-                lastAcknowledgedAt = System.nanoTime();
                 acknowledged.addAndGet(count);
                 if (latestDue > killedAt && resumedAt == 0) {
-                    resumedAt = lastAcknowledgedAt;
+                    resumedAt = System.nanoTime();
                 }
             }
             unanswered.addAndGet(-count);

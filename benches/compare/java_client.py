@@ -129,6 +129,10 @@ class Client:
         stack.callback(self.process.kill)
         self.topic_count = 0
 
+    def cpu_seconds(self) -> float:
+        fields = Path(f"/proc/{self.process.pid}/stat").read_text().rsplit(")", 1)[1].split()
+        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
     def call(self, system: System, command: str) -> Any:
         assert self.process.stdin and self.process.stdout
         with suppress(BrokenPipeError):

@@ -19,7 +19,7 @@ from typing import Any
 
 import java_client
 import rabbitmq
-from java_client import Client, Figures, System, number, progress, start_cluster
+from java_client import Client, Cluster, Figures, System, number, progress, start_cluster
 
 BROKERS = 3
 
@@ -28,7 +28,8 @@ CASES = ("backlog", "flow", "latency", "failover", "join")
 
 COLUMNS = {
     "jobs_per_second": "jobs/s",
-    "cpu_us_per_job": "CPU µs/job",
+    "cpu_us_per_job": "brokers µs/job",
+    "client_cpu_us_per_job": "client µs/job",
     "p50_ms": "p50 ms",
     "p99_ms": "p99 ms",
     "seconds": "seconds",
@@ -70,10 +71,15 @@ class Queue:
             self.call("fill")
         # Otherwise a system would pay for the dirty pages of the one before it.
         os.sync()
-        before = self.system.cluster.cpu_seconds()
+        meters: dict[str, Cluster | Client] = {
+            "cpu_us_per_job": self.system.cluster,
+            "client_cpu_us_per_job": self.client,
+        }
+        before = {name: meter.cpu_seconds() for name, meter in meters.items()}
         figures = self.call("drain" if case == "backlog" else case)
         if jobs := figures.get("jobs"):
-            figures["cpu_us_per_job"] = (self.system.cluster.cpu_seconds() - before) * 1e6 / jobs
+            for name, meter in meters.items():
+                figures[name] = (meter.cpu_seconds() - before[name]) * 1e6 / jobs
         return figures
 
     def fail_over(self) -> Figures:
