@@ -141,16 +141,22 @@ impl LogBatch {
 
     /// The batch with only the records in these ascending ranges, uncompressed. `None` if it is not
     /// parsed.
-    pub(super) fn excerpt(&self, ranges: impl Iterator<Item = Range<u64>>) -> Option<Bytes> {
+    pub(super) fn excerpt(
+        &self,
+        ranges: impl Iterator<Item = Range<u64>> + Clone,
+    ) -> Option<Bytes> {
         let Index::Parsed(data, entries) = &self.index else { return None };
         let mut header = *self.batch.header();
         header.attributes &= !CODEC_MASK;
         header.record_count = 0;
-        let mut out = vec![0; HEADER_SIZE];
-        for offsets in ranges {
-            let [from, to] =
-                [offsets.start, offsets.end].map(|at| entries.partition_point(|it| it.offset < at));
-            let position = |index: usize| entries.get(index).map_or(data.len(), |it| it.position);
+        let position = |index: usize| entries.get(index).map_or(data.len(), |it| it.position);
+        let indexes = ranges.map(|offsets| {
+            [offsets.start, offsets.end].map(|at| entries.partition_point(|it| it.offset < at))
+        });
+        let size: usize = indexes.clone().map(|[from, to]| position(to) - position(from)).sum();
+        let mut out = Vec::with_capacity(HEADER_SIZE + size);
+        out.resize(HEADER_SIZE, 0);
+        for [from, to] in indexes {
             out.extend_from_slice(&data[position(from)..position(to)]);
             header.record_count += i32::try_from(to - from).ok()?;
         }

@@ -1,7 +1,7 @@
 //! The batches that a share partition has read and still needs. Cold reads and large batches are
 //! handled on another thread.
 
-use std::collections::BTreeMap;
+use std::collections::VecDeque;
 
 use synod_log::{LogError, LogView};
 use synod_wire::batch::Batches;
@@ -38,8 +38,8 @@ pub(super) struct Need {
 
 #[derive(Debug, Default)]
 pub(super) struct Cache {
-    /// By end offset.
-    batches: BTreeMap<u64, LogBatch>,
+    /// With their end offsets, ascending.
+    batches: VecDeque<(u64, Box<LogBatch>)>,
     size: usize,
     is_loading: bool,
     has_failed: bool,
@@ -58,8 +58,11 @@ impl Cache {
         step: &mut Step<'_>,
     ) -> Result<&LogBatch, Stall> {
         let is_ready = |it: &LogBatch| it.is_parsed() || !(need.is_parsed || it.has_holes());
-        let cached = self.find(offset).map(is_ready);
-        if cached != Some(true) && !step.has_effort() {
+        let cached = self.find(offset);
+        if let Some(index) = cached.filter(|index| is_ready(&self.batches[*index].1)) {
+            return Ok(&self.batches[index].1);
+        }
+        if !step.has_effort() {
             return Err(Stall::Pending);
         }
         if cached.is_none() {
@@ -73,10 +76,9 @@ impl Cache {
                 self.insert(batch);
             }
         }
-        if cached != Some(true)
-            && let Some((_, batch)) = self.batches.range_mut(offset + 1..).next()
-            && !is_ready(batch)
-        {
+        let index = self.find(offset).ok_or(Stall::Unreadable)?;
+        let batch = &mut self.batches[index].1;
+        if !is_ready(batch) {
             if batch.bytes().len() <= PARSE_SIZE && !self.is_loading {
                 self.size -= batch.heap_size();
                 step.spend(batch.parse(PARSE_SIZE));
@@ -86,12 +88,17 @@ impl Cache {
                 return Err(self.load(offset, Need { is_parsed: true, ..need }, step));
             }
         }
-        self.find(offset).ok_or(Stall::Unreadable)
+        Ok(&self.batches[index].1)
     }
 
-    fn find(&self, offset: u64) -> Option<&LogBatch> {
-        let (_, batch) = self.batches.range(offset + 1..).next()?;
-        batch.offsets().contains(&offset).then_some(batch)
+    /// The index of the first batch that ends after this offset.
+    fn position(&self, offset: u64) -> usize {
+        self.batches.partition_point(|(end, _)| *end <= offset)
+    }
+
+    fn find(&self, offset: u64) -> Option<usize> {
+        let index = self.position(offset);
+        self.batches.get(index)?.1.offsets().contains(&offset).then_some(index)
     }
 
     fn load(&mut self, offset: u64, need: Need, step: &mut Step<'_>) -> Stall {
@@ -126,28 +133,32 @@ impl Cache {
 
     fn insert(&mut self, batch: LogBatch) {
         let offsets = batch.offsets();
-        if batch.is_parsed() || self.find(offsets.start).is_none_or(|it| it.offsets() != offsets) {
+        let index = self.position(offsets.start);
+        if batch.is_parsed() || self.batches.get(index).is_none_or(|it| it.1.offsets() != offsets) {
             // After compaction, one gap can cover several batches that were read before.
-            while let Some((&end, _)) = self.batches.range(offsets.start + 1..=offsets.end).next() {
+            while let Some(&(end, _)) = self.batches.get(index).filter(|it| it.0 <= offsets.end) {
                 self.remove(end);
             }
             self.size += batch.heap_size();
-            self.batches.insert(offsets.end, batch);
+            self.batches.insert(index, (offsets.end, Box::new(batch)));
         }
     }
 
     /// Drops the batch with this end offset.
     pub(super) fn remove(&mut self, end: u64) {
-        self.size -= self.batches.remove(&end).map_or(0, |it| it.heap_size());
+        if let Ok(index) = self.batches.binary_search_by_key(&end, |it| it.0) {
+            self.size -= self.batches.remove(index).map_or(0, |it| it.1.heap_size());
+        }
     }
 
     /// Drops the batches that are needed last, while the cache is too large.
     pub(super) fn trim(&mut self, may_cache: bool) {
         while self.size > if may_cache { MAX_SIZE } else { 0 }
-            && let Some((&end, _)) = self.batches.last_key_value()
+            && let Some((_, batch)) = self.batches.pop_back()
         {
-            self.remove(end);
+            self.size -= batch.heap_size();
         }
+        self.batches.shrink_to(64 + 4 * self.batches.len());
     }
 }
 

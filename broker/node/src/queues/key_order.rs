@@ -1,7 +1,7 @@
 //! `share.ordering=key`: only the first unfinished record of each key may be delivered.
 
 use std::collections::hash_map::Entry;
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{HashMap, VecDeque};
 use std::ops::Range;
 
 use super::range_map::RangeMap;
@@ -26,7 +26,7 @@ pub(super) struct KeyOrder {
     /// The keys of all unfinished records before this offset are known.
     pub(super) end: u64,
     /// Records without an unfinished predecessor, and their keys.
-    heads: BTreeMap<u64, Option<u64>>,
+    heads: RangeMap<Option<u64>>,
     /// For each key that has a head, the records after it. Never iterated.
     blocked: HashMap<u64, VecDeque<Range<u64>>>,
     /// Includes every head that is available.
@@ -72,24 +72,27 @@ impl KeyOrder {
                 Some(Entry::Vacant(entry)) => drop(entry.insert(VecDeque::new())),
                 None => {}
             }
-            self.heads.insert(offset, key);
+            self.heads.insert(offset..offset + 1, key);
         }
         self.ready.insert(ready_from..self.end, ());
     }
 
     pub(super) fn handle_returned(&mut self, offsets: Range<u64>) {
-        for (&offset, _) in self.heads.range(offsets) {
-            self.ready.insert(offset..offset + 1, ());
-        }
+        self.heads.within(offsets).for_each(|(offsets, _)| self.ready.insert(offsets, ()));
     }
 
     /// Unblocks the successors of records whose end is durable.
-    pub(super) fn handle_ended(&mut self, offsets: &Range<u64>, records: &Records, now_ms: u64) {
-        while let Some((&offset, &key)) = self.heads.range(offsets.clone()).next() {
-            self.heads.remove(&offset);
-            let Some(next) = key.and_then(|key| self.unblock(key, records)) else { continue };
-            self.heads.insert(next, key);
-            self.ready.insert(next..next + 1, ());
+    pub(super) fn handle_ended(&mut self, ended: &[Range<u64>], records: &Records, now_ms: u64) {
+        let mut successors = Vec::new();
+        for offsets in ended {
+            while let Some((_, key)) = self.heads.pop(offsets.clone()) {
+                successors.extend(key.and_then(|key| Some((self.unblock(key, records)?, key))));
+            }
+        }
+        successors.sort_unstable();
+        for (offset, key) in successors {
+            self.heads.insert(offset..offset + 1, Some(key));
+            self.ready.insert(offset..offset + 1, ());
             self.unblocked_count += 1;
             if self.unblocked_count.is_multiple_of(BUSY_COUNT) {
                 self.busy_until_ms = now_ms + BUSY_MS;
@@ -125,6 +128,6 @@ impl KeyOrder {
 
     /// An estimate of its memory.
     pub(super) fn size(&self) -> usize {
-        192 * self.heads.len() + 32 * self.run_count
+        192 * self.heads.range_count() + 32 * self.run_count
     }
 }

@@ -84,7 +84,7 @@ impl Queue {
             (PlantedBug::ReleaseUnblocksKey, &returned),
         ] {
             if is_planted(bug) {
-                ranges.iter().for_each(|it| order.handle_ended(it, &self.records, 0));
+                order.handle_ended(ranges, &self.records, 0);
             }
         }
         is_switched || has_skipped

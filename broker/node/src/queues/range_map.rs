@@ -1,25 +1,27 @@
 //! A map from offsets to values that stores consecutive offsets with equal values as one range.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 
+/// A gap buffer: a change costs its distance from the previous one. Fetches and acknowledgements
+/// change their offsets in ascending order, for which this is several times faster than a tree.
 #[derive(Debug)]
 pub(super) struct RangeMap<V> {
-    /// The start and the value of each range, by its end. Ranges usually shrink at their start,
-    /// which then changes no key.
-    ranges: BTreeMap<u64, (u64, V)>,
+    /// The ranges before the latest change, ascending.
+    before: Vec<(Range<u64>, V)>,
+    /// The other ranges, descending.
+    after: Vec<(Range<u64>, V)>,
     offset_count: u64,
 }
 
 impl<V> Default for RangeMap<V> {
     fn default() -> Self {
-        RangeMap { ranges: BTreeMap::new(), offset_count: 0 }
+        RangeMap { before: Vec::new(), after: Vec::new(), offset_count: 0 }
     }
 }
 
 impl<V: Clone + PartialEq> RangeMap<V> {
     pub(super) fn is_empty(&self) -> bool {
-        self.ranges.is_empty()
+        self.offset_count == 0
     }
 
     pub(super) fn offset_count(&self) -> u64 {
@@ -27,7 +29,7 @@ impl<V: Clone + PartialEq> RangeMap<V> {
     }
 
     pub(super) fn range_count(&self) -> usize {
-        self.ranges.len()
+        self.before.len() + self.after.len()
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (Range<u64>, &V)> {
@@ -36,9 +38,16 @@ impl<V: Clone + PartialEq> RangeMap<V> {
 
     /// The parts of ranges that lie within `offsets`, ascending.
     pub(super) fn within(&self, offsets: Range<u64>) -> impl Iterator<Item = (Range<u64>, &V)> {
-        self.ranges.range(offsets.start.saturating_add(1)..).map_while(move |(end, (start, it))| {
-            let part = offsets.start.max(*start)..offsets.end.min(*end);
-            (!part.is_empty()).then_some((part, it))
+        let is_later = |(range, _): &(Range<u64>, V)| range.end > offsets.start;
+        let (mut before, mut after) = (&self.before[..0], &self.after[..]);
+        if self.before.last().is_some_and(is_later) {
+            before = &self.before[self.before.partition_point(|it| !is_later(it))..];
+        } else if !after.last().is_some_and(is_later) {
+            after = &after[..after.partition_point(is_later)];
+        }
+        before.iter().chain(after.iter().rev()).map_while(move |(range, value)| {
+            let part = offsets.start.max(range.start)..offsets.end.min(range.end);
+            (!part.is_empty()).then_some((part, value))
         })
     }
 
@@ -52,35 +61,46 @@ impl<V: Clone + PartialEq> RangeMap<V> {
         if offsets.is_empty() {
             return;
         }
-        let Range { mut start, end } = offsets;
-        while self.pop(start..end).is_some() {}
-        self.offset_count += end - start;
-        if self.ranges.get(&start).is_some_and(|(_, before)| *before == value)
-            && let Some((earlier, _)) = self.ranges.remove(&start)
-        {
-            start = earlier;
+        self.seek(offsets.start);
+        self.remove(&offsets);
+        self.offset_count += offsets.end - offsets.start;
+        let Range { mut start, mut end } = offsets;
+        if let Some((previous, _)) = self.before.pop_if(|it| it.0.end == start && it.1 == value) {
+            start = previous.start;
         }
-        match self.ranges.range_mut(end..).next() {
-            Some((_, (next, after))) if *next == end && *after == value => *next = start,
-            _ => drop(self.ranges.insert(end, (start, value))),
+        if let Some((next, _)) = self.after.pop_if(|it| it.0.start == end && it.1 == value) {
+            end = next.end;
+        }
+        self.before.push((start..end, value));
+    }
+
+    /// Moves the gap, so that `after` has the ranges that end after this offset.
+    fn seek(&mut self, offset: u64) {
+        while let Some(entry) = self.before.pop_if(|(range, _)| range.end > offset) {
+            self.after.push(entry);
+        }
+        while let Some(entry) = self.after.pop_if(|(range, _)| range.end <= offset) {
+            self.before.push(entry);
         }
     }
 
     /// Removes and returns the first part of a range that lies within `offsets`.
     pub(super) fn pop(&mut self, offsets: Range<u64>) -> Option<(Range<u64>, V)> {
-        let (&end, (start, value)) = self.ranges.range_mut(offsets.start + 1..).next()?;
-        let part = offsets.start.max(*start)..offsets.end.min(end);
-        if part.is_empty() {
-            return None;
+        let (part, _) = self.within(offsets).next()?;
+        self.seek(part.start);
+        let (range, value) = self.after.pop()?;
+        if range.start < part.start {
+            self.before.push((range.start..part.start, value.clone()));
         }
-        let (before, value) = (std::mem::replace(start, part.end), value.clone());
-        if part.end == end {
-            self.ranges.remove(&end);
-        }
-        if before < part.start {
-            self.ranges.insert(part.start, (before, value.clone()));
+        if part.end < range.end {
+            self.after.push((part.end..range.end, value.clone()));
         }
         self.offset_count -= part.end - part.start;
+        let count = self.range_count();
+        if self.before.capacity() + self.after.capacity() > 256 + 8 * count {
+            self.before.shrink_to(count);
+            self.after.shrink_to(count);
+        }
         Some((part, value))
     }
 

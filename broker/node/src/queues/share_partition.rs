@@ -188,8 +188,8 @@ impl SharePartition {
             Event::Written(Ok(())) => {
                 let ended = self.store.handle_success(now_ms);
                 let Some(Queue { records, order }) = &mut self.queue else { return };
+                order.iter_mut().for_each(|it| it.handle_ended(&ended, records, now_ms));
                 for offsets in ended {
-                    order.iter_mut().for_each(|it| it.handle_ended(&offsets, records, now_ms));
                     self.archiver.handle_durable(offsets, records);
                 }
             }
