@@ -1,7 +1,7 @@
 //! The calls that a broker serves for other brokers.
 
 use crate::calls::{Append, Route};
-use crate::groups::partition_state::{PeekState, ReadOffsets, ReadState, WriteState};
+use crate::groups::partition_state::{PeekState, ReadOffsets, ReadState, ResumeDeadLetters, WriteState};
 use crate::kv::Forwarder;
 use crate::transactions::{serve_verification, write_markers};
 
@@ -18,5 +18,6 @@ pub fn routes(kv: &Forwarder) -> Vec<Route> {
         Route::of::<WriteState>(),
         Route::of::<PeekState>(),
         Route::of::<ReadOffsets>(),
+        Route::of::<ResumeDeadLetters>(),
     ]
 }

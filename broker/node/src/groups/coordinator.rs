@@ -12,12 +12,14 @@ use super::group::{Group, Phase};
 use super::memory::GroupMemory;
 use super::modern::ModernContext;
 use super::overview::Shown;
+use super::partition_state::Reminders;
 use super::rebalance::Cause;
 use super::record::GroupRecord;
 use super::request::GroupRequest;
 use super::retention::Retention;
 use super::state::GroupsState;
 use super::timers::{Timer, Timers};
+use crate::calls::Port;
 use crate::config::GroupConfig;
 use crate::host::TopicService;
 use crate::memory::Budgets;
@@ -35,6 +37,7 @@ pub struct Coordinator {
     pub(super) retention: Retention,
     /// The latest epoch that it drew for a partition state.
     pub(super) state_epoch: u64,
+    reminders: Option<Reminders>,
     /// Where the rest of the broker sees the groups.
     shown: Shown,
     /// The owner's time at the last step; the coordinator's own goes on in bounded steps.
@@ -86,6 +89,10 @@ impl Service for Coordinator {
 
 impl TopicService for Coordinator {
     type Request = GroupRequest;
+
+    fn connect(&mut self, port: Port) {
+        self.reminders = Some(Reminders::new(port));
+    }
 
     fn handle(&mut self, request: GroupRequest, now: Now) {
         // What is due by now comes first, whether or not a tick has been.
@@ -156,6 +163,7 @@ impl TopicService for Coordinator {
             }
         }
         self.expire_offsets();
+        self.reminders.iter_mut().for_each(|it| it.send(self.context.log.state(), now.mono_ms));
         // The log may have rejected records that were charged for.
         self.context.memory.charge(self.state().size());
         self.handle_answered();
@@ -204,6 +212,7 @@ impl Coordinator {
             modern: ModernContext::default(),
             retention: Retention::default(),
             state_epoch: 0,
+            reminders: None,
             shown,
             seen_mono_ms: 0,
         }

@@ -7,6 +7,8 @@ use synod_log::key::PartitionKey;
 use synod_wire::ErrorCode;
 
 use super::Fetch;
+use crate::calls::{Call, Calls};
+use crate::groups::partition_state::ResumeDeadLetters;
 use crate::reply::Reply;
 use crate::state_log::{Request, Unserved};
 
@@ -31,6 +33,8 @@ pub enum Action {
     Acknowledge { member: Arc<str>, acks: Vec<Ack>, reply: Reply<Result<(), QueueError>> },
     /// Release all records that a member holds, because its session has ended.
     Release { member: Arc<str> },
+    /// Load the share partition without a fetch, because it has unwritten dead letters.
+    Resume,
     /// Report the counts; `None` if the share partition is not loaded.
     Describe { reply: Reply<Result<Option<Description>, QueueError>> },
 }
@@ -42,8 +46,18 @@ impl Request for QueueRequest {
             Action::Acquire { fetch, .. } => fetch.fail(self.key, ERROR),
             Action::Acknowledge { reply, .. } => reply.send(Err(ERROR)),
             Action::Describe { reply } => reply.send(Err(ERROR)),
-            Action::Release { .. } => {}
+            Action::Release { .. } | Action::Resume => {}
         }
+    }
+}
+
+impl Call for ResumeDeadLetters {
+    const KIND: i16 = -14;
+    type Response = ();
+
+    fn serve(self, key: PartitionKey, calls: &Calls, reply: Reply<()>) {
+        calls.serve(key, QueueRequest { key, group: self.group.into(), action: Action::Resume });
+        reply.send(());
     }
 }
 

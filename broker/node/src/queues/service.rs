@@ -85,13 +85,13 @@ impl Attached for Queues {
     fn handle(&mut self, request: QueueRequest, context: &Context<'_>) {
         let QueueRequest { group, action, .. } = request;
         if !self.groups.contains_key(&group) {
+            let is_admitted = || self.charge.budget().admits_new(&group, BASE_SIZE as u64);
             match action {
-                Action::Acquire { fetch, .. }
-                    if !self.charge.budget().admits_new(&group, BASE_SIZE as u64) =>
-                {
+                Action::Acquire { fetch, .. } if !is_admitted() => {
                     return fetch.fail(self.key, QueueError::MemoryLimit);
                 }
-                Action::Acquire { .. } => {}
+                Action::Resume if !is_admitted() => return,
+                Action::Acquire { .. } | Action::Resume => {}
                 Action::Acknowledge { reply, .. } => {
                     return reply.send(Err(QueueError::InvalidRecordState));
                 }

@@ -52,6 +52,8 @@ pub(super) struct SharePartition {
     /// The high watermark when the fetch arrived that loads the state: the start for `latest`.
     latest: u64,
     is_finding_start: bool,
+    /// The state is wanted for its dead letters, until the next read ends.
+    is_resuming: bool,
     /// An earlier leader may have delivered the records before this offset.
     inherited_end: u64,
     requested_ms: u64,
@@ -73,6 +75,7 @@ impl SharePartition {
             required_call: 0,
             latest: 0,
             is_finding_start: false,
+            is_resuming: false,
             inherited_end: 0,
             requested_ms: now_ms,
             maintenance_ms: now_ms + MAINTENANCE_MS,
@@ -133,6 +136,8 @@ impl SharePartition {
                     queue.records.release_member(&member, &self.settings.share, now_ms);
                 }
             }
+            Action::Resume if self.queue.is_some() || self.store.is_calling => {}
+            Action::Resume => (self.is_resuming, self.latest) = (true, step.high_watermark),
             Action::Describe { reply } => reply.send(Ok(self.describe(step.high_watermark))),
         }
     }
@@ -177,7 +182,12 @@ impl SharePartition {
 
     pub(super) fn handle_event(&mut self, event: Event, step: &mut Step<'_>) {
         let now_ms = step.now.mono_ms;
+        let is_resumed = matches!(event, Event::Read(_)) && std::mem::take(&mut self.is_resuming);
         match event {
+            // The group was deleted meanwhile, and only a fetch may start it again.
+            Event::Read(Ok(StateRead { state: None, .. })) if is_resumed && !self.has_waiters() => {
+                self.store.handle_success(now_ms);
+            }
             Event::Read(Ok(read)) => {
                 if self.queue.is_none() || read.epoch != self.store.epoch {
                     self.unload(QueueError::Reset);
@@ -304,13 +314,13 @@ impl SharePartition {
             .retain_mut(|waiter| !waiter.is_closed() && self.serve(waiter, &mut is_drained, step));
         self.waiters = waiters;
         self.cache.trim(step.may_cache());
-        let has_fetch = self.has_waiters() && !self.is_finding_start;
+        let may_read = (self.has_waiters() || self.is_resuming) && !self.is_finding_start;
         let state = self.queue.as_mut().map(|Queue { records, .. }| {
             step.wake_at(records.timer_ms);
             let counts = counts(records, &self.archiver);
             (records, counts)
         });
-        self.store.step(state, has_fetch, step);
+        self.store.step(state, may_read, step);
     }
 
     /// Gives a fetch its records if there are any. Returns whether it goes on waiting.

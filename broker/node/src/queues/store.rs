@@ -101,12 +101,12 @@ impl Store {
         self.acks.push_back(PendingAck { call, deadline_ms, reply });
     }
 
-    /// Times out acknowledgements, and makes the next call. It reads only while a fetch waits,
-    /// because a read creates a deleted state again.
+    /// Times out acknowledgements, and makes the next call. It reads only while the state is
+    /// wanted, because a read creates a deleted state again.
     pub(super) fn step(
         &mut self,
         state: Option<(&mut Records, StateCounts)>,
-        has_fetch: bool,
+        may_read: bool,
         step: &mut Step<'_>,
     ) {
         let now_ms = step.now.mono_ms;
@@ -124,7 +124,7 @@ impl Store {
         let must_read = state.is_none() || self.wanted > self.succeeded || self.is_failing();
         let command = match state.and_then(|(records, counts)| self.write(records, counts, step)) {
             Some(write) => Command::Write(write),
-            None if has_fetch && must_read => {
+            None if may_read && must_read => {
                 Command::Read(ReadState { key: self.key.clone(), round: self.round })
             }
             None => return,

@@ -10,16 +10,19 @@
 
 mod calls;
 mod record;
+mod reminders;
 mod request;
 mod rules;
 
 pub use calls::ReadOffsets;
 pub use record::{PartitionState, StateCounts, StateRecord, StoredState};
+pub use reminders::ResumeDeadLetters;
 pub use request::{
     PeekState, ReadState, StateChange, StateError, StateKey, StateRead, StateRequest, States,
     WriteState,
 };
 
+pub(super) use reminders::Reminders;
 pub(super) use rules::deletions;
 
 use super::coordinator::Coordinator;
