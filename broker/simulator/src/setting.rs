@@ -207,8 +207,6 @@ fn topic_config(config: &Config, options: &Options) -> TopicConfig {
     topic.segment_age = Duration::from_secs(1 << 40);
     topic.segment_size = options.tuning.segment_size;
     topic.index_interval_size = options.tuning.index_interval_size;
-    // Dead letters have the time of another broker, and clocks that jump are never set right.
-    topic.timestamp_after_max = Duration::MAX;
     topic.min_in_sync_replicas = options.tuning.min_in_sync;
     topic
 }

@@ -1,6 +1,7 @@
 //! The call that appends a batch to a user partition, with the checks of Produce.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -9,6 +10,7 @@ use synod_log::key::PartitionKey;
 use synod_wire::ErrorCode;
 
 use super::{Call, CallError, Calls};
+use crate::kafka_config::TopicConfig;
 use crate::metadata::{TopicId, is_internal};
 use crate::partition::validate::{Effort, Received, parse, validate};
 use crate::partition::{Acks, AppendItem, AppendOutcome, AppendReply, AppendRequest};
@@ -90,7 +92,14 @@ fn check(
     // The caller's image may be the newer one.
     let found = image.topic_by_id(TopicId::of(key)).zip(calls.view(key));
     let (topic, view) = found.ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
-    let config = Arc::clone(&view.config());
+    // The caller has chosen the timestamps and the size of the batch, and no user can correct them.
+    // If its clock differs from this broker's, or segments are small, it would retry forever.
+    let config = TopicConfig {
+        segment_size: u32::MAX,
+        timestamp_before_max: Duration::MAX,
+        timestamp_after_max: Duration::MAX,
+        ..TopicConfig::clone(&view.config())
+    };
     if is_internal(&topic.name) {
         return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
     }

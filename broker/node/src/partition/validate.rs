@@ -143,9 +143,6 @@ fn without_limits(config: &TopicConfig) -> TopicConfig {
     TopicConfig {
         compact: false,
         max_batch_size: u32::MAX,
-        segment_size: u32::MAX,
-        timestamp_before_max: Duration::MAX,
-        timestamp_after_max: Duration::MAX,
         schedule_target: None,
         ..config.clone()
     }

@@ -199,6 +199,21 @@ fn service_of_a_topic_survives_a_new_round_and_holds_back_retention() {
 }
 
 #[test]
+fn append_call_accepts_the_time_of_another_clock_and_a_batch_larger_than_a_segment() {
+    let mut world = World::new(None);
+    world.set("max.message.bytes", "4000000");
+    world.set("segment.bytes", "1048576");
+    world.set("message.timestamp.before.max.ms", "1000");
+    for (offset, timestamp) in (0..).zip([0, i64::MAX / 2]) {
+        let (mut builder, value) = (BatchBuilder::new(), vec![0; 3 << 19]);
+        let record = NewRecord { timestamp, value: Some(&value), ..NewRecord::default() };
+        builder.append(&record).unwrap();
+        let batch = builder.build(Compression::None, ProducerStamp::NONE).unwrap();
+        assert_eq!(world.append(batch), Ok(offset));
+    }
+}
+
+#[test]
 fn append_call_detects_duplicates_and_applies_the_checks_of_produce() {
     let mut world = World::new(None);
     let stamp = ProducerStamp { producer_id: 5, producer_epoch: 0, base_sequence: 0 };
