@@ -34,6 +34,9 @@ impl Queue {
     ) -> Delivery {
         let (mut pieces, mut delivery) = (Vec::new(), Delivery::default());
         delivery.stall = self.choose(member, claim, search, &mut pieces).err();
+        if self.order.as_ref().is_some_and(|it| it.has_new_gap) {
+            return Delivery { stall: Some(Stall::Pending), ..delivery };
+        }
         let (mut size, mut included) = (0, 0);
         for pieces in pieces.chunk_by(|a, b| a.batch.end == b.batch.end) {
             let bytes = read(pieces, search).inspect_err(|stall| delivery.stall = Some(*stall));

@@ -59,6 +59,11 @@ impl LogBatch {
         self.batch.header().record_count > 0 && !self.batch.header().is_dense()
     }
 
+    /// Whether compaction has removed some or all of its records.
+    pub(super) fn is_compacted(&self) -> bool {
+        !self.batch.header().is_dense()
+    }
+
     pub(super) fn is_aborted(&self, log: &LogView) -> bool {
         let (header, base) = (self.batch.header(), self.offsets().start);
         header.is_transactional()

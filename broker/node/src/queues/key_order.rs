@@ -31,6 +31,9 @@ pub(super) struct KeyOrder {
     blocked: HashMap<u64, VecDeque<Range<u64>>>,
     /// Includes every head that is available.
     pub(super) ready: RangeMap<()>,
+    /// Offsets that compaction has removed were finished in this step. Their keys are unknown, and
+    /// the next leader may still have their records, so nothing is delivered until that is durable.
+    pub(super) has_new_gap: bool,
     blocked_count: u64,
     run_count: usize,
     unblocked_count: u64,

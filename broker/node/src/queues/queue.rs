@@ -158,8 +158,10 @@ impl Queue {
             }
             if let Some(open) = open {
                 let batch = search.cache.get(open.start, need, step)?;
-                let end = open.end.min(batch.offsets().end).min(open.start + CHUNK);
+                let (has_records, end) = batch.run(&open);
+                let end = end.min(open.start + CHUNK);
                 order.push(open.start, batch.keys(open.start..end));
+                order.has_new_gap |= !has_records && records.skip(&(open.start..end));
                 step.spend(64 * (end - open.start) as usize);
                 return if step.has_effort() { Ok(true) } else { Err(Stall::Pending) };
             }
@@ -168,6 +170,9 @@ impl Queue {
             return Ok(false);
         }
         let (has_records, end, batch) = search.run(&(records.end..u64::MAX), need)?;
+        if let Some(order) = self.order.as_mut().filter(|_| !has_records) {
+            order.has_new_gap |= search.cache.get(records.end, need, search.step)?.is_compacted();
+        }
         match has_records {
             true => records.extend(end.min(records.end + CHUNK)),
             false => records.end = end,

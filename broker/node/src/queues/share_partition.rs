@@ -315,7 +315,10 @@ impl SharePartition {
         self.waiters = waiters;
         self.cache.trim(step.may_cache());
         let may_read = (self.has_waiters() || self.is_resuming) && !self.is_finding_start;
-        let state = self.queue.as_mut().map(|Queue { records, .. }| {
+        let state = self.queue.as_mut().map(|Queue { records, order }| {
+            if order.as_mut().is_some_and(|it| std::mem::take(&mut it.has_new_gap)) {
+                (records.is_dirty, self.required_call) = (true, self.store.next_call());
+            }
             step.wake_at(records.timer_ms);
             let counts = counts(records, &self.archiver);
             (records, counts)

@@ -1,5 +1,7 @@
 //! `share.ordering=key`.
 
+use synod_log::batch::Batch as StoredBatch;
+
 use super::world::{LOCK_MS, World, acks, exactly, records_of};
 use crate::queues::AckKind::{Accept, Release};
 
@@ -14,6 +16,32 @@ fn next_record_of_a_key_waits_until_the_end_of_its_predecessor_is_durable() {
     assert_eq!(waiting.poll(), None);
     world.complete_one();
     assert_eq!(waiting.poll(), Some(vec![1]));
+}
+
+#[test]
+fn leader_that_has_not_compacted_yet_does_not_go_back_to_a_skipped_record() {
+    let world = |is_compacted, stored: Option<&World>| {
+        let mut world = World::new(|it| {
+            (it.ordered_by_key, it.retry_backoff_ms, it.retry_backoff_max_ms) = (true, 5000, 5000);
+        });
+        match is_compacted {
+            true => world.append(StoredBatch::gap(&(0..1), 1).to_bytes()),
+            false => world.produce("a"),
+        }
+        world.produce("a");
+        stored.inspect(|it| world.stored = it.stored.clone());
+        world
+    };
+    for is_retrying in [false, true] {
+        let mut first = world(false, None);
+        if is_retrying {
+            assert_eq!(first.fetch("x", 9), [0]);
+            first.ack("x", &[0], Release);
+        }
+        let mut second = world(true, Some(&first));
+        assert_eq!(second.fetch("x", 9), [1]);
+        assert_eq!(world(false, Some(&second)).fetch("x", 9), [1]);
+    }
 }
 
 #[test]
