@@ -1,7 +1,9 @@
 //! The calls that a broker serves for other brokers.
 
 use crate::calls::{Append, Route};
-use crate::groups::partition_state::{PeekState, ReadOffsets, ReadState, ResumeDeadLetters, WriteState};
+use crate::groups::partition_state::{
+    PeekState, ReadOffsets, ReadState, ResumeDeadLetters, WriteState,
+};
 use crate::kv::Forwarder;
 use crate::transactions::{serve_verification, write_markers};
 
