@@ -34,6 +34,12 @@ pub struct Acquired {
     pub ranges: Vec<AcquiredRange>,
 }
 
+impl Acquired {
+    pub fn record_count(&self) -> u64 {
+        self.ranges.iter().map(|it| it.offsets.end - it.offsets.start).sum()
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AcquiredRange {
     pub offsets: Range<u64>,
@@ -161,6 +167,12 @@ impl Waiter {
         self.fetch.lock().is_closed
     }
 
+    /// Whether this many records would not fill the fetch, and it may wait.
+    pub(super) fn can_wait_for_more(&self, count: u64) -> bool {
+        let left = self.fetch.lock().left;
+        left.may_wait && count < left.max_records
+    }
+
     /// The response need not wait for this partition any longer.
     pub(super) fn visit(&mut self) {
         if !std::mem::replace(&mut self.is_visited, true) {
@@ -193,9 +205,8 @@ impl Waiter {
             if acquired.ranges.is_empty() {
                 return;
             }
-            let count = acquired.ranges.iter().map(|it| it.offsets.end - it.offsets.start).sum();
             let size = acquired.batches.iter().map(Bytes::len).sum();
-            it.left.max_records = it.left.max_records.saturating_sub(count);
+            it.left.max_records = it.left.max_records.saturating_sub(acquired.record_count());
             it.left.max_bytes = it.left.max_bytes.saturating_sub(size);
             it.is_closed |= is_full || it.left.max_records == 0 || it.left.max_bytes == 0;
             it.fetched.push((self.key, Ok(acquired)));

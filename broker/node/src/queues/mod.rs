@@ -6,7 +6,7 @@
 //! | `share_partition` | one group: loading, waiting fetches, acknowledgements |
 //! | `store`, `encoding` | the durable state at the group coordinator |
 //! | `dead_letters` | appends to the dead-letter topic |
-//! | `queue`, `acquire` | the next records to deliver, and how many go together |
+//! | `queue`, `acquire`, `linger` | the next records to deliver, how many go together, and when |
 //! | `key_order` | the first unfinished record of each key |
 //! | `records` | the state of each record |
 //! | `cache`, `batch` | reading, parsing and cutting batches |
@@ -20,6 +20,7 @@ mod dead_letters;
 mod encoding;
 mod fetch;
 mod key_order;
+mod linger;
 mod queue;
 mod range_map;
 mod records;

@@ -13,6 +13,7 @@ use super::cache::{Cache, Stall};
 use super::context::{Command, Event, Settings, Step};
 use super::dead_letters::{Archiver, describe};
 use super::fetch::Waiter;
+use super::linger::Linger;
 use super::queue::{Queue, Search};
 use super::records::Records;
 use super::store::Store;
@@ -43,6 +44,7 @@ pub(super) struct SharePartition {
     queue: Option<Queue>,
     archiver: Archiver,
     cache: Cache,
+    linger: Linger,
     /// In the order of their arrival.
     waiters: VecDeque<Waiter>,
     /// The call that later fetches wait for: it notices a reset before their session began.
@@ -70,6 +72,7 @@ impl SharePartition {
             queue: None,
             archiver: Archiver::default(),
             cache: Cache::default(),
+            linger: Linger::default(),
             waiters: VecDeque::new(),
             session_call: 0,
             required_call: 0,
@@ -337,6 +340,13 @@ impl SharePartition {
             && step.leadership.has_confirmed(waiter.confirmation);
         let Some(queue) = self.queue.as_mut().filter(|_| is_admitted) else { return true };
         let (settings, now_ms) = (&self.settings.share, step.now.mono_ms);
+        let unseen = step.high_watermark.saturating_sub(queue.records.end);
+        let backlog = queue.records.available.offset_count() + unseen;
+        if now_ms < self.linger.until_ms() && backlog > 0 && waiter.can_wait_for_more(backlog) {
+            step.wake_at(self.linger.until_ms());
+            waiter.visit();
+            return true;
+        }
         let search = &mut Search { cache: &mut self.cache, settings, step };
         let found = match *is_drained || queue.free_locks(settings) == 0 {
             true => Ok(None),
@@ -357,9 +367,10 @@ impl SharePartition {
                     return true;
                 };
                 let delivery = queue.acquire(waiter.member(), claim, search);
-                let has_records = !delivery.acquired.ranges.is_empty();
+                let count = delivery.acquired.record_count();
                 waiter.complete(delivery.acquired, delivery.is_alone);
-                if has_records {
+                if count > 0 {
+                    self.linger.handle_delivered(count, now_ms);
                     waiter.visit();
                     return false;
                 }

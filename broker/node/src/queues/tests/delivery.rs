@@ -25,6 +25,25 @@ fn only_released_records_come_back_with_a_higher_delivery_count() {
 }
 
 #[test]
+fn after_many_records_only_a_fetch_that_cannot_be_filled_waits_for_more() {
+    let mut world = World::new(|_| {});
+    world.produce(&"-".repeat(47));
+    assert_eq!(world.fetch("a", 500).len(), 47);
+    world.produce("-");
+    assert_eq!(world.fetch("a", 500), [47]);
+    world.produce("---");
+    let waiting = world.wait("b", exactly(500));
+    assert_eq!(world.fetch("c", 1), [48]);
+    world.produce("-");
+    world.pass(9);
+    assert_eq!(waiting.poll(), None);
+    world.pass(1);
+    assert_eq!(waiting.poll(), Some(vec![49, 50, 51]));
+    world.produce("-");
+    assert_eq!(world.fetch("a", 500), [52]);
+}
+
+#[test]
 fn late_repeated_and_foreign_acknowledgements_change_nothing() {
     let mut world = World::new(|_| {});
     assert_eq!(world.try_ack("a", 0..1, Accept), Err(InvalidRecordState));

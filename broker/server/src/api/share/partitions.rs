@@ -198,9 +198,7 @@ fn count_sent(view: &PartitionView, acquired: &Acquired) {
     let metrics = view.metrics();
     metrics.fetch_requests.add(1);
     metrics.sent_size.add(acquired.batches.iter().map(|it| it.len() as u64).sum());
-    metrics
-        .sent_records
-        .add(acquired.ranges.iter().map(|it| it.offsets.end - it.offsets.start).sum());
+    metrics.sent_records.add(acquired.record_count());
 }
 
 fn add_records(result: &mut PartitionData, Acquired { batches, ranges }: Acquired) {
