@@ -48,6 +48,7 @@ impl World {
         if self.options.moves {
             self.operate();
         }
+        self.trim_schedules();
         if let Some(answer) = &mut self.admin.in_flight {
             if matches!(answer.try_recv(), Err(TryRecvError::Empty)) {
                 return;

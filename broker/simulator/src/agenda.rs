@@ -42,6 +42,12 @@ impl<E> Agenda<E> {
         self.heap.push(Reverse(Entry { at, number: self.added, event }));
     }
 
+    /// Cancels all other events.
+    #[cfg(test)]
+    pub(crate) fn retain(&mut self, keep: impl Fn(&E) -> bool) {
+        self.heap.retain(|Reverse(entry)| keep(&entry.event));
+    }
+
     /// When something happens next.
     pub(crate) fn next_at(&self) -> Option<Micros> {
         self.heap.peek().map(|Reverse(entry)| entry.at)

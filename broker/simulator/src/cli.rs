@@ -190,6 +190,26 @@ fn run_schedules(arguments: &Arguments) -> bool {
     failed == 0
 }
 
+/// How much a workload did in a sweep, and in how many seeds.
+#[derive(Default)]
+struct Tally {
+    count: AtomicU64,
+    seeds: AtomicU64,
+}
+
+impl Tally {
+    fn add(&self, count: usize) {
+        self.count.fetch_add(count as u64, Ordering::Relaxed);
+        self.seeds.fetch_add((count > 0).into(), Ordering::Relaxed);
+    }
+
+    fn print(self, what: &str) {
+        if let seeds @ 1.. = self.seeds.into_inner() {
+            println!("{} {what}, in {seeds} seeds", self.count.into_inner());
+        }
+    }
+}
+
 /// Runs many seeds, and makes the failing ones small.
 fn sweep(scale: Scale, arguments: &Arguments) -> bool {
     let begun = Instant::now();
@@ -197,6 +217,7 @@ fn sweep(scale: Scale, arguments: &Arguments) -> bool {
     let end = arguments.start + arguments.seeds;
     let events = AtomicU64::new(0);
     let (acked, moved) = (AtomicU64::new(0), AtomicU64::new(0));
+    let (jobs, due) = (Tally::default(), Tally::default());
     let failed: Mutex<Vec<(Run, Outcome)>> = Mutex::default();
     let failures = || failed.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
     std::thread::scope(|scope| {
@@ -215,6 +236,8 @@ fn sweep(scale: Scale, arguments: &Arguments) -> bool {
                     events.fetch_add(outcome.event_count, Ordering::Relaxed);
                     acked.fetch_add(outcome.acked_count as u64, Ordering::Relaxed);
                     moved.fetch_add(outcome.has_moved.into(), Ordering::Relaxed);
+                    jobs.add(outcome.job_count);
+                    due.add(outcome.due_count);
                     if let Some(violation) = &outcome.violation {
                         println!("seed {seed} FAILED: {violation}\n  again: {run}");
                         failures().push((run, outcome));
@@ -231,6 +254,8 @@ fn sweep(scale: Scale, arguments: &Arguments) -> bool {
         events as f64 / took / arguments.jobs.max(1) as f64
     );
     println!("{} seeds moved replicas, and voters where they can", moved.into_inner());
+    jobs.print("records were acquired by share groups");
+    due.print("scheduled records were delivered");
     let failed = failed.into_inner().unwrap_or_else(std::sync::PoisonError::into_inner);
     if !arguments.no_shrink {
         for (run, outcome) in &failed {

@@ -18,7 +18,7 @@
 //! controller          which broker is assigned to lead
 //! clients, history    what is asked of brokers, and what they answered
 //! third_party         producers that behave as librdkafka and Java's client do
-//! observe             what replicas hold, after each turn
+//! observe, snapshot   what replicas hold, after each turn
 //! copies              disks that are set back to what they were
 //! liveness            what has to happen after the faults
 //! bug                 what can be planted to prove that it is found
@@ -62,6 +62,7 @@ mod schedule;
 mod scheduled;
 mod setting;
 mod shrink;
+mod snapshot;
 mod strike;
 #[cfg(test)]
 mod tests;

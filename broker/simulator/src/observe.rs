@@ -12,34 +12,50 @@ use super::invariants::{Invariants, s04_decided_end, s06_prefixes, s21_bounds};
 use super::process::machine_of;
 use super::process::{Begun, Process, node};
 use super::scheduled::{SOURCE_KEY, is_of_schedules, true_ms};
+use super::snapshot::{Snapshot, Snapshots};
 use super::transactions::is_of_transactions;
 use super::violation::{Checked, Violation};
 use super::world::World;
 use synod_node::metadata::{BrokerId, MetadataImage, TopicId};
 use synod_node::metadata_quorum::METADATA_KEY;
-use synod_node::partition::Partition;
 
 /// Bytes of decided batches that are looked at in one go.
 const LOOK_SIZE: usize = 1 << 20;
 
 impl World {
     /// Looks at a broker's replicas after its last turn.
-    pub(crate) fn observe(&mut self, broker: usize) -> Checked {
+    pub(crate) fn observe(&mut self, broker: usize, failed: bool) -> Checked {
         self.observe_schedules(broker)?;
         if self.is_set_back(broker) {
             return Ok(());
         }
-        let Some(process) = &mut self.machines[broker].process else { return Ok(()) };
-        let open: Vec<PartitionKey> = process.shard.replicas().map(Partition::key).collect();
+        let machine = &mut self.machines[broker];
+        let Some(process) = &mut machine.process else { return Ok(()) };
+        // Without power, what a start could not read looks like a shorter log.
+        let failed = failed || !machine.storage.is_powered();
+        if failed {
+            process.snapshots = Snapshots::default();
+        }
+        let changed = process.snapshots.update(process.shard.replicas());
         let unopened = std::mem::take(&mut process.unopened);
         s21_bounds::check(node(broker), process.waiting_count())?;
         for (key, error) in unopened {
             self.trace.say(self.now, format_args!("{} cannot open {key}: {error}", node(broker)));
         }
-        for key in open {
-            self.observe_partition(broker, key)?;
+        for snapshot in &changed {
+            self.note_end(broker, snapshot, failed);
+            self.observe_partition(broker, snapshot)?;
         }
         self.observe_metadata(broker)
+    }
+
+    /// The leader of a round has responded that the records before `start` are deleted.
+    pub(crate) fn observe_deletion(&mut self, key: PartitionKey, round: u32, start: u64) {
+        self.invariants.deleted.told(key, round, start);
+        (0..self.machines.len()).for_each(|broker| self.check_again(broker, key));
+        if key == SOURCE_KEY {
+            self.invariants.schedules.deleted(start, true_ms(self.now));
+        }
     }
 
     /// Whether a broker runs on an older copy of its disk: what that holds counts for nothing, as
@@ -62,6 +78,7 @@ impl World {
     fn observe_begun(&mut self, broker: usize, begun: &Begun) -> Checked {
         let Begun { key, durable } = begun;
         let id = node(broker);
+        self.check_again(broker, *key);
         self.trace.say(self.now, format_args!("{id} begins {key} with {durable:?}"));
         // A device without power answers no read, and makes nothing durable that follows from that.
         if !self.machines[broker].storage.is_powered() {
@@ -116,40 +133,22 @@ impl World {
         Ok(())
     }
 
-    /// Notes where a broker's logs end after a turn.
-    pub(crate) fn note_ends(&mut self, broker: usize, failed: bool) {
-        if self.is_set_back(broker) {
-            return;
-        }
-        let machine = &self.machines[broker];
-        let Some(process) = &machine.process else { return };
-        // Without power, what a start could not read looks like a shorter log.
-        let failed = failed || !machine.storage.is_powered();
-        for partition in process.shard.replicas() {
-            let key = partition.key();
-            // A repair may bring a faulty tail back.
-            let end = partition.log().faulty().map_or(partition.log().end(), |faulty| faulty.end);
-            let (id, corruption) = (node(broker), &mut self.invariants.corruption);
-            corruption.note_end(id, key, end, failed);
-            if !failed {
-                corruption.note_mark(id, key, partition.replica().promised(), partition.mark());
-            }
+    /// Notes where a replica's log ends after a turn.
+    fn note_end(&mut self, broker: usize, snapshot: &Snapshot, failed: bool) {
+        let Snapshot { key, promised, end, mark, .. } = *snapshot;
+        self.invariants.corruption.note_end(node(broker), key, end, failed);
+        if !failed {
+            self.invariants.corruption.note_mark(node(broker), key, promised, mark);
         }
     }
 
-    fn observe_partition(&mut self, broker: usize, key: PartitionKey) -> Checked {
+    fn observe_partition(&mut self, broker: usize, snapshot: &Snapshot) -> Checked {
+        let Snapshot { key, role, ballot, promised, start, decided_end, served, .. } = *snapshot;
         let Some(process) = &self.machines[broker].process else { return Ok(()) };
         let Some(partition) = process.replica(key) else { return Ok(()) };
-        let (role, ballot) = (partition.role(), partition.ballot());
-        let decided_end = partition.decided_end();
-        let start = partition.log().start();
         self.trace.note(u64::from(ballot.round) << 32 | decided_end);
         self.invariants.leaders.observe(key, role, ballot)?;
-        self.invariants.persisted_promises.promises(
-            node(broker),
-            key,
-            partition.replica().promised(),
-        )?;
+        self.invariants.persisted_promises.promises(node(broker), key, promised)?;
         // Anybody may stand for the metadata group, with whichever voters it knows.
         let counts =
             matches!(role, Role::Leader { .. }) || role == Role::Candidate && key != METADATA_KEY;
@@ -163,9 +162,8 @@ impl World {
         } else if !is_of_groups(key) && !is_of_transactions(key) && key != SOURCE_KEY {
             self.invariants.deletion.check(node(broker), key, start)?;
         }
-        if let Some(round) = partition.view().leading_round() {
+        if let Some((round, shown)) = served {
             self.invariants.deleted.check(node(broker), key, round, start)?;
-            let shown = partition.view().last_stable_offset();
             self.invariants.stable_offset.observe(key, round, shown)?;
         }
         let seen = self.seen.get(&(broker, key)).copied().unwrap_or(0);
@@ -179,7 +177,16 @@ impl World {
                 |member: synod_paxos::NodeId| self.machines[machine_of(member.0)].held(member, key);
             s04_decided_end::check(key, ballot, set, decided_end, held)?;
         }
-        self.look_at(broker, key, seen.max(start), decided_end)
+        self.look_at(broker, key, seen.max(start), decided_end)?;
+        if self.seen.get(&(broker, key)).is_none_or(|seen| *seen < decided_end) {
+            self.check_again(broker, key);
+        }
+        Ok(())
+    }
+
+    /// Has a replica checked after the next turn, whether or not it changes.
+    fn check_again(&mut self, broker: usize, key: PartitionKey) {
+        self.machines[broker].process.iter_mut().for_each(|it| it.snapshots.forget(key));
     }
 
     /// Reads what is newly decided and holds it against what others decided.

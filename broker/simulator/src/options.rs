@@ -60,6 +60,8 @@ pub(crate) struct Options {
     pub(crate) queues: bool,
     /// Records are scheduled; with the real controller only.
     pub(crate) scheduled: bool,
+    /// Brokers take no spurious turns, and scrub an intact disk less often.
+    pub(crate) is_lean: bool,
     /// Partitions get other replicas; with the real controller only.
     pub(crate) moves: bool,
     /// A log of a replicated state that is larger than this may be written again.
@@ -135,9 +137,27 @@ impl Options {
             compacts: false,
             queues: false,
             scheduled: false,
+            is_lean: false,
             moves: false,
             passing_topics: false,
             trims: false,
+        }
+    }
+
+    /// The same with at most three founders, few clients and no TLS, for runs about a service. They
+    /// take less time, and more of their faults hit the brokers that the service runs on.
+    pub(crate) fn focused(self) -> Options {
+        let (broker_count, replica_count) = (self.broker_count.min(3), self.replica_count.min(3));
+        let min_in_sync = self.tuning.min_in_sync.min(replica_count as u32);
+        Options {
+            broker_count,
+            founder_count: broker_count,
+            partition_count: 1,
+            tls: false,
+            replica_count,
+            load: Load { producer_count: 1, pause: (30 * MS, 100 * MS), ..self.load },
+            tuning: Tuning { min_in_sync, ..self.tuning },
+            ..self
         }
     }
 
@@ -204,6 +224,7 @@ impl Options {
             compacts: false,
             queues: false,
             scheduled: false,
+            is_lean: false,
             moves: false,
         }
     }

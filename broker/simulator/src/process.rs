@@ -17,6 +17,7 @@ use super::calls::Outbox;
 use super::journal::Journal;
 use super::markers::Outgoing;
 use super::request::{Answered, Produce};
+use super::snapshot::Snapshots;
 use synod_node::calls::Calls;
 use synod_node::controller::{Answer, Ask, ControllerRequest};
 use synod_node::kv;
@@ -31,6 +32,9 @@ use synod_node::shard::{Done, Shard, ShardRequest, Sync, Work};
 use synod_node::state_log::{Now, Request};
 use synod_node::transactions::Ended;
 use synod_server::simulation::{ImagePublisher, Introduction};
+
+/// Ticks between two scrubs of a process that scrubs rarely.
+const SCRUB_TICKS: u64 = 4;
 
 /// What happens to a process.
 #[derive(Debug)]
@@ -151,12 +155,17 @@ pub(crate) struct Process {
     followed_end: u64,
     /// Up to where the invariants have looked at the image.
     pub(crate) observed_end: u64,
+    pub(crate) snapshots: Snapshots,
     /// Incarnations that began since anybody looked.
     pub(crate) begun: Vec<Begun>,
     /// Partitions that were not opened, and why.
     pub(crate) unopened: Vec<(PartitionKey, String)>,
     jobs: BTreeMap<u64, Job>,
     next_job: u64,
+    /// In a lean run: an [`Input::More`] is on the agenda.
+    pub(crate) is_turn_due: bool,
+    tick_count: u64,
+    pub(crate) scrubs_rarely: bool,
     /// When other brokers were heard from, in milliseconds.
     contacts: BTreeMap<NodeId, u64>,
     unanswered: Vec<Unanswered>,
@@ -184,10 +193,14 @@ impl Process {
             outbox,
             followed_end: 0,
             observed_end: 0,
+            snapshots: Snapshots::default(),
             begun: Vec::new(),
             unopened: Vec::new(),
             jobs: BTreeMap::new(),
             next_job: 0,
+            is_turn_due: false,
+            tick_count: 0,
+            scrubs_rarely: false,
             contacts: BTreeMap::new(),
             unanswered: Vec::new(),
             deletions: Vec::new(),
@@ -223,9 +236,12 @@ impl Process {
             Input::Packet((from, _), packet) => self.handle_packet(from, packet, now),
             Input::Tick => {
                 // Far more often than a broker does, so that a run sees what it finds.
-                for _ in 0..=self.shard.replicas().count() / 2 {
-                    self.shard.scrub();
-                }
+                self.tick_count += 1;
+                let count = match self.scrubs_rarely {
+                    true => self.tick_count.is_multiple_of(SCRUB_TICKS).into(),
+                    false => self.shard.replicas().count() / 2 + 1,
+                };
+                (0..count).for_each(|_| self.shard.scrub());
                 let contacts = &self.contacts;
                 let heard = |peer, since| contacts.get(&peer).is_some_and(|at| *at >= since);
                 self.shard.handle_tick(now, &heard)
@@ -237,7 +253,11 @@ impl Process {
                 }
                 Ok(())
             }
-            Input::LazyMarks | Input::More => Ok(()),
+            Input::LazyMarks => Ok(()),
+            Input::More => {
+                self.is_turn_due = false;
+                Ok(())
+            }
             Input::Forward(ask, reply) => {
                 self.outbox.kv.ask(&self.calls, *ask, reply);
                 Ok(())

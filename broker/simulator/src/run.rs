@@ -9,6 +9,7 @@ use super::agenda::{Micros, SECOND};
 use super::bug::{Bug, Plant};
 use super::corruption::Target;
 use super::fault::{Planned, plan};
+use super::invariants::s26_queues::Ledger;
 use super::options::{Options, Scale};
 use super::violation::Violation;
 use super::world::World;
@@ -54,6 +55,9 @@ pub(crate) struct Outcome {
     pub(crate) event_count: u64,
     pub(crate) trace_hash: u64,
     pub(crate) acked_count: usize,
+    /// Records that a share group has acquired, and scheduled records that were delivered.
+    pub(crate) job_count: usize,
+    pub(crate) due_count: usize,
     /// Replicas moved, and voters where there are brokers for that.
     pub(crate) has_moved: bool,
     /// The rarer kinds of corruption that took place.
@@ -87,7 +91,11 @@ impl Run {
     pub(crate) fn options(&self) -> Options {
         let Run { governed, wal, third_party, kv, compacts, moves, .. } = *self;
         let transacts = self.transacts || third_party;
-        let drawn = Options::draw(self.seed, self.scale);
+        let mut drawn = Options::draw(self.seed, self.scale);
+        drawn.is_lean = self.queues || self.scheduled;
+        if drawn.is_lean && self.scale == Scale::Small && self.seed % 20 != 19 {
+            drawn = drawn.focused();
+        }
         let scripted = ![governed, transacts, kv, compacts, moves, self.queues, self.scheduled]
             .contains(&true);
         let options = Options {
@@ -126,6 +134,8 @@ impl Run {
             let result = self.run_all(&mut world, &mut outcome);
             outcome.trace_hash = world.trace_hash();
             outcome.acked_count = world.history.acked_count();
+            outcome.job_count = world.invariants.queues.values().map(Ledger::job_count).sum();
+            outcome.due_count = world.invariants.schedules.delivered_count();
             outcome.has_moved = world.controller.has_moved(world.machines.len());
             outcome.struck.append(&mut world.invariants.corruption.struck);
             result

@@ -1,5 +1,6 @@
 //! Scheduled delivery: writers schedule, replace and cancel records on a topic with the shortest
-//! retention. Its target may be missing at first, and may be deleted and created again.
+//! retention. Its target may be missing at first, and may be deleted and created again. In some
+//! seeds an operator deletes pending records.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -20,8 +21,9 @@ use super::agenda::{MS, Micros, SECOND};
 use super::history::FIRST_TIMESTAMP;
 use super::invariants::s27_schedules::{EARLIEST, NUMBER, TARGET_PARTITIONS};
 use super::key_writers::{KeyWriters, NAMED_KEYS};
+use super::process::Input;
 use super::violation::Checked;
-use super::world::World;
+use super::world::{Event, World};
 
 pub(crate) const SOURCE_KEY: PartitionKey =
     PartitionKey { topic: *b"scheduled topic!", partition: 0 };
@@ -64,6 +66,8 @@ pub(crate) struct Scheduled {
     creation: Micros,
     deletion: Micros,
     creation_count: u8,
+    /// When DeleteRecords is sent next.
+    trim: Micros,
     /// Identifies the scheduler that was last seen on each broker.
     schedulers: BTreeMap<usize, Weak<Charge>>,
     /// The replicas of targets that each broker had after its last turn.
@@ -78,6 +82,7 @@ impl Scheduled {
             deletion: if random.chance(30) { random.range(1, 5) * SECOND } else { Micros::MAX },
             writers: KeyWriters::new(random, u64::from(NAMED_KEYS) + 2, 60 * MS),
             creation_count: 0,
+            trim: if seed.is_multiple_of(3) { SECOND } else { Micros::MAX },
             schedulers: BTreeMap::new(),
             targets: BTreeMap::new(),
         }
@@ -108,11 +113,26 @@ impl World {
         Some(Ask::DeleteTopics(vec![TopicRef::Name(TARGET_TOPIC.into())]))
     }
 
+    /// Now and then, deletes all but the latest records of the scheduled topic.
+    pub(crate) fn trim_schedules(&mut self) {
+        let is_due = self.now >= self.scheduled.trim && self.healed_at.is_none();
+        let Some(broker) = is_due.then(|| self.leader(SOURCE_KEY)).flatten() else { return };
+        let random = &mut self.scheduled.writers.random;
+        self.scheduled.trim = self.now + random.range(200 * MS, 3 * SECOND);
+        let before = self.invariants.decided.end(SOURCE_KEY).saturating_sub(random.below(60));
+        self.invariants.schedules.allow_deletion(before);
+        self.trace.say(self.now, format_args!("delete scheduled records before {before}"));
+        let input = Input::Delete(SOURCE_KEY, Some(before));
+        self.agenda.add(self.now + 100, Event::Input { broker, pid: None, input });
+    }
+
     /// Looks at a broker after its turn.
     pub(crate) fn observe_schedules(&mut self, broker: usize) -> Checked {
+        if !self.options.scheduled {
+            return Ok(());
+        }
         self.observe_scheduler(broker);
-        let process = self.machines[broker].process.as_ref();
-        let Some(process) = process.filter(|_| self.options.scheduled) else { return Ok(()) };
+        let Some(process) = &self.machines[broker].process else { return Ok(()) };
         let is_target = |key| key != SOURCE_KEY && is_of_schedules(key);
         let targets = process.shard.replicas().filter(|it| is_target(it.key()));
         let targets = targets.map(|it| it.view().clone()).collect();

@@ -137,7 +137,11 @@ impl World {
     }
 
     fn cut_leader_off(&mut self, partition: u64, lasts: Micros) {
-        let place = partition as usize % self.options.partition_count.max(1);
+        let count = match self.options.queues || self.options.scheduled {
+            true => self.controller.assignments().count(),
+            false => self.options.partition_count,
+        };
+        let place = partition as usize % count.max(1);
         let Some((_, assignment)) = self.controller.assignments().nth(place) else { return };
         let broker = machine_of(assignment.ballot.node.0);
         let links = around(self.machines.len(), broker);
@@ -283,6 +287,8 @@ impl World {
 
     /// A process has just started.
     pub(crate) fn started(&mut self, broker: usize, pid: u64) -> Checked {
+        let rarely = self.options.is_lean && !self.invariants.corruption.has_struck(node(broker));
+        self.machines[broker].process.iter_mut().for_each(|it| it.scrubs_rarely = rarely);
         self.turn(broker, Vec::new())?;
         let first = self.now + self.random.range(MS, 100 * MS);
         self.agenda.add(first, Event::Tick { broker, pid });

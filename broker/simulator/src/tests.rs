@@ -140,6 +140,7 @@ fn compaction_keeps_the_last_values_whatever_fails() {
 fn share_groups_finish_every_record_once_and_in_order_under_faults() {
     all_hold((0..QUEUE_SEED_COUNT).map(|seed| Run {
         queues: true,
+        scheduled: seed % 4 == 1,
         compacts: seed % 3 == 0,
         wal: seed % 2 == 0,
         moves: true,

@@ -354,14 +354,12 @@ impl World {
         if let Err(error) = concluded {
             let reason = error.to_string();
             self.trace.say(now, format_args!("n{} ends: {reason}", broker + 1));
-            self.note_ends(broker, true);
-            self.observe(broker)?;
+            self.observe(broker, true)?;
             self.abort(broker, &reason);
             return Ok(());
         }
         self.observe_all_begun(broker)?;
-        self.note_ends(broker, false);
-        self.observe(broker)?;
+        self.observe(broker, false)?;
         let machine = &mut self.machines[broker];
         for key in machine.stopped() {
             self.invariants.corruption.note_unfinished(node(broker), key);
@@ -398,7 +396,7 @@ impl World {
         if let Some(due) = flushed.lazy_due {
             add(due.max(now), Input::LazyMarks);
         }
-        if flushed.more {
+        if flushed.more && !std::mem::replace(&mut process.is_turn_due, self.options.is_lean) {
             add(now + TURN_COST, Input::More);
         }
         for (to, messages) in flushed.packets {
@@ -434,7 +432,7 @@ impl World {
             self.answer(answered)?;
         }
         for (key, round, start) in flushed.deleted {
-            self.invariants.deleted.told(key, round, start);
+            self.observe_deletion(key, round, start);
         }
         Ok(())
     }

@@ -66,6 +66,11 @@ impl Corruption {
         self.corrupted.contains_key(&(node, key))
     }
 
+    /// Whether any replica of a broker is corrupt.
+    pub(crate) fn has_struck(&self, node: NodeId) -> bool {
+        self.corrupted.keys().any(|it| it.0 == node)
+    }
+
     /// How many replicas of a partition are corrupt.
     pub(crate) fn count(&self, key: PartitionKey) -> usize {
         self.corrupted.keys().filter(|(_, other)| *other == key).count()

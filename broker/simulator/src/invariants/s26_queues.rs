@@ -194,6 +194,17 @@ impl Ledger {
         }
     }
 
+    pub(crate) fn job_count(&self) -> usize {
+        self.jobs.len()
+    }
+
+    /// The offsets whose rejection was confirmed.
+    #[cfg(test)]
+    pub(crate) fn rejected(&self) -> BTreeSet<u64> {
+        let is_rejected = |it: &Job| it.confirmed_at.is_some() && it.accepts == 0;
+        self.jobs.iter().filter(|(_, job)| is_rejected(job)).map(|(offset, _)| *offset).collect()
+    }
+
     /// `dead` has the offsets that the dead-letter topic names.
     pub(crate) fn check_finished(&self, rules: &Rules, log: &Log, dead: &BTreeSet<u64>) -> Checked {
         let is_finished = |job: &Job| job.accepts > 0 || job.rejects > 0 && !rules.has_dead_letters;

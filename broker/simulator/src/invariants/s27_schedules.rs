@@ -1,5 +1,5 @@
 //! S27: a scheduled record is delivered exactly once, intact, by its key and never early, unless it
-//! was aborted, replaced or cancelled.
+//! was aborted, replaced, cancelled or deleted.
 //!
 //! Times are the simulator's true time. A target that is deleted and created again may get a record
 //! once more.
@@ -44,6 +44,10 @@ pub(crate) struct Schedules {
     /// The most by which a clock was ahead, and behind, when a scheduler started. Such an error
     /// cannot be detected.
     clock_errors_ms: (i64, i64),
+    /// The highest offset that DeleteRecords has named.
+    deletable_end: u64,
+    /// The log's start in each response to DeleteRecords, and its time.
+    deletions: Vec<(u64, i64)>,
 }
 
 fn header<'a>(record: &'a Record, name: &str) -> Option<&'a Bytes> {
@@ -69,6 +73,18 @@ impl Schedules {
     pub(crate) fn note_clock_error(&mut self, error_ms: i64) {
         let (ahead, behind) = self.clock_errors_ms;
         self.clock_errors_ms = (ahead.max(error_ms), behind.max(-error_ms));
+    }
+
+    pub(crate) fn allow_deletion(&mut self, end: u64) {
+        self.deletable_end = self.deletable_end.max(end);
+    }
+
+    pub(crate) fn deleted(&mut self, end: u64, now_ms: i64) {
+        self.deletions.push((end, now_ms));
+    }
+
+    pub(crate) fn delivered_count(&self) -> usize {
+        self.records.iter().filter(|it| !it.targets.is_empty()).count()
     }
 
     fn earliest_ms(&self, record: &Record) -> i64 {
@@ -120,19 +136,22 @@ impl Schedules {
 
     fn delivered(&mut self, key: PartitionKey, record: &Record, now_ms: i64) -> Checked {
         let fail = |fault: &str| Err(Violation::new(NAME, format!("{record:?} in {key} {fault}")));
-        let is_early = now_ms < self.earliest_ms(record);
+        let earliest_ms = self.earliest_ms(record);
         let Some(&place) = self.places.get(&number(record, NUMBER)) else {
             return fail("was never scheduled");
         };
         let scheduled = &mut self.records[place];
         let Record { key: record_key, value, headers, .. } = &scheduled.record;
+        let offset = scheduled.record.offset.cast_unsigned();
         let partition = record_key.as_ref().map(|it| partition_for_key(it, TARGET_PARTITIONS));
         if (record_key, value, headers) != (&record.key, &record.value, &record.headers) {
             fail("has changed")
         } else if partition.is_some_and(|it| it != key.partition) {
             fail("is in the wrong partition")
-        } else if is_early {
+        } else if now_ms < earliest_ms {
             fail(&format!("is early at {now_ms}"))
+        } else if self.deletions.iter().any(|(end, at_ms)| offset < *end && *at_ms < earliest_ms) {
+            fail("was deleted before it was due")
         } else if scheduled.open.is_some() || scheduled.is_aborted {
             fail("is not committed")
         } else if scheduled.is_cancellation() {
@@ -152,11 +171,12 @@ impl Schedules {
             .map(move |it| (it, header(&it.record, SCHEDULE_ID).and_then(|id| next.insert(id, it))))
     }
 
-    /// Every record that was not replaced or cancelled has been delivered.
+    /// Every record that was not replaced, cancelled or deleted has been delivered.
     pub(crate) fn check_delivered(&self) -> Checked {
         self.successions().try_for_each(|(it, next)| {
             let is_done = next.is_some() || it.is_cancellation() || !it.targets.is_empty();
-            demand(NAME, is_done, || format!("{:?} is lost", it.record))
+            let is_deletable = it.record.offset.cast_unsigned() < self.deletable_end;
+            demand(NAME, is_done || is_deletable, || format!("{:?} is lost", it.record))
         })
     }
 

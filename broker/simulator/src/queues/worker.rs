@@ -75,6 +75,8 @@ impl World {
         let lock = self.queues.groups[self.queues.workers[index].group].lock;
         let longest = match next {
             Doing::Working(_) if self.misbehaves(4) => 2 * lock,
+            // Its next fetch may reach a leader that was deposed meanwhile.
+            Doing::Nothing if self.misbehaves(1) => 3 * SECOND,
             Doing::Nothing => 20 * MS,
             _ => 8 * MS,
         };
