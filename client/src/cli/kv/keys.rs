@@ -18,6 +18,7 @@ use synod_wire::size::parse_size;
 
 use super::connection::Responses;
 use super::lease::{parse_id, shown_id};
+use super::locks::{self, LocksArgs};
 use super::snapshot::{self, SnapshotCommand};
 use super::store::{Store, StoreArgs};
 use crate::cli::cluster::bytes;
@@ -39,6 +40,8 @@ pub enum KvCommand {
     Delete(Keys),
     /// Print each change to a key, or to the keys with a prefix
     Watch(WatchArgs),
+    /// List locks and elections with their holders and waiters
+    Locks(LocksArgs),
     /// Discard the history before a revision
     Compact(CompactArgs),
     /// List the storage quotas of key prefixes, or set one
@@ -147,6 +150,7 @@ pub(super) async fn run(command: KvCommand) -> Result<(), Failure> {
                 print(&format!("compacted {revision}\n"))
             })
         }
+        KvCommand::Locks(args) => locks::run(args).await,
         KvCommand::Quota(args) => quota(args).await,
         KvCommand::Snapshot(command) => snapshot::run(command).await,
     }

@@ -5,6 +5,7 @@ mod family;
 mod keys;
 mod lease;
 mod lock;
+mod locks;
 mod snapshot;
 mod snapshot_file;
 mod store;

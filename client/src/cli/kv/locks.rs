@@ -1,0 +1,79 @@
+//! `synod kv locks`.
+
+use std::collections::BTreeMap;
+
+use clap::Args;
+use serde::Serialize;
+use synod_etcd::messages::{KeyValue, RangeRequest, RangeResponse};
+use synod_etcd::{KeyRange, Rpc};
+
+use super::lease::shown_id;
+use super::store::StoreArgs;
+use crate::cli::output::{Failure, print_table};
+
+/// Keys that are read with one request.
+const PAGE_KEYS: i64 = 1000;
+
+#[derive(Debug, Args)]
+pub struct LocksArgs {
+    /// List only the locks whose name starts with this prefix
+    prefix: Option<String>,
+    #[command(flatten)]
+    store: StoreArgs,
+}
+
+#[derive(Serialize)]
+struct Lock {
+    name: String,
+    holder: Contender,
+    /// In the order in which they will get the lock.
+    waiters: Vec<Contender>,
+}
+
+#[derive(Serialize)]
+struct Contender {
+    lease: String,
+    /// The revision that created its key, which is the holder's fencing token.
+    token: i64,
+    value: String,
+}
+
+pub(super) async fn run(args: LocksArgs) -> Result<(), Failure> {
+    let range = KeyRange::prefixed(args.prefix.unwrap_or_default().as_bytes());
+    let mut request = RangeRequest { limit: PAGE_KEYS, ..range.into() };
+    let mut store = args.store.store().await?;
+    let mut contenders = BTreeMap::<String, Vec<Contender>>::new();
+    loop {
+        let page: RangeResponse = store.read(Rpc::Range, &request).await?;
+        for (name, contender) in page.kvs.iter().filter_map(contender) {
+            contenders.entry(name).or_default().push(contender);
+        }
+        let Some(last) = page.kvs.last().filter(|_| page.more) else { break };
+        request.key = [&last.key[..], &[0]].concat().into();
+        if request.revision == 0 {
+            request.revision = page.header.revision;
+        }
+    }
+    let locks = contenders.into_iter().map(|(name, mut waiters)| {
+        waiters.sort_by_key(|it| it.token);
+        Lock { name, holder: waiters.remove(0), waiters }
+    });
+    let row = |Lock { name, holder, waiters }: &Lock| {
+        let Contender { lease, token, value } = holder;
+        [name.clone(), lease.clone(), token.to_string(), waiters.len().to_string(), value.clone()]
+    };
+    args.store.admin.show(&Vec::from_iter(locks), |locks| {
+        let heading = ["LOCK", "LEASE", "TOKEN", "WAITERS", "VALUE"];
+        print_table(heading, &Vec::from_iter(locks.iter().map(row)))
+    })
+}
+
+/// The holder and each waiter of a lock or an election have a key NAME/LEASE on that lease.
+fn contender(version: &KeyValue) -> Option<(String, Contender)> {
+    let KeyValue { key, lease, create_revision, value, .. } = version;
+    let name = key.strip_suffix(format!("/{lease:x}").as_bytes()).filter(|_| *lease != 0)?;
+    let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
+    let contender =
+        Contender { lease: shown_id(*lease), token: *create_revision, value: text(value) };
+    Some((text(name), contender))
+}
