@@ -8,7 +8,7 @@ use super::output::Failure;
 
 /// Whether there is anybody to ask.
 pub(super) fn is_possible() -> bool {
-    io::stdin().is_terminal()
+    !super::embedded::is_active() && io::stdin().is_terminal()
 }
 
 /// Asks; anything but yes is no.

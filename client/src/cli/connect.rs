@@ -34,8 +34,8 @@ pub struct AdminArgs {
 impl AdminArgs {
     /// Finds the cluster.
     pub(super) async fn admin(&self) -> Result<Admin, Failure> {
-        match &self.connected {
-            Some(admin) => Ok(admin.clone()),
+        match self.connected.clone().or_else(super::embedded::admin) {
+            Some(admin) => Ok(admin),
             None => Ok(Admin::new(self.access.cluster(&self.connect).await?)),
         }
     }

@@ -11,6 +11,7 @@ mod cluster;
 mod cluster_config;
 mod cluster_connections;
 mod cluster_quorum;
+mod command_line;
 mod complete;
 mod connect;
 mod consume;
@@ -20,6 +21,7 @@ mod diagnostics;
 mod doctor;
 mod each;
 mod each_broker;
+mod embedded;
 mod format;
 mod group;
 mod group_config;
@@ -71,6 +73,9 @@ pub use access::Access;
 pub use acl::AclCommand;
 pub use cluster::ClusterCommand;
 pub use cluster_config::OtherSettings;
+pub use command_line::{
+    CommandError, CommandHelp, CommandLine, CommandOutput, Effect, ErrorKind, Parameter,
+};
 pub use connect::{AdminArgs, Connect};
 pub use consume::{ConsumeArgs, GroupProtocol, Isolation};
 pub use diagnostics::{Diagnostic, DiagnosticsArgs};

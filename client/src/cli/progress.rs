@@ -27,7 +27,8 @@ impl Progress {
 
     /// Shows nothing unless standard error is a terminal, and it is wanted.
     pub fn new_if(is_wanted: bool, what: &'static str, total: Option<u64>) -> Self {
-        Self { what, total, shown: None, is_on: is_wanted && io::stderr().is_terminal() }
+        let is_on = is_wanted && !super::embedded::is_active() && io::stderr().is_terminal();
+        Self { what, total, shown: None, is_on }
     }
 
     /// So many are done.

@@ -1,7 +1,7 @@
 //! `synod user …`
 
 use std::fs::{self, File};
-use std::io::{self, Read};
+use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
@@ -14,7 +14,7 @@ use super::access::settings::{Source, secret};
 use super::connect::AdminArgs;
 use super::each::{Outcome, for_each};
 use super::output::{Failure, complain, print, print_table};
-use super::{ask, replace_file};
+use super::{ask, embedded, replace_file};
 use crate::admin::{Admin, ConfigResource, User};
 use crate::security::{random, scram};
 
@@ -145,9 +145,8 @@ fn new_password(args: &CreateArgs) -> Result<String, String> {
         let is_same = ask::secret("Repeat the password")? == password;
         return is_same.then_some(password).ok_or_else(|| "the passwords do not match".into());
     }
-    let mut bytes = Vec::new();
-    let read = io::stdin().take(1 << 20).read_to_end(&mut bytes).map_err(|it| it.to_string());
-    read.and_then(|_| secret(&bytes))
+    let read = embedded::read_input(1 << 20).map_err(|it| it.to_string());
+    read.and_then(|bytes| secret(&bytes))
         .map_err(|why| format!("invalid password on standard input: {why}"))
 }
 

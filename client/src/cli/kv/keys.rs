@@ -1,7 +1,7 @@
 //! `synod kv`.
 
 use std::ffi::OsString;
-use std::io::{self, IsTerminal, Read, Write};
+use std::io::{self, IsTerminal, Write};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
@@ -23,7 +23,7 @@ use super::snapshot::{self, SnapshotCommand};
 use super::store::{Store, StoreArgs};
 use crate::cli::cluster::bytes;
 use crate::cli::output::{Failure, escaped_json, print, print_table};
-use crate::cli::stop;
+use crate::cli::{embedded, stop};
 
 /// Bytes of standard input that are read for a value: more than any broker takes.
 const VALUE_SIZE: u64 = 2 << 20;
@@ -134,7 +134,7 @@ impl Keys {
     }
 }
 
-pub(super) async fn run(command: KvCommand) -> Result<(), Failure> {
+pub(in crate::cli) async fn run(command: KvCommand) -> Result<(), Failure> {
     match command {
         KvCommand::Get(args) => get(args).await,
         KvCommand::Put(args) => put(args).await,
@@ -315,11 +315,10 @@ fn as_json(version: &KeyValue) -> Value {
 }
 
 fn input() -> Result<Bytes, Failure> {
-    let mut value = Vec::new();
-    let read = io::stdin().take(VALUE_SIZE).read_to_end(&mut value);
+    let read = embedded::read_input(VALUE_SIZE);
     match read.map_err(|error| Failure::failed(format!("cannot read the value: {error}")))? {
-        size if size as u64 == VALUE_SIZE => Err(Error::REQUEST_TOO_LARGE.into()),
-        _ => Ok(value.into()),
+        value if value.len() as u64 == VALUE_SIZE => Err(Error::REQUEST_TOO_LARGE.into()),
+        value => Ok(value.into()),
     }
 }
 

@@ -67,7 +67,7 @@ pub(super) struct Lease {
     since: Instant,
 }
 
-pub(super) async fn run(command: LeaseCommand) -> Result<(), Failure> {
+pub(in crate::cli) async fn run(command: LeaseCommand) -> Result<(), Failure> {
     match command {
         LeaseCommand::Grant(GrantArgs { ttl, store }) => {
             let id = shown_id(grant(&mut store.store().await?, ttl).await?);

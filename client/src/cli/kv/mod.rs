@@ -17,7 +17,9 @@ use clap::Subcommand;
 use super::output::{Failure, conclude};
 
 pub use keys::KvCommand;
+pub(super) use keys::run as run_keys;
 pub use lease::LeaseCommand;
+pub(super) use lease::run as run_lease;
 pub use lock::LockArgs;
 pub use store::StoreArgs;
 

@@ -46,7 +46,8 @@ impl StoreArgs {
     pub(super) async fn store(&self) -> Result<Store, Failure> {
         let AdminArgs { access, connect, .. } = &self.admin;
         if self.endpoints.is_empty() {
-            let urls = self.admin.admin().await?.kv_urls().await.map_err(|error| {
+            let admin = self.admin.admin().await?;
+            let urls = admin.kv_urls().await.map_err(|error| {
                 Failure::failed(format!(
                     "cannot discover the KV store's endpoints ({error}); pass --endpoints"
                 ))
@@ -56,7 +57,7 @@ impl StoreArgs {
                     "the KV store is not enabled on any broker: start the brokers with --kv-listen",
                 ));
             }
-            return Ok(Store { urls, config: access.client_config(connect)?, connection: None });
+            return Ok(Store { urls, config: admin.cluster().config().clone(), connection: None });
         }
         let connect = Connect { brokers: self.endpoints.clone(), timeout: connect.timeout };
         let config = access.with_named_brokers().client_config(&connect)?;

@@ -12,7 +12,7 @@ use std::process::ExitCode;
 use clap::Subcommand;
 
 use super::group::{DeleteArgs, DescribeArgs, ListArgs, ResetArgs};
-use super::output;
+use super::output::{Failure, conclude};
 
 /// What to do with queues.
 #[derive(Debug, Subcommand)]
@@ -41,15 +41,19 @@ pub enum QueueCommand {
 impl QueueCommand {
     /// As [`ClientCommand::run`](super::ClientCommand::run).
     pub async fn run(self) -> ExitCode {
-        output::conclude(match self {
-            Self::Create(args) => configure::create(args).await,
-            Self::Alter(args) => configure::alter(args).await,
-            Self::Work(args) => Box::pin(work::run(args)).await,
-            Self::List(args) => describe::list(args).await,
-            Self::Describe(args) => describe::describe(args).await,
-            Self::Reset(args) => reset::run(args).await,
-            Self::Redrive(args) => redrive::run(args).await,
-            Self::Delete(args) => configure::delete(args).await,
-        })
+        conclude(run(self).await)
+    }
+}
+
+pub(super) async fn run(command: QueueCommand) -> Result<(), Failure> {
+    match command {
+        QueueCommand::Create(args) => configure::create(args).await,
+        QueueCommand::Alter(args) => configure::alter(args).await,
+        QueueCommand::Work(args) => Box::pin(work::run(args)).await,
+        QueueCommand::List(args) => describe::list(args).await,
+        QueueCommand::Describe(args) => describe::describe(args).await,
+        QueueCommand::Reset(args) => reset::run(args).await,
+        QueueCommand::Redrive(args) => redrive::run(args).await,
+        QueueCommand::Delete(args) => configure::delete(args).await,
     }
 }
