@@ -25,6 +25,7 @@ mod groups;
 mod hanging;
 #[cfg(feature = "cli")]
 mod kv;
+mod lag;
 mod leaders;
 mod operations;
 mod quorum;
@@ -50,6 +51,7 @@ pub use configs::{ConfigChange, ConfigEntry, ConfigResource, ConfigSource};
 pub use group_configs::GroupConfigEntry;
 pub use groups::{GroupDescription, GroupMember, ListedGroup, ReachableGroups};
 pub use hanging::HangingTransaction;
+pub use lag::PartitionLag;
 #[cfg(feature = "cli")]
 pub(crate) use quorum::BrokerStatus;
 /// The former name of [`ReplicaFault`].

@@ -10,11 +10,10 @@ use super::each::{Outcome, for_each};
 use super::group::{
     DeleteArgs, DescribeArgs, GroupCommand, ListArgs, OffsetDeleteArgs, ResetArgs, ResetTo,
 };
-use super::group_lag::{Lag, lags};
 use super::output::{Failure, all_well, print, print_table, shown};
 use super::{group_config, topic_names, watch};
 use crate::Error;
-use crate::admin::{Admin, GroupDescription, GroupMember, ReachableGroups};
+use crate::admin::{Admin, GroupDescription, GroupMember, PartitionLag, ReachableGroups};
 use crate::cluster::{Isolation, OffsetSpec, PerPartition, TopicPartition};
 use crate::consumer::{CommittedOffset, Start};
 
@@ -111,11 +110,9 @@ async fn describe(args: DescribeArgs) -> Result<(), Failure> {
         let mut described = Vec::new();
         for group in &args.groups {
             let description = existing(&admin, group).await?;
-            let offsets = admin.group_offsets_now(group).await?;
             let assigned = description.members.iter().flat_map(|member| &member.assignment);
-            let all: BTreeSet<_> = offsets.keys().chain(assigned).cloned().collect();
-            let lags = lags(admin.cluster(), &all, &offsets).await?;
-            described.push(combine(description, &offsets, lags));
+            let lags = admin.group_lag(group, assigned.cloned().collect(), usize::MAX).await?;
+            described.push(combine(description, lags));
         }
         Ok(described)
     };
@@ -135,16 +132,12 @@ async fn existing(admin: &Admin, group: &str) -> Result<GroupDescription, Failur
     }
 }
 
-fn combine(
-    group: GroupDescription,
-    offsets: &BTreeMap<TopicPartition, CommittedOffset>,
-    lags: BTreeMap<TopicPartition, Lag>,
-) -> Described {
+fn combine(group: GroupDescription, lags: BTreeMap<TopicPartition, PartitionLag>) -> Described {
     let owner = |partition: &TopicPartition| {
         group.members.iter().find(|member| member.assignment.contains(partition))
     };
-    let place = |(partition, lag): (TopicPartition, Lag)| Place {
-        committed_offset: offsets.get(&partition).map(|committed| committed.offset),
+    let place = |(partition, lag): (TopicPartition, PartitionLag)| Place {
+        committed_offset: lag.committed,
         member: owner(&partition).map(|member| member.id.clone()),
         topic: partition.topic.to_string(),
         partition: partition.partition,

@@ -25,7 +25,6 @@ mod embedded;
 mod format;
 mod group;
 mod group_config;
-mod group_lag;
 mod group_run;
 mod health;
 mod input;

@@ -27,6 +27,7 @@ pub(crate) mod group;
 mod grouped;
 mod inquiry;
 mod pattern;
+pub(crate) mod peek;
 mod position;
 mod progress;
 mod session;

@@ -9,9 +9,8 @@ use synod_wire::security::Escaped;
 
 use super::configure::own_configs;
 use crate::Error;
-use crate::admin::{Admin, GroupMember, ShareOffset};
+use crate::admin::{Admin, GroupMember, PartitionLag, ShareOffset};
 use crate::cli::group::{DescribeArgs, ListArgs};
-use crate::cli::group_lag::{Lag, lags};
 use crate::cli::group_run::unlisted;
 use crate::cli::output::{Failure, all_well, print, print_table, shown};
 use crate::cli::watch;
@@ -145,8 +144,7 @@ async fn examine(admin: &Admin, id: &str) -> Result<Queue, Failure> {
         Some((partition.clone(), CommittedOffset::new(found.as_ref().ok()?.start_offset?)))
     });
     let all = offsets.keys().cloned().collect();
-    // The age needs Read on the topic, which the rest does not.
-    let mut lags = lags(admin.cluster(), &all, &starts.collect()).await.unwrap_or_default();
+    let mut lags = admin.lags(all, &starts.collect(), usize::MAX).await;
     let partitions = offsets.into_iter().map(|(at, found)| {
         let lag = lags.remove(&at).unwrap_or_default();
         partition(&at, found, lag)
@@ -169,7 +167,11 @@ async fn examine(admin: &Admin, id: &str) -> Result<Queue, Failure> {
     })
 }
 
-fn partition(at: &TopicPartition, found: Result<ShareOffset, Error>, lag: Lag) -> Partition {
+fn partition(
+    at: &TopicPartition,
+    found: Result<ShareOffset, Error>,
+    lag: PartitionLag,
+) -> Partition {
     let error = found.as_ref().err().map(Error::to_string).or(lag.error);
     let (start_offset, unfinished, counts) =
         found.map_or((None, None, None), |it| (it.start_offset, it.lag, it.counts));
