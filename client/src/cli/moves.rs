@@ -115,6 +115,8 @@ struct Move {
     removing: Vec<i32>,
     /// Records that the adding replica furthest behind lacks, where its leader tells.
     records_left: Option<u64>,
+    /// Bytes that the adding replicas copy in all.
+    bytes: Option<u64>,
     bytes_left: Option<u64>,
     /// False: it is planned, and waits for its turn.
     running: bool,
@@ -181,6 +183,7 @@ async fn planned(admin: &Admin, mut outlook: Outlook) -> Vec<Move> {
             adding,
             removing,
             records_left: None,
+            bytes: Some(it.bytes),
             bytes_left,
             running,
             stuck,
@@ -200,6 +203,7 @@ impl From<Reassignment> for Move {
             adding,
             removing,
             records_left: None,
+            bytes: None,
             bytes_left: None,
             running: true,
             stuck: None,
