@@ -64,20 +64,29 @@ const WORDINGS: [(ErrorKind, &[&str]); 4] = [
             "timed out",
         ],
     ),
-    (ErrorKind::NotFound, &["there is no ", "does not exist", "not found"]),
+    (ErrorKind::NotFound, &["there is no ", "does not exist", "not found", "no ACL matches"]),
 ];
 
 impl ErrorKind {
     fn of(message: &str) -> ErrorKind {
-        let code = message.strip_suffix(')').and_then(|it| it.rsplit_once(" (")).map(|it| it.1);
-        let code = code.filter(|it| it.bytes().all(|it| it.is_ascii_uppercase() || it == b'_'));
-        let (table, text) = code.map_or((&WORDINGS[..], message), |code| (&CODES[..], code));
+        let (table, text) =
+            code_name(message).map_or((&WORDINGS[..], message), |code| (&CODES[..], code));
         let found = table.iter().find(|(_, parts)| parts.iter().any(|part| text.contains(part)));
         found.map_or(ErrorKind::Failed, |(kind, _)| *kind)
     }
 }
 
+fn code_name(message: &str) -> Option<&str> {
+    let (_, name) = message.strip_suffix(')')?.rsplit_once(" (")?;
+    name.bytes().all(|it| it.is_ascii_uppercase() || it == b'_').then_some(name)
+}
+
 impl CommandError {
+    /// The name of the Kafka error code that caused the error, if one did.
+    pub fn code_name(&self) -> Option<&str> {
+        code_name(&self.message)
+    }
+
     /// An error without output.
     pub fn new(kind: ErrorKind, message: impl Display) -> Self {
         Self { kind, message: message.to_string(), output: CommandOutput::default() }
