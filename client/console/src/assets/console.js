@@ -1,0 +1,210 @@
+// The console's only script: live updates, keyboard navigation and the theme. It never parses a
+// record, and inserts only markup that the server has rendered.
+
+/** The style sheet follows the system's theme unless the user has chosen one. */
+function applyTheme() {
+  const theme = localStorage.getItem("synod-theme");
+  if (theme) document.documentElement.dataset.theme = theme;
+}
+
+function switchTheme() {
+  const system = matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light";
+  const current = document.documentElement.dataset.theme ?? system;
+  localStorage.setItem("synod-theme", current === "dark" ? "light" : "dark");
+  applyTheme();
+}
+
+/**
+ * @param {string} selector
+ * @param {ParentNode} parent
+ * @returns {HTMLElement[]}
+ */
+function all(selector, parent = document) {
+  return [...parent.querySelectorAll(selector)].filter((it) => it instanceof HTMLElement);
+}
+
+/** @param {string} markup */
+function parse(markup) {
+  const template = document.createElement("template");
+  template.innerHTML = markup;
+  return template.content;
+}
+
+/**
+ * Replaces the element that has the same id, unless the user is working in it.
+ * @param {Element} fresh
+ */
+function replace(fresh) {
+  const old = document.getElementById(fresh.id);
+  if (!old || old.isEqualNode(fresh)) return;
+  const selection = getSelection();
+  const isSelected = selection && !selection.isCollapsed && selection.containsNode(old, true);
+  if (isSelected || old.querySelector(":active, :popover-open, :is(input, select, textarea):focus")) {
+    return;
+  }
+  const kept = "a, button, summary, details, .table";
+  const states = all(kept, old).map((it) => ({
+    focused: it === document.activeElement,
+    open: it.hasAttribute("open"),
+    scrolled: it.scrollLeft,
+  }));
+  old.replaceWith(fresh);
+  all(kept, fresh).forEach((it, index) => {
+    const state = states[index];
+    if (state?.open && it instanceof HTMLDetailsElement) it.open = true;
+    if (state?.focused) it.focus({ preventScroll: true });
+    if (state?.scrolled) it.scrollLeft = state.scrolled;
+  });
+}
+
+/** The server-sent events of an element with `data-stream`. */
+class Stream {
+  /** @param {HTMLElement} element */
+  constructor(element) {
+    this.element = element;
+    this.lastId = "";
+    this.ended = false;
+    /** @type {EventSource | undefined} */
+    this.source = undefined;
+  }
+
+  /** A browser has only six connections to a host, so a hidden tab gives its streams up. */
+  followVisibility() {
+    this.source?.close();
+    if (document.hidden || this.ended) return;
+    const url = new URL(this.element.dataset.stream ?? "", location.href);
+    if (this.lastId) url.searchParams.set("last_event_id", this.lastId);
+    const source = new EventSource(url);
+    this.source = source;
+    for (const type of ["page", "replace", "prepend", "append", "end"]) {
+      source.addEventListener(type, (event) => this.receive(event));
+    }
+    source.onopen = () => showOffline(false);
+    source.onerror = () => {
+      showOffline(true);
+      // The browser gives up after an error status: from a proxy, or for an expired session.
+      if (source.readyState === EventSource.CLOSED) setTimeout(() => this.retry(), 3000);
+    };
+  }
+
+  async retry() {
+    const response = await fetch(location.href, { method: "HEAD" }).catch(() => undefined);
+    if (response?.redirected) location.reload();
+    else this.followVisibility();
+  }
+
+  /** @param {MessageEvent<string>} event */
+  receive(event) {
+    const { element } = this;
+    const content = parse(event.data);
+    this.lastId = event.lastEventId || this.lastId;
+    if (event.type === "page") all("[data-live]", content).forEach(replace);
+    if (event.type === "replace") [...content.children].forEach(replace);
+    if (event.type === "prepend") element.prepend(content);
+    if (event.type === "append") element.append(content);
+    if (event.type === "end") this.end();
+    while (element.childElementCount > Number(element.dataset.limit ?? Infinity)) {
+      (event.type === "prepend" ? element.lastElementChild : element.firstElementChild)?.remove();
+    }
+  }
+
+  end() {
+    this.ended = true;
+    this.source?.close();
+    if (streams.every((it) => it.ended)) document.body.classList.add("stopped");
+  }
+}
+
+/** @type {Stream[]} */
+const streams = [];
+
+/** @param {boolean} isOffline */
+function showOffline(isOffline) {
+  document.getElementById("offline")?.toggleAttribute("hidden", !isOffline);
+}
+
+/** @param {Element} button */
+async function copy(button) {
+  const code = button.previousElementSibling;
+  if (!code) return;
+  // The clipboard needs HTTPS or localhost. Elsewhere the text is left selected.
+  getSelection()?.selectAllChildren(code);
+  if (!navigator.clipboard) return;
+  await navigator.clipboard.writeText(code.textContent ?? "");
+  getSelection()?.removeAllRanges();
+  button.textContent = "Copied";
+  setTimeout(() => button.replaceChildren("Copy"), 1500);
+}
+
+/** @param {number} step */
+function focusRow(step) {
+  const rows = all("main tbody tr").flatMap((row) => all("a[href], summary, button", row)[0] ?? []);
+  const current = rows.findIndex((it) => it.closest("tr")?.contains(document.activeElement));
+  rows[Math.max(0, Math.min(rows.length - 1, current + step))]?.focus();
+}
+
+/** @type {Record<string, () => void>} */
+const shortcuts = {
+  "/": () => all("main input:is([type=search], [type=text]):not([popover] *)")[0]?.focus(),
+  j: () => focusRow(1),
+  k: () => focusRow(-1),
+  n: () => all("a[rel=next][href]")[0]?.click(),
+  p: () => all("a[rel=prev][href]")[0]?.click(),
+  t: switchTheme,
+  "?": () => document.getElementById("shortcuts")?.togglePopover(),
+};
+
+let previousKey = "";
+
+document.addEventListener("keydown", (event) => {
+  const { key, target } = event;
+  if (event.ctrlKey || event.metaKey || event.altKey || !(target instanceof HTMLElement)) return;
+  if (target.matches("input, select, textarea")) {
+    if (key === "Escape") target.blur();
+    return;
+  }
+  const section = previousKey === "g" && all("[data-key]").find((it) => it.dataset.key === key);
+  const shortcut = section ? () => section.click() : shortcuts[key];
+  previousKey = section ? "" : key;
+  if (shortcut) event.preventDefault();
+  shortcut?.();
+});
+
+document.addEventListener("click", ({ target }) => {
+  if (!(target instanceof Element)) return;
+  if (target.matches("[data-theme-switch]")) switchTheme();
+  if (target.matches("[data-back]")) history.back();
+  if (target.matches("[data-copy]")) void copy(target);
+  if (target.matches("[data-stop]")) for (const stream of streams) stream.end();
+});
+
+/** @param {Element} parent */
+function focusFirstField(parent) {
+  all("input:not([type=hidden]), select, textarea", parent)[0]?.focus();
+}
+
+document.addEventListener(
+  "toggle",
+  ({ target }) => {
+    if (target instanceof Element && target.matches(":popover-open")) focusFirstField(target);
+  },
+  { capture: true },
+);
+
+document.addEventListener("visibilitychange", () => {
+  for (const stream of streams) stream.followVisibility();
+});
+
+document.addEventListener("DOMContentLoaded", () => {
+  // The address bar should hold a link that can be shared.
+  const url = new URL(location.href);
+  if (url.searchParams.has("notice")) {
+    url.searchParams.delete("notice");
+    history.replaceState(null, "", url);
+  }
+  all("body.plain").forEach(focusFirstField);
+  streams.push(...all("[data-stream]").map((element) => new Stream(element)));
+  for (const stream of streams) stream.followVisibility();
+});
+
+applyTheme();

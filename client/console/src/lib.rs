@@ -1,0 +1,24 @@
+//! The web console under `/console/` and the HTTP API under `/api/v1/`.
+//!
+//! Both reach the cluster only as a Kafka client with the user's credentials, so ACLs, quotas and
+//! the audit log apply to them as to any other client. An HTTP server passes requests to
+//! [`Console::respond`]. They are handled on a thread that starts with the first of them.
+
+#![allow(dead_code)]
+
+mod action;
+mod api;
+mod app;
+mod assets;
+mod guard;
+mod pages;
+mod request;
+mod response;
+mod routes;
+mod sessions;
+mod settings;
+mod thread;
+mod ui;
+
+pub use settings::Settings;
+pub use thread::{Body, Console};

@@ -1,0 +1,91 @@
+//! The table of routes.
+
+use futures_util::future::LocalBoxFuture;
+use percent_encoding::percent_decode_str;
+
+use crate::request::{Params, Request};
+use crate::response::{Problem, Response};
+use crate::{assets, pages};
+
+pub(crate) type Handler = fn(Request) -> LocalBoxFuture<'static, Result<Response, Problem>>;
+
+struct Route {
+    /// An HTTP method, or `*` for all.
+    method: &'static str,
+    pattern: &'static str,
+    handler: Handler,
+}
+
+macro_rules! route {
+    ($method:literal, $pattern:literal, $handler:path) => {
+        Route { method: $method, pattern: $pattern, handler: |it| Box::pin($handler(it)) }
+    };
+}
+
+/// All pages are directly under `/console/`, so that the same relative link works on each. Names
+/// go into the query, because browsers rewrite a path segment such as `..`.
+const ROUTES: &[Route] = &[
+    route!("GET", "/console", pages::add_slash),
+    route!("GET", "/console/assets/{name}", assets::serve),
+    route!("GET", "/console/login", pages::login::form),
+    route!("POST", "/console/login", pages::login::log_in),
+    route!("POST", "/console/logout", pages::login::log_out),
+    route!("GET", "/console/", pages::overview::show),
+    // Topics and records
+
+    // Groups and operations
+
+    // API
+];
+
+/// The handler of a request, and the parameters in its path.
+pub(crate) fn find(method: &str, path: &str) -> Result<(Handler, Params), Problem> {
+    let method = if method == "HEAD" { "GET" } else { method };
+    let mut allowed = Vec::new();
+    for route in ROUTES {
+        match matches(route.pattern, path) {
+            Some(params) if [method, "*"].contains(&route.method) => {
+                return Ok((route.handler, params));
+            }
+            Some(_) => allowed.push(route.method),
+            None => {}
+        }
+    }
+    Err(match allowed.is_empty() {
+        true => Problem::not_found(format!("there is no page at {path}")),
+        false => Problem::new(405, format!("{path} takes {}", allowed.join(" and "))),
+    })
+}
+
+/// The decoded `{parameters}` of a path that fits the pattern. A final `*` matches any rest.
+pub(crate) fn matches(pattern: &str, path: &str) -> Option<Params> {
+    let mut params = Params::default();
+    let mut segments = path.split('/');
+    for expected in pattern.split('/') {
+        let segment = segments.next()?;
+        match expected.strip_prefix('{').and_then(|name| name.strip_suffix('}')) {
+            Some(name) if !segment.is_empty() => {
+                let value = percent_decode_str(segment).decode_utf8().ok()?;
+                params.0.push((name.into(), value.into()));
+            }
+            None if expected == "*" => return Some(params),
+            None if expected == segment => {}
+            _ => return None,
+        }
+    }
+    segments.next().is_none().then_some(params)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn path_parameter_is_one_decoded_segment() {
+        let params = matches("/groups/{id}/lag", "/groups/a%2Fb+c/lag").expect("a match");
+        assert_eq!(params.get("id"), Some("a/b+c"));
+        for path in ["/groups//lag", "/groups/a/b/lag", "/groups/a/lag/", "/groups/%ff/lag"] {
+            assert!(matches("/groups/{id}/lag", path).is_none(), "{path}");
+        }
+    }
+}

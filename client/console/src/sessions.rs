@@ -1,0 +1,215 @@
+//! Users: their login, their sessions, and their connections to the cluster.
+
+use std::cell::RefCell;
+use std::collections::HashMap;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD, Engine};
+use hyper::http::request::Parts;
+use synod_client::security::{Mechanism, Sasl};
+use synod_client::{ClientConfig, Cluster, Error};
+use tokio::sync::Mutex;
+
+use crate::guard::header;
+use crate::response::Problem;
+use crate::settings::Settings;
+
+/// How long a user's connections are reused. Connecting again notices a changed password, and
+/// closing them leaves an unused console without any work.
+const CONNECTION_AGE: Duration = Duration::from_secs(60);
+
+/// How long a login lasts.
+const SESSION_AGE: Duration = Duration::from_secs(12 * 3600);
+
+/// Most sessions. One more ends the oldest session of the user who has the most.
+const SESSIONS: usize = 1024;
+
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(crate) struct Credentials {
+    pub(crate) user: String,
+    pub(crate) password: String,
+}
+
+impl Credentials {
+    fn of_basic(authorization: &str) -> Option<Self> {
+        let (scheme, encoded) = authorization.split_once(' ')?;
+        let text = String::from_utf8(BASE64_STANDARD.decode(encoded.trim()).ok()?).ok()?;
+        let (user, password) = text.split_once(':')?;
+        let credentials = Self { user: user.into(), password: password.into() };
+        scheme.eq_ignore_ascii_case("basic").then_some(credentials)
+    }
+}
+
+/// One user's Kafka client.
+pub(crate) struct Client {
+    pub(crate) credentials: Option<Credentials>,
+    pub(crate) config: ClientConfig,
+    cluster: Mutex<Option<Cluster>>,
+}
+
+impl Client {
+    fn new(credentials: Option<Credentials>, config: ClientConfig) -> Rc<Self> {
+        Rc::new(Self { credentials, config, cluster: Mutex::new(None) })
+    }
+
+    pub(crate) async fn cluster(self: &Rc<Self>) -> Result<Cluster, Error> {
+        if let Some(cluster) = &*self.cluster.lock().await {
+            return Ok(cluster.clone());
+        }
+        // Not under the lock: while the cluster is unreachable, requests must fail side by side.
+        let cluster = Cluster::connect(self.config.clone()).await?;
+        let mut shared = self.cluster.lock().await;
+        if shared.is_none() {
+            let client = Rc::downgrade(self);
+            tokio::task::spawn_local(async move {
+                tokio::time::sleep(CONNECTION_AGE).await;
+                if let Some(client) = client.upgrade() {
+                    *client.cluster.lock().await = None;
+                }
+            });
+        }
+        Ok(shared.get_or_insert(cluster).clone())
+    }
+}
+
+/// What identifies a session: a browser's cookie, or the credentials of Basic authentication.
+#[derive(Clone, PartialEq, Eq, Hash)]
+enum Key {
+    Cookie(String),
+    Basic(Credentials),
+}
+
+struct Session {
+    client: Rc<Client>,
+    began: Instant,
+}
+
+pub(crate) struct Sessions {
+    /// The client of all requests, if the console has no login.
+    anonymous: Option<Rc<Client>>,
+    open: RefCell<HashMap<Key, Session>>,
+}
+
+impl Sessions {
+    pub(crate) fn new(settings: &Settings) -> Self {
+        let anonymous =
+            (!settings.needs_login()).then(|| Client::new(None, settings.client.clone()));
+        Self { anonymous, open: RefCell::default() }
+    }
+
+    /// The client of the request's user, or `None` if the request does not identify one.
+    pub(crate) async fn identify(
+        &self,
+        head: &Parts,
+        settings: &Settings,
+    ) -> Result<Option<Rc<Client>>, Problem> {
+        if self.anonymous.is_some() {
+            return Ok(self.anonymous.clone());
+        }
+        let basic = header(head, "authorization").and_then(Credentials::of_basic);
+        let Some(key) = basic.map(Key::Basic).or_else(|| cookie(head)) else { return Ok(None) };
+        let known = self.open.borrow().get(&key).map(|it| (it.client.clone(), it.began));
+        if let Some((client, began)) = known {
+            let is_revoked = matches!(client.cluster().await, Err(Error::Authentication { .. }));
+            if !is_revoked && began.elapsed() < SESSION_AGE {
+                return Ok(Some(client));
+            }
+            self.open.borrow_mut().remove(&key);
+        }
+        let Key::Basic(credentials) = &key else { return Ok(None) };
+        let client = authenticate(credentials.clone(), settings).await?;
+        self.insert(key, client.clone());
+        Ok(Some(client))
+    }
+
+    /// Begins a browser's session, and returns the value of `Set-Cookie`.
+    pub(crate) async fn log_in(
+        &self,
+        head: &Parts,
+        credentials: Credentials,
+        settings: &Settings,
+    ) -> Result<String, Problem> {
+        let client = authenticate(credentials, settings).await?;
+        let token = random_token()?;
+        self.log_out(head);
+        self.insert(Key::Cookie(token.clone()), client);
+        Ok(set_cookie(head, &token, SESSION_AGE))
+    }
+
+    /// Ends a browser's session, and returns the value of `Set-Cookie`.
+    pub(crate) fn log_out(&self, head: &Parts) -> String {
+        if let Some(key) = cookie(head) {
+            self.open.borrow_mut().remove(&key);
+        }
+        set_cookie(head, "", Duration::ZERO)
+    }
+
+    fn insert(&self, key: Key, client: Rc<Client>) {
+        let mut open = self.open.borrow_mut();
+        open.retain(|_, session| session.began.elapsed() < SESSION_AGE);
+        if open.len() >= SESSIONS {
+            let mut counts: HashMap<_, usize> = HashMap::new();
+            for session in open.values() {
+                *counts.entry(&session.client.credentials).or_default() += 1;
+            }
+            let rank = |it: &Session| (counts[&it.client.credentials], std::cmp::Reverse(it.began));
+            if let Some(evicted) = open.iter().max_by_key(|it| rank(it.1)).map(|it| it.0.clone()) {
+                open.remove(&evicted);
+            }
+        }
+        open.insert(key, Session { client, began: Instant::now() });
+    }
+}
+
+/// Has the cluster check a password. A user may have credentials for only some mechanisms.
+async fn authenticate(
+    credentials: Credentials,
+    settings: &Settings,
+) -> Result<Rc<Client>, Problem> {
+    let Credentials { user, password } = &credentials;
+    for mechanism in &settings.mechanisms {
+        let sasl = match mechanism {
+            Mechanism::Plain => Sasl::plain(user, password),
+            Mechanism::Scram(scram) => Sasl::scram(*scram, user, password),
+            Mechanism::OAuthBearer => continue,
+        };
+        let client = Client::new(Some(credentials.clone()), settings.client.clone().sasl(sasl));
+        match client.cluster().await {
+            Ok(_) => return Ok(client),
+            Err(Error::Authentication { .. } | Error::Config(_)) => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Err(Problem::new(401, "the user name or the password is wrong"))
+}
+
+/// Browsers share cookies between the ports of a host, where each may be another broker's.
+fn cookie_name(head: &Parts) -> String {
+    let port = header(head, "host").and_then(|host| host.rsplit_once(':')?.1.parse::<u16>().ok());
+    port.map_or("synod_session".into(), |port| format!("synod_session_{port}"))
+}
+
+fn cookie(head: &Parts) -> Option<Key> {
+    let name = cookie_name(head) + "=";
+    // Cookies of other programs on this host need not be ASCII.
+    let headers = head.headers.get_all("cookie").into_iter();
+    let mut cookies = headers.flat_map(|it| it.as_bytes().split(|&byte| byte == b';'));
+    let token = cookies.find_map(|it| it.trim_ascii().strip_prefix(name.as_bytes()))?;
+    Some(Key::Cookie(String::from_utf8_lossy(token).into()))
+}
+
+fn set_cookie(head: &Parts, token: &str, age: Duration) -> String {
+    let is_https = header(head, "origin").is_some_and(|origin| origin.starts_with("https:"));
+    let (name, age, secure) =
+        (cookie_name(head), age.as_secs(), if is_https { "; Secure" } else { "" });
+    format!("{name}={token}; Path=/; Max-Age={age}; HttpOnly; SameSite=Lax{secure}")
+}
+
+/// A text that cannot be guessed.
+pub(crate) fn random_token() -> Result<String, Problem> {
+    let mut bytes = [0; 24];
+    getrandom::fill(&mut bytes)
+        .map_err(|error| Problem::new(500, format!("cannot get random numbers: {error}")))?;
+    Ok(BASE64_URL_SAFE_NO_PAD.encode(bytes))
+}

@@ -1,0 +1,46 @@
+//! The console's settings.
+
+use synod_client::ClientConfig;
+use synod_client::security::Mechanism;
+
+use crate::response::Problem;
+
+/// How the console reaches the cluster, and who may use it.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Settings {
+    /// The settings of the console's Kafka clients, without credentials.
+    pub client: ClientConfig,
+    /// The SASL mechanisms that a user's password is tried with. If empty, there is no login.
+    pub mechanisms: Vec<Mechanism>,
+    /// Whether to reject every request that changes something.
+    pub read_only: bool,
+    /// Names that the `Host` header may have, besides IP addresses and `localhost`.
+    pub hosts: Vec<String>,
+    /// The URL of a Confluent-compatible schema registry.
+    pub registry_url: Option<String>,
+}
+
+impl Settings {
+    /// The settings of a console without a login.
+    pub fn new(client: ClientConfig) -> Self {
+        Self {
+            client,
+            mechanisms: Vec::new(),
+            read_only: false,
+            hosts: Vec::new(),
+            registry_url: None,
+        }
+    }
+
+    pub(crate) fn needs_login(&self) -> bool {
+        !self.mechanisms.is_empty()
+    }
+
+    pub(crate) fn check_writable(&self) -> Result<(), Problem> {
+        match self.read_only {
+            true => Err(Problem::new(403, "the console and the API are read-only on this broker")),
+            false => Ok(()),
+        }
+    }
+}

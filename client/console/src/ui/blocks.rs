@@ -1,0 +1,116 @@
+//! Cards, badges, notices and other small parts.
+
+use maud::{Markup, html};
+use synod_client::wire::security::Escaped;
+
+use crate::response::Problem;
+
+/// Most characters of a name that a page shows.
+const NAME_LENGTH: usize = 200;
+
+/// Most characters of an error message that a page shows. It may quote the input.
+const MESSAGE_LENGTH: usize = 2000;
+
+/// The color of a state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Tone {
+    Good,
+    Warning,
+    Bad,
+    Neutral,
+}
+
+impl Tone {
+    pub(crate) fn class(self) -> &'static str {
+        match self {
+            Self::Good => "good",
+            Self::Warning => "warning",
+            Self::Bad => "bad",
+            Self::Neutral => "neutral",
+        }
+    }
+}
+
+/// A name that a client chose. Control characters are made visible, and a long name is cut.
+pub(crate) fn text(name: &str) -> Markup {
+    cut(name, NAME_LENGTH)
+}
+
+fn cut(text: &str, length: usize) -> Markup {
+    let end = text.char_indices().nth(length).map_or(text.len(), |(at, _)| at);
+    html! { (Escaped(&text[..end])) @if end < text.len() { "…" } }
+}
+
+/// A region that a live page updates. The id must be unique on the page.
+pub(crate) fn live(id: &str, content: Markup) -> Markup {
+    html! { div id=(id) data-live { (content) } }
+}
+
+pub(crate) fn card(title: &str, content: Markup) -> Markup {
+    html! { section .card { @if !title.is_empty() { h2 { (text(title)) } } (content) } }
+}
+
+/// A row of large figures.
+pub(crate) fn stats(figures: &[(&str, Markup)]) -> Markup {
+    html! { dl .stats { @for (label, value) in figures { div { dt { (label) } dd { (value) } } } } }
+}
+
+/// A list of labels with their values.
+pub(crate) fn facts(facts: &[(&str, Markup)]) -> Markup {
+    html! { dl .facts { @for (label, value) in facts { dt { (label) } dd { (value) } } } }
+}
+
+/// Links to the views of one subject: label, link, and whether it is the current one.
+pub(crate) fn tabs(tabs: &[(&str, String, bool)]) -> Markup {
+    html! {
+        nav .tabs {
+            @for (label, link, is_current) in tabs {
+                a href=(link) aria-current=[is_current.then_some("page")] { (label) }
+            }
+        }
+    }
+}
+
+pub(crate) fn badge(tone: Tone, label: impl AsRef<str>) -> Markup {
+    html! { span .badge.(tone.class()) { (text(label.as_ref())) } }
+}
+
+pub(crate) fn notice(tone: Tone, content: Markup) -> Markup {
+    let role = if tone == Tone::Bad { "alert" } else { "status" };
+    html! { .notice.(tone.class()) role=(role) { (content) } }
+}
+
+pub(crate) fn problem(problem: &Problem) -> Markup {
+    notice(Tone::Bad, html! { p .sentence { (cut(&problem.message, MESSAGE_LENGTH)) } })
+}
+
+/// Stands in for a list that has no entries, and says what to do next.
+pub(crate) fn empty(title: &str, advice: Markup) -> Markup {
+    html! { .empty { h3 { (title) } (advice) } }
+}
+
+/// A shell command with a button that copies it.
+pub(crate) fn command(line: &str) -> Markup {
+    html! { .command { code { (line) } button type="button" data-copy { "Copy" } } }
+}
+
+/// A button that returns to the previous page, with what was typed there.
+pub(crate) fn back(label: &str) -> Markup {
+    html! { button .button type="button" data-back { (label) } }
+}
+
+pub(crate) fn meter(done: f64, total: f64) -> Markup {
+    let share = if total > 0.0 { (done / total).clamp(0.0, 1.0) } else { 0.0 };
+    html! { progress value=(format!("{share:.3}")) title=(format!("{:.0}%", 100.0 * share)) {} }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn hostile_name_stays_text_and_a_long_one_is_cut() {
+        assert_eq!(text("<b x=\"1\">\u{202e}\n").0, "&lt;b x=&quot;1&quot;&gt;\\u{202e}\\n");
+        assert_eq!(text(&"é".repeat(NAME_LENGTH + 1)).0, "é".repeat(NAME_LENGTH) + "…");
+    }
+}

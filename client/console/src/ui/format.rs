@@ -1,0 +1,76 @@
+//! Numbers and times for people.
+
+use jiff::Timestamp;
+
+/// `1,234,567`
+pub(crate) fn count(number: i64) -> String {
+    let digits = number.unsigned_abs().to_string();
+    let mut text = String::from(if number < 0 { "-" } else { "" });
+    for (index, digit) in digits.chars().enumerate() {
+        if index > 0 && (digits.len() - index).is_multiple_of(3) {
+            text.push(',');
+        }
+        text.push(digit);
+    }
+    text
+}
+
+/// `1.5 MiB`
+pub(crate) fn bytes(bytes: i64) -> String {
+    let mut value = bytes as f64;
+    for unit in ["B", "KiB", "MiB", "GiB", "TiB", "PiB"] {
+        if value.abs() < 1023.5 {
+            let decimals = usize::from(unit != "B" && value.abs() < 99.95);
+            return format!("{value:.decimals$} {unit}");
+        }
+        value /= 1024.0;
+    }
+    format!("{value:.1} EiB")
+}
+
+/// `250 ms`, `4.2 s`, `3 min 5 s`, `2 h 10 min`, `3 d 4 h`
+pub(crate) fn duration(ms: i64) -> String {
+    let seconds = ms / 1000;
+    let two = |large: i64, large_unit, small: i64, small_unit| match small {
+        0 => format!("{large} {large_unit}"),
+        _ => format!("{large} {large_unit} {small} {small_unit}"),
+    };
+    match seconds {
+        ..1 => format!("{ms} ms"),
+        1..10 => format!("{:.1} s", ms as f64 / 1000.0),
+        10..60 => format!("{seconds} s"),
+        60..3600 => two(seconds / 60, "min", seconds % 60, "s"),
+        3600..86_400 => two(seconds / 3600, "h", seconds / 60 % 60, "min"),
+        _ => two(seconds / 86_400, "d", seconds / 3600 % 24, "h"),
+    }
+}
+
+/// `2026-01-31 12:00:00.000`, in UTC, for milliseconds since 1970.
+pub(crate) fn time(ms: i64) -> String {
+    match Timestamp::from_millisecond(ms) {
+        Ok(time) => format!("{time:.3}").replace('T', " ").replace('Z', ""),
+        Err(_) => ms.to_string(),
+    }
+}
+
+/// `12:00:00`, in UTC.
+pub(crate) fn time_of_day(ms: i64) -> String {
+    let seconds = (ms / 1000).rem_euclid(86_400);
+    format!("{:02}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn extreme_numbers_are_formatted() {
+        assert_eq!([count(999), count(i64::MIN)], ["999", "-9,223,372,036,854,775,808"]);
+        assert_eq!([bytes(1023), bytes(1536), bytes(i64::MAX)], ["1023 B", "1.5 KiB", "8.0 EiB"]);
+        assert_eq!(
+            [duration(999), duration(4200), duration(7_800_000)],
+            ["999 ms", "4.2 s", "2 h 10 min"]
+        );
+        assert_eq!([time(1), time(i64::MAX)], ["1970-01-01 00:00:00.001", "9223372036854775807"]);
+    }
+}
