@@ -3,8 +3,9 @@
 use std::cell::RefCell;
 use std::collections::VecDeque;
 
+use futures_util::future::LocalBoxFuture;
 use maud::{Markup, html};
-use synod_client::cli::{CommandLine, Effect};
+use synod_client::cli::{CommandLine, CommandOutput, Effect};
 
 use crate::request::{Request, link};
 use crate::response::{Problem, Response};
@@ -45,12 +46,28 @@ impl Action {
 
     /// Asks for confirmation if that is needed. Otherwise runs the command and goes to `next`.
     pub(crate) async fn run(self, request: &Request, next: String) -> Result<Response, Problem> {
+        let command = self.command.clone();
+        self.run_with(request, next, Box::pin(request.run(&command))).await
+    }
+
+    /// Whether the user has seen the confirmation page, so that no preview is needed.
+    pub(crate) fn is_confirmed(request: &Request) -> bool {
+        request.params().flag(CONFIRMED)
+    }
+
+    /// As [`Action::run`], where `work` does what the command would, because it cannot be embedded.
+    pub(crate) async fn run_with(
+        self,
+        request: &Request,
+        next: String,
+        work: LocalBoxFuture<'_, Result<CommandOutput, Problem>>,
+    ) -> Result<Response, Problem> {
         let is_destructive = self.warning.is_some() || self.command.effect() == Effect::Destructive;
-        if (is_destructive || self.preview.is_some()) && !request.params().flag(CONFIRMED) {
+        if (is_destructive || self.preview.is_some()) && !Self::is_confirmed(request) {
             return Ok(self.confirmation(request, is_destructive).into());
         }
         let command = ui::command(&self.command.to_string());
-        let output = match request.run(&self.command).await {
+        let output = match work.await {
             Ok(output) => output,
             Err(problem) if problem.status == 401 => return Err(problem),
             Err(problem) => {
