@@ -5,7 +5,7 @@ use percent_encoding::percent_decode_str;
 
 use crate::request::{Params, Request};
 use crate::response::{Problem, Response};
-use crate::{assets, pages};
+use crate::{api, assets, pages};
 
 pub(crate) type Handler = fn(Request) -> LocalBoxFuture<'static, Result<Response, Problem>>;
 
@@ -34,8 +34,9 @@ const ROUTES: &[Route] = &[
     // Topics and records
 
     // Groups and operations
-
     // API
+    route!("GET", "/api/v1/openapi.json", api::openapi::serve),
+    route!("*", "/api/v1/*", api::admin::handle),
 ];
 
 /// The handler of a request, and the parameters in its path.

@@ -1,1 +1,5 @@
 //! The HTTP API.
+
+pub(crate) mod admin;
+mod endpoints;
+pub(crate) mod openapi;

@@ -1,0 +1,128 @@
+//! The administrative endpoints of the API. Each runs one `synod` command.
+
+use synod_client::cli::{CommandHelp, Parameter};
+
+pub(crate) struct Endpoint {
+    pub(crate) method: &'static str,
+    /// The path below `/api/v1`. Its parameters are the command's first positional arguments.
+    pub(crate) path: &'static str,
+    pub(crate) command: &'static str,
+    /// The type of the response, in the notation of `schemas.json`.
+    pub(crate) response: &'static str,
+    /// Parameters of the command that the endpoint does not take.
+    without: &'static [&'static str],
+}
+
+const fn endpoint(
+    method: &'static str,
+    path: &'static str,
+    command: &'static str,
+    response: &'static str,
+) -> Endpoint {
+    Endpoint { method, path, command, response, without: &[] }
+}
+
+pub(crate) const ENDPOINTS: &[Endpoint] = &[
+    endpoint("GET", "/cluster", "cluster info", "Cluster"),
+    endpoint("GET", "/cluster/health", "cluster health", "Health"),
+    endpoint("GET", "/cluster/paxos", "cluster paxos", "[Replica]"),
+    endpoint("GET", "/cluster/connections", "cluster connections", "Connections"),
+    endpoint("GET", "/cluster/config", "cluster config get", "Settings"),
+    endpoint("PATCH", "/cluster/config", "cluster config set", "ChangedSettings"),
+    endpoint("DELETE", "/cluster/config", "cluster config unset", "ChangedSettings"),
+    endpoint("GET", "/cluster/reassignments", "cluster reassignments", "[Reassignment]")
+        .without(&["dry-run"]),
+    endpoint("POST", "/cluster/rebalance", "cluster rebalance", "Operation"),
+    endpoint("GET", "/brokers", "cluster brokers", "[Broker]"),
+    endpoint("POST", "/brokers/{broker}/drain", "cluster drain", "Operation"),
+    endpoint("POST", "/brokers/{broker}/undrain", "cluster undrain", "Operation"),
+    endpoint("POST", "/brokers/{broker}/maintenance", "cluster maintenance", "Operation"),
+    endpoint("POST", "/brokers/{broker}/decommission", "cluster decommission", "Operation"),
+    endpoint("GET", "/topics", "topic list", "[ListedTopic]"),
+    endpoint("GET", "/topics/{topic}", "topic describe", "[Topic]"),
+    endpoint("PUT", "/topics/{topic}", "topic create", "[Outcome]"),
+    endpoint("PATCH", "/topics/{topic}", "topic alter", "AlteredTopic"),
+    endpoint("DELETE", "/topics/{topic}", "topic delete", "[Outcome]"),
+    endpoint("POST", "/topics/{topic}/partitions", "topic add-partitions", "AddedPartitions"),
+    endpoint("POST", "/topics/{topic}/reassign", "topic reassign", "ReassignedTopic"),
+    endpoint("POST", "/topics/{topic}/trim", "topic trim", "[TrimmedPartition]"),
+    endpoint("GET", "/groups", "group list", "[ListedGroup]"),
+    endpoint("GET", "/groups/{group}", "group describe", "[Group]"),
+    endpoint("DELETE", "/groups/{group}", "group delete", "[Outcome]"),
+    endpoint("POST", "/groups/{group}/reset", "group reset", "[ResetOffset]"),
+    endpoint("DELETE", "/groups/{group}/offsets", "group offset-delete", "[DeletedOffset]"),
+    endpoint("GET", "/groups/{group}/config", "group config", "[Config]")
+        .without(&["set", "unset"]),
+    endpoint("PATCH", "/groups/{group}/config", "group config", "[Config]"),
+    endpoint("GET", "/queues", "queue list", "[Queue]"),
+    endpoint("GET", "/queues/{queue}", "queue describe", "[Queue]"),
+    endpoint("PUT", "/queues/{queue}", "queue create", "[Config]"),
+    endpoint("PATCH", "/queues/{queue}", "queue alter", "[Config]"),
+    endpoint("DELETE", "/queues/{queue}", "queue delete", "[Outcome]"),
+    endpoint("POST", "/queues/{queue}/reset", "queue reset", "[ResetOffset]"),
+    endpoint("POST", "/queues/{queue}/redrive", "queue redrive", "Redrive"),
+    endpoint("GET", "/transactions", "transaction list", "[ListedTransaction|HangingTransaction]"),
+    endpoint("GET", "/transactions/{id}", "transaction describe", "Transaction"),
+    endpoint("POST", "/transactions/abort", "transaction abort", "Id|[HangingTransaction]"),
+    endpoint("GET", "/users", "user list", "[User]"),
+    endpoint("PUT", "/users/{user}", "user create", "CreatedUser"),
+    endpoint("DELETE", "/users/{user}", "user delete", "[Outcome]"),
+    endpoint("GET", "/acls", "acl list", "[Acl]"),
+    endpoint("POST", "/acls/allow", "acl allow", "[Acl]"),
+    endpoint("POST", "/acls/deny", "acl deny", "[Acl]"),
+    endpoint("DELETE", "/acls", "acl delete", "[Acl]"),
+    endpoint("GET", "/quotas", "quota list", "[Quota]"),
+    endpoint("PATCH", "/quotas", "quota set", "[Quota]"),
+    endpoint("DELETE", "/quotas", "quota delete", "[Quota]"),
+    endpoint("GET", "/keys", "kv get", "Keys"),
+    endpoint("PUT", "/keys", "kv put", "Revision"),
+    endpoint("DELETE", "/keys", "kv delete", "DeletedKeys"),
+    endpoint("GET", "/locks", "kv locks", "[Lock]"),
+    endpoint("GET", "/leases", "lease list", "[string]"),
+    endpoint("GET", "/leases/{lease}", "lease describe", "Lease"),
+    endpoint("DELETE", "/leases/{lease}", "lease revoke", "Id"),
+];
+
+impl Endpoint {
+    const fn without(self, without: &'static [&'static str]) -> Self {
+        Self { without, ..self }
+    }
+
+    pub(crate) fn path_parameters(&self) -> impl Iterator<Item = &'static str> {
+        self.path.split('/').filter_map(|it| it.strip_prefix('{')?.strip_suffix('}'))
+    }
+
+    pub(crate) fn has_body(&self) -> bool {
+        !["GET", "DELETE"].contains(&self.method)
+    }
+
+    /// Whether the field `password` is passed to the command as its input.
+    pub(crate) fn takes_password(&self) -> bool {
+        self.command == "user create"
+    }
+
+    /// What the command does, and the parameters that are not in the path.
+    pub(crate) fn help(&self) -> (String, Vec<Parameter>) {
+        let Some(CommandHelp { about, mut parameters, .. }) = CommandHelp::of(self.command) else {
+            return Default::default();
+        };
+        let in_path = self.path_parameters().count();
+        let mut positionals = 0;
+        parameters.retain(|it| {
+            positionals += usize::from(it.is_positional);
+            match it.name.as_str() {
+                _ if it.is_positional => positionals > in_path,
+                // Nothing prompts, and a path names exactly one resource.
+                "yes" => false,
+                "regex" => in_path == 0,
+                name => !self.without.contains(&name),
+            }
+        });
+        (about, parameters)
+    }
+}
+
+/// The name of a parameter in a query or a body, spelled like the keys of the responses.
+pub(crate) fn field_name(parameter: &Parameter) -> String {
+    parameter.name.replace('-', "_")
+}
