@@ -1,7 +1,25 @@
 //! The console's pages.
 
+pub(crate) mod acls;
+pub(crate) mod api;
+pub(crate) mod brokers;
+pub(crate) mod connections;
+pub(crate) mod dead_letters;
+pub(crate) mod groups;
+pub(crate) mod keys;
+pub(crate) mod locks;
 pub(crate) mod login;
+mod newest;
 pub(crate) mod overview;
+pub(crate) mod queues;
+pub(crate) mod quotas;
+pub(crate) mod reassignments;
+mod reset;
+pub(crate) mod schedules;
+pub(crate) mod transactions;
+mod trend;
+pub(crate) mod users;
+mod view;
 
 use crate::request::Request;
 use crate::response::{Problem, Response};

@@ -1,0 +1,47 @@
+//! An overview of the HTTP API, made from its OpenAPI description.
+
+use maud::html;
+
+use super::view::Fields;
+use crate::api::openapi::DOCUMENT;
+use crate::request::Request;
+use crate::response::{Problem, Response};
+use crate::ui::{self, Cell, Page, Table, Tone};
+
+pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
+    let mut rows = Vec::new();
+    for (path, methods) in DOCUMENT["paths"].as_object().into_iter().flatten() {
+        for method in ["GET", "PUT", "POST", "PATCH", "DELETE"] {
+            let Some(operation) = methods.get(method.to_lowercase()) else { continue };
+            let tone = match method {
+                "GET" => Tone::Good,
+                "DELETE" => Tone::Bad,
+                _ => Tone::Warning,
+            };
+            let command = operation.text("x-synod-command");
+            rows.push(vec![
+                Cell::markup(ui::badge(tone, method)).sorted_as(method),
+                Cell::markup(html! { code { (path) } }).sorted_as(path),
+                operation.text_cell("summary"),
+                Cell::markup(html! { span .muted.mono { (command) } }).sorted_as(command),
+            ]);
+        }
+    }
+    let table = Table::new(&request, &["Method", "Path below /api/v1", "Purpose", "Command"]);
+    let curl = if request.credentials().is_some() { "curl -u USER" } else { "curl" };
+    let body = html! {
+        (ui::card("Examples", html! {
+            p .muted { "SYNOD is the address of this page without its /console/api." }
+            (ui::command(&format!("{curl} -X PUT $SYNOD/api/v1/topics/orders -d '{{\"partitions\": 3}}'")))
+            (ui::command(&format!(
+                "{curl} $SYNOD/api/v1/topics/orders/records -H 'Content-Type: application/x-ndjson' \
+                 -d '{{\"key\": \"a\", \"value\": \"hello\"}}'"
+            )))
+            (ui::command(&format!("{curl} $SYNOD/api/v1/topics/orders/records")))
+        }))
+        (table.filter("Filter endpoints"))
+        (table.rows(rows))
+    };
+    let tools = html! { a .button href="../api/v1/openapi.json" { "OpenAPI description" } };
+    Ok(Page::new("api", "HTTP API", body).tools(tools).into())
+}

@@ -1,0 +1,135 @@
+//! Brokers: drain, maintenance, decommissioning and rebalancing.
+
+use maud::{Markup, html};
+use serde_json::Value;
+use synod_client::cli::{CommandLine, Effect};
+
+use super::view::{Fields, View, count};
+use crate::action::Action;
+use crate::request::{Request, link};
+use crate::response::{Problem, Response};
+use crate::ui::{self, Cell, Page, Table, Tone, format};
+
+/// Most planned reassignments that a preview lists.
+const PREVIEW_ROWS: usize = 20;
+
+pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
+    let view = View::load(&request, CommandLine::new("cluster brokers")).await?;
+    let rows = view.items().iter().map(|broker| {
+        vec![
+            Cell::text(format!("Broker {}", broker["id"])).sorted_by(broker.int("id").unwrap_or(0)),
+            Cell::markup(state(broker)),
+            broker.text_cell("kafka"),
+            broker.text_cell("rack"),
+            broker.number_cell("replicas"),
+            broker.number_cell("leads"),
+            Cell::markup(buttons(&request, broker)),
+        ]
+    });
+    let columns = ["Broker", "State", "Address", "Rack", "#Replicas", "#Leaders", ""];
+    let body = html! {
+        (ui::live("brokers", Table::new(&request, &columns).rows(rows.collect())))
+        (ui::card("Taking a broker out of service", ui::facts(&[
+            ("Maintenance", html! { "Moves leadership away and keeps the replicas, for a restart." }),
+            ("Drain", html! { "Reassigns all replicas to other brokers." }),
+            ("Decommission", html! { "Removes a drained broker from the cluster permanently." }),
+        ])))
+        (view.command())
+    };
+    let rebalance = link("broker-operate", &[("operation", "rebalance")]);
+    let tools = ui::button(&request, rebalance, "Rebalance", Tone::Neutral);
+    Ok(Page::new("brokers", "Brokers", body).tools(tools).live(3).into())
+}
+
+fn state(broker: &Value) -> Markup {
+    html! {
+        span .row title=[broker["error"].as_str()] {
+            @if broker.is("lost") { (ui::badge(Tone::Bad, "Offline")) }
+            @else if broker["error"].is_string() { (ui::badge(Tone::Bad, "Not responding")) }
+            @else { (ui::badge(Tone::Good, "Up")) }
+            @if broker.is("controller") { (ui::badge(Tone::Neutral, "Controller")) }
+            @if broker.is("maintenance") { (ui::badge(Tone::Warning, "Maintenance")) }
+            @if broker.is("drained") {
+                (ui::badge(Tone::Warning, if broker["replicas"] == 0 { "Drained" } else { "Draining" }))
+            }
+        }
+    }
+}
+
+fn buttons(request: &Request, broker: &Value) -> Markup {
+    let id = broker["id"].to_string();
+    let button = |operation, label, tone| {
+        let action = link("broker-operate", &[("operation", operation), ("broker", &id)]);
+        ui::button(request, action, label, tone)
+    };
+    html! {
+        .actions {
+            @if broker.is("maintenance") { (button("end-maintenance", "End maintenance", Tone::Neutral)) }
+            @else { (button("maintenance", "Maintenance", Tone::Neutral)) }
+            @if broker.is("drained") {
+                (button("undrain", "Undrain", Tone::Neutral))
+                @if broker["replicas"] == 0 { (button("decommission", "Decommission", Tone::Bad)) }
+            } @else { (button("drain", "Drain", Tone::Neutral)) }
+        }
+    }
+}
+
+pub(crate) async fn operate(request: Request) -> Result<Response, Problem> {
+    let form = request.params();
+    let on_broker = |name| form.required("broker").map(|id| CommandLine::new(name).arg(id));
+    let (title, line, consequence) = match form.required("operation")? {
+        "rebalance" => (
+            "Rebalance the cluster",
+            CommandLine::new("cluster rebalance"),
+            "Replicas are copied between brokers, which uses network and disk bandwidth.",
+        ),
+        "drain" => (
+            "Drain broker",
+            on_broker("cluster drain")?,
+            "All replicas of the broker are copied to other brokers, and then deleted from it.",
+        ),
+        "maintenance" => (
+            "Start maintenance",
+            on_broker("cluster maintenance")?,
+            "The broker hands over its leaderships. Its replicas are not replaced while it is down.",
+        ),
+        "decommission" => (
+            "Decommission broker",
+            on_broker("cluster decommission")?,
+            "The broker is removed from the cluster permanently.",
+        ),
+        "undrain" => ("Undrain broker", on_broker("cluster undrain")?, ""),
+        "end-maintenance" => ("End maintenance", on_broker("cluster maintenance")?.flag("end"), ""),
+        other => return Err(Problem::bad_request(format!("there is no operation '{other}'"))),
+    };
+    let mut action = Action::new(title, line.clone());
+    if line.effect() == Effect::Destructive {
+        let plan = View::dry_run(&request, &line).await?;
+        action = action.destructive(consequence).preview(preview(&request, &plan));
+    }
+    action.run(&request, link("brokers", &[])).await
+}
+
+fn preview(request: &Request, view: &View) -> Markup {
+    let plan = &view.json;
+    let rows = plan.items("moves").iter().take(PREVIEW_ROWS).map(|it| {
+        vec![
+            Cell::text(format!("{}-{}", it.text("topic"), it["partition"])),
+            Cell::text(it.ids("from")),
+            Cell::text(it.ids("to")),
+            Cell::bytes(it.int("bytes")),
+            it.text_cell("stuck"),
+        ]
+    });
+    let shown = rows.len();
+    let columns = ["Partition", "From brokers", "To brokers", "#Size", "Blocked by"];
+    html! {
+        (view.warnings())
+        (ui::stats(&[
+            ("Partitions to reassign", count(plan.int("move_count"))),
+            ("Data to copy", html! { (format::bytes(plan.int("bytes").unwrap_or(0))) }),
+            ("Leaderships to move", count(plan.int("leaderships"))),
+        ]))
+        @if shown > 0 { (Table::new(request, &columns).page(rows.collect(), shown)) }
+    }
+}

@@ -1,0 +1,90 @@
+//! The dead letters of a queue, and their redrive.
+
+use std::cmp::Reverse;
+
+use maud::html;
+use synod_client::cli::CommandLine;
+use synod_client::consumer::ConsumerRecord;
+
+use super::newest::{self, excerpt, header, record_link, text_header};
+use super::queues::{self, DEAD_LETTER_TOPIC};
+use super::view::{Fields, View, count, equivalent};
+use crate::action::Action;
+use crate::request::{Request, link};
+use crate::response::{Problem, Response};
+use crate::ui::{self, Cell, Table, Tone, format};
+
+pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
+    let id = request.params().required("id")?;
+    let configs = request.admin().await?.group_configs(id).await?;
+    let topic = configs.into_iter().find(|it| it.name == DEAD_LETTER_TOPIC).and_then(|it| it.value);
+    let Some(topic) = topic.filter(|topic| !topic.is_empty()) else {
+        let alter = CommandLine::new("queue alter").arg(id).option("dead-letter-topic", "dlq.NAME");
+        let advice = html! {
+            p { "Records that fail for the last time are counted and skipped. To keep them:" }
+            (ui::command(&alter.to_string()))
+        };
+        return Ok(queues::page(id, true, ui::empty("No dead-letter topic", advice)).into());
+    };
+    let mut rows = Vec::new();
+    let is_all = newest::read(&request, &topic, &mut |letter| {
+        if text_header(letter, "__dlq.errors.group") == Some(id) {
+            rows.push((Reverse((letter.timestamp, letter.offset)), row(letter)));
+        }
+    })
+    .await?;
+    rows.sort_by_key(|row| row.0);
+    let redrive = link("queue-redrive", &[("id", id)]);
+    let tools = html! {
+        a .button href=(link("topic", &[("name", &topic)])) { "Search " (ui::text(&topic)) }
+        @if !rows.is_empty() || !is_all { (ui::button(&request, redrive, "Redrive", Tone::Good)) }
+    };
+    let advice =
+        "A record appears here when a worker rejects it, or when it reaches the delivery limit.";
+    let table = Table::new(&request, &["Time", "Key", "Value", "Reason", "#Deliveries", "Origin"])
+        .empty(ui::empty("No dead letters", html! { p { (advice) } }));
+    let body = html! {
+        @if !is_all { (ui::notice(Tone::Neutral, html! { "Only the newest dead letters are listed." })) }
+        (table.rows(rows.into_iter().map(|row| row.1).collect()))
+        (equivalent(&CommandLine::new("consume").arg(&topic).flag("exit").flag("json")))
+    };
+    Ok(queues::page(id, true, body).tools(tools).into())
+}
+
+fn row(letter: &ConsumerRecord) -> Vec<Cell> {
+    let field = |name| text_header(letter, &format!("__dlq.errors.{name}"));
+    let origin = || {
+        // Any producer can write these headers, so only the length of a topic name is taken.
+        let topic = field("topic").filter(|topic| topic.len() < 250)?;
+        let (partition, offset) =
+            (field("partition")?.parse().ok()?, field("offset")?.parse().ok()?);
+        let label = format!("{topic}-{partition} at {offset}");
+        Some(Cell::link(label, record_link(topic, partition, offset)))
+    };
+    let own = record_link(&letter.topic, letter.partition, letter.offset);
+    vec![
+        Cell::link(format::time(letter.timestamp), own),
+        excerpt(letter.key.as_ref()),
+        excerpt(letter.value.as_ref()),
+        excerpt(header(letter, "__dlq.errors.message")),
+        Cell::number(field("delivery.count").and_then(|count| count.parse::<i64>().ok())),
+        origin().unwrap_or_else(|| Cell::text("")),
+    ]
+}
+
+pub(crate) async fn redrive(request: Request) -> Result<Response, Problem> {
+    let id = request.params().required("id")?;
+    let line = CommandLine::new("queue redrive").arg(id);
+    let mut action = Action::new("Redrive dead letters", line.clone()).destructive(
+        "The records are appended to their topics again, where every group sees them, and are \
+         deleted from the dead-letter topic.",
+    );
+    if !Action::is_confirmed(&request) {
+        let counted = View::dry_run(&request, &line).await?.json;
+        action = action.preview(ui::stats(&[
+            ("Records to move", count(counted.int("moved"))),
+            ("Skipped, because the original is gone", count(counted.int("skipped"))),
+        ]));
+    }
+    action.run(&request, link("dead-letters", &[("id", id)])).await
+}

@@ -1,0 +1,139 @@
+//! The keys of the KV store.
+
+use maud::{Markup, html};
+use serde_json::Value;
+use synod_client::cli::CommandLine;
+
+use super::view::{Fields, View, count, with_options};
+use crate::action::Action;
+use crate::request::{Request, link};
+use crate::response::{Problem, Response};
+use crate::ui::{self, Cell, Field, Page, Table, Tone};
+
+/// Most keys that are listed for one prefix.
+const LISTED_KEYS: i64 = 1000;
+
+/// Most characters of a value that are shown or edited.
+const SHOWN_CHARACTERS: usize = 64 << 10;
+
+/// Longest value that is part of the displayed command. A longer one is its input.
+const INLINE_BYTES: usize = 200;
+
+/// Runs a command on the KV store. `None` if the cluster has none.
+pub(super) async fn load(request: &Request, line: CommandLine) -> Result<Option<View>, Problem> {
+    match View::load(request, line).await {
+        Err(problem) if problem.message.starts_with("the KV store is not enabled") => Ok(None),
+        view => view.map(Some),
+    }
+}
+
+pub(super) fn not_enabled() -> Markup {
+    let advice = html! {
+        p { "It has etcd's API, with leases, watches and locks. To enable it, start the brokers so:" }
+        (ui::command("synod serve --kv-listen 127.0.0.1:2379"))
+    };
+    ui::empty("The key-value store is not enabled", advice)
+}
+
+pub(super) fn prefix_form(page: &str, prefix: &str, label: &str) -> Markup {
+    html! {
+        form .filter method="get" action=(page) {
+            input type="search" name="prefix" value=(prefix) placeholder=(label) aria-label=(label);
+        }
+    }
+}
+
+pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
+    let prefix = request.params().get("prefix").unwrap_or_default();
+    let line = CommandLine::new("kv get").arg(prefix).flag("prefix").flag("keys-only");
+    let Some(view) = load(&request, line.option("limit", LISTED_KEYS)).await? else {
+        return Ok(Page::new("keys", "KV store", not_enabled()).into());
+    };
+    let rows = view.json.items("keys").iter().map(|it| {
+        let key = match it["key"].as_str() {
+            Some(key) => Cell::link(key, link("key", &[("key", key)])),
+            None => Cell::text(format!("Base64: {}", it.text("key_base64"))),
+        };
+        let numbers = ["version", "create_revision", "mod_revision"].map(|key| it.number_cell(key));
+        [key].into_iter().chain(numbers).chain([it.text_cell("lease")]).collect()
+    });
+    let empty = ui::empty(
+        if prefix.is_empty() { "No keys" } else { "No keys with this prefix" },
+        html! { p { "Write one here, with an etcd client, or so:" } (ui::command("synod kv put KEY VALUE")) },
+    );
+    let columns = ["Key", "#Version", "#Created at revision", "#Modified at revision", "Lease"];
+    let total = view.json.int("count");
+    let body = html! {
+        (prefix_form("keys", prefix, "Key prefix"))
+        @if total > Some(LISTED_KEYS) {
+            (ui::notice(Tone::Neutral, html! {
+                "These are the first " (count(Some(LISTED_KEYS))) " of " (count(total))
+                " keys. Enter a longer prefix to see the others."
+            }))
+        }
+        (Table::new(&request, &columns).empty(empty).rows(rows.collect()))
+        (view.command())
+    };
+    let fields = html! {
+        (Field::new("key", "Key").value(prefix).required().text())
+        (Field::new("value", "Value").area())
+        (ui::hidden("if-revision", "0"))
+    };
+    let form = ui::form(&request, link("key-put", &[]), "Create", fields);
+    Ok(Page::new("keys", "KV store", body).tools(ui::dialog(&request, "Create key", form)).into())
+}
+
+pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
+    let key = request.params().required("key")?;
+    let view = View::load(&request, CommandLine::new("kv get").arg(key)).await?;
+    let entry = &view.json["keys"][0];
+    let (title, value) = match entry["value"].as_str() {
+        Some(text) => ("Value", text),
+        None => ("Value in Base64", entry.text("value_base64")),
+    };
+    let shown: String = value.chars().take(SHOWN_CHARACTERS).collect();
+    let body = html! {
+        (ui::stats(&[
+            ("Version", count(entry.int("version"))),
+            ("Created at revision", count(entry.int("create_revision"))),
+            ("Modified at revision", count(entry.int("mod_revision"))),
+            ("Lease", html! { (entry["lease"].as_str().unwrap_or("None")) }),
+        ]))
+        (ui::card(title, html! {
+            pre .code { (shown) }
+            @if shown.len() < value.len() { p .muted { "The value is cut. The command prints all of it." } }
+        }))
+        (view.command())
+    };
+    // A browser would change the carriage returns and NUL characters of a value in a form.
+    let is_editable = entry["value"] == shown && !shown.contains(['\r', '\0']);
+    let tools = html! {
+        @if is_editable { (ui::dialog(&request, "Edit", edit_form(&request, entry))) }
+        (ui::button(&request, link("key-delete", &[("key", key)]), "Delete", Tone::Bad))
+    };
+    Ok(Page::new("keys", key, body).parent("KV store", "keys").tools(tools).into())
+}
+
+/// Saving fails if the key has changed since the page was loaded.
+fn edit_form(request: &Request, entry: &Value) -> Markup {
+    let revision = entry["mod_revision"].to_string();
+    let target =
+        [("key", entry.text("key")), ("if-revision", &revision), ("lease", entry.text("lease"))];
+    let value = Field::new("value", "Value").value(entry.text("value")).area();
+    ui::form(request, link("key-put", &target), "Save", value)
+}
+
+pub(crate) async fn put(request: Request) -> Result<Response, Problem> {
+    let (form, key) = (request.params(), request.params().required("key")?);
+    let value = form.raw("value").unwrap_or_default().replace("\r\n", "\n");
+    let line = CommandLine::new("kv put").arg(key);
+    let line = if value.len() <= INLINE_BYTES { line.arg(value) } else { line.input(&value) };
+    let action = Action::new("Write key", with_options(line, form, &["if-revision", "lease"]));
+    action.run(&request, link("key", &[("key", key)])).await
+}
+
+pub(crate) async fn delete(request: Request) -> Result<Response, Problem> {
+    let line = CommandLine::new("kv delete").arg(request.params().required("key")?);
+    let action = Action::new("Delete key", line).destructive("The key and its value are deleted.");
+    action.run(&request, link("keys", &[])).await
+}

@@ -1,0 +1,71 @@
+//! Locks, with their holders and waiters.
+
+use maud::{Markup, html};
+use serde_json::Value;
+use synod_client::cli::CommandLine;
+
+use super::keys;
+use super::view::{Fields, View};
+use crate::action::Action;
+use crate::request::{Request, link};
+use crate::response::{Problem, Response};
+use crate::ui::{self, Cell, Page, Table, Tone};
+
+/// Most waiters of a lock, or keys of a lease, that are listed.
+const LISTED: usize = 10;
+
+pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
+    let prefix = request.params().get("prefix");
+    let line = prefix.into_iter().fold(CommandLine::new("kv locks"), CommandLine::arg);
+    let Some(view) = keys::load(&request, line).await? else {
+        return Ok(Page::new("locks", "Locks", keys::not_enabled()).into());
+    };
+    let rows = view.items().iter().map(|lock| {
+        let (holder, waiters) = (&lock["holder"], lock.items("waiters"));
+        let queue = html! {
+            @if waiters.is_empty() { span .muted { "None" } }
+            ol .waiters { @for waiter in waiters.iter().take(LISTED) { li { (contender(waiter)) } } }
+            @if waiters.len() > LISTED { span .muted { "and " (waiters.len() - LISTED) " more" } }
+        };
+        let release = link("lock-release", &[("lease", holder.text("lease"))]);
+        let release = ui::button(&request, release, "Release", Tone::Bad);
+        vec![
+            lock.text_cell("name"),
+            Cell::markup(contender(holder)).sorted_as(holder.text("value")),
+            holder.number_cell("token"),
+            Cell::markup(queue).sorted_by(waiters.len() as i64),
+            Cell::markup(html! { .actions { (release) } }),
+        ]
+    });
+    let empty = html! {
+        p { "Locks and elections of etcd clients appear here while they are held. For example:" }
+        (ui::command("synod lock backup -- ./backup.sh"))
+    };
+    let table = Table::new(&request, &["Lock", "Holder", "#Fencing token", "Waiters", ""])
+        .empty(ui::empty("No lock is held", empty));
+    let body = html! {
+        (keys::prefix_form("locks", prefix.unwrap_or_default(), "Name prefix"))
+        (ui::live("locks", table.rows(rows.collect())))
+        (view.command())
+    };
+    Ok(Page::new("locks", "Locks", body).live(5).into())
+}
+
+fn contender(it: &Value) -> Markup {
+    html! { (ui::text(it.text("value"))) " " span .muted.mono { "lease " (it.text("lease")) } }
+}
+
+pub(crate) async fn release(request: Request) -> Result<Response, Problem> {
+    let id = request.params().required("lease")?;
+    let lease = View::load(&request, CommandLine::new("lease describe").arg(id)).await?.json;
+    let keys = lease.items("keys");
+    let preview = html! {
+        p { "Keys that are deleted with the lease: " (keys.len()) }
+        ul { @for key in keys.iter().take(LISTED) { li .mono { (ui::text(key.as_str().unwrap_or(""))) } } }
+    };
+    let action = Action::new("Release lock", CommandLine::new("lease revoke").arg(id)).destructive(
+        "The holder's lease is revoked, and the first waiter gets the lock. The holder may \
+         continue to work until it notices.",
+    );
+    action.preview(preview).run(&request, link("locks", &[])).await
+}
