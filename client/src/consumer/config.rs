@@ -110,7 +110,7 @@ impl ConsumerConfig {
     }
 
     /// Largest batch after decompression, in bytes; a larger one is an error, not a memory problem.
-    /// Default 256 MiB.
+    /// A poll also returns early when its records reach this size. Default 256 MiB.
     pub fn max_batch_size(mut self, size: usize) -> Self {
         self.max_batch_size = size;
         self

@@ -53,6 +53,9 @@ impl Fetched {
     /// Reads records at and after `position` into `out`, at most up to `max` there, and moves the
     /// position on. Returns true when nothing is left here.
     ///
+    /// `out_size` counts the bytes in `out`. Reading stops when it reaches `max_batch_size`,
+    /// because one small response can hold many batches that each decompress to that size.
+    ///
     /// # Errors
     /// [`Error::Corrupt`]; the position stands at the corrupt batch or record.
     pub(super) fn read(
@@ -62,11 +65,12 @@ impl Fetched {
         max_batch_size: usize,
         max: usize,
         out: &mut Vec<ConsumerRecord>,
+        out_size: &mut usize,
     ) -> Result<bool, Error> {
         let topic = self.partition.topic.clone();
         loop {
             while let Some((batch, records)) = &mut self.current {
-                if out.len() >= max {
+                if out.len() >= max || *out_size >= max_batch_size.max(1) {
                     return Ok(false);
                 }
                 match records.next() {
@@ -77,6 +81,7 @@ impl Fetched {
                         self.read_epoch = epoch;
                         let partition = self.partition.partition;
                         let record = ConsumerRecord::new(topic.clone(), partition, epoch, record);
+                        *out_size += record.size();
                         out.push(record);
                     }
                     Some(Err(source)) => return Err(self.corrupt(*position, source)),
@@ -169,7 +174,7 @@ mod tests {
 
     fn read_all(mut fetched: Fetched, position: &mut i64, isolation: Isolation) -> Vec<String> {
         let mut out = Vec::new();
-        assert!(fetched.read(position, isolation, 1 << 20, usize::MAX, &mut out).unwrap());
+        assert!(fetched.read(position, isolation, 1 << 20, usize::MAX, &mut out, &mut 0).unwrap());
         let text = |value: Option<Bytes>| String::from_utf8(value.unwrap().to_vec()).unwrap();
         out.into_iter().map(|record| text(record.value)).collect()
     }
@@ -191,9 +196,21 @@ mod tests {
         for expected in [1, 2] {
             let mut out = Vec::new();
             let isolation = Isolation::ReadCommitted;
-            assert!(!fetched.read(&mut position, isolation, 1 << 20, 1, &mut out).unwrap());
+            assert!(!fetched.read(&mut position, isolation, 1 << 20, 1, &mut out, &mut 0).unwrap());
             assert_eq!((out.len(), position), (1, expected));
         }
+    }
+
+    #[test]
+    fn reading_stops_when_the_records_reach_the_batch_size_limit() {
+        let value = "x".repeat(600);
+        let batches = [0, 1, 2].map(|offset| batch(offset, &[&value], plain));
+        let (mut fetched, mut position, mut out) = (fetched(batches, Vec::new()), 0, Vec::new());
+        let isolation = Isolation::ReadCommitted;
+        assert!(!fetched.read(&mut position, isolation, 1000, 9, &mut out, &mut 0).unwrap());
+        assert_eq!((out.len(), position), (2, 2));
+        assert!(fetched.read(&mut position, isolation, 1000, 9, &mut out, &mut 0).unwrap());
+        assert_eq!((out.len(), position), (3, 3));
     }
 
     #[test]
@@ -224,9 +241,9 @@ mod tests {
         let batches = [batch(3, &["a", "b"], plain), batch(7, &["marker"], marker)];
         let (mut fetched, mut position, mut out) = (fetched(batches, Vec::new()), 0, Vec::new());
         let isolation = Isolation::ReadCommitted;
-        assert!(!fetched.read(&mut position, isolation, 1 << 20, 1, &mut out).unwrap());
+        assert!(!fetched.read(&mut position, isolation, 1 << 20, 1, &mut out, &mut 0).unwrap());
         assert_eq!((position, fetched.read_epoch), (4, 3));
-        assert!(fetched.read(&mut position, isolation, 1 << 20, 9, &mut out).unwrap());
+        assert!(fetched.read(&mut position, isolation, 1 << 20, 9, &mut out, &mut 0).unwrap());
         assert_eq!((position, fetched.read_epoch), (8, 7));
     }
 
@@ -239,7 +256,8 @@ mod tests {
         let mut fetched = fetched([batch(0, &["good"], plain), corrupted], Vec::new());
         let (mut position, mut out) = (0, Vec::new());
         let isolation = Isolation::ReadCommitted;
-        let error = fetched.read(&mut position, isolation, 1 << 20, 10, &mut out).unwrap_err();
+        let error =
+            fetched.read(&mut position, isolation, 1 << 20, 10, &mut out, &mut 0).unwrap_err();
         assert!(error.to_string().contains("t-0, offset 1"), "{error}");
         assert_eq!((out.len(), position), (1, 1));
     }

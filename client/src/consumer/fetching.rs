@@ -107,7 +107,7 @@ impl Consumer {
 
     /// Reads from what was fetched.
     fn read_ready(&mut self) -> Result<Vec<ConsumerRecord>, Error> {
-        let mut records = Vec::new();
+        let (mut records, mut size) = (Vec::new(), 0);
         let mut paused = Vec::new();
         let mut result = Ok(());
         while let Some(mut fetched) = self.ready.pop_front() {
@@ -126,6 +126,7 @@ impl Consumer {
                 config.max_batch_size,
                 config.max_poll_records,
                 &mut records,
+                &mut size,
             );
             if fetched.read_epoch >= 0 {
                 position.read_epoch = fetched.read_epoch;

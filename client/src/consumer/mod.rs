@@ -111,6 +111,13 @@ impl ConsumerRecord {
         let Record { offset, timestamp, key, value, headers } = record;
         Self { topic, partition, offset, leader_epoch, timestamp, key, value, headers }
     }
+
+    /// Bytes of memory that the key, the value and the headers take.
+    pub(crate) fn size(&self) -> usize {
+        let size = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
+        let headers = self.headers.iter().map(|it| size_of_val(it) + it.0.len() + size(&it.1));
+        size(&self.key) + size(&self.value) + headers.sum::<usize>()
+    }
 }
 
 type Answer = Pin<Box<dyn Future<Output = Outcome> + Send>>;

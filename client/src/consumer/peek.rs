@@ -42,7 +42,7 @@ pub(crate) async fn first_record(
         };
         let (before, mut records) = (offset, Vec::new());
         let mut fetched = Fetched::new(partition.clone(), content.batches, Vec::new());
-        fetched.read(&mut offset, ISOLATION, config.max_batch_size, 1, &mut records)?;
+        fetched.read(&mut offset, ISOLATION, config.max_batch_size, 1, &mut records, &mut 0)?;
         if !records.is_empty() || offset == before || offset >= content.high_watermark {
             return Ok(records.pop());
         }
