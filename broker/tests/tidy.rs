@@ -179,6 +179,7 @@ fn packages_depend_downwards_only() {
             &["synod-broker", "synod-client", "synod-log", "synod-paxos", "tokio", "tokio-util"],
         ),
         ("client/security", &["synod-broker", "synod-client", "synod-log", "synod-node", "tokio*"]),
+        ("client/schemas", &["synod-*", "tokio*", "hyper*"]),
         ("client/etcd", &["synod-*", "tokio*", "hyper*"]),
         ("client", &["synod-broker", "synod-log", "synod-node", "synod-paxos", "synod-server"]),
         ("benches", &["synod-paxos"]),

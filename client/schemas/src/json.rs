@@ -1,0 +1,81 @@
+//! JSON output of bounded size and depth.
+
+use std::fmt::{Display, Write};
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use serde_json::Value;
+
+/// Deepest nesting of arrays and objects.
+const MAX_DEPTH: usize = 100;
+
+/// JSON that is being written. Commas are inserted where they belong.
+#[derive(Debug)]
+pub(crate) struct Json {
+    text: String,
+    max_size: usize,
+    depth: usize,
+}
+
+impl Json {
+    /// A few bytes can describe billions of nulls, so the output is limited by the input's size.
+    pub(crate) fn for_input_of(size: usize) -> Self {
+        let max_size = size.saturating_mul(64).clamp(64 << 10, 16 << 20);
+        Self { text: String::new(), max_size, depth: 0 }
+    }
+
+    pub(crate) fn into_text(self) -> String {
+        self.text
+    }
+
+    /// Writes a number, a boolean or null.
+    pub(crate) fn literal(&mut self, value: impl Display) -> Result<(), String> {
+        if !self.text.is_empty() && !self.text.ends_with(['[', '{', ':']) {
+            self.text.push(',');
+        }
+        // Writing to a string cannot fail.
+        let _ = write!(self.text, "{value}");
+        match self.text.len() > self.max_size {
+            true => Err(format!("the decoded record exceeds {} bytes", self.max_size)),
+            false => Ok(()),
+        }
+    }
+
+    pub(crate) fn string(&mut self, text: &str) -> Result<(), String> {
+        self.literal(Value::from(text))
+    }
+
+    pub(crate) fn bytes(&mut self, bytes: &[u8]) -> Result<(), String> {
+        self.string(&BASE64.encode(bytes))
+    }
+
+    /// JSON has no numbers for NaN and the infinities, so they become strings.
+    pub(crate) fn float(&mut self, value: impl Into<f64> + std::fmt::Debug) -> Result<(), String> {
+        let digits = format!("{value:?}");
+        match value.into() {
+            f64::INFINITY => self.string("Infinity"),
+            f64::NEG_INFINITY => self.string("-Infinity"),
+            value if value.is_nan() => self.string("NaN"),
+            _ => self.literal(digits),
+        }
+    }
+
+    pub(crate) fn key(&mut self, name: &str) -> Result<(), String> {
+        self.string(name).map(|()| self.text.push(':'))
+    }
+
+    /// Starts an array with `[` or an object with `{`.
+    pub(crate) fn open(&mut self, bracket: char) -> Result<(), String> {
+        self.depth += 1;
+        match self.depth > MAX_DEPTH {
+            true => Err(format!("the record is nested more than {MAX_DEPTH} levels deep")),
+            false => self.literal(bracket),
+        }
+    }
+
+    pub(crate) fn close(&mut self, bracket: char) -> Result<(), String> {
+        self.depth -= 1;
+        self.text.push(bracket);
+        Ok(())
+    }
+}

@@ -1,0 +1,103 @@
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use prost_reflect::prost::encoding::encode_varint;
+use serde_json::Value;
+
+use super::*;
+
+/// A schema with one reference, and a record that another implementation wrote with it.
+fn sample(schema_type: &str) -> (Schema, Vec<u8>) {
+    let samples: Value = serde_json::from_str(include_str!("samples.json")).unwrap();
+    let text = |name: &str| samples[schema_type.to_lowercase()][name].as_str().unwrap();
+    let reference = Source { name: "item.proto".into(), text: text("reference").into() };
+    let schema = Schema::parse(schema_type, text("schema"), &[reference]).unwrap();
+    (schema, BASE64.decode(text("record")).unwrap())
+}
+
+fn avro(schema: &str, data: &[u8]) -> Result<String, String> {
+    Schema::parse("AVRO", schema, &[])?.decode(data)
+}
+
+#[test]
+fn only_a_zero_byte_and_a_positive_id_are_framing() {
+    assert_eq!(split(&[0, 0, 0, 1, 2, 9]), Some((258, &[9][..])));
+    for bytes in [&[0, 0, 0, 1][..], &[1, 0, 0, 0, 1], &[0, 0, 0, 0, 0, 0, 0, 7]] {
+        assert_eq!(split(bytes), None);
+    }
+}
+
+#[test]
+fn avro_from_fastavro_keeps_its_field_order_and_all_digits() {
+    let (schema, record) = sample("AVRO");
+    let expected = concat!(
+        r#"{"id":-9223372036854775808,"paid":true,"weight":0.1,"ratio":"NaN","state":"PAID","#,
+        r#""hash":"/wA=","at":1700000000000,"#,
+        r#""prices":[{"amount":-0.0500},{"amount":12345678901234567890123.4567}],"#,
+        r#""tags":{"a":null,"é\"":"x:"},"next":null}"#,
+    );
+    assert_eq!(schema.decode(&record).unwrap(), expected);
+}
+
+#[test]
+fn protobuf_from_python_resolves_nested_imported_and_built_in_types() {
+    let (schema, record) = sample("PROTOBUF");
+    let expected = concat!(
+        r#"{"id":18446744073709551615,"items":[{"sku":"a\"b"}],"states":{"1":"NEW","2":"PAID"},"#,
+        r#""at":"2023-11-14T22:13:20Z","day":"COoP","weight":0.1,"zero":0}"#,
+    );
+    assert_eq!(schema.decode(&record).unwrap(), expected);
+    assert_eq!(schema.decode(&[0, 10, 0]).unwrap(), r#"{"next":{}}"#);
+    assert!(schema.decode(&[2, 4]).unwrap_err().contains("message type"));
+}
+
+#[test]
+fn avro_blocks_may_have_a_size_and_plain_bytes_have_no_length() {
+    let array = r#"{"type": "array", "items": "int"}"#;
+    assert_eq!(avro(array, &[3, 4, 2, 4, 2, 6, 0]).unwrap(), "[1,2,3]");
+    assert_eq!(avro(r#""bytes""#, b"abc").unwrap(), r#""YWJj""#);
+}
+
+#[test]
+fn corrupt_records_give_an_error_or_valid_json() {
+    for (schema, record) in ["AVRO", "PROTOBUF"].map(sample) {
+        for (at, byte) in (0..record.len()).flat_map(|at| [0, 1, 0x7f, 0xff].map(|it| (at, it))) {
+            let mut changed = record.clone();
+            changed[at] = byte;
+            for json in [&changed[..], &record[..at]].iter().flat_map(|it| schema.decode(it)) {
+                assert!(serde_json::from_str::<Value>(&json).is_ok(), "{json}");
+            }
+        }
+    }
+    assert!(avro(r#""int""#, &[2, 2]).unwrap_err().contains("1 bytes follow"));
+}
+
+#[test]
+fn endless_arrays_and_deep_nesting_are_errors() {
+    let nulls = r#"{"type": "array", "items": "null"}"#;
+    assert!(avro(nulls, &[0xfe, 0xff, 0xff, 0xff, 0xff, 0x7f]).unwrap_err().contains("exceeds"));
+    let endless = r#"{"type": "record", "name": "A", "fields": [{"name": "a", "type": "A"}]}"#;
+    assert!(avro(endless, &[]).unwrap_err().contains("nested"));
+    let mut nested = Vec::new();
+    for _ in 0..1000 {
+        let mut outer = vec![10];
+        encode_varint(nested.len() as u64, &mut outer);
+        nested.splice(..0, outer);
+    }
+    nested.insert(0, 0);
+    assert!(sample("PROTOBUF").0.decode(&nested).unwrap_err().contains("recursion limit"));
+}
+
+#[test]
+fn invalid_schemas_are_errors() {
+    for (schema_type, text, reason) in [
+        ("AVRO", "{", "EOF"),
+        ("AVRO", r#"{"type": "array"}"#, "type is missing"),
+        ("AVRO", r#"{"type": "record", "name": "A"}"#, "fields"),
+        ("AVRO", r#"[["null"]]"#, "union"),
+        ("PROTOBUF", "syntax = \"proto3\";", "format=serialized"),
+        ("XML", "", "unknown schema type"),
+    ] {
+        let error = Schema::parse(schema_type, text, &[]).unwrap_err();
+        assert!(error.contains(reason), "{text}: {error}");
+    }
+}
