@@ -10,8 +10,9 @@ use super::access::Access;
 use super::connect::Connect;
 use super::format::Format;
 use super::json;
-use super::output::{Failure, escaped_json};
+use super::output::{Failure, complain, escaped_json};
 use super::progress::Progress;
+use super::records::Registry;
 use super::topic_names::{Patterns, suggesting};
 use super::{complete, place, stop};
 use crate::cluster::{self, TopicPartition};
@@ -106,6 +107,10 @@ pub struct ConsumeArgs {
     /// Print null keys and values as NULL
     #[arg(short = 'Z', long)]
     pub null: bool,
+    /// Decode Avro, Protobuf and JSON Schema records to JSON through this Confluent-compatible
+    /// schema registry: http://HOST:PORT, or https://USER:PASSWORD@HOST
+    #[arg(long, value_name = "URL")]
+    pub schema_registry: Option<String>,
     /// Isolation level: whether to read records of open and aborted transactions
     #[arg(long, alias = "isolation-level", value_enum, default_value = "read-committed")]
     pub isolation: Isolation,
@@ -147,7 +152,7 @@ impl From<Isolation> for cluster::Isolation {
 }
 
 pub(super) async fn run(args: ConsumeArgs) -> Result<(), Failure> {
-    let printer = Printer::new(&args)?;
+    let mut printer = Printer::new(&args)?;
     let start = place::parse(&args.offset).map_err(Failure::Usage)?;
     let stop = args.until.as_deref().map(place::parse).transpose().map_err(Failure::Usage)?;
     let isolation = cluster::Isolation::from(args.isolation);
@@ -195,10 +200,12 @@ pub(super) async fn run(args: ConsumeArgs) -> Result<(), Failure> {
             consumer
         }
     };
+    let mut unprinted = Vec::new();
     let result = tokio::select! {
-        result = consume(&mut consumer, &printer, &until) => result,
+        result = consume(&mut consumer, &mut unprinted, &mut printer, &until) => result,
         () = stop::asked() => Ok(()),
     };
+    step_back(&mut consumer, &unprinted).await?;
     tokio::select! {
         left = leave(consumer) => result.and(left),
         () = stop::asked() => Err(Failure::failed("interrupted before the consumer shut down cleanly")),
@@ -273,7 +280,13 @@ impl Until {
     }
 }
 
-async fn consume(consumer: &mut Consumer, printer: &Printer, until: &Until) -> Result<(), Failure> {
+/// After an error or an interruption, `unprinted` has the records that were polled but not printed.
+async fn consume(
+    consumer: &mut Consumer,
+    unprinted: &mut Vec<ConsumerRecord>,
+    printer: &mut Printer,
+    until: &Until,
+) -> Result<(), Failure> {
     let mut out = BufWriter::with_capacity(256 << 10, io::stdout().lock());
     let mut progress = Progress::new("records", until.total(consumer));
     let mut count = 0;
@@ -282,11 +295,9 @@ async fn consume(consumer: &mut Consumer, printer: &Printer, until: &Until) -> R
         // A member prints what came after the end too: it is about to be committed.
         records.retain(|record| consumer.is_member() || !until.is_past(record));
         records.truncate(usize::try_from(until.count - count).unwrap_or(usize::MAX));
-        if let Err(error) = printer.write_all(&mut out, &records) {
-            step_back(consumer, &records).await?;
-            return Err(error.into());
-        }
-        count += records.len() as u64;
+        *unprinted = records;
+        printer.write_all(&mut out, unprinted).await?;
+        count += std::mem::take(unprinted).len() as u64;
         progress.show(count);
     }
     Ok(())
@@ -360,13 +371,51 @@ async fn ends(
     Ok(ends)
 }
 
-/// How records are printed.
-enum Printer {
+/// Decodes and prints records.
+struct Printer {
+    style: Style,
+    registry: Option<Registry>,
+    /// Whether a record that cannot be decoded has been reported.
+    has_warned: bool,
+}
+
+enum Style {
     Format(Format),
     Json { is_for_terminal: bool },
 }
 
 impl Printer {
+    fn new(args: &ConsumeArgs) -> Result<Self, Failure> {
+        let registry = args.schema_registry.as_deref().map(Registry::new).transpose();
+        let registry = registry.map_err(Failure::Usage)?;
+        Ok(Self { style: Style::new(args)?, registry, has_warned: false })
+    }
+
+    async fn write_all(
+        &mut self,
+        out: &mut impl Write,
+        records: &[ConsumerRecord],
+    ) -> Result<(), Failure> {
+        for record in records {
+            let Some(registry) = &self.registry else {
+                self.style.write(out, record)?;
+                continue;
+            };
+            let mut record = record.clone();
+            let skipped = registry.decode_record(&mut record).await.map_err(Failure::failed)?;
+            if let Some(reason) = skipped.filter(|_| !self.has_warned) {
+                let place =
+                    format!("{}-{}, offset {}", record.topic, record.partition, record.offset);
+                complain(&format!("{place}: {reason}; such data is printed unchanged"));
+                self.has_warned = true;
+            }
+            self.style.write(out, &record)?;
+        }
+        Ok(out.flush()?)
+    }
+}
+
+impl Style {
     fn new(args: &ConsumeArgs) -> Result<Self, Failure> {
         let is_for_terminal = io::stdout().is_terminal();
         if args.json {
@@ -382,18 +431,15 @@ impl Printer {
         format.map(|it| Self::Format(it.for_terminal(is_for_terminal))).map_err(Failure::usage)
     }
 
-    fn write_all(&self, out: &mut impl Write, records: &[ConsumerRecord]) -> io::Result<()> {
-        for record in records {
-            match self {
-                Self::Format(format) => format.write(out, record)?,
-                Self::Json { is_for_terminal: false } => json::write_record(out, record)?,
-                Self::Json { is_for_terminal: true } => {
-                    let mut line = Vec::new();
-                    json::write_record(&mut line, record)?;
-                    out.write_all(escaped_json(&String::from_utf8_lossy(&line)).as_bytes())?;
-                }
+    fn write(&self, out: &mut impl Write, record: &ConsumerRecord) -> io::Result<()> {
+        match self {
+            Self::Format(format) => format.write(out, record),
+            Self::Json { is_for_terminal: false } => json::write_record(out, record),
+            Self::Json { is_for_terminal: true } => {
+                let mut line = Vec::new();
+                json::write_record(&mut line, record)?;
+                out.write_all(escaped_json(&String::from_utf8_lossy(&line)).as_bytes())
             }
         }
-        out.flush()
     }
 }

@@ -27,6 +27,7 @@ mod group;
 mod group_config;
 mod group_run;
 mod health;
+mod http;
 mod input;
 mod json;
 mod kv;
@@ -44,6 +45,8 @@ mod properties;
 mod queue;
 mod quota;
 mod reassign;
+#[doc(hidden)]
+pub mod records;
 mod recover;
 mod replace;
 mod schedule;

@@ -323,7 +323,8 @@ enum Form {
 }
 
 /// How a piece of the input becomes a record.
-struct Shape {
+#[derive(Default)]
+pub(super) struct Shape {
     /// `None`: the first piece shows it.
     form: Option<Form>,
     topic: Arc<str>,
@@ -361,8 +362,13 @@ impl Shape {
         })
     }
 
+    /// The shape of `produce --json` with no other option but `--partition`.
+    pub(super) fn json_lines(topic: Arc<str>, partition: Option<i32>) -> Self {
+        Self { topic, partition, ..Self::default() }
+    }
+
     /// `None`: an empty line between records in JSON.
-    fn record(&mut self, piece: Bytes) -> Result<Option<ProducerRecord>, String> {
+    pub(super) fn record(&mut self, piece: Bytes) -> Result<Option<ProducerRecord>, String> {
         let form = match self.form {
             Some(form) => form,
             None if json::is_record(&piece)? => Form::Json,

@@ -1,6 +1,5 @@
 //! `synod doctor`
 
-mod http;
 mod metrics;
 mod ports;
 mod probe;
@@ -14,12 +13,12 @@ use serde::Serialize;
 
 use super::access::settings::{Source, trusting};
 use super::connect::AdminArgs;
+use super::http::Http;
 use super::output::{Failure, print_table};
 use super::survey::{MOST_NAMED, Problem, Survey};
 use crate::admin::{Admin, ClusterDescription, RegisteredBroker};
 use crate::cluster::{Broker, Topic};
 use crate::{ClientConfig, Error};
-use http::Http;
 pub(super) use metrics::scrape;
 use probe::{Examined, Reached};
 

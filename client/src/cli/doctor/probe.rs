@@ -9,10 +9,10 @@ use synod_wire::messages::describe_configs::{DescribeConfigsRequest, DescribeCon
 use synod_wire::messages::sasl_handshake::SaslHandshakeRequest;
 use tokio::time::Instant;
 
-use super::http::Http;
 use super::{Finding, Status};
 use crate::admin::{Admin, LogDir};
 use crate::cli::cluster::bytes;
+use crate::cli::http::Http;
 use crate::cluster::Broker;
 use crate::connection::Versions;
 use crate::{ClientConfig, Connection, Error};

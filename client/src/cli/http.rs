@@ -1,4 +1,4 @@
-//! What a broker says on its HTTP port.
+//! GET requests to a broker's HTTP port or a schema registry.
 
 use std::error::Error;
 use std::io;
@@ -11,7 +11,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::cli::time;
+use super::time;
 use crate::security::{Tls, explain};
 
 /// Most bytes of an answer that are read.
@@ -54,15 +54,13 @@ impl Http {
         let late = |_| format!("no response within {} ms", self.within.as_millis());
         let page =
             timeout(self.within, self.either_way(address, path, limit)).await.map_err(late)?;
-        page.map_err(|failure| match failure {
-            Failure::Malformed | Failure::Closed => "the response is not HTTP".into(),
-            Failure::Other(reason) => reason,
-        })
+        page.map_err(Failure::reason)
     }
 
     async fn either_way(&self, address: &str, path: &str, limit: usize) -> Result<Page, Failure> {
         let fetch = async |tls: Option<&Tls>, token| fetch(address, path, tls, token, limit).await;
-        let token = self.token.as_deref();
+        let token = self.token.as_ref().map(|token| format!("Bearer {token}"));
+        let token = token.as_deref();
         if let Some(tls) = &self.tls {
             return match fetch(Some(tls), token).await {
                 // Where TLS is expected, the token never goes without it.
@@ -83,7 +81,7 @@ impl Http {
 }
 
 /// Why a request got no page.
-enum Failure {
+pub(super) enum Failure {
     /// The response is not HTTP.
     Malformed,
     /// The connection was closed before a whole response had arrived.
@@ -92,21 +90,29 @@ enum Failure {
 }
 
 impl Failure {
+    pub(super) fn reason(self) -> String {
+        match self {
+            Failure::Malformed | Failure::Closed => "the response is not HTTP".into(),
+            Failure::Other(reason) => reason,
+        }
+    }
+
     fn other(error: impl ToString) -> Failure {
         Failure::Other(error.to_string())
     }
 }
 
-async fn fetch(
+/// Sends one request. A body of more than `limit` bytes is returned as an empty one.
+pub(super) async fn fetch(
     address: &str,
     path: &str,
     tls: Option<&Tls>,
-    token: Option<&str>,
+    authorization: Option<&str>,
     limit: usize,
 ) -> Result<Page, Failure> {
     let mut request = Request::get(path).header(header::HOST, address);
-    if let Some(token) = token {
-        request = request.header(header::AUTHORIZATION, format!("Bearer {token}"));
+    if let Some(authorization) = authorization {
+        request = request.header(header::AUTHORIZATION, authorization);
     }
     let request = request.header(header::CONNECTION, "close").body(String::new());
     let request = request.map_err(Failure::other)?;

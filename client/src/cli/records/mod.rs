@@ -1,0 +1,69 @@
+//! The record formats, filters and schema decoding that the command line shares with the console.
+
+mod filter;
+mod json_path;
+mod json_text;
+mod registry;
+
+use std::io;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::{json, place, produce};
+use crate::consumer::{ConsumerRecord, Start};
+use crate::producer::{ProducerRecord, Receipt};
+
+pub use filter::Filter;
+pub use json_text::indent;
+pub use registry::{DecodeError, Decoded, Registry};
+
+/// Parses a position as `consume --offset` takes it.
+///
+/// # Errors
+/// The valid forms.
+pub fn parse_position(text: &str) -> Result<Start, String> {
+    place::parse(text)
+}
+
+/// Parses the input of `produce --json` into records and their line numbers.
+///
+/// # Errors
+/// The first invalid line and the reason.
+pub fn parse_lines(
+    topic: Arc<str>,
+    partition: Option<i32>,
+    input: &Bytes,
+    max_lines: usize,
+) -> Result<Vec<(usize, ProducerRecord)>, String> {
+    let mut shape = produce::Shape::json_lines(topic, partition);
+    let text = input.strip_prefix("\u{feff}".as_bytes()).unwrap_or(input);
+    let mut records = Vec::new();
+    for (number, line) in (1..).zip(text.split_inclusive(|byte| *byte == b'\n')) {
+        if number > max_lines {
+            return Err(format!("more than {max_lines} lines"));
+        }
+        let line = line.strip_suffix(b"\r\n").or(line.strip_suffix(b"\n")).unwrap_or(line);
+        let record = shape.record(input.slice_ref(line));
+        let record = record.map_err(|reason| format!("line {number}: {reason}"))?;
+        records.extend(record.map(|record| (number, record)));
+    }
+    Ok(records)
+}
+
+/// Appends a record as a line of `consume --json`.
+pub fn write_record(out: &mut Vec<u8>, record: &ConsumerRecord) {
+    // Writing to memory cannot fail.
+    let _: io::Result<()> = json::write_record(out, record);
+}
+
+/// Appends a receipt as a line of `produce --json`.
+pub fn write_receipt(out: &mut Vec<u8>, receipt: &Receipt) {
+    // Writing to memory cannot fail.
+    let _: io::Result<()> = json::write_receipt(out, receipt);
+}
+
+/// Bytes of the keys, values and headers of these records.
+pub fn size_of(records: &[ConsumerRecord]) -> usize {
+    records.iter().map(ConsumerRecord::size).sum()
+}
