@@ -12,6 +12,7 @@ use hyper::StatusCode;
 use hyper::body::{Body, Incoming};
 use hyper::header::HeaderValue;
 use hyper::http::request::Parts;
+use synod_client::cli::records::Registry;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{sleep, timeout};
 
@@ -40,6 +41,8 @@ pub(crate) struct App {
     pub(crate) settings: Settings,
     pub(crate) sessions: Sessions,
     pub(crate) notices: Notices,
+    /// The schema registry, or why its URL is invalid.
+    pub(crate) registry: Option<Result<Arc<Registry>, String>>,
     body_budget: Arc<Semaphore>,
 }
 
@@ -47,6 +50,7 @@ impl App {
     pub(crate) fn new(settings: Settings) -> Self {
         Self {
             sessions: Sessions::new(&settings),
+            registry: settings.registry_url.as_deref().map(|url| Registry::new(url).map(Arc::new)),
             settings,
             notices: Notices::default(),
             body_budget: Arc::new(Semaphore::new(BODY_BUDGET)),

@@ -12,6 +12,7 @@ mod app;
 mod assets;
 mod guard;
 mod pages;
+mod records;
 mod request;
 mod response;
 mod routes;

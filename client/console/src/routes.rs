@@ -32,7 +32,20 @@ const ROUTES: &[Route] = &[
     route!("POST", "/console/logout", pages::login::log_out),
     route!("GET", "/console/", pages::overview::show),
     // Topics and records
-
+    route!("GET", "/console/topics", pages::topics::list::show),
+    route!("POST", "/console/topic-create", pages::topics::list::create),
+    route!("POST", "/console/topic-delete", pages::topics::list::delete),
+    route!("GET", "/console/topic", pages::topics::records::show),
+    route!("GET", "/console/topic-export", pages::topics::records::export),
+    route!("POST", "/console/topic-produce", pages::topics::produce::produce),
+    route!("GET", "/console/topic-partitions", pages::topics::partitions::show),
+    route!("POST", "/console/topic-partitions", pages::topics::partitions::add),
+    route!("GET", "/console/topic-settings", pages::topics::settings::show),
+    route!("POST", "/console/topic-settings", pages::topics::settings::change),
+    route!("GET", "/console/record", pages::topics::record::show),
+    route!("POST", "/console/record-again", pages::topics::produce::again),
+    route!("GET", "/api/v1/topics/{topic}/records", api::records::read),
+    route!("POST", "/api/v1/topics/{topic}/records", api::records::produce),
     // Groups and operations
     route!("GET", "/console/groups", pages::groups::list),
     route!("GET", "/console/group", pages::groups::show),

@@ -7,11 +7,13 @@ use std::time::{Duration, Instant};
 
 use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD, Engine};
 use hyper::http::request::Parts;
+use synod_client::producer::Producer;
 use synod_client::security::{Mechanism, Sasl};
 use synod_client::{ClientConfig, Cluster, Error};
 use tokio::sync::Mutex;
 
 use crate::guard::header;
+use crate::records::producer_config;
 use crate::response::Problem;
 use crate::settings::Settings;
 
@@ -46,11 +48,18 @@ pub(crate) struct Client {
     pub(crate) credentials: Option<Credentials>,
     pub(crate) config: ClientConfig,
     cluster: Mutex<Option<Cluster>>,
+    /// Shared, because each producer opens connections and leaves state on the brokers.
+    producer: RefCell<Option<Producer>>,
 }
 
 impl Client {
     fn new(credentials: Option<Credentials>, config: ClientConfig) -> Rc<Self> {
-        Rc::new(Self { credentials, config, cluster: Mutex::new(None) })
+        Rc::new(Self {
+            credentials,
+            config,
+            cluster: Mutex::new(None),
+            producer: RefCell::default(),
+        })
     }
 
     pub(crate) async fn cluster(self: &Rc<Self>) -> Result<Cluster, Error> {
@@ -66,10 +75,24 @@ impl Client {
                 tokio::time::sleep(CONNECTION_AGE).await;
                 if let Some(client) = client.upgrade() {
                     *client.cluster.lock().await = None;
+                    client.discard_producer();
                 }
             });
         }
         Ok(shared.get_or_insert(cluster).clone())
+    }
+
+    /// `cluster` is the result of [`Client::cluster`].
+    pub(crate) fn producer(&self, cluster: Cluster) -> Result<Producer, Error> {
+        let producer = match self.producer.take() {
+            Some(producer) => producer,
+            None => Producer::new(cluster, producer_config())?,
+        };
+        Ok(self.producer.borrow_mut().insert(producer).clone())
+    }
+
+    pub(crate) fn discard_producer(&self) {
+        self.producer.take();
     }
 }
 

@@ -3,3 +3,4 @@
 pub(crate) mod admin;
 mod endpoints;
 pub(crate) mod openapi;
+pub(crate) mod records;

@@ -16,6 +16,7 @@ pub(crate) mod quotas;
 pub(crate) mod reassignments;
 mod reset;
 pub(crate) mod schedules;
+pub(crate) mod topics;
 pub(crate) mod transactions;
 mod trend;
 pub(crate) mod users;

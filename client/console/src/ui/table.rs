@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use maud::{Markup, html};
 
-use super::{LIVE, empty, format, hidden, text};
+use super::{LIVE, Tone, badge, empty, format, hidden, text};
 use crate::request::Request;
 
 /// Rows of one page.
@@ -21,6 +21,7 @@ enum Key {
 enum Content {
     Text,
     Link(String),
+    Badge(Tone),
     Number(fn(i64) -> String),
     Markup(Markup),
 }
@@ -37,6 +38,10 @@ impl Cell {
 
     pub(crate) fn link(text: impl Into<String>, link: impl Into<String>) -> Self {
         Self { key: Key::Text(text.into()), content: Content::Link(link.into()) }
+    }
+
+    pub(crate) fn badge(tone: Tone, label: impl Into<String>) -> Self {
+        Self { key: Key::Text(label.into()), content: Content::Badge(tone) }
     }
 
     pub(crate) fn number(number: impl Into<Option<i64>>) -> Self {
@@ -69,6 +74,7 @@ impl Cell {
         match (&self.content, &self.key) {
             (Content::Markup(markup), _) => markup.clone(),
             (Content::Link(link), Key::Text(label)) => html! { a href=(link) { (text(label)) } },
+            (Content::Badge(tone), Key::Text(label)) => badge(*tone, label),
             (Content::Number(format), Key::Number(number)) => html! { (format(*number)) },
             (_, Key::Text(content)) if !content.is_empty() => text(content),
             _ => html! { span .muted { "–" } },

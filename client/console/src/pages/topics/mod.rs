@@ -1,0 +1,48 @@
+//! The pages of topics and their records.
+
+mod content;
+pub(crate) mod list;
+pub(crate) mod partitions;
+pub(crate) mod produce;
+pub(crate) mod record;
+pub(crate) mod records;
+pub(crate) mod settings;
+mod tail;
+
+use maud::{Markup, html};
+use synod_client::cluster::Partition;
+
+use crate::request::link;
+use crate::ui::{self, Page, Tone};
+
+/// One of a topic's tabs. `page` is the name of its route.
+fn topic_page(name: &str, page: &str, body: Markup) -> Page {
+    let tabs =
+        [("Records", "topic"), ("Partitions", "topic-partitions"), ("Settings", "topic-settings")];
+    let tabs = tabs.map(|(label, it)| (label, topic_link(it, name), it == page));
+    Page::new("topics", name, html! { (ui::tabs(&tabs)) (body) }).parent("Topics", "topics")
+}
+
+fn topic_link(page: &str, name: &str) -> String {
+    link(page, &[("name", name)])
+}
+
+fn record_link(page: &str, name: &str, partition: i32, offset: i64) -> String {
+    format!("{}&partition={partition}&offset={offset}", topic_link(page, name))
+}
+
+/// The state of the worst of these partitions.
+fn health(partitions: &[Partition]) -> (Tone, &'static str) {
+    if partitions.iter().any(|it| it.leader.is_none()) {
+        (Tone::Bad, "No leader")
+    } else if partitions.iter().any(|it| it.in_sync.len() < it.replicas.len()) {
+        (Tone::Warning, "Under-replicated")
+    } else {
+        (Tone::Good, "In sync")
+    }
+}
+
+/// The lines of a text area that are not blank.
+fn lines(text: Option<&str>) -> impl Iterator<Item = &str> {
+    text.unwrap_or_default().lines().filter(|line| !line.trim().is_empty())
+}

@@ -1,0 +1,146 @@
+//! One record, and the download of its key or value.
+
+use bytes::Bytes;
+use maud::{Markup, html};
+use synod_client::cli::CommandLine;
+use synod_client::cli::records::Registry;
+use synod_client::cluster::Isolation;
+use synod_client::consumer::{ConsumerRecord, Start};
+
+use super::{content, produce, record_link, topic_link};
+use crate::records::{Limits, Query, Reader};
+use crate::request::Request;
+use crate::response::{Problem, Response};
+use crate::ui::{self, Page, Tone, format};
+
+/// Most headers that the page shows.
+const MAX_HEADERS: usize = 100;
+
+/// Bytes of a header's value that the page shows.
+const MAX_HEADER_SIZE: usize = 1024;
+
+pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
+    let (record, query) = find(&request).await?;
+    let ConsumerRecord { topic, partition, offset, .. } = &record;
+    if let Some(part) = request.query().get("download") {
+        let bytes = match part {
+            "key" => record.key.clone(),
+            "value" => record.value.clone(),
+            _ => return Err(Problem::bad_request("'download' must be key or value")),
+        };
+        let response = Response::bytes("application/octet-stream", bytes.unwrap_or_default());
+        return Ok(response.download(&format!("{topic}-{partition}-{offset}.{part}")));
+    }
+    let registry = query.registry.as_deref();
+    let body = html! {
+        (ui::stats(&[
+            ("Partition", html! { (partition) }),
+            ("Offset", html! { (offset) }),
+            ("Time (UTC)", html! { span .time title=(record.timestamp) { (content::time(record.timestamp)) } }),
+        ]))
+        (part(&request, "Key", record.key.as_ref(), registry).await)
+        (part(&request, "Value", record.value.as_ref(), registry).await)
+        @if !record.headers.is_empty() { (ui::card("Headers", headers(&record))) }
+        (ui::card("The same on the command line", ui::command(&command(&record).to_string())))
+    };
+    let neighbors = record_link("topic", topic, *partition, offset.saturating_sub(10).max(0));
+    let edit = produce::can_edit(&record).then(|| produce::form(&request, topic, Some(&record)));
+    let tools = html! {
+        a .button href=(neighbors) { "Records around it" }
+        @if let Some(form) = edit { (ui::dialog(&request, "Edit a copy", form)) }
+        (ui::dialog(&request, "Produce again", produce::again_form(&request, &record)))
+    };
+    let page = Page::new("topics", format!("Record {partition}:{offset}"), body);
+    Ok(page.parent(&**topic, topic_link("topic", topic)).tools(tools).into())
+}
+
+/// The record that the query's `name`, `partition` and `offset` identify, as it is stored.
+pub(super) async fn find(request: &Request) -> Result<(ConsumerRecord, Query), Problem> {
+    let params = request.query();
+    let (name, partition) = (params.required("name")?, params.required("partition")?);
+    params.number::<i32>("partition")?;
+    let query = Query::new(request, name).await?;
+    let Some(Start::Offset(offset)) = query.offset else {
+        return Err(Problem::bad_request("'offset' must be a number"));
+    };
+    let until = Some(Start::Offset(offset.saturating_add(1)));
+    // A link to a record also works while its transaction is open.
+    let isolation = Isolation::ReadUncommitted;
+    let one = Query { until, isolation, cursor: None, follow: false, ..query.clone() };
+    match Reader::open(one, Limits::SEARCH, 1).await?.without_decoding().next().await? {
+        Some(record) => Ok((record, query)),
+        None => Err(Problem::not_found(format!(
+            "partition {partition} of {name} has no record at offset {offset}; it may have been \
+             deleted or compacted"
+        ))),
+    }
+}
+
+/// The command that prints the record.
+pub(super) fn command(record: &ConsumerRecord) -> CommandLine {
+    let command =
+        CommandLine::new("consume").arg(&record.topic).option("partition", record.partition);
+    command.option("offset", record.offset).option("count", 1).flag("json")
+}
+
+async fn part(
+    request: &Request,
+    title: &str,
+    bytes: Option<&Bytes>,
+    registry: Option<&Registry>,
+) -> Markup {
+    let Some(bytes) = bytes else {
+        let note = if title == "Value" { "null (a tombstone)" } else { "null" };
+        return ui::card(title, html! { p .muted { (note) } });
+    };
+    let part = title.to_lowercase();
+    let as_hex = request.query().get("hex") == Some(&part);
+    let decoded = async { registry.filter(|_| !as_hex)?.decode(bytes).await }.await;
+    let (block, form) = match &decoded {
+        Some(Ok(decoded)) => {
+            let form = format!("{}, schema {}", decoded.format, decoded.schema_id);
+            (content::block(decoded.json.as_bytes(), false).0, form)
+        }
+        _ => {
+            let (block, form) = content::block(bytes, as_hex);
+            (block, form.into())
+        }
+    };
+    html! {
+        section .card {
+            .row.part {
+                h2 { (title) }
+                (ui::badge(Tone::Neutral, &form))
+                span .muted { (format::bytes(bytes.len() as i64)) }
+                @if as_hex {
+                    a href=(request.link_with(&[("hex", "")])) { "Default view" }
+                } @else if form != "Binary" {
+                    a href=(request.link_with(&[("hex", &part)])) { "Hex" }
+                }
+                a href=(request.link_with(&[("download", &part)])) { "Download" }
+            }
+            @if let Some(Err(error)) = &decoded {
+                (ui::notice(Tone::Warning, html! { p .sentence { (ui::text(&error.to_string())) } }))
+            }
+            (block)
+        }
+    }
+}
+
+fn headers(record: &ConsumerRecord) -> Markup {
+    let hidden_count = record.headers.len().saturating_sub(MAX_HEADERS);
+    html! {
+        dl .facts.headers {
+            @for (name, value) in record.headers.iter().take(MAX_HEADERS) {
+                dt .mono { (ui::text(name)) }
+                dd .mono {
+                    @match value {
+                        Some(it) => (content::line(&it[..it.len().min(MAX_HEADER_SIZE)], it.len() > MAX_HEADER_SIZE)),
+                        None => span .muted { "null" },
+                    }
+                }
+            }
+        }
+        @if hidden_count > 0 { p .muted { (hidden_count) " more are not shown." } }
+    }
+}

@@ -1,0 +1,80 @@
+//! Writes JSON lines as `synod produce --json` does.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use synod_client::Error;
+use synod_client::cli::records::parse_lines;
+use synod_client::producer::{Producer, ProducerConfig, ProducerRecord, Receipt};
+use tokio::task::coop::consume_budget;
+use tokio::time::timeout;
+
+use crate::request::Request;
+use crate::response::Problem;
+
+/// Most lines of one request.
+const MAX_LINES: usize = 100_000;
+
+/// Longest wait for a topic to be found or created.
+const TOPIC_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The topic's limit decides how large a record may be.
+pub(crate) fn producer_config() -> ProducerConfig {
+    ProducerConfig::default().max_request_size(17 << 20).delivery_timeout(Duration::from_secs(15))
+}
+
+/// Returns when all records are durable. Nothing is written if a line is malformed.
+pub(crate) async fn produce(
+    request: &Request,
+    topic: &str,
+    partition: Option<i32>,
+    lines: &Bytes,
+) -> Result<Vec<Receipt>, Problem> {
+    request.settings().check_writable()?;
+    let records = parse_lines(topic.into(), partition, lines, MAX_LINES);
+    let records =
+        records.map_err(|reason| Problem::bad_request(reason + "; nothing was written"))?;
+    if records.is_empty() {
+        return Err(Problem::bad_request("there are no records in the request"));
+    }
+    let cluster = request.cluster().await?;
+    let producer = request.client()?.producer(cluster.clone())?;
+    if timeout(TOPIC_TIMEOUT, cluster.topic(topic, true)).await.ok().transpose()?.is_none() {
+        // This reports why: the topic is unknown and is not created, or no broker responds.
+        cluster.refresh_topic(topic).await?;
+    }
+    let (receipts, failure) = write(&producer, records).await;
+    let Some((line, error)) = failure else { return Ok(receipts) };
+    // Some errors close a producer.
+    request.client()?.discard_producer();
+    let mut problem = Problem::from(error);
+    let (reason, count) = (&problem.message, receipts.len());
+    problem.message = format!("line {line}: {reason}; {count} other records were written");
+    Err(problem)
+}
+
+/// The receipts of the records that were written, and the first line that failed.
+async fn write(
+    producer: &Producer,
+    records: Vec<(usize, ProducerRecord)>,
+) -> (Vec<Receipt>, Option<(usize, Error)>) {
+    let (mut deliveries, mut rejected) = (Vec::new(), None);
+    for (line, record) in records {
+        consume_budget().await;
+        match producer.send(record).await {
+            Ok(delivery) => deliveries.push((line, delivery)),
+            Err(error) => {
+                rejected = Some((line, error));
+                break;
+            }
+        }
+    }
+    let (mut receipts, mut failed) = (Vec::new(), None);
+    for (line, delivery) in deliveries {
+        match delivery.await {
+            Ok(receipt) => receipts.push(receipt),
+            Err(error) => failed = failed.or(Some((line, error))),
+        }
+    }
+    (receipts, failed.or(rejected))
+}
