@@ -40,19 +40,29 @@ struct Contender {
 
 pub(super) async fn run(args: LocksArgs) -> Result<(), Failure> {
     let range = KeyRange::prefixed(args.prefix.unwrap_or_default().as_bytes());
-    let mut request = RangeRequest { limit: PAGE_KEYS, ..range.into() };
+    // Values may be large, so only those of the locks are read.
+    let mut request = RangeRequest { limit: PAGE_KEYS, keys_only: true, ..range.into() };
     let mut store = args.store.store().await?;
     let mut contenders = BTreeMap::<String, Vec<Contender>>::new();
     loop {
         let page: RangeResponse = store.read(Rpc::Range, &request).await?;
-        for (name, contender) in page.kvs.iter().filter_map(contender) {
-            contenders.entry(name).or_default().push(contender);
-        }
-        let Some(last) = page.kvs.last().filter(|_| page.more) else { break };
-        request.key = [&last.key[..], &[0]].concat().into();
         if request.revision == 0 {
             request.revision = page.header.revision;
         }
+        for KeyValue { key, lease, create_revision, .. } in
+            page.kvs.iter().filter(|it| it.lease != 0)
+        {
+            // The holder and each waiter have a key NAME/LEASE on that lease.
+            let Some(name) = key.strip_suffix(format!("/{lease:x}").as_bytes()) else { continue };
+            let read =
+                RangeRequest { key: key.clone(), revision: request.revision, ..Default::default() };
+            let found: RangeResponse = store.read(Rpc::Range, &read).await?;
+            let value = found.kvs.first().map(|it| text(&it.value)).unwrap_or_default();
+            let contender = Contender { lease: shown_id(*lease), token: *create_revision, value };
+            contenders.entry(text(name)).or_default().push(contender);
+        }
+        let Some(last) = page.kvs.last().filter(|_| page.more) else { break };
+        request.key = [&last.key[..], &[0]].concat().into();
     }
     let locks = contenders.into_iter().map(|(name, mut waiters)| {
         waiters.sort_by_key(|it| it.token);
@@ -68,12 +78,6 @@ pub(super) async fn run(args: LocksArgs) -> Result<(), Failure> {
     })
 }
 
-/// The holder and each waiter of a lock or an election have a key NAME/LEASE on that lease.
-fn contender(version: &KeyValue) -> Option<(String, Contender)> {
-    let KeyValue { key, lease, create_revision, value, .. } = version;
-    let name = key.strip_suffix(format!("/{lease:x}").as_bytes()).filter(|_| *lease != 0)?;
-    let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
-    let contender =
-        Contender { lease: shown_id(*lease), token: *create_revision, value: text(value) };
-    Some((text(name), contender))
+fn text(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes).into_owned()
 }
