@@ -49,7 +49,7 @@ const CODES: [(ErrorKind, &[&str]); 5] = [
     ),
 ];
 
-const WORDINGS: [(ErrorKind, &[&str]); 4] = [
+const WORDINGS: [(ErrorKind, &[&str]); 5] = [
     (ErrorKind::Unauthenticated, &["cannot authenticate to ", "requires a user and a password"]),
     (ErrorKind::Forbidden, &["permission denied"]),
     (
@@ -64,6 +64,7 @@ const WORDINGS: [(ErrorKind, &[&str]); 4] = [
             "timed out",
         ],
     ),
+    (ErrorKind::Invalid, &["is too long", "too large", "unknown setting ", "is not provided"]),
     (ErrorKind::NotFound, &["there is no ", "does not exist", "not found", "no ACL matches"]),
 ];
 

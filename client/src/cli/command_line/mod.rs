@@ -9,7 +9,7 @@ use std::time::Duration;
 use serde_json::Value;
 use synod_wire::security::Escaped;
 use tokio::runtime::Handle;
-use tokio::sync::oneshot;
+use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 
 use super::embedded;
@@ -20,6 +20,9 @@ pub use error::{CommandError, ErrorKind};
 
 /// Longest time that a command may run.
 const TIME_LIMIT: Duration = Duration::from_secs(60);
+
+/// Limits the commands that run at once, each on a thread, even after their callers have gone.
+static THREADS: Semaphore = Semaphore::const_new(64);
 
 /// An administrative `synod` command with its flags and arguments. It displays as a line for a
 /// shell.
@@ -116,9 +119,11 @@ impl CommandLine {
     /// The command line is invalid or not allowed, or the command fails.
     pub async fn run(&self, admin: &Admin) -> Result<CommandOutput, CommandError> {
         let (command, admin, runtime) = (self.clone(), admin.clone(), Handle::current());
+        let permit = THREADS.acquire().await;
         let (_waiting, dropped) = oneshot::channel::<()>();
         // Formatting a large result must not block the thread of the caller.
         let task = tokio::task::spawn_blocking(move || {
+            let _permit = permit;
             runtime.block_on(async {
                 tokio::select! {
                     biased;
