@@ -47,6 +47,10 @@ impl Admin {
     ) -> Result<Vec<(TopicPartition, ScheduleStatus)>, Error> {
         let mut found = Vec::new();
         for (partition, text) in self.replica_reports(broker).await? {
+            // A broker may have tens of thousands of other replicas.
+            if text.starts_with('{') && !text.contains("\"schedule\"") {
+                continue;
+            }
             let reported: Reported = read(&text)?;
             found.extend(reported.schedule.map(|status| (partition, status)));
         }
