@@ -106,6 +106,10 @@ fn texts(name: &str, value: Value) -> Result<Vec<String>, Problem> {
     };
     match value {
         Value::Null => Ok(Vec::new()),
+        // Without values, a command such as `topic trim` would act on everything.
+        Value::Array(items) if items.is_empty() => {
+            Err(Problem::bad_request(format!("'{name}' is empty; omit it to use the default")))
+        }
         Value::Array(items) => items.into_iter().map(scalar).collect(),
         Value::Object(pairs) => {
             pairs.into_iter().map(|(key, value)| Ok(format!("{key}={}", scalar(value)?))).collect()
@@ -176,6 +180,7 @@ mod tests {
             ("PUT", "/keys", r#"{"value": "v"}"#, "'key' is required"),
             ("PUT", "/keys", r#"{"key": ["a", "b"]}"#, "'key' takes only one value"),
             ("PUT", "/keys", r#"{"key": [["a"]]}"#, "'key' must contain only"),
+            ("POST", "/topics/t/trim", r#"{"partition": []}"#, "'partition' is empty"),
             ("PUT", "/keys", "[]", "the body is not a JSON object"),
             ("POST", "/groups/g/reset?dry_run=yes", "", "'dry_run' must be true or false"),
             ("POST", "/groups/g/reset?dry-run", "", "unknown parameter 'dry-run'"),

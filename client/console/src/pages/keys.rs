@@ -19,26 +19,32 @@ const SHOWN_CHARACTERS: usize = 64 << 10;
 /// Longest value that is part of the displayed command. A longer one is its input.
 const INLINE_BYTES: usize = 200;
 
-/// Runs a command on the KV store. `None` if the cluster has none.
-pub(super) async fn load(request: &Request, line: CommandLine) -> Result<Option<View>, Problem> {
-    match View::load(request, line).await {
-        Err(problem) if problem.message.starts_with("the KV store is not enabled") => Ok(None),
-        view => view.map(Some),
+/// The page for a list of keys or locks that cannot be loaded.
+pub(super) fn unavailable(
+    request: &Request,
+    (section, title): (&'static str, &str),
+    problem: Problem,
+) -> Result<Response, Problem> {
+    if problem.message.starts_with("the KV store is not enabled") {
+        let advice = html! {
+            p { "It has etcd's API, with leases, watches and locks. Start the brokers with:" }
+            (ui::command("synod serve --kv-listen 127.0.0.1:2379"))
+        };
+        let body = ui::empty("The key-value store is not enabled", advice);
+        return Ok(Page::new(section, title, body).into());
+    } else if problem.status != 403 {
+        return Err(problem);
     }
+    // ACLs may allow a longer prefix.
+    let body = html! { (prefix_form(request)) (ui::problem(&problem)) };
+    Ok(Response::from(Page::new(section, title, body)).status(problem.status))
 }
 
-pub(super) fn not_enabled() -> Markup {
-    let advice = html! {
-        p { "It has etcd's API, with leases, watches and locks. To enable it, start the brokers so:" }
-        (ui::command("synod serve --kv-listen 127.0.0.1:2379"))
-    };
-    ui::empty("The key-value store is not enabled", advice)
-}
-
-pub(super) fn prefix_form(page: &str, prefix: &str, label: &str) -> Markup {
+pub(super) fn prefix_form(request: &Request) -> Markup {
     html! {
-        form .filter method="get" action=(page) {
-            input type="search" name="prefix" value=(prefix) placeholder=(label) aria-label=(label);
+        form .filter role="search" {
+            input type="search" name="prefix" value=[request.params().get("prefix")]
+                placeholder="Prefix" aria-label="Prefix" spellcheck="false";
         }
     }
 }
@@ -46,8 +52,9 @@ pub(super) fn prefix_form(page: &str, prefix: &str, label: &str) -> Markup {
 pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     let prefix = request.params().get("prefix").unwrap_or_default();
     let line = CommandLine::new("kv get").arg(prefix).flag("prefix").flag("keys-only");
-    let Some(view) = load(&request, line.option("limit", LISTED_KEYS)).await? else {
-        return Ok(Page::new("keys", "KV store", not_enabled()).into());
+    let view = match View::load(&request, line.option("limit", LISTED_KEYS)).await {
+        Ok(view) => view,
+        Err(problem) => return unavailable(&request, ("keys", "KV store"), problem),
     };
     let rows = view.json.items("keys").iter().map(|it| {
         let key = match it["key"].as_str() {
@@ -64,7 +71,7 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     let columns = ["Key", "#Version", "#Created at revision", "#Modified at revision", "Lease"];
     let total = view.json.int("count");
     let body = html! {
-        (prefix_form("keys", prefix, "Key prefix"))
+        (prefix_form(&request))
         @if total > Some(LISTED_KEYS) {
             (ui::notice(Tone::Neutral, html! {
                 "These are the first " (count(Some(LISTED_KEYS))) " of " (count(total))

@@ -17,8 +17,9 @@ const LISTED: usize = 10;
 pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     let prefix = request.params().get("prefix");
     let line = prefix.into_iter().fold(CommandLine::new("kv locks"), CommandLine::arg);
-    let Some(view) = keys::load(&request, line).await? else {
-        return Ok(Page::new("locks", "Locks", keys::not_enabled()).into());
+    let view = match View::load(&request, line).await {
+        Ok(view) => view,
+        Err(problem) => return keys::unavailable(&request, ("locks", "Locks"), problem),
     };
     let rows = view.items().iter().map(|lock| {
         let (holder, waiters) = (&lock["holder"], lock.items("waiters"));
@@ -44,7 +45,7 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     let table = Table::new(&request, &["Lock", "Holder", "#Fencing token", "Waiters", ""])
         .empty(ui::empty("No lock is held", empty));
     let body = html! {
-        (keys::prefix_form("locks", prefix.unwrap_or_default(), "Name prefix"))
+        (keys::prefix_form(&request))
         (ui::live("locks", table.rows(rows.collect())))
         (view.command())
     };
