@@ -31,7 +31,7 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
     let curl = if request.credentials().is_some() { "curl -u USER" } else { "curl" };
     let body = html! {
         (ui::card("Examples", html! {
-            p .muted { "SYNOD is the address of this page without its /console/api." }
+            p .muted { "Set SYNOD to the part of this page's address before /console." }
             (ui::command(&format!("{curl} -X PUT $SYNOD/api/v1/topics/orders -d '{{\"partitions\": 3}}'")))
             (ui::command(&format!(
                 "{curl} $SYNOD/api/v1/topics/orders/records -H 'Content-Type: application/x-ndjson' \

@@ -85,7 +85,9 @@ impl Trend {
 
     pub(super) fn cell(&self) -> Cell {
         let lags: Vec<f64> = self.0.iter().map(|it| it.1 as f64).collect();
-        let markup = html! { span .trend { (ui::sparkline(&lags)) (self.badge()) } };
+        let markup = html! {
+            span .trend { (self.badge()) @if lags.len() > 1 { (ui::sparkline(&lags)) } }
+        };
         Cell::markup(markup).sorted_by((self.rate().unwrap_or(0.0) * 1000.0) as i64)
     }
 

@@ -35,7 +35,11 @@ pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     let dialog = |title, action, submit| {
         let fields = html! {
             (Field::new("name", "User name").required().text())
-            (Field::new("password", "New password").required().password())
+            // The browser must not fill in the password that it has saved for the login.
+            label .field {
+                span { "New password" }
+                input type="password" name="password" autocomplete="new-password" required;
+            }
         };
         ui::dialog(&request, title, ui::form(&request, link(action, &[]), submit, fields))
     };
