@@ -238,7 +238,7 @@ const MODULES: [(&str, &[&str]); 4] = [
     (
         "broker/server/src/",
         &[
-            "clock limits metrics node_identity random",
+            "clock limits metrics node_identity random timeline",
             "fetch_sessions health memory share_sessions",
             "handles net",
             "security",

@@ -29,6 +29,7 @@ use crate::peers::transport::PeerTransport;
 use crate::peers::{Contacts, ControlLinks, PresenceReader};
 use crate::security::throttles::Throttles;
 use crate::share_sessions::ShareSessions;
+use crate::timeline::Timeline;
 use synod_node::calls::{Calls, CallsParts};
 use synod_node::config::Config;
 use synod_node::controller::awaits_vote;
@@ -67,6 +68,7 @@ pub(crate) struct Broker {
     /// How many connections there were.
     connections: AtomicU64,
     open_connections: OpenConnections,
+    timeline: Timeline,
     /// What each shard last told to be wrong.
     faults: Box<[Mutex<ReplicaFaults>]>,
     behind: Behind,
@@ -134,6 +136,7 @@ impl Broker {
             internal_topics: tokio::sync::Mutex::default(),
             connections: AtomicU64::new(0),
             open_connections: OpenConnections::default(),
+            timeline: Timeline::default(),
             faults,
             behind: Behind::default(),
             stopping: watch::Sender::new(false),
@@ -221,6 +224,16 @@ impl Broker {
 
     pub(crate) fn open_connections(&self) -> &OpenConnections {
         &self.open_connections
+    }
+
+    /// Recent failovers and reassignments.
+    pub(crate) fn timeline(&self) -> &Timeline {
+        &self.timeline
+    }
+
+    /// When the last heartbeat of a broker arrived, if the two exchange heartbeats.
+    pub(crate) fn last_heard(&self, other: BrokerId) -> Option<std::time::Instant> {
+        self.parts.contacts.last_heard(other)
     }
 
     /// Requests to the leaders of partitions, on any broker.

@@ -31,6 +31,7 @@ mod security;
 mod share_sessions;
 #[cfg(feature = "simulator")]
 pub mod simulation;
+mod timeline;
 
 pub use peers::{Dialer, dialer_of};
 pub use run::{Recovery, Repair, RepairPlan, ServeError, run};

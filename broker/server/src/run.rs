@@ -22,6 +22,7 @@ mod report;
 mod runtime;
 mod shard;
 mod storage;
+mod timeline;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -156,6 +157,7 @@ async fn take_part(
     let kv_address = kv.as_ref().map(|bound| bound.address);
     let kv = OptionFuture::from(kv.map(|it| KvPort::start(it, server.broker.clone(), slots)));
     let kv = kv.await.transpose().map_err(ServeError::Thread)?;
+    tokio::spawn(timeline::record(server.broker.clone()));
     server.health.set_probe(server.broker.clone());
     server.health.set(Readiness::Ready);
     tokio::spawn(report::report(server.broker.clone()));

@@ -1,13 +1,30 @@
 //! What group coordinators of a broker count.
 
+use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, PoisonError};
 
 use super::rebalance::Cause;
+
+/// Rebalances that are kept for the console's timeline.
+const RECENT: usize = 20;
 
 /// Counters of all group coordinators of a broker.
 #[derive(Debug, Default)]
 pub struct GroupCounters {
     rebalances: [RebalanceCounter; Cause::ALL.len()],
+    recent: Mutex<VecDeque<CompletedRebalance>>,
+}
+
+/// One rebalance of a group with the classic protocol.
+#[derive(Clone, Debug)]
+pub struct CompletedRebalance {
+    pub group: String,
+    pub cause: Cause,
+    /// How long the group was without assignments.
+    pub paused_ms: u64,
+    /// When it ended, since 1970.
+    pub time_ms: i64,
 }
 
 /// Rebalances of one cause.
@@ -33,10 +50,19 @@ impl RebalanceCounter {
 
 impl GroupCounters {
     /// A rebalance came to its end.
-    pub(super) fn rebalanced(&self, cause: Cause, paused_ms: u64) {
-        let counter = self.rebalances(cause);
+    pub(super) fn rebalanced(&self, rebalance: CompletedRebalance) {
+        let counter = self.rebalances(rebalance.cause);
         counter.count.fetch_add(1, Ordering::Relaxed);
-        counter.paused_ms.fetch_add(paused_ms, Ordering::Relaxed);
+        counter.paused_ms.fetch_add(rebalance.paused_ms, Ordering::Relaxed);
+        let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
+        recent.truncate(RECENT - 1);
+        recent.push_front(rebalance);
+    }
+
+    /// The last rebalances, the newest first.
+    #[must_use]
+    pub fn recent(&self) -> Vec<CompletedRebalance> {
+        self.recent.lock().unwrap_or_else(PoisonError::into_inner).iter().cloned().collect()
     }
 
     /// The rebalances of one cause.

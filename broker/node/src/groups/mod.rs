@@ -38,7 +38,7 @@ mod tests;
 mod timers;
 
 pub use coordinator::Coordinator;
-pub use counters::{GroupCounters, RebalanceCounter};
+pub use counters::{CompletedRebalance, GroupCounters, RebalanceCounter};
 pub use error::GroupError;
 pub use modern::{ASSIGNORS, GroupType, ModernGroup, Partition};
 pub use overview::{Overview, Overviews, Shown};

@@ -15,6 +15,7 @@ use synod_wire::Str;
 
 use super::config::{self, ms, timeout_ms};
 use super::context::{GroupContext, Purpose};
+use super::counters::CompletedRebalance;
 use super::error::GroupError;
 use super::group::{Group, Phase};
 use super::record::StoredGroup;
@@ -354,7 +355,8 @@ impl Group {
         if let Some(Rebalance { trigger, started_ms }) = self.rebalance.take() {
             let Trigger { cause, member } = trigger;
             let paused_ms = context.now.mono_ms.saturating_sub(started_ms);
-            context.counters.rebalanced(cause, paused_ms);
+            let (group, time_ms) = (self.id.to_string(), context.stamp_ms);
+            context.counters.rebalanced(CompletedRebalance { group, cause, paused_ms, time_ms });
             tracing::info!(
                 group = %shown(&self.id),
                 generation = self.generation,

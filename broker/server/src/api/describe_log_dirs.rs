@@ -45,13 +45,12 @@ pub(crate) async fn handle(
         // A partition without a topic is being deleted.
         let Some(topic) = image.topic_by_id(id) else { continue };
         for (index, view) in hosted.iter() {
-            let synod = told(&view.key()).unwrap_or_default();
             let index = i32::try_from(*index).unwrap_or(i32::MAX);
             if wanted.contains(&topic.name, index) {
                 let partition = DescribeLogDirsPartition {
                     partition_index: index,
                     partition_size: i64::try_from(view.log().size()).unwrap_or(i64::MAX),
-                    synod,
+                    synod: told(&view.key()).unwrap_or_default(),
                     ..DescribeLogDirsPartition::default()
                 };
                 topics.entry(Str::from(&*topic.name)).or_default().push(partition);

@@ -1,6 +1,7 @@
 //! The Kafka APIs: one file per API, and here the way from a frame to its handler.
 
 mod acls;
+mod activity;
 mod add_offsets_to_txn;
 mod add_partitions_to_txn;
 #[cfg(test)]

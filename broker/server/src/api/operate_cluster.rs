@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 use super::alter_security::{Refusal, check_cluster, invalid};
 use super::api_versions::finalized;
 use super::error_codes::of_admin_error;
-use super::{list_connections, rights};
+use super::{activity, list_connections, rights};
 use crate::context::Context;
 use crate::limits::{CARRY_OUT_TIMEOUT, ISR_REPORT_INTERVAL, ISR_REPORT_MAX_AGE};
 use crate::security::audit::{AUDIT, field};
@@ -33,6 +33,10 @@ pub(super) async fn handle(
         if let Ok(query) = serde_json::from_str(&request.operation) {
             check_cluster(&looking)?;
             return Ok(list_connections::page(context, query));
+        }
+        if &*request.operation == activity::OPERATION {
+            check_cluster(&looking)?;
+            return Ok(activity::report(context));
         }
         check_cluster(if request.dry_run { &looking } else { context })?;
         let operation = serde_json::from_str(&request.operation)

@@ -118,6 +118,11 @@ impl Metrics {
         self.api(api_key).latency.record(latency);
     }
 
+    /// The latencies of the requests of an API key.
+    pub(crate) fn latency(&self, api_key: i16) -> &Histogram {
+        &self.api(api_key).latency
+    }
+
     /// Counts one error code in a response; a response may hold several. Code 0 is not counted.
     pub fn error(&self, api_key: i16, error_code: i16) {
         if error_code == 0 {

@@ -79,6 +79,13 @@ impl Histogram {
         self.sum_ns.load(Relaxed) as f64 / 1e9
     }
 
+    /// Each bucket's upper bound in nanoseconds, with its count. The last bucket is open-ended, and
+    /// repeats the bound before it.
+    pub(crate) fn buckets(&self) -> Vec<(u64, u64)> {
+        let bounds = BUCKETS.iter().chain(BUCKETS.last()).map(|(bound, _)| *bound);
+        bounds.zip(self.bucket_counts()).collect()
+    }
+
     /// Counts per bucket, not cumulated; the last is beyond all bounds.
     pub(super) fn bucket_counts(&self) -> [u64; BUCKETS.len() + 1] {
         std::array::from_fn(|bucket| self.counts[bucket].load(Relaxed))

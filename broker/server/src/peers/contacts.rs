@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
 use synod_paxos::NodeId;
@@ -97,6 +97,14 @@ impl Contacts {
         self.of(node).is_some_and(|contact| contact.heard.load(Relaxed) >= self.stamp(instant))
     }
 
+    /// When the last heartbeat of a broker arrived, if the two exchange heartbeats.
+    pub(crate) fn last_heard(&self, other: BrokerId) -> Option<Instant> {
+        let membership = self.membership();
+        let is_linked = membership.is_hub(self.me) || membership.is_hub(other);
+        let heard = self.of(NodeId(other.0)).filter(|_| is_linked)?.heard.load(Relaxed);
+        self.origin.checked_add(Duration::from_micros(heard.checked_sub(1)?))
+    }
+
     /// Whether no heartbeat of another broker has arrived for [`GONE_AFTER`].
     pub(crate) fn is_silent(&self, broker: BrokerId) -> bool {
         let since = Instant::now().checked_sub(GONE_AFTER);
@@ -123,7 +131,6 @@ impl Contacts {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::time::Duration;
 
     #[test]
     fn a_peer_is_heard_from_the_note_on() {
