@@ -2,5 +2,6 @@
 
 pub mod cli;
 pub mod config;
+mod console;
 pub mod demo;
 pub mod logging;

@@ -182,6 +182,7 @@ fn packages_depend_downwards_only() {
         ("client/schemas", &["synod-*", "tokio*", "hyper*"]),
         ("client/etcd", &["synod-*", "tokio*", "hyper*"]),
         ("client", &["synod-broker", "synod-log", "synod-node", "synod-paxos", "synod-server"]),
+        ("client/console", &["synod-broker", "synod-log", "synod-node", "synod-server"]),
         ("benches", &["synod-paxos"]),
     ] {
         let text = fs::read_to_string(root().join(package).join("Cargo.toml")).expect("a manifest");
@@ -252,7 +253,7 @@ const MODULES: [(&str, &[&str]); 4] = [
             "run simulation",
         ],
     ),
-    ("broker/src/", &["config", "demo logging", "cli"]),
+    ("broker/src/", &["config", "console demo logging", "cli"]),
 ];
 
 #[test]

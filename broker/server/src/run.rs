@@ -40,7 +40,7 @@ use crate::clients::{ConnectionSlots, accept_loop};
 use crate::handles::controller::ControllerHandle;
 use crate::handles::image::ImagePublisher;
 use crate::handles::shard::ShardHandle;
-use crate::http::{Health, HttpServer, Readiness};
+use crate::http::{Health, HttpServer, MakeConsole, Readiness};
 use crate::limits::{
     BLOCKING_THREADS, CONTROLLER_INBOX, SHARD_INBOX, START_TIMEOUT, STOP_TIMEOUT, WAITING_WARNING,
 };
@@ -77,17 +77,18 @@ type Hangup = fn() -> BoxFuture<'static, ()>;
 
 /// Runs a broker until SIGTERM, SIGINT or SIGHUP, or until its cluster removes it. Prints a line on
 /// stdout when clients are served. `hangup` is called on the runtime, and waits for SIGHUP.
+/// `console` is called when the broker is ready.
 ///
 /// # Errors
 /// See [`ServeError`]. A write or sync that fails while the broker runs ends the process at once
 /// instead, since nothing is known of what is durable any more.
-pub fn run(config: Config, hangup: Hangup) -> Result<(), ServeError> {
+pub fn run(config: Config, hangup: Hangup, console: MakeConsole) -> Result<(), ServeError> {
     limits::raise();
     let runtime = runtime::new("blocking", BLOCKING_THREADS).map_err(ServeError::Thread)?;
-    runtime.block_on(serve(config, hangup))
+    runtime.block_on(serve(config, hangup, console))
 }
 
-async fn serve(config: Config, hangup: Hangup) -> Result<(), ServeError> {
+async fn serve(config: Config, hangup: Hangup, console: MakeConsole) -> Result<(), ServeError> {
     let mut stop = StopSignals::new(hangup)?;
     if removed::is_idle(&config) {
         return tokio::select! {
@@ -110,7 +111,7 @@ async fn serve(config: Config, hangup: Hangup) -> Result<(), ServeError> {
     let (peers, starts) = (entry.peers.clone(), entry.claimed.starts().clone());
     let (path, config) = (entry.claimed.path().to_owned(), entry.config.clone());
     let served = tokio::select! {
-        served = async { joined?; take_part(entry, new_users, stop).await } => served,
+        served = async { joined?; take_part(entry, new_users, stop, console).await } => served,
         () = peers.outdated() => Ok(()),
         () = peers.released() => Ok(()),
     };
@@ -133,6 +134,7 @@ async fn take_part(
     entry: Entry,
     new_users: NewUsers,
     mut stop: StopSignals,
+    console: MakeConsole,
 ) -> Result<(), ServeError> {
     let kafka = entry.listeners.kafka.clone();
     let kv = entry.listeners.kv.clone();
@@ -157,6 +159,8 @@ async fn take_part(
     let kv_address = kv.as_ref().map(|bound| bound.address);
     let kv = OptionFuture::from(kv.map(|it| KvPort::start(it, server.broker.clone(), slots)));
     let kv = kv.await.transpose().map_err(ServeError::Thread)?;
+    let addresses: Vec<_> = kafka.iter().map(|bound| bound.address).collect();
+    server.http.mount(console(server.broker.config(), &addresses));
     tokio::spawn(timeline::record(server.broker.clone()));
     server.health.set_probe(server.broker.clone());
     server.health.set(Readiness::Ready);

@@ -2,6 +2,7 @@
 
 use super::output;
 use crate::config::{Layers, Loaded, Problem, Source, import_hint};
+use crate::console;
 use crate::logging;
 use clap::Args;
 use std::path::Path;
@@ -108,7 +109,8 @@ impl ServeArgs {
             tracing::warn!("listen ({at}) is ignored: listeners replaces it; remove the setting");
         }
         loaded.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
-        match synod_server::run(loaded.config, || Box::pin(synod_client::hangup::received())) {
+        let hangup = || Box::pin(synod_client::hangup::received()) as _;
+        match synod_server::run(loaded.config, hangup, console::make) {
             Ok(()) => ExitCode::SUCCESS,
             // What the operator wrote is wrong: a supervisor need not try again.
             Err(error @ (ServeError::TopicDefaults(_) | ServeError::Security(_))) => {

@@ -187,7 +187,10 @@ pub(super) static SETTINGS: &[Setting] = &[
         "Listen address for other brokers. Default in a cluster: this broker's address in \
          `cluster`, or a local address that can reach the other brokers."
     ),
-    setting!(http_listen, "Listen address for /metrics, /healthz and /readyz."),
+    setting!(
+        http_listen,
+        "Listen address for the console, the HTTP API, metrics and health checks."
+    ),
     setting!(kv_listen, "Listen address for the key-value store (etcd API). Unset: disabled."),
     setting!(
         cluster,
@@ -551,7 +554,21 @@ pub(super) static SETTINGS: &[Setting] = &[
     setting!(http.tls, "Whether the HTTP port uses TLS, with tls.certificate."),
     setting!(
         http.token_file,
-        "File with bearer tokens, one per line. Every endpoint except /healthz then requires one."
+        "File with bearer tokens, one per line. Then /metrics, /readyz and / require one."
+    ),
+    setting!(console.enabled, "Whether the HTTP port serves the web console and the HTTP API."),
+    setting!(
+        console.allow_anonymous,
+        "Whether the console and the API give access to data without a login, even if http_listen \
+         is not a loopback address or a listener authenticates its clients."
+    ),
+    setting!(console.read_only, "Whether the console and the API reject every change."),
+    setting!(console.hosts, "More host names for the console and the API, separated by commas."),
+    setting!(console.listener, "Listener that the console uses. Unset: the first with passwords."),
+    setting!(console.ca_file, "PEM file with the CAs that the console trusts. Unset: tls.ca_file."),
+    setting!(
+        console.registry_url,
+        "URL of the schema registry by which the console decodes records."
     ),
     setting!(audit.file, "File that the audit log is appended to. Unset: stderr."),
     setting!(

@@ -12,8 +12,8 @@ pub use groups::GroupConfig;
 pub use kv::KvConfig;
 pub use memory::MemoryConfig;
 pub use security::{
-    AclConfig, AuditConfig, HttpConfig, ListenerConfig, OAuthConfig, PeersConfig, SaslConfig,
-    TlsConfig,
+    AclConfig, AuditConfig, ConsoleConfig, HttpConfig, ListenerConfig, OAuthConfig, PeersConfig,
+    SaslConfig, TlsConfig,
 };
 pub use transactions::TransactionConfig;
 pub use units::{
@@ -106,6 +106,7 @@ pub struct Config {
     pub acl: AclConfig,
     pub peers: PeersConfig,
     pub http: HttpConfig,
+    pub console: ConsoleConfig,
     pub audit: AuditConfig,
     /// What the broker says on stderr.
     pub logging: Logging,
@@ -210,6 +211,7 @@ impl Default for Config {
                 allow_unauthenticated_join: false,
             },
             http: HttpConfig::default(),
+            console: ConsoleConfig { enabled: true, ..ConsoleConfig::default() },
             audit: AuditConfig { file: None, level: LogLevel::Info, format: None },
             logging: Logging { level: LogLevel::Info, format: LogFormat::Text },
             topic_defaults: BTreeMap::new(),
@@ -387,8 +389,21 @@ impl Config {
         if self.http.tls && self.tls.certificate.is_none() {
             problems.push(("http.tls", "false, unless tls.certificate is set".into()));
         }
+        problems.extend(self.check_console());
         problems.extend(self.check_kv().map(|lacks| ("kv_listen", lacks.into())));
         problems
+    }
+
+    fn check_console(&self) -> Option<(&'static str, String)> {
+        let ConsoleConfig { listener, registry_url, .. } = &self.console;
+        let names: Vec<_> = self.client_listeners().into_iter().map(|it| it.name).collect();
+        if listener.as_ref().is_some_and(|it| !names.contains(&it.to_ascii_uppercase())) {
+            return Some(("console.listener", format!("one of {}", names.join(", "))));
+        }
+        let is_url = |url: &str| url.starts_with("http://") || url.starts_with("https://");
+        let expected = "a URL that begins with http:// or https://";
+        (!registry_url.as_deref().is_none_or(is_url))
+            .then(|| ("console.registry_url", expected.into()))
     }
 
     /// A broker that is not in the list must not look like one that is.

@@ -88,6 +88,22 @@ pub struct HttpConfig {
     pub token_file: Option<PathBuf>,
 }
 
+/// The web console and the HTTP API.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ConsoleConfig {
+    pub enabled: bool,
+    /// Whether it works without a login even where the HTTP port is exposed or others authenticate.
+    pub allow_anonymous: bool,
+    pub read_only: bool,
+    /// More names that the `Host` header may have, separated by commas.
+    pub hosts: Option<Box<str>>,
+    /// The name of the listener that it connects to. `None`: the first that is suitable.
+    pub listener: Option<String>,
+    /// The CAs of that listener's certificates. `None`: `tls.ca_file`, or those of the system.
+    pub ca_file: Option<PathBuf>,
+    pub registry_url: Option<Box<str>>,
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuditConfig {
     /// `None`: stderr.

@@ -1,21 +1,31 @@
 //! Accepts HTTP connections and bounds what each may cost.
 
+use super::console::ConsoleSlot;
 use crate::net::{Stream, UnauthenticatedConnections, plain};
 use crate::security::HttpSecurity;
 use axum::Router;
+use futures_util::future::{Either, FutureExt};
+use hyper::Request;
+use hyper::body::Incoming;
+use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
+use std::net::IpAddr;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::net::TcpListener;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 /// Connections at once, because each may hold the text of a scrape. One more takes the place of an
 /// older one: silent ones would otherwise keep out a supervisor's probes.
 const CONNECTIONS: usize = 32;
+
+/// Connections of the console and the API at once. One more takes the place of an older one.
+const CONSOLE_CONNECTIONS: usize = 128;
 
 /// How long a request's head may take, the wait for it on an open connection included.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
@@ -38,10 +48,24 @@ const END_TIMEOUT: Duration = Duration::from_secs(1);
 /// Pause after a failed accept, which means the process is out of descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
+/// What responds to requests.
+#[derive(Clone)]
+pub(super) struct Services {
+    pub(super) router: Router,
+    pub(super) console: Arc<ConsoleSlot>,
+}
+
+/// A connection moves to the console's places with its first request for the console. So streams
+/// and probes never evict each other.
+struct Places {
+    first: UnauthenticatedConnections,
+    console: UnauthenticatedConnections,
+}
+
 /// Serves until `stopped` becomes true or its sender is gone.
 pub(super) async fn serve(
     listener: std::net::TcpListener,
-    router: Router,
+    services: Services,
     security: HttpSecurity,
     mut stopped: watch::Receiver<bool>,
 ) {
@@ -55,7 +79,10 @@ pub(super) async fn serve(
             return;
         }
     };
-    let places = Arc::new(UnauthenticatedConnections::new(CONNECTIONS, 2 * CONNECTION_AGE));
+    let places = Arc::new(Places {
+        first: UnauthenticatedConnections::new(CONNECTIONS, 2 * CONNECTION_AGE),
+        console: UnauthenticatedConnections::new(CONSOLE_CONNECTIONS, Duration::MAX),
+    });
     let mut connections = JoinSet::new();
     loop {
         let accepted = tokio::select! {
@@ -65,14 +92,24 @@ pub(super) async fn serve(
         while connections.try_join_next().is_some() {}
         match accepted {
             Ok((stream, peer)) => {
-                let (router, stopped, places) = (router.clone(), stopped.clone(), places.clone());
+                // An event of a tail must not wait for the acknowledgement of the one before.
+                let _ = stream.set_nodelay(true);
+                let (services, stopped, places) =
+                    (services.clone(), stopped.clone(), places.clone());
                 let stream = timeout(TLS_TIMEOUT, Stream::accept(stream, security.tls()));
-                let served = async move {
-                    if let Ok(Ok(stream)) = stream.await {
-                        serve_connection(stream, router, stopped).await;
+                connections.spawn(async move {
+                    let (peer, usage) = (plain(peer).ip(), Usage::default());
+                    let mut served = pin!(async {
+                        if let Ok(Ok(stream)) = stream.await {
+                            serve_connection(stream, peer, services, &usage, stopped).await;
+                        }
+                    });
+                    tokio::select! {
+                        _ = places.first.meet(peer, served.as_mut()) => return,
+                        () = usage.began.notified() => {}
                     }
-                };
-                connections.spawn(async move { places.meet(plain(peer).ip(), served).await });
+                    let _ = places.console.meet(peer, served).await;
+                });
                 // It takes its place before the next one takes a descriptor.
                 tokio::task::yield_now().await;
             }
@@ -90,21 +127,51 @@ pub(super) async fn serve(
     while connections.join_next().await.is_some() {}
 }
 
+/// Whether a connection is in use for the console.
+#[derive(Default)]
+struct Usage {
+    /// Notified at each request for the console.
+    began: Notify,
+    /// Whether the latest request is for the console.
+    is_console: AtomicBool,
+}
+
 async fn serve_connection(
     Stream(stream): Stream,
-    router: Router,
+    peer: IpAddr,
+    Services { router, console }: Services,
+    usage: &Usage,
     mut stopped: watch::Receiver<bool>,
 ) {
+    let router = TowerToHyperService::new(router);
+    let service = service_fn(|request: Request<Incoming>| {
+        let is_console = ConsoleSlot::serves(request.uri().path());
+        usage.is_console.store(is_console, Relaxed);
+        if !is_console {
+            return Either::Left(router.call(request));
+        }
+        if console.is_on() {
+            usage.began.notify_one();
+        }
+        Either::Right(console.respond(request, peer).map(Ok))
+    });
     let connection = hyper::server::conn::http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(HEAD_TIMEOUT)
         .max_buf_size(HEAD_SIZE)
         .max_headers(HEADERS)
-        .serve_connection(TokioIo::new(stream), TowerToHyperService::new(router));
+        .serve_connection(TokioIo::new(stream), service);
     let mut connection = pin!(connection);
+    let aged = async {
+        sleep(CONNECTION_AGE).await;
+        // A tail or an export takes as long as its client wants.
+        while usage.is_console.load(Relaxed) {
+            sleep(CONNECTION_AGE).await;
+        }
+    };
     tokio::select! {
         ended = connection.as_mut() => return log_end(ended),
-        _ = sleep(CONNECTION_AGE) => {}
+        () = aged => {}
         _ = stopped.wait_for(|stopped| *stopped) => {}
     }
     connection.as_mut().graceful_shutdown();
@@ -137,7 +204,13 @@ mod tests {
         let (stop, stopped) = watch::channel(false);
         let router =
             routes::router(Arc::new(Metrics::new()), Health::new(), HttpSecurity::default());
-        tokio::spawn(serve(listener, router, HttpSecurity::default(), stopped));
+        let console = Arc::new(ConsoleSlot::new(Health::new()));
+        tokio::spawn(serve(
+            listener,
+            Services { router, console },
+            HttpSecurity::default(),
+            stopped,
+        ));
         (address, stop)
     }
 

@@ -1,16 +1,20 @@
-//! The HTTP port: `/metrics` for Prometheus, `/healthz` and `/readyz` for supervisors.
+//! The HTTP port: `/metrics` for Prometheus, `/healthz` and `/readyz` for supervisors, and
+//! the way to the console.
 //!
 //! It has a thread and a runtime of its own, so a scrape never stands in the way of a shard, and a
 //! broker whose shards are stuck can still say so.
 
 mod connection;
+mod console;
 mod health;
 mod routes;
 
+pub use console::{Console, ConsoleResponse, MakeConsole};
 pub use health::{Health, Probe, Readiness};
 
 use crate::metrics::Metrics;
 use crate::security::HttpSecurity;
+use console::ConsoleSlot;
 use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
@@ -23,6 +27,8 @@ use tokio::sync::watch;
 #[derive(Debug)]
 pub struct HttpServer {
     local_addr: SocketAddr,
+    has_tls: bool,
+    console: Arc<ConsoleSlot>,
     stop: watch::Sender<bool>,
     thread: Option<JoinHandle<()>>,
 }
@@ -53,17 +59,30 @@ impl HttpServer {
         listener.set_nonblocking(true)?;
         let local_addr = listener.local_addr()?;
         let (stop, stopped) = watch::channel(false);
+        let (console, has_tls) =
+            (Arc::new(ConsoleSlot::new(health.clone())), security.tls().is_some());
         let router = routes::router(metrics, health, security.clone());
+        let services = connection::Services { router, console: console.clone() };
         // A runtime must not be dropped here, as it would be with a thread that does not start.
         let (give, given) = std::sync::mpsc::sync_channel::<Runtime>(1);
         let thread = std::thread::Builder::new().name("http".into()).spawn(move || {
             if let Ok(runtime) = given.recv() {
-                runtime.block_on(connection::serve(listener, router, security, stopped));
+                runtime.block_on(connection::serve(listener, services, security, stopped));
             }
         })?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         give.send(runtime).map_err(io::Error::other)?;
-        Ok(HttpServer { local_addr, stop, thread: Some(thread) })
+        Ok(HttpServer { local_addr, has_tls, console, stop, thread: Some(thread) })
+    }
+
+    /// Begins to serve the console, or to give the reason why it is off.
+    pub(crate) fn mount(&self, console: Result<Console, String>) {
+        let scheme = if self.has_tls { "https" } else { "http" };
+        match &console {
+            Ok(_) => tracing::info!("the console is at {scheme}://{}/console/", self.local_addr),
+            Err(reason) => tracing::info!("the console and the HTTP API are off: {reason}"),
+        }
+        self.console.fill(console);
     }
 
     /// The bound address, with the port that 0 turned into.

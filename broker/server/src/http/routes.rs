@@ -63,6 +63,7 @@ async fn index() -> Html<String> {
         "<h1>Synod ",
         env!("CARGO_PKG_VERSION"),
         "</h1>\n<ul>\n",
+        "<li><a href=\"console/\">/console/</a>: the web console\n",
         "<li><a href=\"/metrics\">/metrics</a>: Prometheus metrics\n",
         "<li><a href=\"/healthz\">/healthz</a>: 200 while the process runs\n",
         "<li><a href=\"/readyz\">/readyz</a>: 200 when ready, otherwise 503 with the reason\n",

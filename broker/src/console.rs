@@ -1,0 +1,178 @@
+//! Connects the web console to a broker, and decides who may use it.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::time::Duration;
+
+use http_body_util::BodyExt;
+use synod_client::ClientConfig;
+use synod_client::cli::records::Registry;
+use synod_client::security::{Mechanism, Tls};
+use synod_console::{Console, Settings};
+use synod_node::config::{ClientAuth, Config, ListenerConfig};
+use synod_server::http;
+
+/// How long a page waits for a broker that does not accept connections.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How long a page waits for a response, retries included.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The console of a broker whose Kafka listeners have these addresses, or why it is off.
+pub(crate) fn make(config: &Config, addresses: &[SocketAddr]) -> Result<http::Console, String> {
+    let console = Console::new(settings(config, addresses)?);
+    Ok(Box::new(move |request, peer| {
+        let console = console.clone();
+        Box::pin(async move { console.respond(request, peer).await.map(BodyExt::boxed_unsync) })
+    }))
+}
+
+fn settings(config: &Config, addresses: &[SocketAddr]) -> Result<Settings, String> {
+    let listeners = config.client_listeners();
+    let index = choose_listener(config, &listeners)?;
+    let (listener, own) = (&listeners[index], &config.console);
+    let mut settings = Settings::new(client(config, listener, addresses[index])?);
+    settings.mechanisms = password_mechanisms(listener);
+    settings.read_only = own.read_only;
+    if let Some(url) = &own.registry_url {
+        Registry::new(url).map_err(|error| format!("console.registry_url: {error}"))?;
+    }
+    settings.registry_url = own.registry_url.as_deref().map(Into::into);
+    let advertised = listeners.iter().map(|it| &it.advertise).chain([&config.peer_advertise]);
+    let known = advertised.flatten().chain([&config.http_listen]).map(|it| it.host());
+    let configured = own.hosts.iter().flat_map(|hosts| hosts.split(',')).map(str::trim);
+    settings.hosts = known.chain(configured).map(Into::into).collect();
+    Ok(settings)
+}
+
+/// The listener that the console connects to. Users log in if, and only if, it has SASL.
+fn choose_listener(config: &Config, listeners: &[ListenerConfig]) -> Result<usize, String> {
+    let own = &config.console;
+    if !own.enabled {
+        return Err("console.enabled is false".into());
+    }
+    let is_usable = |it: &ListenerConfig| {
+        let needs_certificate = it.protocol.has_tls() && it.tls.client_auth == ClientAuth::Required;
+        own.listener.as_ref().is_none_or(|name| name.eq_ignore_ascii_case(&it.name))
+            && !needs_certificate
+    };
+    let login =
+        listeners.iter().position(|it| is_usable(it) && !password_mechanisms(it).is_empty());
+    let open = listeners.iter().position(|it| is_usable(it) && !it.protocol.has_sasl());
+    match (login, open) {
+        (_, Some(open)) if own.allow_anonymous => Ok(open),
+        (Some(login), _) => Ok(login),
+        (None, Some(open)) => match reason_for_login(config, listeners) {
+            None => Ok(open),
+            Some(reason) => Err(format!(
+                "{reason}, so users must log in; add a SASL listener, or set \
+                 console.allow_anonymous = true to give all clients of the HTTP port access to data"
+            )),
+        },
+        (None, None) => Err("no listener takes clients with a password, or without credentials; \
+                             add a listener with SCRAM or PLAIN, and check console.listener"
+            .into()),
+    }
+}
+
+/// Why the HTTP port must not give anonymous clients access to data unless the operator says so.
+fn reason_for_login(config: &Config, listeners: &[ListenerConfig]) -> Option<&'static str> {
+    let authenticates = |it: &ListenerConfig| {
+        it.protocol.has_sasl() || it.protocol.has_tls() && it.tls.client_auth != ClientAuth::None
+    };
+    if !config.http_listen.is_loopback() {
+        Some("http_listen is not a loopback address")
+    } else if config.http.token_file.is_some() {
+        Some("http.token_file is set")
+    } else if listeners.iter().chain(&config.kv_listener()).any(authenticates) {
+        Some("a listener authenticates its clients")
+    } else {
+        None
+    }
+}
+
+/// With TLS, PLAIN comes first, because it works for every user. Without, it comes last.
+fn password_mechanisms(listener: &ListenerConfig) -> Vec<Mechanism> {
+    let mut mechanisms = listener.sasl.mechanisms.clone();
+    mechanisms.retain(|it| listener.protocol.has_sasl() && *it != Mechanism::OAuthBearer);
+    mechanisms.sort_by_key(|it| (*it == Mechanism::Plain) != listener.protocol.has_tls());
+    mechanisms
+}
+
+fn client(
+    config: &Config,
+    listener: &ListenerConfig,
+    mut address: SocketAddr,
+) -> Result<ClientConfig, String> {
+    match address.ip() {
+        IpAddr::V4(Ipv4Addr::UNSPECIFIED) => address.set_ip(Ipv4Addr::LOCALHOST.into()),
+        IpAddr::V6(Ipv6Addr::UNSPECIFIED) => address.set_ip(Ipv6Addr::LOCALHOST.into()),
+        _ => {}
+    }
+    // A certificate is for the name that clients use.
+    let name = listener.advertise.as_ref().filter(|_| listener.protocol.has_tls());
+    let client = ClientConfig::new([name.map_or(address.to_string(), ToString::to_string)])
+        .client_id("synod-console")
+        .connect_timeout(CONNECT_TIMEOUT)
+        .request_timeout(TIMEOUT)
+        .operation_timeout(TIMEOUT);
+    if !listener.protocol.has_tls() {
+        return Ok(client);
+    }
+    let tls = match config.console.ca_file.as_ref().or(listener.tls.authority.as_ref()) {
+        Some(path) => {
+            let pem = std::fs::read(path);
+            Tls::with_ca(&pem.map_err(|error| format!("cannot read {}: {error}", path.display()))?)
+        }
+        None => Tls::with_system_cas(),
+    };
+    Ok(client.tls(tls.map_err(|error| format!("{error}; set console.ca_file"))?))
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_wire::security::Protocol::{self, Plaintext, SaslPlaintext, Ssl};
+
+    use super::*;
+
+    /// Whether users must log in, or why the console is off.
+    fn access(protocols: &[Protocol], change: fn(&mut Config)) -> Result<bool, String> {
+        let mut config = Config::default();
+        change(&mut config);
+        let listener = |it: &Protocol| config.as_listener(&format!("{it:?}"), *it);
+        let listeners: Vec<_> = protocols.iter().map(listener).collect();
+        let index = choose_listener(&config, &listeners)?;
+        Ok(!password_mechanisms(&listeners[index]).is_empty())
+    }
+
+    #[test]
+    fn anonymous_access_needs_loopback_and_no_authentication_anywhere() {
+        assert_eq!(access(&[Plaintext], |_| {}), Ok(false));
+        assert_eq!(access(&[Plaintext, SaslPlaintext], |_| {}), Ok(true));
+        let cases: [(&[Protocol], fn(&mut Config)); 6] = [
+            (&[Plaintext], |it| it.http_listen = "0.0.0.0:1".parse().unwrap()),
+            (&[Plaintext], |it| it.http.token_file = Some("tokens".into())),
+            (&[Plaintext, Ssl], |it| it.tls.client_auth = ClientAuth::Required),
+            (&[Plaintext, SaslPlaintext], |it| it.sasl.mechanisms = vec![Mechanism::OAuthBearer]),
+            (&[Plaintext, SaslPlaintext], |it| it.console.listener = Some("plaintext".into())),
+            (&[Plaintext], |it| {
+                it.kv_listen = Some("127.0.0.1:1".parse().unwrap());
+                it.kv.protocol = Some(SaslPlaintext);
+            }),
+        ];
+        for (protocols, change) in cases {
+            let reason = access(protocols, change).unwrap_err();
+            assert!(reason.contains("console.allow_anonymous"), "{reason}");
+        }
+    }
+
+    #[test]
+    fn explicit_setting_allows_anonymous_access_only_through_an_open_listener() {
+        let allow = |it: &mut Config| {
+            (it.http_listen, it.console.allow_anonymous) = ("0.0.0.0:1".parse().unwrap(), true);
+        };
+        assert_eq!(access(&[SaslPlaintext, Plaintext], allow), Ok(false));
+        assert_eq!(access(&[SaslPlaintext], allow), Ok(true));
+        assert!(access(&[Ssl], |it| it.tls.client_auth = ClientAuth::Required).is_err());
+        assert!(access(&[Plaintext], |it| it.console.enabled = false).is_err());
+    }
+}
