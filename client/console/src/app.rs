@@ -79,7 +79,7 @@ impl App {
         context: &mut Context,
         body: Incoming,
     ) -> Result<(Handler, Option<OwnedSemaphorePermit>), Problem> {
-        let Context { head, query, params, client, .. } = context;
+        let Context { head, peer, query, params, client, .. } = context;
         let path = head.uri.path();
         // The error pages need the assets, which reveal nothing.
         let is_asset = path.starts_with("/console/assets/");
@@ -91,7 +91,7 @@ impl App {
         }
         *query = Params::parse(head.uri.query().unwrap_or_default().as_bytes())?;
         if !is_public {
-            *client = self.sessions.identify(head, &self.settings).await?;
+            *client = self.sessions.identify(head, *peer, &self.settings).await?;
             if client.is_none() {
                 let message = "authenticate as a user of the cluster: curl -u USER:PASSWORD";
                 return Err(Problem::new(401, message));
@@ -167,6 +167,9 @@ fn updates(handler: Handler, request: Request, first: Result<Response, Problem>)
                     Some(result) => result,
                     None => {
                         sleep(interval).await;
+                        // After a logout the stream ends, and the browser goes to the login.
+                        let Context { app, head, peer, .. } = &*request.0;
+                        app.sessions.identify(head, *peer, &app.settings).await.ok()??;
                         handler(request.clone()).await
                     }
                 };

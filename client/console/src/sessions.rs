@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::HashMap;
+use std::net::IpAddr;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
@@ -26,6 +27,9 @@ const SESSION_AGE: Duration = Duration::from_secs(12 * 3600);
 
 /// Most sessions. One more ends the oldest session of the user who has the most.
 const SESSIONS: usize = 1024;
+
+/// Most characters of a rejected user name in the log.
+const LOGGED_LENGTH: usize = 80;
 
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Credentials {
@@ -125,6 +129,7 @@ impl Sessions {
     pub(crate) async fn identify(
         &self,
         head: &Parts,
+        peer: IpAddr,
         settings: &Settings,
     ) -> Result<Option<Rc<Client>>, Problem> {
         if self.anonymous.is_some() {
@@ -141,7 +146,7 @@ impl Sessions {
             self.open.borrow_mut().remove(&key);
         }
         let Key::Basic(credentials) = &key else { return Ok(None) };
-        let client = authenticate(credentials.clone(), settings).await?;
+        let client = authenticate(credentials.clone(), peer, settings).await?;
         self.insert(key, client.clone());
         Ok(Some(client))
     }
@@ -150,10 +155,11 @@ impl Sessions {
     pub(crate) async fn log_in(
         &self,
         head: &Parts,
+        peer: IpAddr,
         credentials: Credentials,
         settings: &Settings,
     ) -> Result<String, Problem> {
-        let client = authenticate(credentials, settings).await?;
+        let client = authenticate(credentials, peer, settings).await?;
         let token = random_token()?;
         self.log_out(head);
         self.insert(Key::Cookie(token.clone()), client);
@@ -185,9 +191,11 @@ impl Sessions {
     }
 }
 
-/// Has the cluster check a password. A user may have credentials for only some mechanisms.
+/// Has the cluster check a password. A user may have credentials for only some mechanisms. The
+/// result is logged here, because the audit log has only the broker's own address.
 async fn authenticate(
     credentials: Credentials,
+    peer: IpAddr,
     settings: &Settings,
 ) -> Result<Rc<Client>, Problem> {
     let Credentials { user, password } = &credentials;
@@ -199,11 +207,16 @@ async fn authenticate(
         };
         let client = Client::new(Some(credentials.clone()), settings.client.clone().sasl(sasl));
         match client.cluster().await {
-            Ok(_) => return Ok(client),
+            Ok(_) => {
+                tracing::info!(?user, %peer, "a user authenticated to the console");
+                return Ok(client);
+            }
             Err(Error::Authentication { .. } | Error::Config(_)) => {}
             Err(error) => return Err(error.into()),
         }
     }
+    let user: String = user.chars().take(LOGGED_LENGTH).collect();
+    tracing::info!(?user, %peer, "rejected a login to the console: wrong user name or password");
     Err(Problem::new(401, "the user name or the password is wrong"))
 }
 

@@ -18,10 +18,17 @@ pub(crate) async fn log_in(request: Request) -> Result<Response, Problem> {
     let field = |name| request.params().raw(name).unwrap_or_default().to_owned();
     let credentials = Credentials { user: field("user"), password: field("password") };
     let sessions = &request.app().sessions;
-    Ok(match sessions.log_in(&request.0.head, credentials, request.settings()).await {
-        Ok(cookie) => Response::redirect(next_page(&field("next"))).header("set-cookie", cookie),
-        Err(problem) => Response::from(page(&request, Some(&problem))).status(problem.status),
-    })
+    Ok(
+        match sessions
+            .log_in(&request.0.head, request.0.peer, credentials, request.settings())
+            .await
+        {
+            Ok(cookie) => {
+                Response::redirect(next_page(&field("next"))).header("set-cookie", cookie)
+            }
+            Err(problem) => Response::from(page(&request, Some(&problem))).status(problem.status),
+        },
+    )
 }
 
 pub(crate) async fn log_out(request: Request) -> Result<Response, Problem> {
