@@ -17,6 +17,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{sleep, timeout};
 
 use crate::action::Notices;
+use crate::pages::overview;
 use crate::request::{Context, Params, Request, link};
 use crate::response::{Content, Event, Payload, Problem, Response};
 use crate::routes::{self, Handler};
@@ -41,6 +42,7 @@ pub(crate) struct App {
     pub(crate) settings: Settings,
     pub(crate) sessions: Sessions,
     pub(crate) notices: Notices,
+    pub(crate) overview: overview::State,
     /// The schema registry, or why its URL is invalid.
     pub(crate) registry: Option<Result<Arc<Registry>, String>>,
     body_budget: Arc<Semaphore>,
@@ -53,6 +55,7 @@ impl App {
             registry: settings.registry_url.as_deref().map(|url| Registry::new(url).map(Arc::new)),
             settings,
             notices: Notices::default(),
+            overview: overview::State::default(),
             body_budget: Arc::new(Semaphore::new(BODY_BUDGET)),
         }
     }

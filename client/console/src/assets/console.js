@@ -39,21 +39,25 @@ function replace(fresh) {
   if (!old || old.isEqualNode(fresh)) return;
   const selection = getSelection();
   const isSelected = selection && !selection.isCollapsed && selection.containsNode(old, true);
-  if (isSelected || old.querySelector(":active, :popover-open, :is(input, select, textarea):focus")) {
+  if (
+    isSelected ||
+    old.querySelector(":active, :popover-open, :is(input, select, textarea):focus")
+  ) {
     return;
   }
-  const kept = "a, button, summary, details, .table";
+  const kept = "a, button, summary, details, .table, .timeline";
   const states = all(kept, old).map((it) => ({
     focused: it === document.activeElement,
     open: it.hasAttribute("open"),
-    scrolled: it.scrollLeft,
+    left: it.scrollLeft,
+    top: it.scrollTop,
   }));
   old.replaceWith(fresh);
   all(kept, fresh).forEach((it, index) => {
     const state = states[index];
     if (state?.open && it instanceof HTMLDetailsElement) it.open = true;
     if (state?.focused) it.focus({ preventScroll: true });
-    if (state?.scrolled) it.scrollLeft = state.scrolled;
+    if (state?.left || state?.top) it.scrollTo(state.left, state.top);
   });
 }
 

@@ -15,6 +15,11 @@ pub(crate) fn count(number: i64) -> String {
     text
 }
 
+/// `1 broker`, `3 brokers`
+pub(crate) fn counted(number: i64, noun: &str) -> String {
+    format!("{} {noun}{}", count(number), if number == 1 { "" } else { "s" })
+}
+
 /// `1.5 MiB`
 pub(crate) fn bytes(bytes: i64) -> String {
     let mut value = bytes as f64;

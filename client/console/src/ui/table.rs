@@ -7,7 +7,7 @@ use maud::{Markup, html};
 use super::{LIVE, Tone, badge, empty, format, hidden, text};
 use crate::request::Request;
 
-/// Rows of one page.
+/// Rows of one page, unless the table says otherwise.
 const PAGE_SIZE: usize = 50;
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -91,12 +91,13 @@ pub(crate) struct Table<'a> {
     empty: Option<Markup>,
     /// The filter, in lower case.
     needle: String,
+    page_size: usize,
 }
 
 impl<'a> Table<'a> {
     pub(crate) fn new(request: &'a Request, columns: &'a [&'a str]) -> Self {
-        Self { request, columns, prefix: String::new(), empty: None, needle: String::new() }
-            .named("")
+        let (prefix, needle) = Default::default();
+        Self { request, columns, prefix, empty: None, needle, page_size: PAGE_SIZE }.named("")
     }
 
     /// Gives the table parameters of its own, on a page that has several.
@@ -104,6 +105,10 @@ impl<'a> Table<'a> {
         self.prefix = if name.is_empty() { String::new() } else { format!("{name}_") };
         self.needle = self.param("q").unwrap_or_default().trim().to_lowercase();
         self
+    }
+
+    pub(crate) fn page_size(self, page_size: usize) -> Self {
+        Self { page_size, ..self }
     }
 
     /// Sets what is shown instead of a table without rows.
@@ -119,8 +124,8 @@ impl<'a> Table<'a> {
     /// The rows of the current page. A page beyond the end is the last one.
     pub(crate) fn range(&self, total: usize) -> Range<usize> {
         let page = self.param("page").and_then(|page| page.parse::<usize>().ok()).unwrap_or(1);
-        let start = (page.clamp(1, total.div_ceil(PAGE_SIZE).max(1)) - 1) * PAGE_SIZE;
-        start..total.min(start + PAGE_SIZE)
+        let start = (page.clamp(1, total.div_ceil(self.page_size).max(1)) - 1) * self.page_size;
+        start..total.min(start + self.page_size)
     }
 
     /// The input of the filter. It must be outside of live regions.
@@ -216,11 +221,11 @@ impl<'a> Table<'a> {
     /// The links to the previous and the next page, if there is more than one.
     pub(crate) fn pager(&self, total: usize) -> Markup {
         let Range { start, end } = self.range(total);
-        let page = start / PAGE_SIZE + 1;
+        let page = start / self.page_size + 1;
         let link = |page: usize| self.request.link_with(&[(&self.name("page"), &page.to_string())]);
         let count = |number: usize| format::count(number as i64);
         html! {
-            @if total > PAGE_SIZE {
+            @if total > self.page_size {
                 nav .pager aria-label="Pages" {
                     span .muted { (count(start + 1)) "–" (count(end)) " of " (count(total)) }
                     a .button rel="prev" href=[(start > 0).then(|| link(page - 1))] { "Previous" }
