@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::Args;
 
 use super::output;
-use crate::demo::{self, Summary};
+use crate::demo::{self, Plan, Summary};
 
 const ABOUT: &str = "\
 The demo starts three brokers on free ports in a temporary directory, kills a
@@ -17,13 +17,14 @@ cluster.
 
 The exit code is 1 if a record is lost, duplicated or reordered.";
 
-/// The demonstration ends after this time, whatever happens.
-const LIMIT: Duration = Duration::from_secs(30);
-
 /// Arguments of `demo`.
 #[derive(Debug, Args)]
 #[command(after_help = ABOUT)]
-pub(super) struct DemoArgs {}
+pub(super) struct DemoArgs {
+    /// Print the URL of the web console, and repeat the failover for five minutes
+    #[arg(long)]
+    console: bool,
+}
 
 /// Exit code of a program that ends by SIGINT, as shells have it.
 const EXIT_INTERRUPTED: u8 = 130;
@@ -40,10 +41,11 @@ impl DemoArgs {
             Ok(runtime) => runtime,
             Err(error) => return output::fail(format_args!("cannot start: {error}")),
         };
+        let plan = if self.console { Plan::CONSOLE } else { Plan::TERMINAL };
         // Whichever ends first drops the other, and with it the brokers and their directory.
         let shown = runtime.block_on(async {
             tokio::select! {
-                shown = demo::run(binary, LIMIT) => Some(shown),
+                shown = demo::run(binary, plan) => Some(shown),
                 () = interrupted() => None,
             }
         });

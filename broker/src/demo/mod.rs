@@ -13,4 +13,4 @@ mod screen;
 mod script;
 pub mod workload;
 
-pub use script::{DemoError, Summary, run};
+pub use script::{DemoError, Plan, Summary, run};

@@ -31,9 +31,6 @@ const VALUE_SIZE: usize = 256;
 /// Records of one producer in flight at once; there is one for each partition.
 const IN_FLIGHT: usize = 200;
 
-/// Time from one record of a producer to its next, so that the whole can be checked in time.
-const PACE: Duration = Duration::from_micros(200);
-
 /// Time between two pictures.
 const REFRESH: Duration = Duration::from_millis(100);
 
@@ -43,15 +40,55 @@ const START_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the final reading may take.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// How long each part lasts.
-const CALM: Duration = Duration::from_secs(3);
-const WITHOUT_LEADER: Duration = Duration::from_secs(5);
-const RETURNED: Duration = Duration::from_secs(2);
+/// How long the parts with the link last.
 const WITHOUT_LINK: Duration = Duration::from_secs(4);
 const HEALED: Duration = Duration::from_secs(2);
 
-/// What all of it takes, as far as it can be known.
-const WHOLE: Duration = Duration::from_secs(20);
+/// The timing of the demonstration.
+#[derive(Clone, Copy, Debug)]
+pub struct Plan {
+    /// Whether the user watches in the console.
+    has_console: bool,
+    /// Time from one record of a producer to its next, so that the whole can be checked in time.
+    pace: Duration,
+    /// How often the leader is killed.
+    kills: usize,
+    /// The time before a kill, after it, and after the restart.
+    calm: Duration,
+    without_leader: Duration,
+    returned: Duration,
+    /// What all of it takes, as far as it can be known.
+    whole: Duration,
+}
+
+impl Plan {
+    /// For the terminal: one kill, in 20 seconds.
+    pub const TERMINAL: Plan = Plan {
+        has_console: false,
+        pace: Duration::from_micros(200),
+        kills: 1,
+        calm: Duration::from_secs(3),
+        without_leader: Duration::from_secs(5),
+        returned: Duration::from_secs(2),
+        whole: Duration::from_secs(20),
+    };
+
+    /// For the console: slow enough to follow, and the broker leads again before each kill.
+    pub const CONSOLE: Plan = Plan {
+        has_console: true,
+        pace: Duration::from_millis(4),
+        kills: 8,
+        calm: Duration::from_secs(15),
+        without_leader: Duration::from_secs(10),
+        returned: Duration::from_secs(10),
+        whole: Duration::from_secs(290),
+    };
+
+    /// The demonstration ends after this time, whatever happens.
+    pub fn limit(&self) -> Duration {
+        self.whole * 3 / 2
+    }
+}
 
 /// Why the demonstration cannot be shown to its end.
 #[derive(Debug, thiserror::Error)]
@@ -93,6 +130,7 @@ pub struct Summary {
 
 /// The demonstration while it runs.
 struct Demo {
+    plan: Plan,
     brokers: Brokers,
     states: BTreeMap<u32, BrokerState>,
     cut: Option<(u32, u32)>,
@@ -104,14 +142,15 @@ struct Demo {
     rates: Vec<(Instant, u64)>,
 }
 
-/// Runs the demonstration with brokers of this binary, which ends after `limit` at the latest.
+/// Runs the demonstration with brokers of this binary.
 ///
 /// # Errors
 /// What kept it from coming to its end; whether the cluster kept its promises tells the summary.
-pub async fn run(binary: PathBuf, limit: Duration) -> Result<Summary, DemoError> {
+pub async fn run(binary: PathBuf, plan: Plan) -> Result<Summary, DemoError> {
+    let limit = plan.limit();
     let mut scratch = Scratch::new()?;
     // The brokers end before their directory does.
-    let played = timeout(limit, play(binary, scratch.path().into())).await;
+    let played = timeout(limit, play(binary, scratch.path().into(), plan)).await;
     let mut summary = played.map_err(|_| DemoError::Late(limit))??;
     if !summary.report.is_clean() {
         scratch.keep();
@@ -120,10 +159,11 @@ pub async fn run(binary: PathBuf, limit: Duration) -> Result<Summary, DemoError>
     Ok(summary)
 }
 
-async fn play(binary: PathBuf, directory: PathBuf) -> Result<Summary, DemoError> {
+async fn play(binary: PathBuf, directory: PathBuf, plan: Plan) -> Result<Summary, DemoError> {
     let started = Instant::now();
     let setup = Setup { binary, directory, broker_count: BROKERS, args: Vec::new() };
     let mut demo = Demo {
+        plan,
         brokers: Brokers::prepare(setup)?,
         states: BTreeMap::new(),
         cut: None,
@@ -156,18 +196,16 @@ impl Demo {
     ) -> Result<(Report, Duration, Duration), DemoError> {
         let mut workload = self.workload().await?;
         self.tell("three idempotent producers write and one consumer reads");
-        self.watch(CALM).await;
-
+        let plan = self.plan;
         let victim = leader(client).await?;
-        self.tell(&format!("kill -9 of broker {victim}, which leads partition 0"));
-        let killed = Instant::now();
-        self.brokers.kill(victim);
-        self.states.insert(victim, BrokerState::Killed);
-        self.watch(WITHOUT_LEADER).await;
-        let returned = Instant::now();
-        self.tell(&format!("broker {victim} is restarted"));
-        self.start(&[victim]).await?;
-        self.watch(RETURNED).await;
+        if let Some(address) = self.brokers.http(victim % BROKERS + 1).filter(|_| plan.has_console)
+        {
+            self.tell(&format!("open http://{address}/console/ to watch; Ctrl-C ends the demo"));
+        }
+        let (killed, returned) = self.kill_and_restart(victim).await?;
+        for _ in 1..plan.kills {
+            self.kill_and_restart(victim).await?;
+        }
 
         let one = leader(client).await?;
         let other = if one == BROKERS { 1 } else { one + 1 };
@@ -190,6 +228,21 @@ impl Demo {
         Ok((judgement.report, failover.unwrap_or_default(), silent.unwrap_or_default()))
     }
 
+    /// Returns when the broker was killed, and when it was started again.
+    async fn kill_and_restart(&mut self, victim: u32) -> Result<(Instant, Instant), DemoError> {
+        self.watch(self.plan.calm).await;
+        self.tell(&format!("kill -9 of broker {victim}, which leads partition 0"));
+        let killed = Instant::now();
+        self.brokers.kill(victim);
+        self.states.insert(victim, BrokerState::Killed);
+        self.watch(self.plan.without_leader).await;
+        let returned = Instant::now();
+        self.tell(&format!("broker {victim} is restarted"));
+        self.start(&[victim]).await?;
+        self.watch(self.plan.returned).await;
+        Ok((killed, returned))
+    }
+
     async fn workload(&mut self) -> Result<Workload, DemoError> {
         let partitions = Partitions::of([(TOPIC, PARTITIONS)]);
         let mut workload = Workload::new(self.brokers.bootstrap(), partitions.clone());
@@ -199,7 +252,7 @@ impl Demo {
                 targets: vec![target],
                 value_size: VALUE_SIZE,
                 in_flight: IN_FLIGHT,
-                pace: Some(PACE),
+                pace: Some(self.plan.pace),
             };
             let config = ProducerConfig::default();
             workload.add_sender(Guarantee::Exact, config, load).await?;
@@ -254,7 +307,7 @@ impl Demo {
             .map(|(node, state)| (*node, self.brokers.kafka(*node).to_string(), *state));
         let picture = Picture {
             elapsed: now - self.started,
-            whole: WHOLE,
+            whole: self.plan.whole,
             brokers: brokers.collect(),
             cut: self.cut,
             partitions: self.view.borrow().clone(),
