@@ -151,7 +151,23 @@ impl Consumer {
         for fetched in paused.into_iter().rev() {
             self.ready.push_front(fetched);
         }
+        if records.is_empty() && self.buffered_size >= self.config.max_buffered_size {
+            self.evict_paused();
+        }
         result.map(|()| records)
+    }
+
+    /// Frees a buffer that paused partitions have filled, or the others would never be fetched.
+    fn evict_paused(&mut self) {
+        if self.partitions.values().all(|position| position.is_held()) {
+            return;
+        }
+        let buffered: BTreeSet<_> = self.ready.iter().map(|it| it.partition.clone()).collect();
+        for partition in buffered {
+            if self.partitions.get(&partition).is_some_and(|position| position.is_paused) {
+                self.refetch(&partition);
+            }
+        }
     }
 
     /// Sends a fetch to every leader, or follower in its place, that has none in flight. Returns

@@ -301,6 +301,15 @@ async fn fetching_ahead_stops_at_the_configured_size() {
 
 #[tokio::test]
 async fn a_paused_partition_keeps_its_place_and_its_order() {
+    pause_in_turn(ConsumerConfig::default()).await;
+}
+
+#[tokio::test]
+async fn a_paused_partition_that_fills_the_buffer_does_not_block_the_others() {
+    pause_in_turn(ConsumerConfig::default().max_buffered_size(1)).await;
+}
+
+async fn pause_in_turn(config: ConsumerConfig) {
     let (listener, address) = Fake::bind().await;
     let fake = Fake::run(listener, move |call| {
         basics(call, &[address], &[1, 1]).unwrap_or_else(|| match call.key {
@@ -308,8 +317,7 @@ async fn a_paused_partition_keeps_its_place_and_its_order() {
             _ => fetch(call, |_, offset| Ok(batch(offset, Compression::None))),
         })
     });
-    let config = ConsumerConfig::default().max_poll_records(1);
-    let mut consumer = consumer(&fake, config, Start::Beginning).await;
+    let mut consumer = consumer(&fake, config.max_poll_records(1), Start::Beginning).await;
     let mut next = [0, 0];
     for turn in 0..200 {
         let paused = TopicPartition::new("t", (turn / 20) % 2);
