@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod_client::Error;
 use synod_client::cli::records::parse_lines;
 use synod_client::producer::{Producer, ProducerConfig, ProducerRecord, Receipt};
+use synod_client::{Cluster, Error};
 use tokio::task::coop::consume_budget;
 use tokio::time::timeout;
 
@@ -39,18 +39,23 @@ pub(crate) async fn produce(
     }
     let cluster = request.cluster().await?;
     let producer = request.client()?.producer(cluster.clone())?;
-    if timeout(TOPIC_TIMEOUT, cluster.topic(topic, true)).await.ok().transpose()?.is_none() {
-        // This reports why: the topic is unknown and is not created, or no broker responds.
-        cluster.refresh_topic(topic).await?;
-    }
+    find_or_create(&cluster, topic).await?;
+    let total = records.len();
     let (receipts, failure) = write(&producer, records).await;
     let Some((line, error)) = failure else { return Ok(receipts) };
     // Some errors close a producer.
     request.client()?.discard_producer();
     let mut problem = Problem::from(error);
     let (reason, count) = (&problem.message, receipts.len());
-    problem.message = format!("line {line}: {reason}; {count} other records were written");
+    problem.message = format!("line {line}: {reason}; records written: {count} of {total}");
     Err(problem)
+}
+
+/// The shared producer would not notice that the topic was deleted or has more partitions.
+async fn find_or_create(cluster: &Cluster, topic: &str) -> Result<(), Error> {
+    let Err(error) = cluster.refresh_topic(topic).await else { return Ok(()) };
+    // A cluster that does not create topics keeps reporting an unknown one.
+    timeout(TOPIC_TIMEOUT, cluster.topic(topic, true)).await.unwrap_or(Err(error)).map(drop)
 }
 
 /// The receipts of the records that were written, and the first line that failed.

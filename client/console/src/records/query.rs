@@ -1,6 +1,7 @@
 //! The parameters that select records. Pages and the API take the same ones.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -29,6 +30,8 @@ pub(crate) struct Query {
     pub(crate) until: Option<Start>,
     pub(crate) cursor: Option<Cursor>,
     pub(crate) follow: bool,
+    /// Lowers the limit of the bytes that a search examines.
+    pub(crate) max_bytes: Option<NonZeroU64>,
     pub(crate) isolation: Isolation,
     pub(crate) filter: Arc<Filter>,
     /// Set if records are decoded.
@@ -37,8 +40,8 @@ pub(crate) struct Query {
 
 impl Query {
     /// The parameters besides those of [`Filter::KINDS`].
-    pub(crate) const PARAMETERS: [&str; 7] =
-        ["partition", "offset", "until", "cursor", "follow", "isolation", "decode"];
+    pub(crate) const PARAMETERS: [&str; 8] =
+        ["partition", "offset", "until", "cursor", "follow", "isolation", "decode", "max_bytes"];
 
     /// Pages decode records unless told otherwise, and the API only on request.
     pub(crate) async fn new(request: &Request, topic: &str) -> Result<Self, Problem> {
@@ -50,6 +53,7 @@ impl Query {
         if follow && until.is_some() {
             return Err(Problem::bad_request("'follow' and 'until' cannot be combined"));
         }
+        let max_bytes = params.number("max_bytes")?.filter(|_| !follow);
         let cursor = request.last_event_id().or(params.get("cursor")).map(Cursor::parse);
         let isolation = match params.get("isolation") {
             None | Some("read-committed") => Isolation::ReadCommitted,
@@ -73,10 +77,17 @@ impl Query {
             until,
             cursor,
             follow,
+            max_bytes,
             isolation,
             filter,
             registry,
         })
+    }
+
+    /// Drops the partitions that cannot be read now, and returns their number.
+    pub(crate) fn skip_leaderless(&mut self) -> usize {
+        let leaderless = self.topic.partitions.iter().filter(|it| it.leader.is_none());
+        leaderless.filter(|it| self.partitions.remove(&it.index)).count()
     }
 
     /// The offsets from `offset` up to `until`, limited to those that exist.

@@ -1,6 +1,7 @@
 //! Fetches ranges of offsets and keeps the records that pass the filter.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU64;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
@@ -95,7 +96,8 @@ impl Scan {
     }
 
     pub(crate) fn is_at_limit(&self) -> bool {
-        self.size >= self.limits.bytes || self.began.elapsed() >= self.limits.time
+        let max_bytes = self.query.max_bytes.map_or(u64::MAX, NonZeroU64::get);
+        self.size >= self.limits.bytes.min(max_bytes) || self.began.elapsed() >= self.limits.time
     }
 
     /// Examines the next records, and returns those that match as they are stored.

@@ -12,7 +12,7 @@ mod tail;
 use maud::{Markup, html};
 use synod_client::cluster::Partition;
 
-use crate::request::link;
+use crate::request::encoded;
 use crate::ui::{self, Page, Tone};
 
 /// One of a topic's tabs. `page` is the name of its route.
@@ -24,7 +24,7 @@ fn topic_page(name: &str, page: &str, body: Markup) -> Page {
 }
 
 fn topic_link(page: &str, name: &str) -> String {
-    link(page, &[("name", name)])
+    format!("{page}?name={}", encoded(name))
 }
 
 fn record_link(page: &str, name: &str, partition: i32, offset: i64) -> String {

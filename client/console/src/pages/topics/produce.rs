@@ -123,8 +123,9 @@ async fn write(
     let notice = html! {
         @for receipt in &receipts {
             @let (partition, offset) = (receipt.partition, receipt.offset.unwrap_or_default());
+            @let link = record_link("record", topic, partition, offset);
             p {
-                strong { "Produced " a href=(record_link("record", topic, partition, offset)) { "record " (partition) ":" (offset) } "." }
+                strong { "Produced " a href=(link) { "record " (partition) ":" (offset) } "." }
                 " The same on the command line:"
             }
         }

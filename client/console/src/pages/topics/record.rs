@@ -128,6 +128,9 @@ async fn part(
 }
 
 fn headers(record: &ConsumerRecord) -> Markup {
+    let start = |value: &Bytes| {
+        content::line(&value[..value.len().min(MAX_HEADER_SIZE)], value.len() > MAX_HEADER_SIZE)
+    };
     let hidden_count = record.headers.len().saturating_sub(MAX_HEADERS);
     html! {
         dl .facts.headers {
@@ -135,7 +138,7 @@ fn headers(record: &ConsumerRecord) -> Markup {
                 dt .mono { (ui::text(name)) }
                 dd .mono {
                     @match value {
-                        Some(it) => (content::line(&it[..it.len().min(MAX_HEADER_SIZE)], it.len() > MAX_HEADER_SIZE)),
+                        Some(value) => (start(value)),
                         None => span .muted { "null" },
                     }
                 }

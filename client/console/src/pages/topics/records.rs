@@ -22,7 +22,10 @@ const INLINE_TIME: Duration = Duration::from_millis(100);
 
 pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
     let name = request.query().required("name")?;
-    let (status, results) = match Query::new(&request, name).await {
+    let mut query = Query::new(&request, name).await;
+    let skipped_count =
+        query.as_mut().ok().filter(|it| !it.follow).map_or(0, Query::skip_leaderless);
+    let (status, results) = match query {
         Ok(query) if request.query().flag(STREAM) => return Ok(stream_of(&request, query)),
         Ok(query) if query.follow => (200, tail::start(&request, &query).await),
         Ok(query) => (200, first_results(&request, query).await),
@@ -38,7 +41,18 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
             title="Download the matching records as JSON lines" { "Export" }
         (ui::dialog(&request, "Produce a record", produce::form(&request, name, None)))
     };
-    let page = topic_page(name, "topic", html! { (search_form(&request, name)) (results) });
+    let body = html! {
+        (search_form(&request, name))
+        @if skipped_count > 0 {
+            (ui::notice(Tone::Warning, html! {
+                "Records are missing from this list: "
+                a href=(topic_link("topic-partitions", name)) { "partitions without a leader" }
+                " (" (skipped_count) ") cannot be read."
+            }))
+        }
+        (results)
+    };
+    let page = topic_page(name, "topic", body);
     Ok(Response::from(page.tools(tools)).status(status))
 }
 
@@ -166,25 +180,26 @@ fn results(request: &Request, browse: &Browse) -> Markup {
                 (running(&format!("Searched {examined}…")))
             } @else if !browse.is_complete() {
                 (ui::notice(Tone::Warning, html! { "The search reached its limit after " (examined) "." }))
+            } @else if is_search {
+                p .muted role="status" { (count) " found in " (examined) }
             }
             @if count > 0 {
                 .table { table .records {
                     (content::heading())
                     tbody { @for row in browse.rows() { (content::row(&scan.query.topic.name, row)) } }
                 } }
-            } @else if browse.is_complete() {
+            } @else if browse.is_complete() && !scan.query.partitions.is_empty() {
                 (nothing(request, &scan.query.topic.name))
             }
             @if browse.has_ended() {
                 nav .pager aria-label="Pages" {
-                    span .muted {
-                        @if is_search { (count) " found in " (examined) }
-                        @else if count > 0 { (count) " of " (format::count(browse.total)) " records" }
+                    @if !is_search && count > 0 {
+                        span .muted { (count) " of " (format::count(browse.total)) " records" }
                     }
                     @match later {
                         Some(Some(cursor)) => a .button rel="next"
                             href=(request.link_with(&[("cursor", &cursor), (STREAM, "")])) { (label) },
-                        Some(None) => span .muted { "· Choose partitions or a time to see more." },
+                        Some(None) => span .muted { "Choose partitions or a time to see more." },
                         None => {}
                     }
                 }

@@ -16,7 +16,9 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
     // Unlike the request for the settings, this one does not retry if the topic is unknown.
     admin.topic(name).await?;
     let mut entries = admin.describe_config(&ConfigResource::Topic(name.into())).await?;
-    entries.sort_by_key(|entry| (entry.source != ConfigSource::Topic, entry.name.clone()));
+    entries.sort_by_key(|it| {
+        (it.source != ConfigSource::Topic, !is_retention(&it.name), it.name.clone())
+    });
     let table = Table::new(&request, &["Setting", "Value", "Source", "#"]);
     let body = html! {
         (table.filter("Filter settings"))
@@ -51,7 +53,7 @@ fn row(request: &Request, name: &str, entry: &ConfigEntry) -> Vec<Cell> {
     };
     let shown = html! {
         span .mono { (ui::text(value)) }
-        @if let Some(amount) = amount(&entry.name, value) { " " span .muted { (amount) } }
+        @if let Some(amount) = amount(&entry.name, value) { " " span .muted { "(" (amount) ")" } }
     };
     vec![
         Cell::text(&entry.name),
@@ -63,6 +65,10 @@ fn row(request: &Request, name: &str, entry: &ConfigEntry) -> Vec<Cell> {
         },
         Cell::markup(buttons),
     ]
+}
+
+fn is_retention(setting: &str) -> bool {
+    setting.starts_with("retention.") || setting == "cleanup.policy"
 }
 
 fn value_field(value: &str) -> Markup {
@@ -89,7 +95,7 @@ pub(crate) async fn change(request: Request) -> Result<Response, Problem> {
         true => Action::new("Reset setting", command.option("unset", setting)),
         false => Action::new("Change setting", command.option("set", format!("{setting}={value}"))),
     };
-    if setting.starts_with("retention.") || setting == "cleanup.policy" {
+    if is_retention(setting) {
         action = action.destructive("Records that the new setting does not retain are deleted.");
     }
     action.run(&request, topic_link("topic-settings", name)).await
