@@ -8,6 +8,7 @@ here. Prints JSON.
 import argparse
 import html
 import json
+import math
 import re
 import statistics
 import struct
@@ -24,6 +25,12 @@ from growth import Cluster, cluster_of
 from topics import Connection, array, numbered, string
 
 OFFSET_COMMIT = (8, 2)
+
+# With ACLs and a KV store, so that every page has something to show.
+OPTIONS = (
+    "--shards 1 --kv-listen 127.0.0.1:0 --set kv.protocol=PLAINTEXT --set acl.enabled=true "
+    "--set acl.super_users=User:ANONYMOUS"
+)
 
 # Requests of each page. The first one is reported separately, because nothing is cached yet.
 PAGE_RUNS = 6
@@ -51,7 +58,8 @@ class Console:
         connection.request("POST" if body else "GET", path, body, headers)
         response = connection.getresponse()
         if response.status != 200:
-            raise SystemExit(f"{path}: status {response.status}: {response.read(2000)!r}")
+            reason = re.sub("<[^>]*>", " ", response.read().decode().rpartition("<main")[2])
+            raise SystemExit(f"{path}: status {response.status}: {reason[:500]}")
         return response
 
     def time(self, path: str) -> tuple[float, str]:
@@ -167,7 +175,12 @@ def pages_ms(console: Console) -> dict[str, dict[str, float]]:
         if not is_page or not url.path or len(names) > 3 or (url.path, names) in seen:
             continue
         seen.add((url.path, names))
-        runs = [console.time(f"/console/{link.removeprefix('./')}") for _ in range(PAGE_RUNS)]
+        try:
+            runs = [console.time(f"/console/{link.removeprefix('./')}") for _ in range(PAGE_RUNS)]
+        except SystemExit as failure:
+            progress(f"FAILED: {failure}")
+            figures[link[:100]] = {"p50": math.inf}
+            continue
         times, body = [seconds * 1000 for seconds, _ in runs], runs[-1][1]
         result = {"first": times[0], "p50": statistics.median(times[1:]), "max": max(times[1:])}
         if stream := re.search(r'<div data-stream="(topic\?[^"]*)"', body):
@@ -217,7 +230,7 @@ def main() -> None:
     arguments = parser.parse_args()
     if not 1 <= arguments.topics <= arguments.partitions:
         parser.error("--topics must be between 1 and --partitions")
-    with cluster_of(arguments.brokers, arguments.synod, arguments.dir) as cluster:
+    with cluster_of(arguments.brokers, arguments.synod, arguments.dir, OPTIONS) as cluster:
         print(json.dumps(measure(cluster, arguments), indent=2))
 
 
