@@ -4,8 +4,6 @@
 //! the audit log apply to them as to any other client. An HTTP server passes requests to
 //! [`Console::respond`]. They are handled on a thread that starts with the first of them.
 
-#![allow(dead_code)]
-
 mod action;
 mod api;
 mod app;

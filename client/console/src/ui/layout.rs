@@ -173,7 +173,7 @@ fn account(request: &Request, root: &str) -> Markup {
             }
             .row {
                 button type="button" data-theme-switch { "Theme" }
-                button type="button" popovertarget="shortcuts" { "Keys" }
+                button type="button" popovertarget="shortcuts" { "Shortcuts" }
                 span .muted { (env!("CARGO_PKG_VERSION")) }
             }
         }

@@ -66,7 +66,7 @@ impl History {
         };
         html! {
             .columns {
-                (chart("Throughput", 0, ["In", "Out"], |it| format::bytes(it as i64) + "/s"))
+                (chart("Throughput", 0, ["In", "Out"], byte_rate))
                 (chart("Records per second", 2, ["In", "Out"], |it| format::count(it.round() as i64)))
                 (chart("Produce latency", 4, ["Median", "p99"], milliseconds))
             }
@@ -123,6 +123,14 @@ fn quantile(buckets: &BTreeMap<u64, u64>, share: f64) -> f64 {
         (rank, lower) = (rank - count, upper);
     }
     f64::NAN
+}
+
+/// In decimal units, so that the axis has round numbers.
+fn byte_rate(rate: f64) -> String {
+    let units = [(1e9, "GB"), (1e6, "MB"), (1e3, "kB")];
+    let (size, unit) = units.into_iter().find(|unit| rate >= unit.0).unwrap_or((1.0, "B"));
+    let decimals = usize::from(size > 1.0 && rate < 10.0 * size);
+    format!("{:.decimals$} {unit}/s", rate / size)
 }
 
 fn milliseconds(value: f64) -> String {
