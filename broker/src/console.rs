@@ -10,6 +10,7 @@ use synod_client::security::{Mechanism, Tls};
 use synod_console::{Console, Settings};
 use synod_node::config::{ClientAuth, Config, ListenerConfig};
 use synod_server::http;
+use synod_wire::security::Protocol;
 
 /// How long a page waits for a broker that does not accept connections.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -32,6 +33,11 @@ fn settings(config: &Config, addresses: &[SocketAddr]) -> Result<Settings, Strin
     let (listener, own) = (&listeners[index], &config.console);
     let mut settings = Settings::new(client(config, listener, addresses[index])?);
     settings.mechanisms = password_mechanisms(listener);
+    // PLAIN works for every user, but without TLS it reveals the password. A KV port without TLS
+    // takes nothing else.
+    let prefers_plain = listener.protocol.has_tls()
+        || config.kv_listener().is_some_and(|it| it.protocol == Protocol::SaslPlaintext);
+    settings.mechanisms.sort_by_key(|it| (*it == Mechanism::Plain) != prefers_plain);
     settings.read_only = own.read_only;
     if let Some(url) = &own.registry_url {
         Registry::new(url).map_err(|error| format!("console.registry_url: {error}"))?;
@@ -90,11 +96,9 @@ fn reason_for_login(config: &Config, listeners: &[ListenerConfig]) -> Option<&'s
     }
 }
 
-/// With TLS, PLAIN comes first, because it works for every user. Without, it comes last.
 fn password_mechanisms(listener: &ListenerConfig) -> Vec<Mechanism> {
     let mut mechanisms = listener.sasl.mechanisms.clone();
     mechanisms.retain(|it| listener.protocol.has_sasl() && *it != Mechanism::OAuthBearer);
-    mechanisms.sort_by_key(|it| (*it == Mechanism::Plain) != listener.protocol.has_tls());
     mechanisms
 }
 
@@ -130,7 +134,7 @@ fn client(
 
 #[cfg(test)]
 mod tests {
-    use synod_wire::security::Protocol::{self, Plaintext, SaslPlaintext, Ssl};
+    use synod_wire::security::Protocol::{Plaintext, SaslPlaintext, Ssl};
 
     use super::*;
 
