@@ -81,7 +81,7 @@ pub(crate) fn notice(tone: Tone, content: Markup) -> Markup {
 }
 
 pub(crate) fn problem(problem: &Problem) -> Markup {
-    notice(Tone::Bad, html! { p .sentence { (cut(&problem.message, MESSAGE_LENGTH)) } })
+    notice(Tone::Bad, html! { p { (cut(&problem.message, MESSAGE_LENGTH)) } })
 }
 
 /// Stands in for a list that has no entries, and says what to do next.

@@ -216,6 +216,7 @@ pub(crate) fn error_page(error: &Problem, request: &Request) -> Page {
             ("Not found", "It may have been deleted, or your user may not be allowed to see it.")
         }
         502..=504 => ("The cluster does not respond", "The overview shows which brokers are down."),
+        409 => ("The request failed", ""),
         400..500 => ("Invalid request", ""),
         _ => ("Internal error", ""),
     };
