@@ -8,6 +8,7 @@ mod action;
 mod api;
 mod app;
 mod assets;
+mod attempts;
 mod guard;
 mod pages;
 mod records;

@@ -13,6 +13,7 @@ use synod_client::security::{Mechanism, Sasl};
 use synod_client::{ClientConfig, Cluster, Error};
 use tokio::sync::Mutex;
 
+use crate::attempts::Attempts;
 use crate::guard::header;
 use crate::records::producer_config;
 use crate::response::Problem;
@@ -116,13 +117,14 @@ pub(crate) struct Sessions {
     /// The client of all requests, if the console has no login.
     anonymous: Option<Rc<Client>>,
     open: RefCell<HashMap<Key, Session>>,
+    attempts: Attempts,
 }
 
 impl Sessions {
     pub(crate) fn new(settings: &Settings) -> Self {
         let anonymous =
             (!settings.needs_login()).then(|| Client::new(None, settings.client.clone()));
-        Self { anonymous, open: RefCell::default() }
+        Self { anonymous, open: RefCell::default(), attempts: Attempts::default() }
     }
 
     /// The client of the request's user, or `None` if the request does not identify one.
@@ -146,7 +148,7 @@ impl Sessions {
             self.open.borrow_mut().remove(&key);
         }
         let Key::Basic(credentials) = &key else { return Ok(None) };
-        let client = authenticate(credentials.clone(), peer, settings).await?;
+        let client = authenticate(&self.attempts, credentials.clone(), peer, settings).await?;
         self.insert(key, client.clone());
         Ok(Some(client))
     }
@@ -159,7 +161,7 @@ impl Sessions {
         credentials: Credentials,
         settings: &Settings,
     ) -> Result<String, Problem> {
-        let client = authenticate(credentials, peer, settings).await?;
+        let client = authenticate(&self.attempts, credentials, peer, settings).await?;
         let token = random_token()?;
         self.log_out(head);
         self.insert(Key::Cookie(token.clone()), client);
@@ -194,11 +196,13 @@ impl Sessions {
 /// Has the cluster check a password. A user may have credentials for only some mechanisms. The
 /// result is logged here, because the audit log has only the broker's own address.
 async fn authenticate(
+    attempts: &Attempts,
     credentials: Credentials,
     peer: IpAddr,
     settings: &Settings,
 ) -> Result<Rc<Client>, Problem> {
     let Credentials { user, password } = &credentials;
+    let attempt = attempts.begin(peer).await;
     for mechanism in &settings.mechanisms {
         let sasl = match mechanism {
             Mechanism::Plain => Sasl::plain(user, password),
@@ -209,6 +213,7 @@ async fn authenticate(
         match client.cluster().await {
             Ok(_) => {
                 tracing::info!(?user, %peer, "a user authenticated to the console");
+                attempt.succeed();
                 return Ok(client);
             }
             Err(Error::Authentication { .. } | Error::Config(_)) => {}
