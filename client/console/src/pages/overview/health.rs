@@ -23,8 +23,9 @@ const FIRST_WAIT: Duration = Duration::from_millis(100);
 /// The shortest time between two checks.
 const INTERVAL: Duration = Duration::from_millis(500);
 
-/// A check that takes longer than this no longer shows the previous result.
-const SLOW: Duration = Duration::from_secs(3);
+/// A check that takes longer than this no longer shows the previous result. The command itself
+/// gives new topics and leaders five seconds to settle.
+const SLOW: Duration = Duration::from_secs(7);
 
 /// The checks end when no page has shown them for this long.
 const IDLE: Duration = Duration::from_secs(5);
@@ -68,8 +69,7 @@ impl Check {
             Ok(cluster) => Admin::new(cluster),
             Err(error) => return drop(self.banner.send_replace(Some(failed(error.to_string())))),
         };
-        // Without --wait the command would keep a new problem to itself for some seconds.
-        let command = CommandLine::new("cluster health").option("wait", "0.001");
+        let command = CommandLine::new("cluster health");
         while self.shown.get().elapsed() < IDLE {
             let started = Instant::now();
             let mut run = std::pin::pin!(command.run(&admin));
