@@ -138,8 +138,10 @@ mod tests {
 
     use super::*;
 
+    type Change = fn(&mut Config);
+
     /// Whether users must log in, or why the console is off.
-    fn access(protocols: &[Protocol], change: fn(&mut Config)) -> Result<bool, String> {
+    fn access(protocols: &[Protocol], change: Change) -> Result<bool, String> {
         let mut config = Config::default();
         change(&mut config);
         let listener = |it: &Protocol| config.as_listener(&format!("{it:?}"), *it);
@@ -152,7 +154,7 @@ mod tests {
     fn anonymous_access_needs_loopback_and_no_authentication_anywhere() {
         assert_eq!(access(&[Plaintext], |_| {}), Ok(false));
         assert_eq!(access(&[Plaintext, SaslPlaintext], |_| {}), Ok(true));
-        let cases: [(&[Protocol], fn(&mut Config)); 6] = [
+        let cases: [(&[Protocol], Change); 6] = [
             (&[Plaintext], |it| it.http_listen = "0.0.0.0:1".parse().unwrap()),
             (&[Plaintext], |it| it.http.token_file = Some("tokens".into())),
             (&[Plaintext, Ssl], |it| it.tls.client_auth = ClientAuth::Required),

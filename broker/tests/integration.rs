@@ -8,6 +8,7 @@
 mod bad_input;
 mod chaos;
 mod client;
+mod console;
 mod differential;
 mod interop;
 mod kv;

@@ -74,9 +74,13 @@ pub(crate) fn python(requirements: &str) -> PathBuf {
 
 /// Installs kafkajs. Returns the folder that holds `node_modules`.
 pub(crate) fn node() -> PathBuf {
-    let source = drivers().join("node");
+    npm("kafkajs", &drivers().join("node"))
+}
+
+/// Installs the locked packages of a folder. Returns the folder that holds `node_modules`.
+pub(crate) fn npm(name: &str, source: &Path) -> PathBuf {
     let recipe = fs::read_to_string(source.join("package-lock.json")).expect("a lock file");
-    once("kafkajs", &recipe, |dir| {
+    once(name, &recipe, |dir| {
         for name in ["package.json", "package-lock.json"] {
             fs::copy(source.join(name), dir.join(name)).expect("package files can be copied");
         }

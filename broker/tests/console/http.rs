@@ -1,0 +1,77 @@
+//! A blocking HTTP client for the console and the API.
+
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::time::Duration;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use serde_json::Value;
+
+const TIMEOUT: Duration = Duration::from_secs(120);
+
+#[derive(Clone)]
+pub(super) struct Http {
+    address: String,
+    headers: String,
+}
+
+#[derive(Debug)]
+pub(super) struct Reply {
+    pub(super) status: u16,
+    head: String,
+    pub(super) body: String,
+}
+
+impl Http {
+    pub(super) fn new(address: &str) -> Http {
+        Http { address: address.into(), headers: String::new() }
+    }
+
+    /// A client that adds this header to each request.
+    pub(super) fn with(&self, name: &str, value: &str) -> Http {
+        Http { headers: format!("{}{name}: {value}\r\n", self.headers), ..self.clone() }
+    }
+
+    pub(super) fn as_user(&self, user: &str, password: &str) -> Http {
+        let credentials = BASE64_STANDARD.encode(format!("{user}:{password}"));
+        self.with("authorization", &format!("Basic {credentials}"))
+    }
+
+    pub(super) fn get(&self, target: &str) -> Reply {
+        self.send("GET", target, "")
+    }
+
+    /// Uses HTTP/1.0, so that the body is not chunked and ends with the connection.
+    pub(super) fn send(&self, method: &str, target: &str, body: &str) -> Reply {
+        let (Http { address, headers }, length) = (self, body.len());
+        let mut stream = TcpStream::connect(address).expect("the HTTP port is open");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
+        let request = format!(
+            "{method} {target} HTTP/1.0\r\nhost: {address}\r\n{headers}\
+             content-length: {length}\r\n\r\n{body}"
+        );
+        stream.write_all(request.as_bytes()).expect("the request is sent");
+        let mut text = String::new();
+        stream.read_to_string(&mut text).expect("a response in UTF-8");
+        let (head, body) = text.split_once("\r\n\r\n").expect("a complete head");
+        let status = head.split(' ').nth(1).and_then(|it| it.parse().ok()).expect("a status");
+        Reply { status, head: head.into(), body: body.into() }
+    }
+}
+
+impl Reply {
+    pub(super) fn header(&self, name: &str) -> Option<&str> {
+        let mut headers = self.head.lines().filter_map(|line| line.split_once(": "));
+        headers.find(|header| header.0.eq_ignore_ascii_case(name)).map(|header| header.1)
+    }
+
+    #[track_caller]
+    pub(super) fn json(&self) -> Value {
+        serde_json::from_str(&self.body).unwrap_or_else(|error| panic!("{error}: {self:?}"))
+    }
+}
+
+/// The text as a segment of a path, or as a parameter.
+pub(super) fn encoded(text: &str) -> String {
+    text.bytes().map(|byte| format!("%{byte:02X}")).collect()
+}

@@ -1,0 +1,6 @@
+//! The web console and the HTTP API.
+
+mod access;
+mod browser;
+mod http;
+mod scene;
