@@ -43,6 +43,9 @@ def linked_into(binary: Binary) -> list[Component]:
         name, version = package["name"], package["version"]
         if package["source"] and (name, version) in linked:
             texts = license_texts(Path(package["manifest_path"]).parent)
+            if not texts and package["license"] == "MIT OR Apache-2.0":
+                # Unlike the MIT licence, this text names no author, so any copy of it will do.
+                texts = {"LICENSE-APACHE": (REPOSITORY / "LICENSE").read_text()}
             expect(texts and package["license"], f"the crate {name} lacks a licence or its text")
             expression = re.sub(r" */ *", " OR ", package["license"])
             purl = f"pkg:cargo/{name}@{quote(version)}"
