@@ -60,6 +60,8 @@ const WORDINGS: [(ErrorKind, &[&str]); 5] = [
             "connection to ",
             "no response from ",
             "not delivered within ",
+            "Connection refused",
+            "the connection was lost",
             "no leader",
             "timed out",
         ],

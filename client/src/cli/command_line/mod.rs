@@ -142,14 +142,12 @@ impl CommandLine {
         let error = match result {
             Ok(Ok(())) => return Ok(output),
             Ok(Err(failure)) => CommandError::of_failure(failure),
-            Err(_) => CommandError::new(
-                ErrorKind::Unavailable,
-                format!(
-                    "synod {} did not finish within {} seconds; changes made so far remain",
-                    self.name,
-                    TIME_LIMIT.as_secs()
-                ),
-            ),
+            Err(_) => {
+                let (name, seconds) = (&self.name, TIME_LIMIT.as_secs());
+                let note = if self.effect() == Effect::Read { "" } else { "; its changes remain" };
+                let message = format!("synod {name} did not finish within {seconds} seconds{note}");
+                CommandError::new(ErrorKind::Unavailable, message)
+            }
         };
         Err(CommandError { output, ..error })
     }
