@@ -8,12 +8,12 @@ use bytes::Bytes;
 use hyper::http::request::Parts;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode, utf8_percent_encode};
 use synod_client::admin::Admin;
-use synod_client::cli::{CommandLine, CommandOutput, Effect};
+use synod_client::cli::{CommandError, CommandLine, CommandOutput, Effect};
 use synod_client::{ClientConfig, Cluster};
 
 use crate::app::App;
 use crate::response::Problem;
-use crate::sessions::{Client, Credentials};
+use crate::sessions::{Client, Credentials, Purpose};
 use crate::settings::Settings;
 use crate::ui::LIVE;
 
@@ -203,10 +203,24 @@ impl Request {
 
     /// Runs a command as the user.
     pub(crate) async fn run(&self, command: &CommandLine) -> Result<CommandOutput, Problem> {
+        Ok(self.execute(command).await??)
+    }
+
+    /// As [`Request::run`], but the inner error still has the command's partial output.
+    pub(crate) async fn execute(
+        &self,
+        command: &CommandLine,
+    ) -> Result<Result<CommandOutput, CommandError>, Problem> {
         if command.effect() != Effect::Read {
             self.settings().check_writable()?;
         }
-        Ok(command.run(&self.admin().await?).await?)
+        let purpose = match command.name().strip_prefix("cluster ") {
+            None | Some("brokers" | "connections" | "health" | "info" | "paxos") => {
+                Purpose::General
+            }
+            Some(_) => Purpose::Controller,
+        };
+        Ok(command.run(&Admin::new(self.client()?.cluster_for(purpose).await?)).await)
     }
 }
 

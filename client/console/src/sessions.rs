@@ -48,11 +48,20 @@ impl Credentials {
     }
 }
 
+/// A broker responds to the requests of a connection in order, and a controller operation waits
+/// while the majority is lost. So these operations have connections of their own.
+#[derive(Clone, Copy)]
+pub(crate) enum Purpose {
+    General,
+    Controller,
+}
+
 /// One user's Kafka client.
 pub(crate) struct Client {
     pub(crate) credentials: Option<Credentials>,
     pub(crate) config: ClientConfig,
-    cluster: Mutex<Option<Cluster>>,
+    /// By [`Purpose`].
+    clusters: [Mutex<Option<Cluster>>; 2],
     /// Shared, because each producer opens connections and leaves state on the brokers.
     producer: RefCell<Option<Producer>>,
 }
@@ -62,24 +71,28 @@ impl Client {
         Rc::new(Self {
             credentials,
             config,
-            cluster: Mutex::new(None),
+            clusters: Default::default(),
             producer: RefCell::default(),
         })
     }
 
     pub(crate) async fn cluster(self: &Rc<Self>) -> Result<Cluster, Error> {
-        if let Some(cluster) = &*self.cluster.lock().await {
+        self.cluster_for(Purpose::General).await
+    }
+
+    pub(crate) async fn cluster_for(self: &Rc<Self>, purpose: Purpose) -> Result<Cluster, Error> {
+        if let Some(cluster) = &*self.clusters[purpose as usize].lock().await {
             return Ok(cluster.clone());
         }
         // Not under the lock: while the cluster is unreachable, requests must fail side by side.
         let cluster = Cluster::connect(self.config.clone()).await?;
-        let mut shared = self.cluster.lock().await;
+        let mut shared = self.clusters[purpose as usize].lock().await;
         if shared.is_none() {
             let client = Rc::downgrade(self);
             tokio::task::spawn_local(async move {
                 tokio::time::sleep(CONNECTION_AGE).await;
                 if let Some(client) = client.upgrade() {
-                    *client.cluster.lock().await = None;
+                    *client.clusters[purpose as usize].lock().await = None;
                     client.discard_producer();
                 }
             });

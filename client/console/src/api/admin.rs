@@ -1,7 +1,7 @@
 //! Serves the administrative endpoints: turns a request into a command line, and runs it.
 
 use serde_json::{Map, Value, json};
-use synod_client::cli::{CommandError, CommandLine, CommandOutput, Effect, Parameter};
+use synod_client::cli::{CommandError, CommandLine, CommandOutput, Parameter};
 
 use super::endpoints::{ENDPOINTS, Endpoint, field_name};
 use crate::request::{Params, Request};
@@ -20,10 +20,7 @@ const WARNING_LENGTH: usize = 2000;
 pub(crate) async fn handle(request: Request) -> Result<Response, Problem> {
     let (endpoint, path) = find(request.method(), request.path())?;
     let line = command_line(endpoint, &path, request.query(), request.body())?;
-    if line.effect() != Effect::Read {
-        request.settings().check_writable()?;
-    }
-    Ok(match line.run(&request.admin().await?).await {
+    Ok(match request.execute(&line).await? {
         Ok(output) => success(output),
         // This command fails when it finds a problem, although its output is complete.
         Err(error) if endpoint.command == "cluster health" && !error.output.text.is_empty() => {
@@ -151,6 +148,8 @@ fn failure(error: CommandError) -> Response {
 
 #[cfg(test)]
 mod tests {
+    use synod_client::cli::Effect;
+
     use super::*;
 
     fn translate(method: &str, target: &str, body: &str) -> Result<String, String> {

@@ -89,7 +89,7 @@ pub(crate) async fn operate(request: Request) -> Result<Response, Problem> {
             "All replicas of the broker are copied to other brokers, and then deleted from it.",
         ),
         "maintenance" => (
-            "Start maintenance",
+            "Start maintenance of broker",
             on_broker("cluster maintenance")?,
             "The broker hands over its leaderships. Its replicas are not replaced while it is down.",
         ),
@@ -99,11 +99,14 @@ pub(crate) async fn operate(request: Request) -> Result<Response, Problem> {
             "The broker is removed from the cluster permanently.",
         ),
         "undrain" => ("Undrain broker", on_broker("cluster undrain")?, ""),
-        "end-maintenance" => ("End maintenance", on_broker("cluster maintenance")?.flag("end"), ""),
+        "end-maintenance" => {
+            ("End maintenance of broker", on_broker("cluster maintenance")?.flag("end"), "")
+        }
         other => return Err(Problem::bad_request(format!("there is no operation '{other}'"))),
     };
+    let title = form.get("broker").map_or(title.into(), |id| format!("{title} {id}"));
     let mut action = Action::new(title, line.clone());
-    if line.effect() == Effect::Destructive {
+    if line.effect() == Effect::Destructive && !Action::is_confirmed(&request) {
         let plan = View::dry_run(&request, &line).await?;
         action = action.destructive(consequence).preview(preview(&request, &plan));
     }

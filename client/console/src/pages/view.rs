@@ -21,7 +21,7 @@ impl View {
     /// Runs a command that only reads. If it fails after printing a partial result, as when a
     /// broker is down, the error becomes a warning.
     pub(super) async fn load(request: &Request, line: CommandLine) -> Result<View, Problem> {
-        let output = match line.run(&request.admin().await?).await {
+        let output = match request.execute(&line).await? {
             Ok(output) => output,
             Err(error) if error.output.text.is_empty() => return Err(error.into()),
             Err(mut error) => {
