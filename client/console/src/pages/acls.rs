@@ -43,7 +43,16 @@ fn label<'a>(labels: &[(&str, &'a str)], value: &'a str) -> &'a str {
 pub(crate) async fn list(request: Request) -> Result<Response, Problem> {
     let principal = request.params().get("principal");
     let line = principal.into_iter().fold(CommandLine::new("acl list"), CommandLine::arg);
-    let view = View::load(&request, line).await?;
+    let view = match View::load(&request, line).await {
+        Err(problem) if problem.message.ends_with("(SECURITY_DISABLED)") => {
+            let advice = html! {
+                p { "Every client may do everything. Set acl.enabled and acl.super_users on all brokers:" }
+                (ui::command("synod serve --set acl.enabled=true --set acl.super_users=User:admin"))
+            };
+            return Ok(Page::new("acls", "ACLs", ui::empty("ACLs are not enabled", advice)).into());
+        }
+        view => view?,
+    };
     let columns = ["Principal", "Permission", "Operation", "Resource", "Name", "Host", ""];
     let empty = html! {
         p { "An ACL allows or denies a principal one operation on a resource. For example:" }
