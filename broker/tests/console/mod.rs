@@ -1,6 +1,10 @@
-//! The web console and the HTTP API.
+//! The web console and the HTTP API, on live brokers.
 
 mod access;
+mod api;
 mod browser;
+mod contract;
 mod http;
+mod operations;
+mod pages;
 mod scene;

@@ -12,10 +12,11 @@ use crate::support::requests::until_ok;
 use crate::support::share::{REJECT, Worker};
 
 /// The arguments of a broker that has a KV store and keeps ACLs, but does not authenticate.
-pub(super) const ARGS: [&str; 9] = [
+pub(super) const ARGS: [&str; 10] = [
     "--kv-listen=127.0.0.1:0",
     "--set=kv.protocol=PLAINTEXT",
     "--shards=1",
+    "--set=auto_rebalance=false",
     "--set=peers.allow_unauthenticated_join=true",
     "--set=acl.enabled=true",
     "--set=acl.super_users=User:ANONYMOUS",
