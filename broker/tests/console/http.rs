@@ -1,8 +1,8 @@
 //! A blocking HTTP client for the console and the API.
 
-use std::io::{Read, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::Value;
@@ -41,8 +41,15 @@ impl Http {
         self.send("GET", target, "")
     }
 
+    /// Starts a GET whose response stays open, and waits for its status.
+    pub(super) fn open(&self, target: &str) -> Streamed {
+        let mut streamed = Streamed(BufReader::new(self.request("GET", target, "")));
+        assert!(streamed.line_with("HTTP/").ends_with("200 OK"), "{target}");
+        streamed
+    }
+
     /// Uses HTTP/1.0, so that the body is not chunked and ends with the connection.
-    pub(super) fn send(&self, method: &str, target: &str, body: &str) -> Reply {
+    fn request(&self, method: &str, target: &str, body: &str) -> TcpStream {
         let (Http { address, headers }, length) = (self, body.len());
         let mut stream = TcpStream::connect(address).expect("the HTTP port is open");
         stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
@@ -51,11 +58,29 @@ impl Http {
              content-length: {length}\r\n\r\n{body}"
         );
         stream.write_all(request.as_bytes()).expect("the request is sent");
+        stream
+    }
+
+    pub(super) fn send(&self, method: &str, target: &str, body: &str) -> Reply {
         let mut text = String::new();
-        stream.read_to_string(&mut text).expect("a response in UTF-8");
+        self.request(method, target, body).read_to_string(&mut text).expect("a response in UTF-8");
         let (head, body) = text.split_once("\r\n\r\n").expect("a complete head");
         let status = head.split(' ').nth(1).and_then(|it| it.parse().ok()).expect("a status");
         Reply { status, head: head.into(), body: body.into() }
+    }
+}
+
+/// A response that is read while it arrives.
+pub(super) struct Streamed(BufReader<TcpStream>);
+
+impl Streamed {
+    /// Skips to the next line that contains `text`.
+    pub(super) fn line_with(&mut self, text: &str) -> String {
+        // Keep-alives would reset a read timeout forever.
+        let began = Instant::now();
+        let lines = (&mut self.0).lines().map_while(Result::ok);
+        let found = lines.take_while(|_| began.elapsed() < TIMEOUT).find(|it| it.contains(text));
+        found.unwrap_or_else(|| panic!("no line with {text}"))
     }
 }
 

@@ -7,4 +7,7 @@ mod contract;
 mod http;
 mod operations;
 mod pages;
+mod records;
 mod scene;
+mod schemas;
+mod topics;

@@ -154,7 +154,7 @@ mod tests {
         for (bytes, expected) in [
             (json.as_bytes(), "JSON"),
             (&json.as_bytes()[1..], "Text"),
-            (&vec![0xff; 1 << 20], "Binary"),
+            (&vec![0xff; 1 << 20][..], "Binary"),
         ] {
             let (markup, form) = block(bytes, false);
             assert_eq!(form, expected);
