@@ -179,8 +179,10 @@ fn packages_depend_downwards_only() {
             &["synod-broker", "synod-client", "synod-log", "synod-paxos", "tokio", "tokio-util"],
         ),
         ("client/security", &["synod-broker", "synod-client", "synod-log", "synod-node", "tokio*"]),
+        ("client/schemas", &["synod-*", "tokio*", "hyper*"]),
         ("client/etcd", &["synod-*", "tokio*", "hyper*"]),
         ("client", &["synod-broker", "synod-log", "synod-node", "synod-paxos", "synod-server"]),
+        ("client/console", &["synod-broker", "synod-log", "synod-node", "synod-server"]),
         ("benches", &["synod-paxos"]),
     ] {
         let text = fs::read_to_string(root().join(package).join("Cargo.toml")).expect("a manifest");
@@ -237,7 +239,7 @@ const MODULES: [(&str, &[&str]); 4] = [
     (
         "broker/server/src/",
         &[
-            "clock limits metrics node_identity random",
+            "clock limits metrics node_identity random timeline",
             "fetch_sessions health memory share_sessions",
             "handles net",
             "security",
@@ -251,7 +253,7 @@ const MODULES: [(&str, &[&str]); 4] = [
             "run simulation",
         ],
     ),
-    ("broker/src/", &["config", "demo logging", "cli"]),
+    ("broker/src/", &["config", "console demo logging", "cli"]),
 ];
 
 #[test]

@@ -27,6 +27,7 @@ pub(crate) mod group;
 mod grouped;
 mod inquiry;
 mod pattern;
+pub(crate) mod peek;
 mod position;
 mod progress;
 mod session;
@@ -109,6 +110,13 @@ impl ConsumerRecord {
     fn new(topic: Arc<str>, partition: i32, leader_epoch: i32, record: Record) -> Self {
         let Record { offset, timestamp, key, value, headers } = record;
         Self { topic, partition, offset, leader_epoch, timestamp, key, value, headers }
+    }
+
+    /// Bytes of memory that the key, the value and the headers take.
+    pub(crate) fn size(&self) -> usize {
+        let size = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
+        let headers = self.headers.iter().map(|it| size_of_val(it) + it.0.len() + size(&it.1));
+        size(&self.key) + size(&self.value) + headers.sum::<usize>()
     }
 }
 

@@ -1,7 +1,7 @@
 //! `synod kv`.
 
 use std::ffi::OsString;
-use std::io::{self, IsTerminal, Read, Write};
+use std::io::{self, IsTerminal, Write};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
@@ -18,11 +18,12 @@ use synod_wire::size::parse_size;
 
 use super::connection::Responses;
 use super::lease::{parse_id, shown_id};
+use super::locks::{self, LocksArgs};
 use super::snapshot::{self, SnapshotCommand};
 use super::store::{Store, StoreArgs};
 use crate::cli::cluster::bytes;
 use crate::cli::output::{Failure, escaped_json, print, print_table};
-use crate::cli::stop;
+use crate::cli::{embedded, stop};
 
 /// Bytes of standard input that are read for a value: more than any broker takes.
 const VALUE_SIZE: u64 = 2 << 20;
@@ -39,6 +40,8 @@ pub enum KvCommand {
     Delete(Keys),
     /// Print each change to a key, or to the keys with a prefix
     Watch(WatchArgs),
+    /// List locks and elections with their holders and waiters
+    Locks(LocksArgs),
     /// Discard the history before a revision
     Compact(CompactArgs),
     /// List the storage quotas of key prefixes, or set one
@@ -131,7 +134,7 @@ impl Keys {
     }
 }
 
-pub(super) async fn run(command: KvCommand) -> Result<(), Failure> {
+pub(in crate::cli) async fn run(command: KvCommand) -> Result<(), Failure> {
     match command {
         KvCommand::Get(args) => get(args).await,
         KvCommand::Put(args) => put(args).await,
@@ -147,6 +150,7 @@ pub(super) async fn run(command: KvCommand) -> Result<(), Failure> {
                 print(&format!("compacted {revision}\n"))
             })
         }
+        KvCommand::Locks(args) => locks::run(args).await,
         KvCommand::Quota(args) => quota(args).await,
         KvCommand::Snapshot(command) => snapshot::run(command).await,
     }
@@ -311,11 +315,10 @@ fn as_json(version: &KeyValue) -> Value {
 }
 
 fn input() -> Result<Bytes, Failure> {
-    let mut value = Vec::new();
-    let read = io::stdin().take(VALUE_SIZE).read_to_end(&mut value);
+    let read = embedded::read_input(VALUE_SIZE);
     match read.map_err(|error| Failure::failed(format!("cannot read the value: {error}")))? {
-        size if size as u64 == VALUE_SIZE => Err(Error::REQUEST_TOO_LARGE.into()),
-        _ => Ok(value.into()),
+        value if value.len() as u64 == VALUE_SIZE => Err(Error::REQUEST_TOO_LARGE.into()),
+        value => Ok(value.into()),
     }
 }
 

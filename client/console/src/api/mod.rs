@@ -1,0 +1,6 @@
+//! The HTTP API.
+
+pub(crate) mod admin;
+mod endpoints;
+pub(crate) mod openapi;
+pub(crate) mod records;
