@@ -43,7 +43,6 @@ impl<E> Agenda<E> {
     }
 
     /// Cancels all other events.
-    #[cfg(test)]
     pub(crate) fn retain(&mut self, keep: impl Fn(&E) -> bool) {
         self.heap.retain(|Reverse(entry)| keep(&entry.event));
     }

@@ -10,6 +10,7 @@ use clap::Parser;
 use super::bug::Bug;
 use super::operator::grow;
 use super::options::Scale;
+use super::queues::fetch_from_deposed_leader;
 use super::run::{Outcome, Run};
 use super::schedule::{Schedule, calm_hour};
 use super::shrink::shrink;
@@ -289,6 +290,7 @@ fn prove(bug: Bug, scale: Scale, arguments: &Arguments) -> bool {
     let by_seed = find(bug, scale, arguments.start..arguments.start + arguments.seeds);
     let found = by_seed
         .and_then(|(seed, outcome)| Some((format!("seed {seed:4}"), outcome.violation?)))
+        .or_else(|| find_by_deposed_leader(bug))
         .or_else(|| find_by_schedule(bug));
     match found {
         Some((run, violation)) => {
@@ -318,6 +320,11 @@ pub(crate) fn find(bug: Bug, scale: Scale, seeds: std::ops::Range<u64>) -> Optio
         let found = outcome.violation.is_some() && clean.execute().violation.is_none();
         found.then_some((seed, outcome))
     })
+}
+
+fn find_by_deposed_leader(bug: Bug) -> Option<(String, Violation)> {
+    let violation = bug.is_of_queues().then(|| fetch_from_deposed_leader(Some(bug)))?.err()?;
+    fetch_from_deposed_leader(None).is_ok().then(|| ("scripted".into(), violation))
 }
 
 /// The first directed schedule that finds a planted bug of the controller.

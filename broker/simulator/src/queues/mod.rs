@@ -2,6 +2,7 @@
 //! has one, the compacted topic. Group membership is left out, because it decides only which
 //! partitions a worker fetches from.
 
+mod scripted;
 mod worker;
 
 use std::collections::BTreeSet;
@@ -14,6 +15,7 @@ use synod_node::controller::request::{
 };
 use synod_node::metadata::{MetadataImage, QUEUE_LEVEL};
 
+pub(crate) use self::scripted::fetch_from_deposed_leader;
 use self::worker::Worker;
 use super::admin::create_with;
 use super::agenda::{MS, Micros};
@@ -183,30 +185,5 @@ impl World {
         let (broker, view) = found.ok_or_else(missing)?;
         let end = self.invariants.decided.end(key);
         Log::parse([self.bytes_of(broker, key, 0, end)?], view.log().aborted_transactions(0, end))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::agenda::SECOND;
-    use crate::fault::Fault;
-    use crate::options::Options;
-
-    /// The workers stop while the dead-letter topic is missing. Then all brokers restart.
-    #[test]
-    fn dead_letters_are_written_after_a_restart_without_any_fetch() {
-        let options = Options { queues: true, ..Options::calm(3, 3) };
-        let mut world = World::of(1, options, Vec::new(), None, false);
-        world.queues.dead_topic_due = Micros::MAX;
-        world.queues.groups[0].has_dead_letters = true;
-        world.run_until(2 * SECOND).unwrap();
-        world.agenda.retain(|event| !matches!(event, Event::Work(_)));
-        world.strike(Fault::Blackout { down: 100 * MS });
-        world.queues.dead_topic_due = 0;
-        world.run_until(12 * SECOND).unwrap();
-        let rejected = world.invariants.queues[&(0, JOBS_KEY)].rejected();
-        let dead = world.read_log(DEAD_KEY).unwrap().dead_offsets("queue 0", JOBS_TOPIC).unwrap();
-        assert!(!rejected.is_empty() && rejected.is_subset(&dead), "{rejected:?}, {dead:?}");
     }
 }

@@ -62,6 +62,12 @@ impl Worker {
     pub(super) fn new(group: usize, key: PartitionKey) -> Worker {
         Worker { group, key, session: None, doing: Doing::Nothing, sent: (0, None) }
     }
+
+    /// The same worker, as if it had fetched from this process before.
+    pub(super) fn with_session(self, broker: usize, pid: Option<u64>) -> Worker {
+        let session = Session { member: "earlier member".into(), broker, pid, is_new: false };
+        Worker { session: Some(session), ..self }
+    }
 }
 
 impl World {

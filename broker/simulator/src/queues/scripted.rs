@@ -1,0 +1,81 @@
+//! Scripted runs for situations that random faults rarely produce.
+
+use super::JOBS_KEY;
+use super::worker::Worker;
+use crate::agenda::SECOND;
+use crate::bug::{Bug, Plant};
+use crate::fault::around;
+use crate::options::Options;
+use crate::violation::{Checked, Violation};
+use crate::world::{Event, World};
+
+/// Three brokers without faults.
+fn calm_world(bug: Option<Bug>) -> World {
+    let options = Options { queues: true, ..Options::calm(3, 3) };
+    World::of(1, options, Vec::new(), bug, false)
+}
+
+impl World {
+    fn stop_workers(&mut self) {
+        self.agenda.retain(|event| !matches!(event, Event::Work(_)));
+    }
+
+    fn start_worker(&mut self, index: usize, worker: Worker) {
+        self.queues.workers[index] = worker;
+        self.agenda.add(self.now, Event::Work(index));
+    }
+}
+
+/// A leader with a backlog is cut off. Its successor confirms acknowledgements of that backlog, and
+/// then a worker fetches from the old leader.
+pub(crate) fn fetch_from_deposed_leader(bug: Option<Bug>) -> Checked {
+    let _plant = Plant::new(bug);
+    let mut world = calm_world(bug);
+    // Every record ends with a confirmed acknowledgement, and none at the delivery limit.
+    let group = &mut world.queues.groups[0];
+    (group.has_dead_letters, group.delivery_limit) = (false, 200);
+    world.run_until(3 * SECOND)?;
+    world.stop_workers();
+    // From now on, workers neither stall nor crash.
+    world.healed_at = Some(world.now);
+    world.run_until(5 * SECOND)?;
+    let old = world.leader(JOBS_KEY).ok_or_else(|| Violation::new("simulator", "no leader"))?;
+    world.network.cut(&around(3, old));
+    world.run_until(8 * SECOND)?;
+    world.start_worker(0, Worker::new(0, JOBS_KEY));
+    world.run_until(10 * SECOND)?;
+    world.start_worker(1, Worker::new(0, JOBS_KEY).with_session(old, world.pid(old)));
+    world.run_until(11 * SECOND)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{DEAD_KEY, JOBS_TOPIC};
+    use super::*;
+    use crate::agenda::{MS, Micros};
+    use crate::fault::Fault;
+
+    #[test]
+    fn deposed_leader_delivers_finished_records_only_with_the_planted_bug() {
+        assert_eq!(fetch_from_deposed_leader(None), Ok(()));
+        let violation = fetch_from_deposed_leader(Bug::by_name("delivery-unconfirmed"));
+        let expected = "S26 no delivery after a confirmed acknowledgement";
+        assert_eq!(violation.map_err(|it| it.invariant), Err(expected));
+    }
+
+    /// The workers stop while the dead-letter topic is missing. Then all brokers restart.
+    #[test]
+    fn dead_letters_are_written_after_a_restart_without_any_fetch() {
+        let mut world = calm_world(None);
+        world.queues.dead_topic_due = Micros::MAX;
+        world.queues.groups[0].has_dead_letters = true;
+        world.run_until(3 * SECOND).unwrap();
+        world.stop_workers();
+        world.strike(Fault::Blackout { down: 100 * MS });
+        world.queues.dead_topic_due = 0;
+        world.run_until(15 * SECOND).unwrap();
+        let rejected = world.invariants.queues[&(0, JOBS_KEY)].rejected();
+        let dead = world.read_log(DEAD_KEY).unwrap().dead_offsets("queue 0", JOBS_TOPIC).unwrap();
+        assert!(!rejected.is_empty() && rejected.is_subset(&dead), "{rejected:?}, {dead:?}");
+    }
+}
