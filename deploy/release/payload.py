@@ -50,7 +50,7 @@ def install(binary: Binary, prefix: Path) -> None:
         # zsh loads the file at the first Tab, which the script alone would not complete.
         call = '$_comps[synod] "$@"\n' if shell == "zsh" else ""
         write(prefix / path, binary.generate("completions", shell) + call)
-    for page in REPOSITORY.glob("docs/**/*.md"):
+    for page in [*REPOSITORY.glob("docs/**/*.md"), *REPOSITORY.glob("docs/*.png")]:
         write(prefix / DOCUMENTATION / page.relative_to(REPOSITORY / "docs"), page)
     for name in ("alerts.yml", "grafana.json", "prometheus.yml", "synod.toml"):
         write(prefix / DOCUMENTATION / "examples" / name, REPOSITORY / "deploy" / name)
