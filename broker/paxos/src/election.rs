@@ -172,10 +172,10 @@ impl Election {
     /// A member has refused this one's ballot, since it has promised another.
     ///
     /// Candidates that know different voters may draw the same round. Whoever promised it to the
-    /// loser can follow nobody in it, and a lower ballot ends no leadership: so the leader goes on
-    /// to the next round.
+    /// loser can follow nobody in it, and a ballot of the same round, lower or higher, ends no
+    /// leadership: so the leader goes on to the next round.
     pub fn handle_refused(&mut self, promised: Ballot) {
-        let is_shared = promised.round == self.ballot.round && promised < self.ballot;
+        let is_shared = promised.round == self.ballot.round && promised != self.ballot;
         if is_shared && matches!(self.role, Role::Leader { .. }) && self.round == promised.round {
             self.campaign();
         }

@@ -365,3 +365,13 @@ fn a_leader_leaves_a_round_that_a_member_has_promised_to_another() {
     assert_eq!(after_refusal(7), Some(ElectionOutput::Campaign { ballot: Ballot::new(10, me) }));
     assert_eq!(after_refusal(7), None, "once is enough");
 }
+
+#[test]
+fn a_leader_leaves_a_round_in_which_a_former_voter_has_promised_a_higher_ballot() {
+    let (me, set) = (NodeId(2), ReplicaSet::new(&[NodeId(1), NodeId(2), NodeId(3)]));
+    let mut election = Election::new(ElectionConfig::new(me, set, 0), Ballot::ZERO);
+    election.handle_role(Role::Leader { ready: true, quorum: true }, Ballot::new(7, me));
+    election.handle_refused(Ballot::new(7, NodeId(4)));
+    let ballot = Ballot::new(10, me);
+    assert_eq!(election.poll_output(), Some(ElectionOutput::Campaign { ballot }));
+}
