@@ -73,8 +73,9 @@ fn seeds_that_failed_once_do_not_again() {
     // Corruption of deleted records, and a late EndTxn behind a late AddPartitionsToTxn.
     let third_party = |seed| Run { wal: true, third_party: true, ..Run::new(seed, Scale::Small) };
     all_hold([5245, 5957, 7780, 8321].map(third_party));
-    // A former voter has promised itself a higher ballot of the controller's round.
-    all_hold([Run { wal: true, queues: true, moves: true, ..Run::new(3081, Scale::Small) }]);
+    // A former voter has promised itself a higher ballot of the controller's round, and all new
+    // voters have missed the decision that added them.
+    all_hold([3081, 4020].map(|seed| Run { queues: true, ..moving(seed) }));
     all_hold(scripted.into_iter().chain(governed).chain(with_wal).chain(transacting));
 }
 

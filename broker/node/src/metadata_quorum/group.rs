@@ -129,6 +129,9 @@ impl Group {
         self.host.service_mut().handle_tick(controller);
         self.tell_unheard();
         let has_controller = !matches!(controller, Controller::Unknown);
+        if !has_controller {
+            self.tell_new_voters();
+        }
         let image = self.host.service().log().state();
         let registration = self.registering.handle_tick(image, has_controller)?;
         registration.into_iter().for_each(|it| self.host.service_mut().requests.add(it));
@@ -265,6 +268,17 @@ impl Group {
             let unheard: Vec<_> =
                 expected.filter(|it| connectivity.steady_ticks(BrokerId(it.0)) == 0).collect();
             unheard.into_iter().for_each(|node| self.send_membership(node));
+        }
+    }
+
+    /// Only new voters stand for election, and they may have missed the decision that added them.
+    /// So an outgoing voter repeats it.
+    fn tell_new_voters(&mut self) {
+        let (me, membership) = (BrokerId(self.me.0), self.memberships.kept.clone());
+        let tick = self.host.service().connectivity.tick();
+        let is_outgoing = membership.old_voters.contains(&me) && !membership.voters.contains(&me);
+        if is_outgoing && tick.is_multiple_of(BROKER_TIMEOUT_TICKS.into()) {
+            membership.voters.iter().for_each(|voter| self.send_membership(NodeId(voter.0)));
         }
     }
 
