@@ -30,17 +30,17 @@ fn after_many_records_only_a_fetch_that_cannot_be_filled_waits_for_more() {
     world.produce(&"-".repeat(47));
     assert_eq!(world.fetch("a", 500).len(), 47);
     world.produce("-");
-    assert_eq!(world.fetch("a", 500), [47]);
+    assert_eq!(world.wait("a", exactly(500)).poll(), Some(vec![47]));
     world.produce("---");
     let waiting = world.wait("b", exactly(500));
-    assert_eq!(world.fetch("c", 1), [48]);
+    assert_eq!(world.wait("c", exactly(1)).poll(), Some(vec![48]));
     world.produce("-");
     world.pass(9);
     assert_eq!(waiting.poll(), None);
     world.pass(1);
     assert_eq!(waiting.poll(), Some(vec![49, 50, 51]));
     world.produce("-");
-    assert_eq!(world.fetch("a", 500), [52]);
+    assert_eq!(world.wait("a", exactly(500)).poll(), Some(vec![52]));
 }
 
 #[test]

@@ -268,7 +268,7 @@ impl World {
     }
 
     pub(super) fn fetch_with(&mut self, member: &str, limits: FetchLimits) -> Acquired {
-        let waiting = self.wait(member, limits);
+        let waiting = self.wait(member, FetchLimits { may_wait: false, ..limits });
         waiting.fetch.close();
         waiting.response.try_recv().unwrap().pop().map(|it| it.1.unwrap()).unwrap_or_default()
     }
