@@ -179,7 +179,7 @@ def main() -> None:
     add(
         "--load-seconds",
         type=float,
-        default=70,
+        default=110,
         help="time until the first record is due",
     )
     add("--warmup", type=float, default=5, help="seconds that are reported separately")
