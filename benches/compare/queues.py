@@ -19,7 +19,15 @@ from typing import Any
 
 import java_client
 import rabbitmq
-from java_client import Client, Cluster, Figures, System, number, progress, start_cluster
+from java_client import (
+    Client,
+    Cluster,
+    Figures,
+    System,
+    number,
+    progress,
+    start_cluster,
+)
 
 BROKERS = 3
 

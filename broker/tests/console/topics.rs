@@ -102,14 +102,14 @@ fn topics_are_created_changed_and_deleted(browser: &Browser, broker: &Broker) {
 fn pages_list_each_record_once(browser: &Browser, broker: &Broker) {
     synod(broker, &["topic", "create", "ordered", "shuffled", "--partitions", "5"]);
     // Partition 0 has most records, and partition 4 has none.
-    let partition = |number: usize| if number % 4 == 0 { number / 4 % 4 } else { 0 };
+    let partition = |number: usize| if number.is_multiple_of(4) { number / 4 % 4 } else { 0 };
     let mut ends = [0; 4];
     let places = (0..400).map(partition).map(|it| (it, (ends[it], ends[it] += 1).0));
     let places: Vec<_> = places.collect();
     for (topic, stride) in [("ordered", 1), ("shuffled", 173)] {
         let line = |number: usize| {
             let timestamp = 1_700_000_000_000 + number * stride % 400;
-            let value = if number % 3 == 0 { "needle" } else { "hay" };
+            let value = if number.is_multiple_of(3) { "needle" } else { "hay" };
             json!({"partition": partition(number), "timestamp": timestamp, "value": value})
         };
         produce(&browser.0, topic, (0..400).map(line));

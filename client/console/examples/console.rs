@@ -36,11 +36,11 @@ async fn main() -> Result<(), Box<dyn Error>> {
         stream.set_nodelay(true)?;
         let console = console.clone();
         tokio::spawn(async move {
-            let respond =
-                async |request| Ok::<_, Infallible>(console.respond(request, peer.ip()).await);
-            http1::Builder::new()
-                .serve_connection(TokioIo::new(stream), service_fn(|it| respond(it)))
-                .await
+            let respond = |request| {
+                let response = console.respond(request, peer.ip());
+                async { Ok::<_, Infallible>(response.await) }
+            };
+            http1::Builder::new().serve_connection(TokioIo::new(stream), service_fn(respond)).await
         });
     }
 }
