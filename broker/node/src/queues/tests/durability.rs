@@ -136,7 +136,7 @@ fn reset_is_noticed_by_a_new_session_by_a_write_and_after_some_time() {
     world.ack("b", &[0, 1, 2], Accept);
     world.reset(2);
     world.pass(10_000);
-    assert_eq!(world.fetch("b", 9), [2]);
+    assert_eq!(world.wait("b", exactly(9)).poll(), Some(vec![2]));
 }
 
 #[test]
