@@ -8,8 +8,13 @@ use std::hash::{DefaultHasher, Hasher};
 
 const BUCKET_COUNT: u16 = 1 << 12;
 
-/// Memory of a bucket besides its entries.
-const BUCKET_SIZE: usize = 80;
+/// Entries of a full page, and the steps in which the last page of a bucket grows.
+const PAGE_COUNT: usize = 64;
+const GROWTH_COUNT: usize = 4;
+
+/// Memory of a bucket and of a page besides their entries.
+const BUCKET_SIZE: usize = 64;
+const PAGE_SIZE: usize = 40;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct IdHash {
@@ -39,6 +44,10 @@ impl Entry {
         Entry { hash, offset }
     }
 
+    fn key(&self) -> u64 {
+        u64::from_le_bytes(self.hash)
+    }
+
     fn offset(&self) -> u64 {
         let mut bytes = [0; 8];
         bytes[..6].copy_from_slice(&self.offset);
@@ -46,13 +55,58 @@ impl Entry {
     }
 }
 
+/// Entries in the order of their hashes. All pages but the last are full, and none is empty.
+///
+/// All buckets grow at the same rate. If each were one allocation, the blocks that they free would
+/// be too small for any of them, and a third of the heap would stay unused.
+#[derive(Debug, Default)]
+struct Bucket(Vec<Vec<Entry>>);
+
+impl Bucket {
+    fn count(&self) -> usize {
+        self.0.last().map_or(0, |last| (self.0.len() - 1) * PAGE_COUNT + last.len())
+    }
+
+    /// The page and the place in it where an entry is, or else where it belongs.
+    fn find(&self, key: u64) -> (usize, Result<usize, usize>) {
+        let is_before = |it: &Vec<Entry>| it.get(PAGE_COUNT - 1).is_some_and(|it| it.key() < key);
+        let page = self.0.partition_point(is_before);
+        (page, self.0.get(page).map_or(Err(0), |it| it.binary_search_by_key(&key, Entry::key)))
+    }
+
+    fn insert(&mut self, first_page: usize, mut at: usize, mut entry: Entry) {
+        if self.count().is_multiple_of(PAGE_COUNT) {
+            self.0.reserve_exact(1);
+            self.0.push(Vec::new());
+        }
+        for page in &mut self.0[first_page..] {
+            let displaced = if page.len() == PAGE_COUNT { page.pop() } else { None };
+            if page.len() == page.capacity() {
+                page.reserve_exact(GROWTH_COUNT.min(PAGE_COUNT - page.len()));
+            }
+            page.insert(at, entry);
+            (at, entry) = (0, displaced.unwrap_or(entry));
+        }
+    }
+
+    fn remove(&mut self, first_page: usize, at: usize) -> Entry {
+        let removed = self.0[first_page].remove(at);
+        for page in first_page + 1..self.0.len() {
+            let moved = self.0[page].remove(0);
+            self.0[page - 1].push(moved);
+        }
+        self.0.pop_if(|last| last.is_empty());
+        removed
+    }
+}
+
 /// Sorted buckets that grow in small steps: a hash table would need up to twice the memory, and
 /// stall the shard when it grows.
 #[derive(Debug, Default)]
 pub(super) struct Ids {
-    buckets: BTreeMap<u16, Vec<Entry>>,
+    buckets: BTreeMap<u16, Bucket>,
     count: usize,
-    capacity: usize,
+    size: usize,
     /// Where the next sweep begins.
     next_bucket: u16,
 }
@@ -63,22 +117,20 @@ impl Ids {
     }
 
     pub(super) fn size(&self) -> usize {
-        self.capacity * size_of::<Entry>() + self.buckets.len() * BUCKET_SIZE
+        self.size + self.buckets.len() * BUCKET_SIZE
     }
 
     /// Sets or removes an id's offset, and returns the previous one.
     pub(super) fn replace(&mut self, id: IdHash, offset: Option<u64>) -> Option<u64> {
-        self.edit(id.bucket, |entries| {
-            let hash = u64::from_le_bytes(id.rest);
-            let found = entries.binary_search_by_key(&hash, |it| u64::from_le_bytes(it.hash));
+        self.edit(id.bucket, |bucket| {
+            let (page, found) = bucket.find(u64::from_le_bytes(id.rest));
             match (found, offset.map(|offset| Entry::new(id.rest, offset))) {
-                (Ok(at), Some(new)) => Some(std::mem::replace(&mut entries[at], new).offset()),
-                (Ok(at), None) => Some(entries.remove(at).offset()),
+                (Ok(at), Some(new)) => {
+                    Some(std::mem::replace(&mut bucket.0[page][at], new).offset())
+                }
+                (Ok(at), None) => Some(bucket.remove(page, at).offset()),
                 (Err(at), Some(new)) => {
-                    if entries.len() == entries.capacity() {
-                        entries.reserve_exact(entries.len() / 16 + 1);
-                    }
-                    entries.insert(at, new);
+                    bucket.insert(page, at, new);
                     None
                 }
                 (Err(_), None) => None,
@@ -90,27 +142,54 @@ impl Ids {
     /// has checked.
     pub(super) fn sweep(&mut self, is_pending: impl Fn(u64) -> bool) -> usize {
         let next = self.buckets.range(self.next_bucket..).next();
-        let Some((&bucket, _)) = next.or(self.buckets.first_key_value()) else { return 0 };
-        self.next_bucket = bucket + 1;
-        self.edit(bucket, |entries| {
-            let count = entries.len();
+        let Some((&number, _)) = next.or(self.buckets.first_key_value()) else { return 0 };
+        self.next_bucket = number + 1;
+        self.edit(number, |bucket| {
+            let (count, mut entries) = (bucket.count(), std::mem::take(&mut bucket.0).concat());
             entries.retain(|entry| is_pending(entry.offset()));
+            bucket.0 = entries.chunks(PAGE_COUNT).map(<[Entry]>::to_vec).collect();
             count
         })
     }
 
-    fn edit<T>(&mut self, bucket: u16, change: impl FnOnce(&mut Vec<Entry>) -> T) -> T {
-        let entries = self.buckets.entry(bucket).or_default();
-        let (count, capacity) = (entries.len(), entries.capacity());
-        let result = change(entries);
-        if entries.capacity() > entries.len() + entries.len() / 4 {
-            entries.shrink_to_fit();
-        }
-        self.count = self.count + entries.len() - count;
-        self.capacity = self.capacity + entries.capacity() - capacity;
-        if entries.is_empty() {
-            self.buckets.remove(&bucket);
+    fn edit<T>(&mut self, number: u16, change: impl FnOnce(&mut Bucket) -> T) -> T {
+        let size_of = |bucket: &Bucket| -> usize {
+            bucket.0.iter().map(|page| PAGE_SIZE + page.capacity() * size_of::<Entry>()).sum()
+        };
+        let bucket = self.buckets.entry(number).or_default();
+        let (count, size) = (bucket.count(), size_of(bucket));
+        let result = change(bucket);
+        self.count = self.count + bucket.count() - count;
+        self.size = self.size + size_of(bucket) - size;
+        if bucket.0.is_empty() {
+            self.buckets.remove(&number);
         }
         result
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_log::random::Random;
+
+    use super::*;
+
+    #[test]
+    fn bucket_of_many_pages_behaves_like_a_map() {
+        let (mut ids, mut model, mut random) = (Ids::default(), BTreeMap::new(), Random::of(1, 0));
+        for offset in 0..20_000 {
+            let key = random.below(500);
+            let id = IdHash { bucket: 0, rest: key.to_le_bytes() };
+            let (found, expected) = match random.chance(if offset < 15_000 { 70 } else { 0 }) {
+                true => (ids.replace(id, Some(offset)), model.insert(key, offset)),
+                false => (ids.replace(id, None), model.remove(&key)),
+            };
+            if offset % 1000 == 0 {
+                ids.sweep(|offset| offset % 3 != 0);
+                model.retain(|_, offset| *offset % 3 != 0);
+            }
+            assert_eq!((found, ids.count()), (expected, model.len()), "at offset {offset}");
+        }
+        assert_eq!(ids.size(), 0);
     }
 }
