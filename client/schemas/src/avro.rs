@@ -1,236 +1,136 @@
-//! Avro's binary encoding, read with the writer's schema.
+//! Avro records as JSON. The library `apache-avro` parses the schemas and the data.
 //!
 //! A union is written as its value, bytes as base64, a decimal as a number with all its digits, and
 //! other logical types as the underlying type.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
-use serde_json::Value;
+use apache_avro::reader::datum::GenericDatumReader;
+use apache_avro::schema::{Name, ResolvedSchema};
+use apache_avro::types::Value;
+use apache_avro::{BigDecimal, Schema as Type, util};
+use serde_json::json;
 
+use crate::Source;
 use crate::json::Json;
-use crate::{Source, take_long};
 
+/// Memory for the values of one record.
+const MAX_ALLOCATION_SIZE: usize = 32 << 20;
+
+/// Deepest nesting. A union and a reference to a named type each count as a level.
+const MAX_DEPTH: usize = 64;
+
+/// Longer decimals stay bytes: converting them takes quadratic time.
+const MAX_DECIMAL_SIZE: usize = 64;
+
+/// A record type whose fields are the referenced schemas, and last the schema itself.
 #[derive(Debug)]
-pub(crate) struct Schema {
-    root: Type,
-    names: Names,
-}
-
-/// Records, enums and fixed types by their full names.
-type Names = BTreeMap<String, Type>;
-
-#[derive(Debug)]
-enum Type {
-    Null,
-    Boolean,
-    /// `int` and `long`, which have the same encoding.
-    Integer,
-    Float,
-    Double,
-    String,
-    /// `fixed` has a size, and a decimal has a scale.
-    Bytes {
-        size: Option<usize>,
-        scale: Option<u8>,
-    },
-    Enum(Vec<String>),
-    Array(Box<Type>),
-    Map(Box<Type>),
-    Union(Vec<Type>),
-    Record(Vec<(String, Type)>),
-    Named(String),
-}
+pub(crate) struct Schema(Type);
 
 impl Schema {
     pub(crate) fn parse(text: &str, references: &[Source]) -> Result<Self, String> {
-        let mut names = Names::new();
-        let mut parse_text = |text| {
-            let schema = serde_json::from_str(text).map_err(|error| error.to_string())?;
-            parse(&schema, "", &mut names)
-        };
-        for reference in references {
-            parse_text(&reference.text)?;
+        // The library has one set of limits for the process, and keeps the first.
+        util::max_allocation_bytes(MAX_ALLOCATION_SIZE);
+        util::max_decode_recursion_depth(MAX_DEPTH);
+        let mut fields = Vec::new();
+        for text in references.iter().map(|it| &*it.text).chain([text]) {
+            let mut schema = serde_json::from_str(text).map_err(text_of)?;
+            simplify(&mut schema);
+            fields.push(json!({"name": format!("schema{}", fields.len()), "type": schema}));
         }
-        Ok(Self { root: parse_text(text)?, names })
+        let all = json!({"type": "record", "name": "SynodSchemas", "fields": fields});
+        Type::parse_str(&all.to_string()).map(Self).map_err(text_of)
     }
 
     pub(crate) fn decode(&self, mut data: &[u8], json: &mut Json) -> Result<(), String> {
+        let Type::Record(all) = &self.0 else { unreachable!("it was parsed as a record") };
+        let root = &all.fields[all.fields.len() - 1].schema;
         // Confluent's serializers write a schema of plain bytes without the length.
-        if matches!(self.root, Type::Bytes { size: None, scale: None }) {
+        if matches!(root, Type::Bytes) {
             return json.bytes(data);
         }
-        self.read(&self.root, &mut data, json)?;
+        let resolved = ResolvedSchema::new(&self.0).map_err(text_of)?;
+        let names = resolved.get_names().clone();
+        let reader = GenericDatumReader::builder(root).resolved_writer_schemata(resolved);
+        let value = reader.build().and_then(|it| it.read_value(&mut data)).map_err(text_of)?;
         match data.len() {
-            0 => Ok(()),
+            0 => write(&value, root, &names, json),
             count => Err(format!("{count} bytes follow the end of the record")),
         }
     }
+}
 
-    fn read(&self, of: &Type, data: &mut &[u8], json: &mut Json) -> Result<(), String> {
-        match of {
-            Type::Null => json.literal("null"),
-            Type::Boolean => json.literal(take_array(data)? != [0]),
-            Type::Integer => json.literal(take_long(data)?),
-            Type::Float => json.float(f32::from_le_bytes(take_array(data)?)),
-            Type::Double => json.float(f64::from_le_bytes(take_array(data)?)),
-            Type::String => json.string(take_string(data)?),
-            Type::Bytes { size, scale } => {
-                let bytes = take_bytes(data, *size)?;
-                match scale.and_then(|scale| decimal(bytes, scale.into())) {
-                    Some(number) => json.literal(number),
-                    None => json.bytes(bytes),
-                }
-            }
-            Type::Enum(symbols) => json.string(take_choice::<String>(data, symbols)?),
-            Type::Union(types) => self.read(take_choice(data, types)?, data, json),
-            Type::Array(items) => {
-                json.open('[')?;
-                self.read_blocks(items, false, data, json)?;
-                json.close(']')
-            }
-            Type::Map(values) => {
-                json.open('{')?;
-                self.read_blocks(values, true, data, json)?;
-                json.close('}')
-            }
-            Type::Record(fields) => {
-                json.open('{')?;
-                for (name, of) in fields {
-                    json.key(name)?;
-                    self.read(of, data, json)?;
-                }
-                json.close('}')
-            }
-            Type::Named(name) => {
-                // Java also finds a type of the null namespace from within another namespace.
-                let found =
-                    self.names.get(name).or_else(|| self.names.get(name.rsplit('.').next()?));
-                self.read(found.ok_or_else(|| format!("unknown type {name:?}"))?, data, json)
+/// Removes default values, and logical types other than decimals. Neither affects the encoding,
+/// and the library rejects some that registries and other writers accept.
+fn simplify(schema: &mut serde_json::Value) {
+    if let Some(members) = schema.as_object_mut() {
+        members.retain(|key, it| key != "default" && (key != "logicalType" || it == "decimal"));
+        members.values_mut().for_each(simplify);
+    }
+    schema.as_array_mut().into_iter().flatten().for_each(simplify);
+}
+
+/// The type is needed only for the scale of decimals.
+fn write(
+    value: &Value,
+    of: &Type,
+    names: &HashMap<Name, &Type>,
+    json: &mut Json,
+) -> Result<(), String> {
+    match (value, of) {
+        (_, Type::Ref { name }) if names.contains_key(name) => {
+            write(value, names[name], names, json)
+        }
+        (Value::Null, _) => json.literal("null"),
+        (Value::Boolean(it), _) => json.literal(it),
+        (Value::Int(it), _) => json.literal(it),
+        (Value::Long(it), _) => json.literal(it),
+        (Value::Float(it), _) => json.float(*it),
+        (Value::Double(it), _) => json.float(*it),
+        (Value::String(text) | Value::Enum(_, text), _) => json.string(text),
+        (Value::Bytes(bytes) | Value::Fixed(_, bytes), _) => json.bytes(bytes),
+        (Value::Decimal(number), Type::Decimal(of)) => {
+            let bytes = Vec::try_from(number).map_err(text_of)?;
+            match u8::try_from(of.scale).ok().filter(|_| bytes.len() <= MAX_DECIMAL_SIZE) {
+                Some(scale) => json.literal(
+                    BigDecimal::new(number.clone().into(), scale.into()).to_plain_string(),
+                ),
+                None => json.bytes(&bytes),
             }
         }
-    }
-
-    fn read_blocks(
-        &self,
-        of: &Type,
-        has_keys: bool,
-        data: &mut &[u8],
-        json: &mut Json,
-    ) -> Result<(), String> {
-        loop {
-            let count = take_long(data)?;
-            match count {
-                0 => return Ok(()),
-                // The block's size in bytes follows.
-                ..0 => drop(take_long(data)?),
-                _ => {}
-            }
-            for _ in 0..count.unsigned_abs() {
-                if has_keys {
-                    json.key(take_string(data)?)?;
-                }
-                self.read(of, data, json)?;
-            }
+        (Value::Union(index, value), Type::Union(of)) => {
+            write(value, &of.variants()[*index as usize], names, json)
         }
-    }
-}
-
-/// The JSON parser has already limited the depth of `schema`.
-fn parse(schema: &Value, namespace: &str, names: &mut Names) -> Result<Type, String> {
-    let mut inner = |schema| parse(schema, namespace, names);
-    if let Some(types) = schema.as_array() {
-        let types: Vec<_> = types.iter().map(inner).collect::<Result<_, _>>()?;
-        return match types.iter().any(|it| matches!(it, Type::Union(_))) {
-            true => Err("a union contains a union".into()),
-            false => Ok(Type::Union(types)),
-        };
-    }
-    let kind = schema.get("type").unwrap_or(schema);
-    Ok(match kind.as_str() {
-        Some("null") => Type::Null,
-        Some("boolean") => Type::Boolean,
-        Some("int" | "long") => Type::Integer,
-        Some("float") => Type::Float,
-        Some("double") => Type::Double,
-        Some("string") => Type::String,
-        Some("bytes") => Type::Bytes { size: None, scale: scale(schema) },
-        Some("array") => Type::Array(inner(&schema["items"])?.into()),
-        Some("map") => Type::Map(inner(&schema["values"])?.into()),
-        Some("record" | "error" | "enum" | "fixed") => define(schema, namespace, names)?,
-        Some(name) => Type::Named(full_name(name, namespace)),
-        None if schema.get("type").is_some() => inner(kind)?,
-        None => return Err("a type is missing".into()),
-    })
-}
-
-/// Adds a named type to `names`, and returns a reference to it.
-fn define(schema: &Value, namespace: &str, names: &mut Names) -> Result<Type, String> {
-    let text = |value: &Value| value.as_str().map(str::to_owned).ok_or("a name is missing");
-    let list = |key| schema[key].as_array().ok_or_else(|| format!("{key:?} is missing"));
-    let name =
-        full_name(&text(&schema["name"])?, schema["namespace"].as_str().unwrap_or(namespace));
-    let namespace = name.rsplit_once('.').map_or("", |(namespace, _)| namespace);
-    let defined = if schema["type"] == "enum" {
-        Type::Enum(list("symbols")?.iter().map(text).collect::<Result<_, _>>()?)
-    } else if schema["type"] == "fixed" {
-        let size = schema["size"].as_u64().and_then(|size| size.try_into().ok());
-        Type::Bytes { size: Some(size.ok_or("\"size\" is missing")?), scale: scale(schema) }
-    } else {
-        let mut fields = Vec::new();
-        for field in list("fields")? {
-            fields.push((text(&field["name"])?, parse(&field["type"], namespace, names)?));
+        (Value::Array(items), Type::Array(of)) => {
+            json.open('[')?;
+            items.iter().try_for_each(|item| write(item, &of.items, names, json))?;
+            json.close(']')
         }
-        Type::Record(fields)
-    };
-    names.insert(name.clone(), defined);
-    Ok(Type::Named(name))
-}
-
-fn full_name(name: &str, namespace: &str) -> String {
-    match name.contains('.') || namespace.is_empty() {
-        true => name.into(),
-        false => format!("{namespace}.{name}"),
+        (Value::Map(entries), Type::Map(of)) => {
+            let sorted = BTreeMap::from_iter(entries).into_iter();
+            write_object(sorted.map(|(key, value)| (key, value, &*of.types)).collect(), names, json)
+        }
+        (Value::Record(fields), Type::Record(of)) => {
+            let fields = fields.iter().zip(&of.fields);
+            write_object(fields.map(|((key, it), of)| (key, it, &of.schema)).collect(), names, json)
+        }
+        _ => Err("a value does not fit its type".into()),
     }
 }
 
-fn scale(schema: &Value) -> Option<u8> {
-    let scale = schema["scale"].as_u64().unwrap_or(0).try_into().ok();
-    scale.filter(|_| schema["logicalType"] == "decimal")
-}
-
-/// The digits of a big-endian two's complement number, unless it has more than 128 bits.
-fn decimal(bytes: &[u8], scale: usize) -> Option<String> {
-    let mut wide = [if *bytes.first()? < 0x80 { 0 } else { 0xff }; 16];
-    wide[16_usize.checked_sub(bytes.len())?..].copy_from_slice(bytes);
-    let number = i128::from_be_bytes(wide);
-    let mut digits = format!("{:0width$}", number.unsigned_abs(), width = scale + 1);
-    if scale > 0 {
-        digits.insert(digits.len() - scale, '.');
+fn write_object(
+    members: Vec<(&String, &Value, &Type)>,
+    names: &HashMap<Name, &Type>,
+    json: &mut Json,
+) -> Result<(), String> {
+    json.open('{')?;
+    for (key, value, of) in members {
+        json.key(key)?;
+        write(value, of, names, json)?;
     }
-    Some(if number < 0 { format!("-{digits}") } else { digits })
+    json.close('}')
 }
 
-const TRUNCATED: &str = "the record ends too early";
-
-fn take_array<const N: usize>(data: &mut &[u8]) -> Result<[u8; N], String> {
-    take_bytes(data, Some(N))?.try_into().map_err(|_| TRUNCATED.into())
-}
-
-/// Takes `size` bytes, or a length and that many bytes.
-fn take_bytes<'a>(data: &mut &'a [u8], size: Option<usize>) -> Result<&'a [u8], String> {
-    let size = match size {
-        Some(size) => size,
-        None => take_long(data)?.try_into().map_err(|_| "negative length")?,
-    };
-    data.split_off(..size).ok_or_else(|| TRUNCATED.into())
-}
-
-fn take_string<'a>(data: &mut &'a [u8]) -> Result<&'a str, String> {
-    str::from_utf8(take_bytes(data, None)?).map_err(|_| "a string is not UTF-8".into())
-}
-
-fn take_choice<'a, T>(data: &mut &[u8], choices: &'a [T]) -> Result<&'a T, String> {
-    let index = take_long(data)?;
-    let choice = usize::try_from(index).ok().and_then(|index| choices.get(index));
-    choice.ok_or_else(|| format!("an enum or union has no member {index}"))
+fn text_of(error: impl ToString) -> String {
+    error.to_string()
 }

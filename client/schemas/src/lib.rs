@@ -41,7 +41,8 @@ enum Kind {
 }
 
 impl Schema {
-    /// Parses a schema of the registry's `schemaType`, given all schemas that it refers to.
+    /// Parses a schema of the registry's `schemaType`, given all schemas that it refers to. Each of
+    /// those must follow the ones that it refers to itself.
     ///
     /// # Errors
     /// Why the schema is invalid.
@@ -77,11 +78,4 @@ impl Schema {
         }
         Ok(json.into_text())
     }
-}
-
-/// Takes a zigzag-encoded integer, as in Avro's data and before a Protobuf message.
-fn take_long(data: &mut &[u8]) -> Result<i64, String> {
-    let number = prost_reflect::prost::encoding::decode_varint(data);
-    let number = number.map_err(|_| "invalid or truncated integer")?;
-    Ok((number >> 1).cast_signed() ^ -(number & 1).cast_signed())
 }

@@ -10,8 +10,8 @@ use prost_reflect::{
     ReflectMessage, Value,
 };
 
+use crate::Source;
 use crate::json::Json;
-use crate::{Source, take_long};
 
 /// The file name of the schema itself, which no import can name.
 const ROOT: &str = "(schema).proto";
@@ -146,4 +146,11 @@ fn key_text(key: &MapKey) -> String {
         MapKey::U64(key) => key.to_string(),
         MapKey::String(key) => key.clone(),
     }
+}
+
+/// Takes a zigzag-encoded integer.
+fn take_long(data: &mut &[u8]) -> Result<i64, String> {
+    let number = prost_reflect::prost::encoding::decode_varint(data);
+    let number = number.map_err(|_| "invalid or truncated integer")?;
+    Ok((number >> 1).cast_signed() ^ -(number & 1).cast_signed())
 }

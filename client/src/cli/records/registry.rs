@@ -153,22 +153,31 @@ impl Registry {
         }
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let references_of = |it: &Value| it["references"].as_array().cloned().unwrap_or_default();
-        let mut pending = if schema_type == "JSON" { Vec::new() } else { references_of(&root) };
-        let mut sources: Vec<Source> = Vec::new();
-        while let Some(reference) = pending.pop() {
+        let first = if schema_type == "JSON" { Vec::new() } else { references_of(&root) };
+        // Depth first: each schema on the path waits for its remaining references.
+        let mut path: Vec<(Option<Source>, Vec<Value>)> = vec![(None, first)];
+        let (mut names, mut sources) = (Vec::new(), Vec::new());
+        while let Some((_, pending)) = path.last_mut() {
+            let Some(reference) = pending.pop() else {
+                sources.extend(path.pop().and_then(|(source, _)| source));
+                continue;
+            };
             let (name, subject) = (text(&reference["name"]), text(&reference["subject"]));
-            if sources.iter().any(|source| source.name == name) {
+            if names.contains(&name) {
                 continue;
             }
-            if sources.len() == MAX_REFERENCES {
+            if names.len() == MAX_REFERENCES {
                 return Err(DecodeError::Invalid(format!("more than {MAX_REFERENCES} references")));
             }
+            names.push(name.clone());
             let subject = utf8_percent_encode(&subject, NON_ALPHANUMERIC);
             let version = reference["version"].as_i64().unwrap_or(-1);
-            let path = format!("/subjects/{subject}/versions/{version}?deleted=true{format}");
-            let schema = self.get(&path).await?;
-            pending.extend(references_of(&schema));
-            sources.push(Source { name, text: text(&schema["schema"]) });
+            let url = format!("/subjects/{subject}/versions/{version}?deleted=true{format}");
+            let schema = self.get(&url).await?;
+            path.push((
+                Some(Source { name, text: text(&schema["schema"]) }),
+                references_of(&schema),
+            ));
         }
         let schema = Schema::parse(&schema_type, &text(&root["schema"]), &sources);
         schema.map(Arc::new).map_err(DecodeError::Invalid)
