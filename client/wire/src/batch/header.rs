@@ -146,7 +146,7 @@ impl BatchHeader {
     /// decompression; [`BatchError::Count`] when the record count cannot be true. Errors inside
     /// single records come from the iterator.
     pub fn records(&self, body: Bytes, max_size: usize) -> Result<RecordIter, BatchError> {
-        RecordIter::new(self, self.compression()?.decompress(body, max_size)?)
+        RecordIter::new(self, self.compression()?.decompress(body, max_size)?, max_size)
     }
 
     /// The attributes for a batch of these properties.

@@ -13,6 +13,9 @@ const MIN_RECORD_SIZE: usize = 7;
 /// The smallest header: empty key, null value.
 const MIN_RECORD_HEADER_SIZE: usize = 2;
 
+/// The headers of a record may take this much memory even where batches must be smaller.
+const MIN_HEADERS_LIMIT: usize = 4 << 20;
+
 /// One record as a consumer sees it. Key, value and header values are slices of the batch (or of
 /// its decompressed form): they keep it in memory.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,11 +51,17 @@ pub struct RecordRef<'a> {
 pub struct RecordIter {
     data: Bytes,
     scan: Scan,
+    /// Most memory for the list of one record's headers. An empty header has 2 bytes in a batch.
+    max_headers_size: usize,
 }
 
 impl RecordIter {
     /// Reads `data`, the decompressed record section of the batch with this header.
-    pub(super) fn new(header: &BatchHeader, data: Bytes) -> Result<Self, BatchError> {
+    pub(super) fn new(
+        header: &BatchHeader,
+        data: Bytes,
+        max_size: usize,
+    ) -> Result<Self, BatchError> {
         let bad_count = BatchError::Count { count: header.record_count, size: data.len() };
         let Ok(count) = u32::try_from(header.record_count) else {
             return Err(bad_count);
@@ -75,7 +84,7 @@ impl RecordIter {
             base_timestamp: header.base_timestamp,
             append_time,
         };
-        Ok(Self { data, scan })
+        Ok(Self { data, scan, max_headers_size: max_size.max(MIN_HEADERS_LIMIT) })
     }
 
     /// The decompressed record section.
@@ -105,7 +114,7 @@ impl RecordIter {
         &'a mut self,
         mut header: impl FnMut(&'a str, Option<&'a [u8]>),
     ) -> Option<Result<(RecordRef<'a>, &'a [u8]), BatchError>> {
-        let Self { data, scan } = self;
+        let Self { data, scan, .. } = self;
         let data: &'a [u8] = data;
         let record =
             scan.next(data, |key, value| std::str::from_utf8(key).map(|key| header(key, value)))?;
@@ -117,13 +126,19 @@ impl Iterator for RecordIter {
     type Item = Result<Record, BatchError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let Self { data, scan } = self;
+        let Self { data, scan, max_headers_size: limit } = self;
         let owned = |slice: Option<&[u8]>| slice.map(|slice| data.slice_ref(slice));
         let mut headers = Vec::new();
         let record = scan.next(data, |key, value| {
-            headers.push((Str::from_utf8(data.slice_ref(key))?, owned(value)));
+            if size_of_val(&headers[..]) <= *limit {
+                headers.push((Str::from_utf8(data.slice_ref(key))?, owned(value)));
+            }
             Ok(())
         })?;
+        if size_of_val(&headers[..]) > *limit {
+            (scan.index, scan.position) = (scan.count, data.len());
+            return Some(Err(BatchError::TooLarge { limit: *limit }));
+        }
         Some(record.map(|RecordRef { offset, timestamp, key, value }| Record {
             offset,
             timestamp,

@@ -34,7 +34,7 @@ impl Batch {
     ) -> Result<Retained, BatchError> {
         let mut header = *self.header();
         let data = header.compression()?.decompress(self.body(), max_size)?;
-        let mut records = RecordIter::new(&header, data.clone())?;
+        let mut records = RecordIter::new(&header, data.clone(), max_size)?;
         let (mut count, mut max_timestamp) = (0, -1);
         // Nothing is copied before the first record that goes.
         let mut left: Option<BytesMut> = None;

@@ -215,3 +215,15 @@ proptest! {
         read_all(batch.freeze());
     }
 }
+
+#[test]
+fn a_record_whose_headers_would_exceed_the_size_limit_in_memory_is_an_error() {
+    let headers = vec![(Default::default(), None); 200_000];
+    let mut builder = BatchBuilder::new();
+    builder.append(&NewRecord { headers: &headers, ..NewRecord::default() }).unwrap();
+    let mut bytes = builder.build(Compression::None, ProducerStamp::NONE).unwrap();
+    let batch = Batch::split_from(&mut bytes).unwrap();
+    let read = |limit| batch.records(limit).unwrap().next().unwrap().map(|it| it.headers.len());
+    assert_eq!(read(8 << 20), Err(BatchError::TooLarge { limit: 8 << 20 }));
+    assert_eq!(read(16 << 20), Ok(200_000));
+}
