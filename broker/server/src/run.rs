@@ -79,10 +79,16 @@ type Hangup = fn() -> BoxFuture<'static, ()>;
 /// stdout when clients are served. `hangup` is called on the runtime, and waits for SIGHUP.
 /// `console` is called when the broker is ready.
 ///
+/// An inlined function is compiled with its caller, together with the futures that it reaches. The
+/// `release` profile does not optimize that package, which shortens the build. So all code on a
+/// request path must be reached through a function that is neither inlined, generic nor async.
+///
 /// # Errors
 /// See [`ServeError`]. A write or sync that fails while the broker runs ends the process at once
 /// instead, since nothing is known of what is durable any more.
+#[inline]
 pub fn run(config: Config, hangup: Hangup, console: MakeConsole) -> Result<(), ServeError> {
+    crate::api::register_rare_apis();
     limits::raise();
     let runtime = runtime::new("blocking", BLOCKING_THREADS).map_err(ServeError::Thread)?;
     runtime.block_on(serve(config, hangup, console))

@@ -39,6 +39,7 @@ pub(super) async fn with_shards<T>(
     carried_out: Vec<watch::Receiver<u64>>,
     test: impl AsyncFnOnce(&Context) -> T,
 ) -> T {
+    super::register_rare_apis();
     let config = Arc::new(config);
     let (controller, inbox) = ControllerHandle::new(8);
     let (publisher, image) = ImagePublisher::new(MetadataImage::default());

@@ -40,6 +40,7 @@ impl HttpServer {
     ///
     /// # Errors
     /// The address cannot be resolved or bound, or the system refuses a thread.
+    #[inline]
     pub fn start(
         address: &HostPort,
         metrics: Arc<Metrics>,
@@ -49,6 +50,7 @@ impl HttpServer {
     }
 
     /// As [`HttpServer::start`], with TLS and tokens.
+    #[inline]
     pub(crate) fn start_with(
         address: &HostPort,
         metrics: Arc<Metrics>,

@@ -37,6 +37,7 @@ struct Broker {
     scrapes: Arc<Semaphore>,
 }
 
+#[inline]
 pub(super) fn router(metrics: Arc<Metrics>, health: Health, security: HttpSecurity) -> Router {
     Router::new()
         .route("/", get(index))

@@ -28,8 +28,21 @@ impl KvPort {
         broker: Arc<Broker>,
         slots: ConnectionSlots,
     ) -> io::Result<KvPort> {
-        let stop = CancellationToken::new();
-        let ((begin, begun), (end, ended)) = (oneshot::channel(), oneshot::channel());
+        let (begin, begun) = oneshot::channel();
+        let port = KvPort::spawn(bound, broker, slots, begin)?;
+        match begun.await {
+            Ok(()) => Ok(port),
+            Err(error) => port.ended.await.unwrap_or(Ok(())).and(Err(io::Error::other(error))),
+        }
+    }
+
+    fn spawn(
+        bound: Bound,
+        broker: Arc<Broker>,
+        slots: ConnectionSlots,
+        begin: oneshot::Sender<()>,
+    ) -> io::Result<KvPort> {
+        let (stop, (end, ended)) = (CancellationToken::new(), oneshot::channel());
         let port = kv::Port::new(broker, bound.listener.clone(), stop.clone());
         let serve = async move {
             let socket = bound.socket()?;
@@ -41,10 +54,7 @@ impl KvPort {
             let runtime = runtime::new("blocking-kv", BLOCKING_THREADS);
             let _ = end.send(runtime.and_then(|runtime| runtime.block_on(serve)));
         })?;
-        match begun.await {
-            Ok(()) => Ok(KvPort { stop, ended }),
-            Err(error) => ended.await.unwrap_or(Ok(())).and(Err(io::Error::other(error))),
-        }
+        Ok(KvPort { stop, ended })
     }
 
     /// Sends its clients to other brokers, and answers what is in flight.
