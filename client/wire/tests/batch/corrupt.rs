@@ -7,7 +7,7 @@
 use bytes::{Bytes, BytesMut};
 use proptest::prelude::*;
 use synod_wire::batch::{
-    BatchBuilder, BatchError, Batches, CRC_START, Compression, HEADER_SIZE, NewRecord,
+    Batch, BatchBuilder, BatchError, Batches, CRC_START, Compression, HEADER_SIZE, NewRecord,
     ProducerStamp, Record, RecordRef,
 };
 
