@@ -74,9 +74,11 @@ fn corrupt_records_give_an_error_or_valid_json() {
 #[test]
 fn endless_arrays_and_deep_nesting_are_errors() {
     let nulls = r#"{"type": "array", "items": "null"}"#;
-    assert!(avro(nulls, &[0xfe, 0xff, 0xff, 0xff, 0xff, 0x7f]).unwrap_err().contains("exceeds"));
+    let error = avro(nulls, &[0xfe, 0xff, 0xff, 0xff, 0xff, 0x7f]).unwrap_err();
+    assert!(error.contains("allocate"), "{error}");
     let endless = r#"{"type": "record", "name": "A", "fields": [{"name": "a", "type": "A"}]}"#;
-    assert!(avro(endless, &[]).unwrap_err().contains("nested"));
+    let error = avro(endless, &[]).unwrap_err();
+    assert!(error.contains("recursion"), "{error}");
     let mut nested = Vec::new();
     for _ in 0..1000 {
         let mut outer = vec![10];
@@ -91,7 +93,7 @@ fn endless_arrays_and_deep_nesting_are_errors() {
 fn invalid_schemas_are_errors() {
     for (schema_type, text, reason) in [
         ("AVRO", "{", "EOF"),
-        ("AVRO", r#"{"type": "array"}"#, "type is missing"),
+        ("AVRO", r#"{"type": "array"}"#, "`items`"),
         ("AVRO", r#"{"type": "record", "name": "A"}"#, "fields"),
         ("AVRO", r#"[["null"]]"#, "union"),
         ("PROTOBUF", "syntax = \"proto3\";", "format=serialized"),
