@@ -327,6 +327,15 @@ impl ProducerStates {
         Self { states: states.collect(), clock: Clock::default() }
     }
 
+    /// Forgets the batches before `offset`, and the producers that have no other and no later
+    /// marker.
+    pub(crate) fn forget_before(&mut self, offset: u64, has_later_marker: impl Fn(i64) -> bool) {
+        self.states.retain(|id, state| {
+            state.batches.retain(|batch| batch.base_offset >= offset);
+            !state.batches.is_empty() || has_later_marker(*id)
+        });
+    }
+
     /// What a log has to know that begins at `offset`, of the batches before that these states
     /// remember, as a snapshot file; empty if that is nothing. Where it would be more than
     /// `max_size` bytes, it is of the producers that wrote last.

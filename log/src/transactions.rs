@@ -73,6 +73,11 @@ impl Transactions {
         self.markers.retain(|producer_id, _| is_known(*producer_id));
     }
 
+    /// Forgets the markers before an offset.
+    pub(crate) fn forget_markers_before(&mut self, offset: u64) {
+        self.markers.retain(|_, marker| marker.end > offset);
+    }
+
     /// Where the open transaction of a producer begins.
     pub fn first_offset(&self, producer_id: i64) -> Option<u64> {
         self.open.get(&producer_id).copied()

@@ -212,6 +212,11 @@ impl LogView {
         Marker::parse(&BatchHeader::parse(batch).ok()?, &batch[HEADER_SIZE..])
     }
 
+    /// The producers with an open transaction, and the offsets at which those begin.
+    pub fn open_transactions(&self) -> Vec<(i64, u64)> {
+        self.shared.transactions().open().collect()
+    }
+
     /// How many producers have a transaction open here.
     pub fn open_transaction_count(&self) -> usize {
         self.shared.transactions().open_count()

@@ -247,6 +247,14 @@ impl Log {
         }
     }
 
+    /// Forgets what producers wrote before an offset, because their ids are another cluster's. What
+    /// was aborted stays known.
+    pub fn forget_producers_before(&mut self, offset: u64) {
+        let mut transactions = self.shared.transactions_mut();
+        transactions.forget_markers_before(offset);
+        self.producers.forget_before(offset, |id| transactions.last_marker(id).is_some());
+    }
+
     /// Lets time pass: hears what readers found corrupt, forgets expired producers, prepares less
     /// space for a partition that is written less, and leaves a scarce descriptor to others.
     /// `now_ms` is the process's own time, which begins anywhere and never jumps.
