@@ -64,6 +64,7 @@ pub mod consumer_protocol;
 pub mod field;
 pub mod health;
 pub mod messages;
+pub mod mirror;
 pub mod modern_groups;
 pub mod offsets_topic;
 pub mod schedule;
