@@ -114,6 +114,24 @@ pub enum PlantedBug {
     DeliveredBeforeIndexed,
     /// Retention deletes pending records.
     PendingRecordExpired,
+    /// A mirrored batch keeps the source's leader epoch.
+    SourceEpochInBatch,
+    /// A copied offset keeps the source's leader epoch.
+    SourceEpochInCommit,
+    /// A mirror continues after a change of leader without comparing leader epochs.
+    DivergenceUnchecked,
+    /// A mirror appends what it had fetched before it promised to stop.
+    CopiedAfterSeal,
+    /// A promoted partition takes a local producer for a mirrored one with the same id.
+    MirroredProducersKept,
+    /// A promotion does not compare the copied ends with the source's.
+    PromotedOnStaleEnd,
+    /// A failover leaves mirrored transactions open.
+    AbortMarkersOmitted,
+    /// A mirror replaces the offsets of a group that has moved.
+    CopiedOverLiveGroup,
+    /// A mirror continues after records that the source deleted before they were copied.
+    DeletedRangeFilled,
     /// A marker that comes again ends the next transaction.
     LateMarkerObeyed,
     /// A batch may begin a transaction that its coordinator does not know of.
@@ -264,6 +282,20 @@ impl PlantedBug {
         PlantedBug::DeliveryRenumbered,
         PlantedBug::DeliveredBeforeIndexed,
         PlantedBug::PendingRecordExpired,
+    ];
+
+    /// Those that show only with a mirror.
+    #[cfg(any(test, feature = "simulator"))]
+    pub const OF_MIRRORS: [PlantedBug; 9] = [
+        PlantedBug::SourceEpochInBatch,
+        PlantedBug::SourceEpochInCommit,
+        PlantedBug::DivergenceUnchecked,
+        PlantedBug::CopiedAfterSeal,
+        PlantedBug::MirroredProducersKept,
+        PlantedBug::PromotedOnStaleEnd,
+        PlantedBug::AbortMarkersOmitted,
+        PlantedBug::CopiedOverLiveGroup,
+        PlantedBug::DeletedRangeFilled,
     ];
 
     /// Whether it shows only where producers write in transactions.

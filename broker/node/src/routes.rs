@@ -1,6 +1,7 @@
 //! The calls that a broker serves for other brokers.
 
 use crate::calls::{Append, Route};
+use crate::groups::CopyOffsets;
 use crate::groups::partition_state::{
     PeekState, ReadOffsets, ReadState, ResumeDeadLetters, WriteState,
 };
@@ -21,5 +22,6 @@ pub fn routes(kv: &Forwarder) -> Vec<Route> {
         Route::of::<PeekState>(),
         Route::of::<ReadOffsets>(),
         Route::of::<ResumeDeadLetters>(),
+        Route::of::<CopyOffsets>(),
     ]
 }

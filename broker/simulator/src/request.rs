@@ -45,6 +45,8 @@ pub(crate) fn is_definite(error: AppendError) -> bool {
         | AppendError::NoTransaction
         | AppendError::OpenTransaction
         | AppendError::Fenced
+        | AppendError::Mirrored
+        | AppendError::BeingPromoted
         | AppendError::ResourceExhausted
         | AppendError::TooManyProducers
         | AppendError::TooManySchedules

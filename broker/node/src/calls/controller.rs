@@ -12,6 +12,7 @@ use crate::limits::INTERNAL_SEGMENT_SIZE;
 use crate::metadata::internal_topics::{
     KV_TOPIC, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, coordinator_key, replication_factors,
 };
+use crate::metadata::mirror::PRODUCER_ID_RANGE;
 use crate::metadata::{AdminError, MetadataImage, TopicId};
 use crate::reply::Reply;
 use crate::state_log::NotDone;
@@ -33,8 +34,11 @@ pub(super) struct Requests {
 impl Calls {
     /// Obtains an id that no producer ever had. What a restart leaves of a block is never used.
     pub fn producer_id(&self, reply: IdReply) {
+        let range = self.image().producer_id_end() / PRODUCER_ID_RANGE;
         let mut requests = lock(&self.0.controller);
-        if let Some(id) = requests.producer_ids.next() {
+        // The first mirror moves the cluster to another range.
+        if let Some(id) = requests.producer_ids.next().filter(|id| id / PRODUCER_ID_RANGE >= range)
+        {
             drop(requests);
             // The controller allocates ids below 2^63 only.
             return reply.send(Ok(i64::try_from(id).unwrap_or(i64::MAX)));
@@ -101,11 +105,14 @@ impl Calls {
         });
     }
 
-    /// `handle` runs exactly once.
     fn ask_controller(&self, ask: Ask, handle: fn(&Calls, Result<Answer, NotDone>)) {
         let calls = self.clone();
-        let reply =
-            Reply::new(move |answer| handle(&calls, answer)).or_if_dropped(Err(NotDone::Unknown));
+        self.ask(ask, Reply::new(move |answer| handle(&calls, answer)));
+    }
+
+    /// Sends a request to the controller. `reply` gets exactly one result.
+    pub fn ask(&self, ask: Ask, reply: Reply<Result<Answer, NotDone>>) {
+        let reply = reply.or_if_dropped(Err(NotDone::Unknown));
         self.submit(0, Job::Controller(ControllerRequest { ask, reply }));
     }
 }

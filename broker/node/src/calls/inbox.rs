@@ -23,6 +23,8 @@ type Look = dyn FnOnce(Option<&Partition>) + Send;
 pub enum Job {
     Serve(PartitionKey, Box<dyn Request>),
     Append(AppendRequest),
+    /// Delete the records before an offset, if the replica leads.
+    Delete(PartitionKey, u64),
     Inspect(PartitionKey, Box<Look>),
     /// Ask a quorum whether the replica leads in this round.
     Confirm(PartitionKey, u32, Reply<bool>),

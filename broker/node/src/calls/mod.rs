@@ -179,6 +179,11 @@ impl Calls {
         self.submit(shard, Job::Append(request));
     }
 
+    /// Deletes the records before an offset, if this broker leads the partition.
+    pub fn delete_here(&self, key: PartitionKey, before: u64) {
+        self.submit(self.shard_of(key), Job::Delete(key, before));
+    }
+
     /// Runs slow work on a thread that no shard waits for.
     pub fn spawn(&self, work: impl FnOnce() + Send + 'static) {
         self.submit(0, Job::Run(Task(Box::new(work))));

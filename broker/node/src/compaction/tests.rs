@@ -20,6 +20,7 @@ const CONFIG: CompactionConfig = CompactionConfig {
     dirty_share: 0,
     lag_min: Duration::ZERO,
     lag_max: Duration::MAX,
+    delete_retention: Duration::ZERO,
     memory_size: 1 << 14,
     size_per_second: u64::MAX,
     step_size: 1_000,

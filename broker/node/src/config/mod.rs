@@ -107,6 +107,8 @@ pub struct Config {
     pub peers: PeersConfig,
     pub http: HttpConfig,
     pub console: ConsoleConfig,
+    /// Holds the files with the credentials for the sources of mirrors.
+    pub mirror_credentials_dir: PathBuf,
     pub audit: AuditConfig,
     /// What the broker says on stderr.
     pub logging: Logging,
@@ -212,6 +214,7 @@ impl Default for Config {
             },
             http: HttpConfig::default(),
             console: ConsoleConfig { enabled: true, ..ConsoleConfig::default() },
+            mirror_credentials_dir: "/etc/synod/mirrors".into(),
             audit: AuditConfig { file: None, level: LogLevel::Info, format: None },
             logging: Logging { level: LogLevel::Info, format: LogFormat::Text },
             topic_defaults: BTreeMap::new(),

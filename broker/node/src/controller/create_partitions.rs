@@ -23,6 +23,16 @@ pub fn create_partitions(
     request: &CreatePartitions,
     context: &ControllerContext,
 ) -> (Vec<MetadataRecord>, Outcomes<()>) {
+    add_partitions(image, request, None, context)
+}
+
+/// Only its own mirror adds partitions to a topic that is being copied.
+pub(super) fn add_partitions(
+    image: &MetadataImage,
+    request: &CreatePartitions,
+    mirror: Option<u64>,
+    context: &ControllerContext,
+) -> (Vec<MetadataRecord>, Outcomes<()>) {
     let mut draft = Draft::new(image);
     let mut placement = Placement::of(image);
     let mut remaining = PARTITIONS_PER_REQUEST;
@@ -34,6 +44,11 @@ pub fn create_partitions(
             if is_internal(&more.name) {
                 let message = "The number of an internal topic's partitions cannot be changed.";
                 return Err(AdminError::new(Kind::InvalidTopicName, message));
+            }
+            let copied_by = topic.mirror_state().and(topic.mirror.as_ref()).map(|it| it.mirror);
+            if copied_by != mirror {
+                let message = "The topic is a mirror; add the partitions at its source.";
+                return Err(AdminError::new(Kind::InvalidRequest, message));
             }
             let (topic_id, first) = (topic.id, topic.partitions.len());
             let added = added_count(topic, more.count)?;

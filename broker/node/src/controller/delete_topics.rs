@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::draft::Draft;
+use super::mirrors::exclusions;
 use crate::controller::request::{DeletedTopic, Outcomes, TopicRef};
 use crate::metadata::{
     MetadataImage, MetadataRecord,
@@ -23,7 +24,11 @@ pub fn delete_topics(
             let found = find(image, topic)?;
             // Named twice, once by name and once by id: the second finds nothing more to do.
             if deleted.insert(found.id) {
-                draft.add(vec![MetadataRecord::TopicDeleted { topic: found.id }])?;
+                let known = image.topic_by_id(found.id);
+                let mut records =
+                    Vec::from_iter(known.and_then(|it| exclusions(draft.image(), it)));
+                records.push(MetadataRecord::TopicDeleted { topic: found.id });
+                draft.add(records)?;
             }
             Ok(found)
         })

@@ -10,6 +10,7 @@ use synod_wire::messages::operate_cluster::Outlook;
 
 use super::{
     ControllerContext,
+    mirrors::{MirrorRequest, change_mirrors},
     request::{
         Admit, AdvanceReplicas, AlterConfigs, AlterSecurity, BeginControl, ChangeReplicas,
         CompactionReport, CreatePartitions, CreateTopics, CreatedTopic, DeletedTopic, ElectLeaders,
@@ -65,6 +66,8 @@ pub enum Ask {
     Operate(Operate),
     /// To note how many bytes partitions hold.
     NoteSizes(Vec<(TopicId, u32, u64)>),
+    /// To change mirrors.
+    Mirrors(MirrorRequest),
 }
 
 /// What the controller answers to an [`Ask`].
@@ -134,6 +137,7 @@ impl Ask {
             }
             Self::Admit(it) => with(super::admit(image, it, context), Answer::Admitted),
             Self::Operate(it) => with(super::operate(image, it, context), Answer::Outlook),
+            Self::Mirrors(it) => with(change_mirrors(image, it, context), Answer::Items),
             Self::Compact(it) => with(super::compact(image, it, context), Answer::Done),
             Self::ChangeReplicas(it) => {
                 with(super::change_replicas(image, it, connectivity), Answer::Items)
@@ -159,6 +163,9 @@ impl Ask {
             | Self::NoteSizes(_)
             | Self::AdvanceReplicas(_) => true,
             Self::Operate(it) => it.dry_run,
+            Self::Mirrors(it) => {
+                matches!(it, MirrorRequest::Report(_) | MirrorRequest::Complete(..))
+            }
             // Ids that nobody uses are lost, and that is all.
             Self::AllocateProducerIds(..) => true,
             Self::BeginControl(_)
@@ -191,6 +198,7 @@ impl Ask {
             | Self::AlterSecurity(_)
             | Self::Admit(_)
             | Self::Operate(_)
+            | Self::Mirrors(_)
             | Self::NoteSizes(_)
             | Self::ElectLeaders(_) => true,
         }

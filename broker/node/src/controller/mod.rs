@@ -18,6 +18,7 @@ mod handover;
 mod leadership;
 mod lifecycle;
 mod minorities;
+pub mod mirrors;
 mod operations;
 pub mod pacing;
 pub mod placement;

@@ -133,6 +133,7 @@ impl TopicService for Coordinator {
             GroupRequest::Delete(groups, reply) => self.delete(groups, reply),
             GroupRequest::Forget(forget, reply) => self.forget(forget, reply),
             GroupRequest::State(request) => self.handle_state(request),
+            GroupRequest::CopyOffsets(copy, reply) => self.copy_offsets(copy, reply),
         }
         self.run_timers();
         self.handle_answered();

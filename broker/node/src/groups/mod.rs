@@ -17,6 +17,7 @@ mod config;
 mod consumer_protocol;
 mod context;
 mod coordinator;
+mod copied_offsets;
 mod counters;
 mod error;
 mod group;
@@ -38,6 +39,7 @@ mod tests;
 mod timers;
 
 pub use coordinator::Coordinator;
+pub use copied_offsets::{CopyOffsets, CopyOutcome, SourceOffset};
 pub use counters::{CompletedRebalance, GroupCounters, RebalanceCounter};
 pub use error::GroupError;
 pub use modern::{ASSIGNORS, GroupType, ModernGroup, Partition};

@@ -40,6 +40,8 @@ pub struct CommittedOffset {
     pub topic_id: Uuid,
     /// While it waits for the end of a transaction: markers up to this number end earlier ones.
     pub last_marker: u64,
+    /// Positive if a mirror has copied it. Such an offset does not expire.
+    pub copy_number: u64,
 }
 
 /// A classic group as of its generation.
@@ -230,7 +232,8 @@ fn offset_value(offset: &CommittedOffset) -> OffsetCommitValue {
         commit_timestamp: offset.commit_ms,
         expire_timestamp: offset.expire_ms.unwrap_or(-1),
         topic_id: offset.topic_id,
-        synod: offset.last_marker.cast_signed(),
+        // At most one of the two is set.
+        synod: offset.last_marker.cast_signed() - offset.copy_number.cast_signed(),
     }
 }
 
@@ -242,7 +245,8 @@ fn committed(value: &OffsetCommitValue) -> CommittedOffset {
         commit_ms: value.commit_timestamp,
         expire_ms: Some(value.expire_timestamp).filter(|time| *time != -1),
         topic_id: value.topic_id,
-        last_marker: value.synod.cast_unsigned(),
+        last_marker: value.synod.max(0).unsigned_abs(),
+        copy_number: value.synod.min(0).unsigned_abs(),
     }
 }
 

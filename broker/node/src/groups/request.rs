@@ -10,6 +10,7 @@ use bytes::Bytes;
 use synod_wire::Str;
 use synod_wire::modern_groups::TopicPartitions;
 
+use super::copied_offsets::{CopyOffsets, CopyOutcome};
 use super::error::GroupError;
 use super::modern::{GroupType, ModernGroup, Partition};
 use super::partition_state::StateRequest;
@@ -52,6 +53,8 @@ pub enum GroupRequest {
     Forget(Forget, Reply<Result<Vec<Result<(), GroupError>>, GroupError>>),
     /// Reads or changes the stored states of partitions.
     State(StateRequest),
+    /// Stores offsets that a mirror has read from its source.
+    CopyOffsets(CopyOffsets, Reply<Result<CopyOutcome, GroupError>>),
 }
 
 impl GroupRequest {
@@ -73,6 +76,7 @@ impl GroupRequest {
             Self::Delete(_, reply) => reply.send(Err(error)),
             Self::Forget(_, reply) => reply.send(Err(error)),
             Self::State(request) => request.refuse(error),
+            Self::CopyOffsets(_, reply) => reply.send(Err(error)),
         }
     }
 }

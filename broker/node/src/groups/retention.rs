@@ -147,6 +147,7 @@ fn expire(
     let is_old = |topic: &Str, offset: &CommittedOffset| {
         let since_ms = match age {
             Age::None => return false,
+            _ if offset.copy_number > 0 => return false,
             Age::SinceCommit(used) if used.contains(topic) => return false,
             Age::SinceCommit(_) => offset.commit_ms,
             Age::SinceEmpty => match modern_since {

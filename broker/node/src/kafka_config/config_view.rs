@@ -396,10 +396,12 @@ mod tests {
             timestamp_before_max: Duration::from_millis(i64::MAX as u64),
             timestamp_after_max: Duration::from_secs(3600),
             producer_expiration: Duration::from_secs(86_400),
+            mirror: None,
             compaction: crate::kafka_config::CompactionConfig {
                 dirty_share: 500_000,
                 lag_min: Duration::ZERO,
                 lag_max: Duration::from_millis(i64::MAX as u64),
+                delete_retention: Duration::from_secs(86_400),
                 memory_size: 128 << 20,
                 size_per_second: u64::MAX,
                 step_size: crate::limits::COMPACTION_STEP_SIZE,

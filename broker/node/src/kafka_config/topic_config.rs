@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use synod_wire::batch::Compression;
+use synod_wire::mirror::MirrorState;
 
 use crate::limits::{COMPACTION_STEP_SIZE, INTERNAL_SEGMENT_SIZE};
 
@@ -50,6 +51,8 @@ pub struct TopicConfig {
     pub fence_lock: Option<Arc<str>>,
     /// The topic to which records are appended when they are due.
     pub schedule_target: Option<Arc<str>>,
+    /// Set while only a mirror may append.
+    pub mirror: Option<MirrorState>,
     /// How fast this broker feeds new replicas.
     pub giving: CopyRate,
     /// How fast it copies for its own.
@@ -74,6 +77,8 @@ pub struct CompactionConfig {
     pub lag_min: Duration,
     /// The greatest age of one that did not yet.
     pub lag_max: Duration,
+    /// For how long tombstones are kept.
+    pub delete_retention: Duration,
     /// Most bytes of memory for keys: the broker's setting.
     pub memory_size: usize,
     /// Most bytes that are read and written in a second: the broker's setting.
@@ -138,6 +143,7 @@ impl TopicConfig {
             ),
             fence_lock: Some(text("fence.lock")).filter(|it| !it.is_empty()).map(Arc::from),
             schedule_target: schedule_target.map(Arc::from),
+            mirror: topic.mirror_state(),
             giving: rate(
                 "leader.replication.throttled.replicas",
                 "leader.replication.throttled.rate",
@@ -150,6 +156,7 @@ impl TopicConfig {
                 dirty_share: (share_of("min.cleanable.dirty.ratio", topic, view) * 1e6) as u32,
                 lag_min: millis("min.compaction.lag.ms"),
                 lag_max: millis("max.compaction.lag.ms"),
+                delete_retention: millis("delete.retention.ms"),
                 memory_size: usize::try_from(
                     view.changeable_number("log.cleaner.dedupe.buffer.size"),
                 )

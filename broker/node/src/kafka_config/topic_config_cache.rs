@@ -23,7 +23,7 @@ impl TopicConfigCache {
     /// The same value as [`TopicConfig::new`].
     pub fn get(&mut self, topic: &TopicImage, view: &ConfigView<'_>) -> Arc<TopicConfig> {
         let compute = || Arc::new(TopicConfig::new(topic, view));
-        if is_internal(&topic.name) {
+        if is_internal(&topic.name) || topic.mirror_state().is_some() {
             return compute();
         }
         let scopes = [ConfigScope::Broker(view.broker), ConfigScope::AllBrokers];

@@ -7,6 +7,7 @@
 mod brokers;
 mod group_configs;
 mod loads;
+mod mirrors;
 mod salvage;
 mod state_machine;
 
@@ -24,6 +25,7 @@ use self::loads::Loads;
 pub use self::salvage::Salvage;
 pub use super::broker_image::BrokerImage;
 use super::membership::Membership;
+use super::mirror::{Mirror, MirroredPartition, MirroredTopic};
 use super::{
     CompactionImage, METADATA_TOPIC, ReplicaChange, TopicMap,
     ids::{BrokerId, TopicId},
@@ -50,6 +52,7 @@ pub struct MetadataImage {
     broker_configs: Arc<BTreeMap<BrokerId, ConfigMap>>,
     default_configs: Arc<ConfigMap>,
     groups: GroupConfigs,
+    mirrors: Arc<Vec<Arc<Mirror>>>,
     security: SecurityImage,
     version: u16,
     membership: Option<Arc<Membership>>,
@@ -75,6 +78,9 @@ pub struct TopicImage {
     pub partitions: Vec<PartitionImage>,
     /// The settings that it overrides.
     pub configs: ConfigMap,
+    /// Set if it is or was copied from another cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mirror: Option<Arc<MirroredTopic>>,
 }
 
 impl TopicImage {
@@ -98,6 +104,7 @@ impl TopicImage {
             name: METADATA_TOPIC.into(),
             partitions: Vec::new(),
             configs: own.into_iter().map(|(name, value)| (name.into(), value.into())).collect(),
+            mirror: None,
         }
     }
 
@@ -129,6 +136,9 @@ pub struct PartitionImage {
     /// The one of two replicas without which the other goes on, until there are two again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub absent: Option<BrokerId>,
+    /// How it is or was copied from another cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mirror: Option<Arc<MirroredPartition>>,
 }
 
 /// A record that does not follow from the records before it: a bug or a corrupt log.
@@ -375,6 +385,7 @@ impl MetadataImage {
             MetadataRecord::SnapshotBegun { cluster } => self.begin_with(cluster)?,
             MetadataRecord::TopicSnapshot { topic } => self.restore_topic(topic)?,
             MetadataRecord::SecurityChanged { change } => self.security.apply(change),
+            MetadataRecord::MirrorsChanged { change } => self.change_mirrors(change)?,
             MetadataRecord::GroupConfigured { group, configs } => self.groups.set(group, configs),
             MetadataRecord::VersionRaised { version } => self.raise_version(*version)?,
             MetadataRecord::MembershipChanged { membership } => self.set_membership(membership)?,
@@ -395,6 +406,7 @@ impl MetadataImage {
             name: Arc::clone(&name),
             partitions: Vec::new(),
             configs: ConfigMap::new(),
+            mirror: None,
         };
         self.names.insert_mut(name, id);
         self.topics.insert(id, topic);
@@ -426,6 +438,7 @@ impl MetadataImage {
             deleted: self.deleted.iter().copied().collect(),
             version: self.version,
             membership: self.membership.clone(),
+            mirrors: self.mirrors.to_vec(),
         })
     }
 
@@ -445,6 +458,7 @@ impl MetadataImage {
             deleted: Arc::new(cluster.deleted.iter().copied().collect()),
             version: cluster.version,
             membership: cluster.membership.clone(),
+            mirrors: Arc::new(cluster.mirrors.clone()),
             is_partial: true,
             ..Self::default()
         };
@@ -546,6 +560,7 @@ pub(super) fn partition_image(
         compaction: None,
         change: None,
         absent: None,
+        mirror: None,
     })
 }
 

@@ -10,6 +10,7 @@ pub mod incarnation_history_serde;
 pub mod internal_topics;
 mod kv_endpoint;
 pub mod membership;
+pub mod mirror;
 mod names;
 pub mod record;
 pub(crate) mod replica_change;
@@ -22,6 +23,8 @@ pub use image::{MetadataImage, PartitionImage, TopicImage};
 pub use internal_topics::{KV_TOPIC, is_internal};
 pub use membership::Membership;
 pub use names::{METADATA_TOPIC, learn as learn_names, named, named_all, note as note_name};
-pub use record::{GROWTH_LEVEL, LEVEL, MetadataRecord, QUEUE_LEVEL, TRANSACTION_LEVEL};
+pub use record::{
+    GROWTH_LEVEL, LEVEL, MIRROR_LEVEL, MetadataRecord, QUEUE_LEVEL, TRANSACTION_LEVEL,
+};
 pub use replica_change::ReplicaChange;
 pub use topic_map::TopicMap;

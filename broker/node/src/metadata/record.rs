@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use super::ids::{BrokerId, IncarnationId, TopicId};
 use super::image::{BrokerImage, ConfigMap, TopicImage};
 use super::membership::Membership;
+use super::mirror::{Mirror, MirrorChange};
 use super::replica_change::ReplicaChange;
 use crate::security::Change;
 
@@ -222,6 +223,8 @@ pub enum MetadataRecord {
     },
     /// A group has exactly these configs from now on. Snapshots repeat it.
     GroupConfigured { group: String, configs: ConfigMap },
+    /// A mirror, or a topic or partition that it copies, has changed.
+    MirrorsChanged { change: Box<MirrorChange> },
 }
 
 impl From<Membership> for MetadataRecord {
@@ -233,6 +236,12 @@ impl From<Membership> for MetadataRecord {
 impl From<Change> for MetadataRecord {
     fn from(change: Change) -> Self {
         Self::SecurityChanged { change: Box::new(change) }
+    }
+}
+
+impl From<MirrorChange> for MetadataRecord {
+    fn from(change: MirrorChange) -> Self {
+        Self::MirrorsChanged { change: Box::new(change) }
     }
 }
 
@@ -262,6 +271,9 @@ pub const RECOVERY_LEVEL: u16 = 6;
 /// From this level on there are group configs, the consumer protocol, share groups and schedules.
 pub const QUEUE_LEVEL: u16 = 7;
 
+/// From this level on there are mirrors.
+pub const MIRROR_LEVEL: u16 = 7;
+
 /// The cluster without its topics, as a snapshot has it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterSnapshot {
@@ -288,6 +300,9 @@ pub struct ClusterSnapshot {
     /// The brokers, unless they are the founders.
     #[serde(rename = "roster", default, skip_serializing_if = "Option::is_none")]
     pub membership: Option<Arc<Membership>>,
+    /// The mirrors.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub mirrors: Vec<Arc<Mirror>>,
 }
 
 fn is_zero(number: &u64) -> bool {
@@ -352,7 +367,7 @@ pub enum MetadataDecodeError {
 }
 
 /// Names of all kinds, to tell a newer kind from a corrupt record.
-const KINDS: [&str; 24] = [
+const KINDS: [&str; 25] = [
     "cluster_formed",
     "controller_elected",
     "broker_registered",
@@ -377,6 +392,7 @@ const KINDS: [&str; 24] = [
     "version_raised",
     "roster_changed",
     "group_configured",
+    "mirrors_changed",
 ];
 
 impl MetadataRecord {
@@ -406,184 +422,4 @@ impl MetadataRecord {
 }
 
 #[cfg(test)]
-mod tests {
-    use synod_wire::security::ScramMechanism::Sha256;
-
-    use std::collections::BTreeMap;
-
-    use super::*;
-    use crate::metadata::PartitionImage;
-
-    fn topic() -> TopicId {
-        TopicId::from_bytes(*b"0123456789abcdef")
-    }
-
-    fn topic_image(configs: BTreeMap<String, String>) -> TopicImage {
-        let leader = BrokerId(1);
-        let replicas = [leader].into();
-        let partition = PartitionImage {
-            absent: None,
-            replicas,
-            leader,
-            round: 2,
-            since: 6,
-            compaction: None,
-            change: None,
-        };
-        TopicImage { id: topic(), name: "t".into(), partitions: vec![partition], configs }
-    }
-
-    fn cluster_snapshot(endpoints: &[Endpoint], config: (String, String)) -> ClusterSnapshot {
-        let (topic, broker) = (topic(), BrokerId(1));
-        ClusterSnapshot {
-            version: 0,
-            membership: None,
-            cluster_id: "c".into(),
-            controller: Some((broker, 3)),
-            brokers: vec![BrokerImage {
-                id: broker,
-                incarnation: IncarnationId(topic.bytes()),
-                endpoints: endpoints.into(),
-                rack: Some("r".into()),
-                start: 7,
-                lost: true,
-                since: 2,
-                level: 0,
-            }],
-            broker_configs: vec![(broker, [config.clone()].into())],
-            default_configs: [config].into(),
-            producer_id_end: 1000,
-            deleted: vec![topic],
-        }
-    }
-
-    /// Every kind; `golden.jsonl` has the text of each in the log.
-    fn every_kind() -> Vec<MetadataRecord> {
-        let (topic, broker) = (topic(), BrokerId(1));
-        let incarnation = IncarnationId(topic.bytes());
-        let endpoints = vec![
-            Endpoint { listener: Listener::Kafka, name: None, host: None, port: 9092 },
-            Endpoint { listener: Listener::Peer, name: None, host: Some("b1".into()), port: 9192 },
-        ];
-        let replicas = vec![BrokerId(1), BrokerId(2)];
-        let rack = Some("r".into());
-        let (of_topic, of_all) = (ConfigScope::Topic(topic), ConfigScope::AllBrokers);
-        let (name, value) = ("retention.ms".to_owned(), "1".to_owned());
-        let cluster = cluster_snapshot(&endpoints, (name.clone(), value.clone()));
-        let image = topic_image([(name.clone(), value.clone())].into());
-        vec![
-            MetadataRecord::ClusterFormed { cluster_id: "c".into(), version: 0 },
-            MetadataRecord::ControllerElected { broker, round: 3 },
-            MetadataRecord::BrokerRegistered {
-                broker,
-                incarnation,
-                endpoints,
-                rack,
-                start: 0,
-                level: 0,
-            },
-            MetadataRecord::LeadershipRenewed { broker },
-            MetadataRecord::TopicCreated { topic, name: "t".into() },
-            MetadataRecord::PartitionCreated {
-                topic,
-                partition: 0,
-                replicas: replicas.clone(),
-                leader: broker,
-                round: 1,
-            },
-            MetadataRecord::LeaderAssigned {
-                topic,
-                partition: 0,
-                leader: broker,
-                round: 2,
-                replicas,
-            },
-            MetadataRecord::TopicDeleted { topic },
-            MetadataRecord::ConfigSet { resource: of_topic, name, value },
-            MetadataRecord::ConfigRemoved { resource: of_all, name: "n".into() },
-            MetadataRecord::ProducerIdsAllocated { broker, end: 1000, count: 1000 },
-            MetadataRecord::BrokerLost { broker, incarnation },
-            MetadataRecord::BrokerReturned { broker, incarnation },
-            MetadataRecord::SnapshotBegun { cluster: Box::new(cluster) },
-            MetadataRecord::TopicSnapshot { topic: Box::new(image) },
-            MetadataRecord::SnapshotEnded,
-            MetadataRecord::CompactionDecided {
-                topic,
-                partition: 0,
-                end: 9,
-                removed_end: 4,
-                time_ms: 5,
-            },
-            MetadataRecord::CompactionDone { topic, partition: 0, broker, time_ms: 6 },
-            MetadataRecord::ReplicasChanged {
-                topic,
-                partition: 0,
-                leader: broker,
-                round: 3,
-                replicas: vec![broker],
-                change: ReplicaChange::Copying(vec![BrokerId(2)]),
-                absent: None,
-            },
-            MetadataRecord::ReplicasSettled { topic, partition: 0 },
-            Change::CredentialRemoved { user: "alice".into(), mechanism: Sha256 }.into(),
-            MetadataRecord::VersionRaised { version: 5 },
-            Membership::of([(1, "d".into(), "a:1".into())]).into(),
-            MetadataRecord::GroupConfigured { group: "g".into(), configs: ConfigMap::new() },
-        ]
-    }
-
-    #[test]
-    fn text_of_every_kind_stays_as_it_is() {
-        // A changed text would orphan existing logs.
-        let (records, golden) = (every_kind(), include_str!("record/golden.jsonl"));
-        assert_eq!(records.len(), KINDS.len(), "a new kind needs its line here");
-        assert_eq!(golden.lines().count(), KINDS.len(), "a new kind needs its line there");
-        for ((record, text), kind) in records.into_iter().zip(golden.lines()).zip(KINDS) {
-            assert_eq!(std::str::from_utf8(&record.encode()).unwrap(), text);
-            assert_eq!(MetadataRecord::decode(text.as_bytes()).unwrap(), record);
-            assert!(text.starts_with(&format!(r#"{{"kind":"{kind}""#)));
-        }
-    }
-
-    #[test]
-    fn a_start_is_told_only_where_it_is_known() {
-        let text = [
-            r#"{"kind":"broker_registered","broker":1,"incarnation":"MDEyMzQ1Njc4OWFiY2RlZg","#,
-            r#""endpoints":[],"start":7}"#,
-        ]
-        .concat();
-        let record = MetadataRecord::decode(text.as_bytes()).unwrap();
-        assert!(matches!(record, MetadataRecord::BrokerRegistered { start: 7, .. }));
-        assert_eq!(record.encode(), text.as_bytes());
-    }
-
-    #[test]
-    fn a_newer_kind_is_refused_by_name_and_a_newer_field_is_not() {
-        let newer = br#"{"kind":"acl_created","rule":1}"#;
-        let error = MetadataRecord::decode(newer).unwrap_err();
-        assert!(
-            matches!(&error, MetadataDecodeError::UnknownKind { kind } if kind == "acl_created")
-        );
-        assert!(error.to_string().contains("upgrade"), "{error}");
-        let field = br#"{"kind":"leadership_renewed","broker":1,"reason":"restart"}"#;
-        assert!(MetadataRecord::decode(field).is_ok());
-    }
-
-    #[test]
-    fn what_is_no_record_is_malformed() {
-        let cases: [&[u8]; 8] = [
-            b"",
-            b"\xff",
-            b"[]",
-            b"{}",
-            br#"{"kind":1}"#,
-            br#"{"kind":"topic_deleted"}"#,
-            br#"{"kind":"topic_deleted","topic":"x"}"#,
-            br#"{"kind":"leadership_renewed","broker":-1}"#,
-        ];
-        for value in cases {
-            let error = MetadataRecord::decode(value).unwrap_err();
-            assert!(matches!(error, MetadataDecodeError::Malformed(_)), "{value:?}: {error}");
-        }
-    }
-}
+mod tests;

@@ -128,6 +128,7 @@ impl PartitionImage {
             next.replicas = Arc::clone(&self.replicas);
         }
         next.compaction = self.compaction.take();
+        next.mirror = self.mirror.take();
         next.absent = match record {
             MetadataRecord::ReplicasChanged { absent, .. } => *absent,
             _ => self.absent,

@@ -59,6 +59,8 @@ pub struct AppendItem {
     pub claim: Option<Box<Claim>>,
     /// The number of the client's connection.
     pub connection: u64,
+    /// For a batch of a mirror, which keeps its offsets: the round in which it was fetched.
+    pub mirrored_in: Option<u32>,
 }
 
 impl AppendItem {
@@ -71,6 +73,7 @@ impl AppendItem {
             verified: None,
             claim: None,
             connection: 0,
+            mirrored_in: None,
         }
     }
 }
@@ -146,6 +149,10 @@ pub enum AppendError {
     OpenTransaction,
     #[error("the producer does not hold the topic's lock")]
     Fenced,
+    #[error("the topic is a read-only mirror; run `synod mirror promote` to make it writable")]
+    Mirrored,
+    #[error("the topic is a mirror that is being promoted; it will be writable soon")]
+    BeingPromoted,
     #[error("out of disk space or file descriptors")]
     ResourceExhausted,
     #[error("cannot add a producer to this partition: memory limit reached (memory.producers)")]
@@ -170,7 +177,8 @@ impl AppendError {
         match self {
             Self::NotHosted | Self::NotLeader | Self::NotReady => ErrorCode::NOT_LEADER_OR_FOLLOWER,
             Self::Unknown => ErrorCode::REQUEST_TIMED_OUT,
-            Self::NotEnoughReplicas => ErrorCode::NOT_ENOUGH_REPLICAS,
+            Self::NotEnoughReplicas | Self::BeingPromoted => ErrorCode::NOT_ENOUGH_REPLICAS,
+            Self::Mirrored => ErrorCode::POLICY_VIOLATION,
             Self::NotEnoughReplicasAfterAppend => ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND,
             Self::Busy => ErrorCode::REQUEST_TIMED_OUT,
             Self::OutOfOrderSequence => ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
@@ -209,6 +217,7 @@ impl AppendError {
             | Self::TooManyProducers
             | Self::TooManySchedules
             | Self::Faulty
+            | Self::BeingPromoted
             | Self::Unknown => Some(self),
             // Its response may be lost, and the success of the next batch would then stand for it.
             Self::SequenceReused => Some(Self::NotReady),
@@ -217,6 +226,7 @@ impl AppendError {
             | Self::InvalidProducerEpoch
             | Self::NoTransaction
             | Self::OpenTransaction
+            | Self::Mirrored
             | Self::Fenced => None,
         }
     }

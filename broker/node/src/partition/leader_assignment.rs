@@ -135,6 +135,7 @@ impl Partition {
         self.view.set_leading_round(round);
         self.in_sync.clear();
         if round.is_some() {
+            self.forget_mirrored_producers();
             self.look_at_followers(0);
         }
     }

@@ -22,6 +22,7 @@ mod leader_assignment;
 #[cfg(any(test, feature = "simulator"))]
 pub mod lone;
 mod maintenance;
+mod mirror;
 mod on_demand;
 pub mod open;
 mod outputs;
@@ -133,6 +134,8 @@ pub struct Partition {
     leader_assignment: Option<LeaderAssignment>,
     in_sync: InSync,
     producer_charge: Option<Charge>,
+    /// Batches before this offset were copied from another cluster.
+    own_start: u64,
     /// The last append ran out of disk space or file descriptors.
     is_short: bool,
     /// Syncs and maintenance jobs that other threads have not reported back.
@@ -182,6 +185,7 @@ impl Partition {
             leader_assignment: None,
             in_sync: InSync::new(view.config().min_in_sync_replicas),
             producer_charge: None,
+            own_start: 0,
             is_short: false,
             jobs_out: 0,
             ended: None,

@@ -14,6 +14,7 @@ use super::{
 };
 use crate::limits::REPLICA_MESSAGE_SIZE;
 use crate::metadata::named;
+use crate::planted::{PlantedBug, is_planted};
 
 impl Partition {
     /// Takes producers' batches, in order; each slot is filled when its batch is as durable as its
@@ -100,6 +101,9 @@ impl Partition {
     /// Runs all checks that come before the append.
     fn admit(&mut self, item: &AppendItem, acks: Acks) -> Result<Verdict, AppendError> {
         self.check_leads(acks)?;
+        if let Some(verdict) = self.judge_mirrored(item) {
+            return verdict;
+        }
         let header = item.batch.header();
         if !header.is_transactional() {
             self.check_outside_transaction(header)?;
@@ -192,7 +196,11 @@ impl Partition {
             Err(refusal) => return Ok(Err(self.refusal(refusal))),
         };
         let base_offset = self.log.end();
-        batch.stamp(base_offset, leader_epoch(ballot));
+        let keeps_epoch = is_planted(PlantedBug::SourceEpochInBatch) && batch.leader_epoch() > 0;
+        batch.stamp(
+            base_offset,
+            if keeps_epoch { batch.leader_epoch() } else { leader_epoch(ballot) },
+        );
         match self.log.append(std::slice::from_ref(&batch)) {
             Ok(()) => self.note_exhaustion(None),
             Err(error @ LogError::Shortage { .. }) => {

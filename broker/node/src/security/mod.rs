@@ -15,6 +15,9 @@ use synod_wire::security::{Acl, ScramCredential, ScramMechanism};
 pub use acls::{Access, AclFilter, Acls, Decision, PatternFilter};
 pub use quotas::{Entity, Named, Quota, QuotaKey, Quotas, TokenBucket};
 
+/// The target of the events of the audit log.
+pub const AUDIT: &str = "audit";
+
 /// The decided users, access rules and quotas. Clones share them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SecurityImage {

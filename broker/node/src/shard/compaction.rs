@@ -334,6 +334,7 @@ mod tests {
             dirty_share: 0,
             lag_min,
             lag_max,
+            delete_retention: Duration::ZERO,
             memory_size: 0,
             size_per_second,
             step_size,

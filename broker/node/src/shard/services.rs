@@ -35,6 +35,10 @@ impl Shard {
             match job {
                 Job::Serve(key, request) => self.serve(key, request, now),
                 Job::Append(request) => self.handle_request(ShardRequest::Append(request), now)?,
+                Job::Delete(key, before) => {
+                    let Some(partition) = self.partitions.activate(&key) else { continue };
+                    partition.delete(Some(before), None, &mut self.effects)?;
+                }
                 Job::Inspect(key, look) => look(self.partitions.get(&key)),
                 Job::Confirm(key, round, reply) => {
                     let Some(partition) = self.partitions.activate(&key) else { continue };

@@ -76,7 +76,7 @@ async fn begin(
         return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
     }
     let (view, _) = led?;
-    if !view.config().delete {
+    if !view.config().delete || view.config().mirror.is_some() {
         return Err(ErrorCode::POLICY_VIOLATION);
     }
     let before = match partition.offset {

@@ -231,7 +231,7 @@ async fn check(
     }
     let claim = claims.make(call, &view).await.map_err(|refusal| (refusal, -1))?;
     let (key, connection) = (view.key(), call.context.number());
-    let item = AppendItem { key, batch, log_append_time, verified: None, claim, connection };
+    let item = AppendItem { log_append_time, claim, connection, ..AppendItem::new(key, batch) };
     Ok((view, item))
 }
 
@@ -299,9 +299,10 @@ async fn collect(
                 answer.log_start_offset = wire_offset(appended.log_start_offset);
             }
             Some(Err(error)) => {
-                let is_memory =
-                    matches!(error, AppendError::TooManyProducers | AppendError::TooManySchedules);
-                let message = is_memory.then(|| error.to_string());
+                use AppendError::{BeingPromoted, Mirrored, TooManyProducers, TooManySchedules};
+                let needs_reason =
+                    matches!(error, TooManyProducers | TooManySchedules | Mirrored | BeingPromoted);
+                let message = needs_reason.then(|| error.to_string());
                 let refusal = Refusal { message, ..error.code(version).into() };
                 *answer = refused(answer.index, refusal, log_start_offset);
             }

@@ -1,7 +1,6 @@
 //! The audit log: one line for each decision about a client. No password, key or token reaches it.
 
-/// The target of its events.
-pub const AUDIT: &str = "audit";
+pub use synod_node::security::AUDIT;
 
 /// Longest text in a line, in characters.
 const TEXT_LENGTH: usize = 512;

@@ -112,6 +112,7 @@ impl Salvage {
             for partition in known {
                 *partition = PartitionImage {
                     compaction: partition.compaction.take(),
+                    mirror: partition.mirror.take(),
                     ..own(partition.round + 1)?
                 };
             }

@@ -1,0 +1,107 @@
+//! What the cluster has decided about its mirrors, their topics and their partitions.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use synod_wire::mirror::{MirrorSettings, MirrorState};
+
+use super::TopicId;
+
+/// Producer ids are handed out from one of the ranges of this size. The first is Kafka's, and that
+/// of a cluster which never had a mirror.
+pub const PRODUCER_ID_RANGE: u64 = 1 << 40;
+
+/// A link to another cluster, whose topics are copied.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Mirror {
+    /// The end of the metadata log when it was created.
+    pub id: u64,
+    pub name: String,
+    pub settings: MirrorSettings,
+    pub source_cluster_id: String,
+    /// The state that new topics get.
+    pub state: MirrorState,
+    pub is_paused: bool,
+    /// Promoted topics that have been deleted here. They are not copied again.
+    pub excluded: BTreeSet<String>,
+    /// Fingerprints of the ACLs and quotas that it has set, and so may remove.
+    pub copied: BTreeSet<u64>,
+}
+
+/// A topic that is or was copied. It keeps this after its mirror is deleted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MirroredTopic {
+    pub mirror: u64,
+    /// All zeros if the source has no topic ids.
+    pub source_id: TopicId,
+    pub state: MirrorState,
+    pub watch: SourceWatch,
+}
+
+/// What is known of a source topic since the promotion.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum SourceWatch {
+    Unchanged,
+    Written,
+    /// It has become a mirror of this topic.
+    Reversed,
+}
+
+/// A partition that is or was copied. Its leader replaces this value, one version at a time.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MirroredPartition {
+    pub version: u64,
+    /// The source's log start when copying began. Nothing before it is missed.
+    pub start: Option<u64>,
+    /// For a reversed mirror: the end of what the source has copied from this partition.
+    pub shared_end: Option<u64>,
+    /// The offsets from which on batches have another leader epoch at the source, ascending; -1
+    /// stands for none. An entry is decided before its first batch is appended.
+    pub epochs: Vec<(u64, i32)>,
+    /// A time at which the source had no more than is copied, or else when copying began.
+    pub synced_ms: i64,
+    pub seal: Option<Seal>,
+}
+
+/// A partition's promise to copy nothing more.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Seal {
+    /// The end of the copied batches.
+    pub copied_end: u64,
+    /// The end of the abort markers that follow them; `None` until those are decided.
+    pub end: Option<u64>,
+    /// Producer id and first offset of the first of the transactions that are aborted.
+    pub aborted: Vec<(i64, u64)>,
+    /// The source's leader epoch and high watermark when they were last seen.
+    pub source: Option<(i32, u64)>,
+}
+
+/// One decided fact about mirrors.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum MirrorChange {
+    MirrorSet(Arc<Mirror>),
+    MirrorDeleted(u64),
+    TopicSet(TopicId, MirroredTopic),
+    /// Unless the state is `Promoted`, all partitions lose their seals and get a new version.
+    StateSet(Vec<TopicId>, MirrorState),
+    PartitionSet(TopicId, u32, Arc<MirroredPartition>),
+    /// No producer id below this one is handed out any more.
+    ProducerIdsSkipped(u64),
+}
+
+impl MirroredPartition {
+    /// The source's leader epoch of the last batch of a log with this end.
+    #[must_use]
+    pub fn epoch_before(&self, end: u64) -> Option<i32> {
+        self.epochs.iter().rfind(|(offset, _)| *offset < end).map(|(_, epoch)| *epoch)
+    }
+
+    /// The offset from which on producer ids are this cluster's own.
+    #[must_use]
+    pub fn own_start(&self) -> Option<u64> {
+        self.seal.as_ref()?.end
+    }
+}

@@ -1,0 +1,43 @@
+//! Mirrored partitions: who may append to them, and whose producer ids they remember.
+
+use synod_wire::mirror::MirrorState;
+
+use super::append::{Stored, Verdict};
+use super::{AppendError, AppendItem, Partition};
+use crate::planted::{PlantedBug, is_planted};
+
+impl Partition {
+    /// The verdict on a mirror's batch, or on a client's while the topic is a mirror.
+    pub(super) fn judge_mirrored(&self, item: &AppendItem) -> Option<Result<Verdict, AppendError>> {
+        let (state, end) = (self.view.config().mirror, self.log.end());
+        if let Some(round) = item.mirrored_in {
+            let continues = self.view.leading_round() == Some(round)
+                && item.batch.base_offset() == end
+                && state.is_some();
+            return Some(if continues { Ok(Verdict::Append) } else { Err(AppendError::NotReady) });
+        }
+        Some(match state? {
+            // The transaction wrote nothing here, and its coordinator would retry forever.
+            _ if item.batch.header().is_control() => {
+                Ok(Verdict::Repeated(Stored { base_offset: end, end, log_append_time: None }))
+            }
+            MirrorState::Mirroring => Err(AppendError::Mirrored),
+            _ => Err(AppendError::BeingPromoted),
+        })
+    }
+
+    /// Sets the offset before which producer ids are those of a mirror's source.
+    pub fn set_own_start(&mut self, offset: u64) {
+        if std::mem::replace(&mut self.own_start, offset) != offset {
+            self.forget_mirrored_producers();
+        }
+    }
+
+    /// A local producer with the id of a mirrored one must not have its batches taken for retries.
+    /// Replaying the log brings those states back, so each new leader does this too.
+    pub(super) fn forget_mirrored_producers(&mut self) {
+        if self.own_start > 0 && !is_planted(PlantedBug::MirroredProducersKept) {
+            self.log.forget_producers_before(self.own_start);
+        }
+    }
+}
