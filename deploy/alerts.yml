@@ -58,6 +58,20 @@ groups:
         expr: synod_schedule_lateness_seconds > 60
         annotations:
           summary: "Due records of {{ $labels.topic }}-{{ $labels.partition }} have not been delivered for {{ $value | humanizeDuration }}"
+      - alert: SynodMirrorLagging
+        expr: max by (mirror) (synod_mirror_lag_seconds) > 60
+        for: 5m
+        annotations:
+          summary: "The mirror {{ $labels.mirror }} is {{ $value | humanizeDuration }} behind its source"
+      - alert: SynodMirrorStopped
+        expr: sum by (mirror) (synod_mirror_stopped_partitions + synod_mirror_problems) > 0
+        for: 2m
+        annotations:
+          summary: "The mirror {{ $labels.mirror }} does not copy everything; run synod mirror status"
+      - alert: SynodMirrorSourceWritten
+        expr: max by (mirror) (synod_mirror_source_written_topics) > 0
+        annotations:
+          summary: "The source of {{ $labels.mirror }} has records that {{ $value }} promoted topics lack"
       - alert: SynodDescriptorsRunningOut
         expr: process_open_fds{job="synod"} / process_max_fds{job="synod"} > 0.4
         annotations:

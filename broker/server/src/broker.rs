@@ -30,6 +30,7 @@ use crate::peers::{Contacts, ControlLinks, PresenceReader};
 use crate::security::throttles::Throttles;
 use crate::share_sessions::ShareSessions;
 use crate::timeline::Timeline;
+use synod_mirror::Hub;
 use synod_node::calls::{Calls, CallsParts};
 use synod_node::config::Config;
 use synod_node::controller::awaits_vote;
@@ -55,6 +56,7 @@ pub(crate) struct Broker {
     directory: Arc<Directory>,
     calls: Calls,
     kv: Forwarder,
+    mirrors: Arc<Hub>,
     sessions: Sessions,
     share_sessions: ShareSessions,
     unauthenticated: UnauthenticatedConnections,
@@ -103,6 +105,7 @@ impl Broker {
         let budget = Arc::new(Budget::new(limits.in_flight_size.bytes()));
         let faults = parts.shards.iter().map(|_| Mutex::default()).collect();
         let (directory, kv) = (Arc::<Directory>::default(), Forwarder::default());
+        let mirrors = Arc::<Hub>::default();
         let transport =
             PeerTransport { links: parts.call_links.clone(), image: parts.image.clone() };
         let calls = Calls::new(CallsParts {
@@ -111,7 +114,7 @@ impl Broker {
             shard_count: parts.shards.len(),
             config: parts.config.clone(),
             directory: directory.clone(),
-            routes: routes(&kv),
+            routes: routes(&kv).into_iter().chain([mirrors.route()]).collect(),
             transport: Box::new(transport),
         });
         let state_budgets = Budgets::new(&parts.config.memory);
@@ -128,6 +131,7 @@ impl Broker {
             directory,
             calls,
             kv,
+            mirrors,
             sessions: Sessions::new(crate::limits::FETCH_SESSIONS),
             group_counters: Arc::default(),
             group_overviews: Arc::default(),
@@ -244,6 +248,10 @@ impl Broker {
     /// Requests to the KV store, wherever it is led.
     pub(crate) fn kv(&self) -> &Forwarder {
         &self.kv
+    }
+
+    pub(crate) fn mirrors(&self) -> &Arc<Hub> {
+        &self.mirrors
     }
 
     pub(crate) fn controller(&self) -> &ControllerHandle {

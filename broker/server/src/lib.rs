@@ -33,6 +33,8 @@ mod share_sessions;
 pub mod simulation;
 mod timeline;
 
+pub use api::topic_regex::compile as compile_name_regex;
 pub use peers::{Dialer, dialer_of};
-pub use run::{Recovery, Repair, RepairPlan, ServeError, run};
+pub use random::{random_id, random_topic_id};
+pub use run::{MirrorHost, Program, Recovery, Repair, RepairPlan, ServeError, run};
 pub use security::audit::AUDIT;

@@ -8,7 +8,7 @@ use synod_node::metadata::TopicId;
 ///
 /// # Errors
 /// The operating system's random source failed.
-pub(crate) fn random_id() -> io::Result<[u8; 16]> {
+pub fn random_id() -> io::Result<[u8; 16]> {
     let mut bytes = [0; 16];
     getrandom::fill(&mut bytes).map_err(|error| io::Error::other(error.to_string()))?;
     Ok(bytes)
@@ -18,7 +18,7 @@ pub(crate) fn random_id() -> io::Result<[u8; 16]> {
 ///
 /// # Errors
 /// As [`random_id`].
-pub(crate) fn random_topic_id() -> io::Result<TopicId> {
+pub fn random_topic_id() -> io::Result<TopicId> {
     loop {
         if let Some(id) = TopicId::new(random_id()?) {
             return Ok(id);

@@ -11,6 +11,7 @@ mod kv_port;
 mod lags;
 mod limits;
 mod listeners;
+mod mirrors;
 mod new_users;
 mod observe;
 mod observe_groups;
@@ -51,6 +52,7 @@ pub use error::ServeError;
 use kv_port::KvPort;
 use lags::{LagMonitor, Lags};
 use listeners::{Bound, endpoints};
+pub use mirrors::MirrorHost;
 use new_users::NewUsers;
 use observe::Observer;
 use open::{discard_wals, open_metadata, open_storage};
@@ -72,12 +74,21 @@ use synod_node::shard::shard_of;
 /// The line of Kafka's log that Testcontainers waits for.
 const KAFKA_READY: &str = "Transitioning from RECOVERY to RUNNING\n";
 
-/// Installs the program's handler of SIGHUP.
+/// What the program supplies, because it needs the client library.
+#[derive(Clone, Copy, Debug)]
+pub struct Program {
+    /// Is called on the runtime, and waits for SIGHUP.
+    pub hangup: Hangup,
+    /// Is called when the broker is ready.
+    pub console: MakeConsole,
+    /// Is called when the broker starts, and installs a source and an operator in the hub.
+    pub mirrors: fn(MirrorHost),
+}
+
 type Hangup = fn() -> BoxFuture<'static, ()>;
 
 /// Runs a broker until SIGTERM, SIGINT or SIGHUP, or until its cluster removes it. Prints a line on
-/// stdout when clients are served. `hangup` is called on the runtime, and waits for SIGHUP.
-/// `console` is called when the broker is ready.
+/// stdout when clients are served.
 ///
 /// An inlined function is compiled with its caller, together with the futures that it reaches. The
 /// `release` profile does not optimize that package, which shortens the build. So all code on a
@@ -87,15 +98,15 @@ type Hangup = fn() -> BoxFuture<'static, ()>;
 /// See [`ServeError`]. A write or sync that fails while the broker runs ends the process at once
 /// instead, since nothing is known of what is durable any more.
 #[inline]
-pub fn run(config: Config, hangup: Hangup, console: MakeConsole) -> Result<(), ServeError> {
+pub fn run(config: Config, program: Program) -> Result<(), ServeError> {
     crate::api::register_rare_apis();
     limits::raise();
     let runtime = runtime::new("blocking", BLOCKING_THREADS).map_err(ServeError::Thread)?;
-    runtime.block_on(serve(config, hangup, console))
+    runtime.block_on(serve(config, program))
 }
 
-async fn serve(config: Config, hangup: Hangup, console: MakeConsole) -> Result<(), ServeError> {
-    let mut stop = StopSignals::new(hangup)?;
+async fn serve(config: Config, program: Program) -> Result<(), ServeError> {
+    let mut stop = StopSignals::new(program.hangup)?;
     if removed::is_idle(&config) {
         return tokio::select! {
             idle = removed::idle(&config) => idle,
@@ -117,7 +128,7 @@ async fn serve(config: Config, hangup: Hangup, console: MakeConsole) -> Result<(
     let (peers, starts) = (entry.peers.clone(), entry.claimed.starts().clone());
     let (path, config) = (entry.claimed.path().to_owned(), entry.config.clone());
     let served = tokio::select! {
-        served = async { joined?; take_part(entry, new_users, stop, console).await } => served,
+        served = async { joined?; take_part(entry, new_users, stop, program).await } => served,
         () = peers.outdated() => Ok(()),
         () = peers.released() => Ok(()),
     };
@@ -140,12 +151,13 @@ async fn take_part(
     entry: Entry,
     new_users: NewUsers,
     mut stop: StopSignals,
-    console: MakeConsole,
+    program: Program,
 ) -> Result<(), ServeError> {
     let kafka = entry.listeners.kafka.clone();
     let kv = entry.listeners.kv.clone();
     let mut turning_away = Box::pin(turn_away(entry.waits(), kafka.iter().chain(&kv)));
     let server = Server::start(entry)?;
+    mirrors::start(&server.broker, program.mirrors);
     let ready = async {
         server.wait_ready().await?;
         drain::drain_if_configured(&server.broker).await;
@@ -166,7 +178,7 @@ async fn take_part(
     let kv = OptionFuture::from(kv.map(|it| KvPort::start(it, server.broker.clone(), slots)));
     let kv = kv.await.transpose().map_err(ServeError::Thread)?;
     let addresses: Vec<_> = kafka.iter().map(|bound| bound.address).collect();
-    server.http.mount(console(server.broker.config(), &addresses));
+    server.http.mount((program.console)(server.broker.config(), &addresses));
     tokio::spawn(timeline::record(server.broker.clone()));
     server.health.set_probe(server.broker.clone());
     server.health.set(Readiness::Ready);

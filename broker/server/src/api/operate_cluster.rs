@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 use super::alter_security::{Refusal, check_cluster, invalid};
 use super::api_versions::finalized;
 use super::error_codes::of_admin_error;
-use super::{activity, list_connections, rights};
+use super::{activity, list_connections, mirrors, rights};
 use crate::context::Context;
 use crate::limits::{CARRY_OUT_TIMEOUT, ISR_REPORT_INTERVAL, ISR_REPORT_MAX_AGE};
 use crate::security::audit::{AUDIT, field};
@@ -37,6 +37,9 @@ pub(super) async fn handle(
         if &*request.operation == activity::OPERATION {
             check_cluster(&looking)?;
             return Ok(activity::report(context));
+        }
+        if let Ok(command) = serde_json::from_str(&request.operation) {
+            return Box::pin(mirrors::handle(context, &looking, command)).await;
         }
         check_cluster(if request.dry_run { &looking } else { context })?;
         let operation = serde_json::from_str(&request.operation)

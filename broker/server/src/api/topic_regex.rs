@@ -16,7 +16,10 @@ const COMPILED_SIZE: usize = 256 << 10;
 const CHECKS_AT_ONCE: usize = 1024;
 
 /// Compiles RE2 syntax, without Unicode classes, to match whole names.
-pub(super) fn compile(pattern: &str) -> Result<Regex, regex_lite::Error> {
+///
+/// # Errors
+/// The expression is malformed or too large.
+pub fn compile(pattern: &str) -> Result<Regex, regex_lite::Error> {
     let pattern = unquote(pattern);
     let build = |pattern: &str| RegexBuilder::new(pattern).size_limit(COMPILED_SIZE).build();
     // Alone first, since `a)(b` would be valid inside a group.

@@ -14,7 +14,7 @@ use synod_wire::messages::describe_user_scram_credentials::{
     CredentialInfo, DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
     DescribeUserScramCredentialsResult,
 };
-use synod_wire::security::ScramMechanism;
+use synod_wire::security::{ScramCredential, ScramMechanism};
 use synod_wire::{ErrorCode, RequestHeader, Str};
 
 use super::alter_security::{self, Refusal, check_cluster, checked_name};
@@ -110,14 +110,7 @@ fn once_each<T>(
 fn setting(asked: &ScramCredentialUpsertion) -> Result<Change, Refusal> {
     let ScramCredentialUpsertion { name, mechanism, iterations, salt, salted_password } = asked;
     let mechanism = mechanism_of(name, *mechanism)?;
-    if !ITERATIONS.contains(iterations) || salt.len() > SALT_SIZE {
-        let (least, most) = ITERATIONS.into_inner();
-        let text = format!(
-            "A credential needs {least} to {most} iterations and a salt of at most {SALT_SIZE} \
-             bytes."
-        );
-        return Err((ErrorCode::UNACCEPTABLE_CREDENTIAL, Some(text.into())));
-    }
+    check_hashing(*iterations, salt)?;
     let credential = credential(mechanism, salted_password, salt, iterations.cast_unsigned());
     // No password gives one of another size, and a short one can be guessed.
     if salted_password.len() != credential.stored_key.len() {
@@ -126,6 +119,29 @@ fn setting(asked: &ScramCredentialUpsertion) -> Result<Change, Refusal> {
         return Err((ErrorCode::UNACCEPTABLE_CREDENTIAL, Some(text.into())));
     }
     Ok(Change::CredentialSet { user: name.as_str().into(), credential: credential.into() })
+}
+
+/// A credential as another cluster stores it.
+pub(super) fn imported(user: &str, stored: ScramCredential) -> Result<Change, Refusal> {
+    checked_name("user name", user)?;
+    check_hashing(stored.iterations.cast_signed(), &stored.salt)?;
+    let size = credential(stored.mechanism, &[], &[], stored.iterations).stored_key.len();
+    if stored.stored_key.len() != size || stored.server_key.len() != size {
+        let text = format!("The stored key and the server key must be {size} bytes long.");
+        return Err((ErrorCode::UNACCEPTABLE_CREDENTIAL, Some(text.into())));
+    }
+    Ok(Change::CredentialSet { user: user.into(), credential: stored.into() })
+}
+
+fn check_hashing(iterations: i32, salt: &[u8]) -> Result<(), Refusal> {
+    if ITERATIONS.contains(&iterations) && salt.len() <= SALT_SIZE {
+        return Ok(());
+    }
+    let (least, most) = ITERATIONS.into_inner();
+    let text = format!(
+        "A credential needs {least} to {most} iterations and a salt of at most {SALT_SIZE} bytes."
+    );
+    Err((ErrorCode::UNACCEPTABLE_CREDENTIAL, Some(text.into())))
 }
 
 fn mechanism_of(user: &str, code: i8) -> Result<ScramMechanism, Refusal> {

@@ -6,6 +6,7 @@
 use super::budgets::budgets;
 use super::encode::{CONTENT_TYPE, Encoder, Kind, label};
 use super::groups::groups;
+use super::mirrors::mirrors;
 use super::names::{api_name, error_name};
 use super::process::Process;
 use super::schedules::schedules;
@@ -50,6 +51,7 @@ impl Metrics {
             health(&mut out, &snapshot);
             partitions(&mut out, &snapshot.partitions);
             schedules(&mut out, &snapshot.partitions);
+            mirrors(&mut out, &snapshot.mirrors);
             kafka_exporter(&mut out, &snapshot, &counts);
             groups(&mut out, &snapshot.groups);
         }

@@ -10,6 +10,7 @@ mod encode;
 mod exposition;
 mod groups;
 pub(crate) mod kv;
+mod mirrors;
 mod names;
 mod peer_links;
 mod process;

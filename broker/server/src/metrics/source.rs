@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use synod_node::partition::ScheduleStatus;
+use synod_wire::mirror::MirrorStatus;
 
 use super::budgets::BudgetSnapshot;
 use super::device::DiskSpace;
@@ -38,6 +39,8 @@ pub struct Snapshot {
     pub disk: Option<DiskSpace>,
     /// Consumer groups that this broker coordinates.
     pub groups: GroupsSnapshot,
+    /// The mirrors, with this broker's part of their status.
+    pub mirrors: Vec<MirrorStatus>,
     /// Partitions that this broker knows of, in order of topic and partition.
     pub partitions: Vec<PartitionSnapshot>,
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use synod_mirror::describe;
 use synod_wire::health::MajorityLost;
 
 use super::lags::Lags;
@@ -105,6 +106,7 @@ impl Source for Observer {
                 format!("{}:{}", endpoint.host.as_deref().unwrap_or(&bound), endpoint.port)
             })
         };
+        let mirrored = self.broker.mirrors().status().clone();
         Snapshot {
             majority_lost: condition.majority_lost.is_some(),
             impaired_replicas: ReplicaFault::ALL.map(|it| (it.name(), condition.count(it))).into(),
@@ -117,6 +119,7 @@ impl Source for Observer {
             budgets: self.budgets(&image),
             size_limit: Some(self.broker.config().memory.metrics.bytes()),
             groups: observe_groups::groups(&self.broker, &image, &self.lags),
+            mirrors: image.mirrors().iter().map(|it| describe(&image, it, &mirrored)).collect(),
             memory_limit: self.broker.budget().total() as u64,
             partitions: image
                 .topics()

@@ -44,5 +44,6 @@ pub(super) fn attached(broker: &Broker) -> Vec<AttachedKind> {
     vec![
         queues::kind(broker.id(), broker.statics().clone(), budgets.queues.clone()),
         schedule::kind(budgets.schedules.clone()),
+        synod_mirror::kind(broker.mirrors().clone()),
     ]
 }

@@ -1,0 +1,76 @@
+//! The commands about mirrors in OperateCluster.
+
+use bytes::Bytes;
+use synod_node::controller::request::SecurityItem;
+use synod_node::text::shown;
+use synod_wire::ErrorCode;
+use synod_wire::mirror::{MirrorCommand, MirrorOperation};
+use synod_wire::security::ScramCredential;
+
+use super::alter_security::{self, Refusal, check_cluster, invalid};
+use super::error_codes::of_admin_error;
+use super::users;
+use crate::context::Context;
+use crate::handles::response::answer;
+use crate::security::audit::{AUDIT, field};
+
+/// `looking` has the rights that the status needs. A check needs those of a change, because the
+/// broker connects to the address in it.
+pub(super) async fn handle(
+    context: &Context,
+    looking: &Context,
+    command: MirrorCommand,
+) -> Result<Bytes, Refusal> {
+    check_cluster(if command == MirrorCommand::Mirrors { looking } else { context })?;
+    match command {
+        MirrorCommand::Mirrors => status(context).await,
+        MirrorCommand::Mirror(name, operation) => operate(context, name, operation).await,
+        MirrorCommand::ImportUsers(users) => import_users(context, users).await,
+        _ => Err(invalid("This broker does not support the operation.")),
+    }
+}
+
+async fn status(context: &Context) -> Result<Bytes, Refusal> {
+    let (broker, (reply, status)) = (context.broker().clone(), answer());
+    broker.mirrors().gather(broker.calls(), reply);
+    let status = status.await.unwrap_or_default();
+    let describe = move || {
+        let image = broker.image();
+        let all = image.mirrors().iter().map(|it| synod_mirror::describe(&image, it, &status));
+        serde_json::to_vec(&all.collect::<Vec<_>>()).unwrap_or_default().into()
+    };
+    tokio::task::spawn_blocking(describe).await.map_err(|_| (ErrorCode::UNKNOWN_SERVER_ERROR, None))
+}
+
+async fn operate(
+    context: &Context,
+    name: String,
+    operation: MirrorOperation,
+) -> Result<Bytes, Refusal> {
+    let (principal, host) = (field(context.principal()), context.peer().ip());
+    let mirror = field(&name);
+    tracing::info!(target: AUDIT, principal, %host, mirror, ?operation, "mirror operation requested");
+    let (reply, outcome) = answer();
+    if let Some(operator) = context.broker().mirrors().operator.get() {
+        operator.operate(name, operation, reply);
+    } else {
+        return Err(invalid("This broker does not support mirrors."));
+    }
+    let outcome = outcome.await.map_err(|_| (ErrorCode::REQUEST_TIMED_OUT, None))?;
+    outcome.map_err(|error| (of_admin_error(&error), Some(error.message.into())))
+}
+
+/// Imports all users or none.
+async fn import_users(
+    context: &Context,
+    users: Vec<(String, ScramCredential)>,
+) -> Result<Bytes, Refusal> {
+    let changes = users.into_iter().map(|(name, credential)| {
+        users::imported(&name, credential).map_err(|(code, message)| {
+            (code, Some(format!("User {}: {}", shown(&name), message.unwrap_or_default()).into()))
+        })
+    });
+    let item = changes.collect::<Result<_, _>>().map(SecurityItem::Make);
+    let outcomes = alter_security::alter(context, vec![item]).await;
+    outcomes.into_iter().try_for_each(|outcome| outcome.map(drop)).map(|()| "null".into())
+}
