@@ -279,8 +279,8 @@ impl Admin {
     }
 
     /// As [`Self::group_offsets`], without waiting for transactions: one may hang.
-    #[cfg(feature = "cli")]
-    pub(crate) async fn group_offsets_now(
+    #[doc(hidden)]
+    pub async fn group_offsets_now(
         &self,
         id: &str,
     ) -> Result<BTreeMap<TopicPartition, CommittedOffset>, Error> {

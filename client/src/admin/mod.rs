@@ -27,6 +27,7 @@ mod hanging;
 mod kv;
 mod lag;
 mod leaders;
+mod mirrors;
 mod operations;
 mod quorum;
 mod quotas;

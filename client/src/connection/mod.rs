@@ -164,6 +164,18 @@ impl Connection {
         self.start(request, self.shared.request_timeout).await?.await
     }
 
+    /// Like [`Connection::send`], in the highest version up to `last` that the broker knows, even
+    /// if this client would choose a lower one.
+    #[doc(hidden)]
+    pub async fn send_up_to<R: Request>(
+        &self,
+        last: i16,
+        request: &R,
+    ) -> Result<R::Response, Error> {
+        let version = self.shared.versions.choose_up_to::<R>(last, &self.shared.address)?;
+        self.shared.start(request, version, self.shared.request_timeout).await?.await
+    }
+
     /// Puts a request on its way; the returned future waits for the answer, at most for `within`
     /// from now. Requests arrive in the order in which this returned.
     ///

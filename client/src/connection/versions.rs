@@ -51,11 +51,15 @@ impl Versions {
 
     /// The highest version of `R` that both sides know.
     pub(crate) fn choose<R: Request>(&self, address: &str) -> Result<i16, Error> {
+        let ours = LAST_SPOKEN.iter().find(|(key, _)| *key == R::KEY);
+        self.choose_up_to::<R>(ours.map_or(*R::VERSIONS.end(), |(_, end)| *end), address)
+    }
+
+    /// The highest version of `R` up to `last` that the broker knows.
+    pub(crate) fn choose_up_to<R: Request>(&self, last: i16, address: &str) -> Result<i16, Error> {
         let unsupported = || Error::Unsupported { address: address.into(), api: R::KEY.name() };
         let theirs = self.ranges.get(&R::KEY.0).ok_or_else(unsupported)?;
-        let ours = LAST_SPOKEN.iter().find(|(key, _)| *key == R::KEY);
-        let ours = ours.map_or(*R::VERSIONS.end(), |(_, end)| *end);
-        let version = ours.min(*theirs.end());
+        let version = last.min(*theirs.end());
         if version < *R::VERSIONS.start() || version < *theirs.start() {
             return Err(unsupported());
         }

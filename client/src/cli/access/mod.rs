@@ -113,6 +113,28 @@ impl Access {
     }
 }
 
+/// The configuration of a client that reaches `brokers` with the credentials in a properties file.
+/// Paths in the file are relative to it.
+///
+/// # Errors
+/// The file is unusable, or names other brokers: its password must not be sent to these.
+#[doc(hidden)]
+pub fn config_from_file(path: &Path, brokers: &[String]) -> Result<ClientConfig, String> {
+    let settings = files(Some(path), None)?.unwrap_or_default();
+    let settings = settings.within(path.parent().unwrap_or(Path::new("")));
+    let is_foreign = |broker: &&String| {
+        settings.brokers.as_ref().is_some_and(|own| !own.iter().any(|it| with_port(it) == **broker))
+    };
+    if let Some(broker) = brokers.iter().find(is_foreign) {
+        return Err(format!("the bootstrap.servers in {} do not include {broker}", path.display()));
+    }
+    let in_file = |reason| format!("{}: {reason}", path.display());
+    let mut config = ClientConfig::new(brokers);
+    config.tls = settings.load_tls().map_err(in_file)?;
+    config.sasl = settings.load_sasl(false).map_err(in_file)?;
+    Ok(config)
+}
+
 /// What a file of properties and a profile say, if either is named.
 fn files(path: Option<&Path>, profile: Option<String>) -> Result<Option<Settings>, String> {
     let properties = path.map(|path| {
