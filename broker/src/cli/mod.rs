@@ -25,7 +25,7 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 use synod_benches::cli::BenchCommand;
 use synod_client::cli::{
-    ClientCommand, ClusterCommand, QueueCommand, SecurityCommand, StoreCommand,
+    ClientCommand, ClusterCommand, MirrorCommand, QueueCommand, SecurityCommand, StoreCommand,
 };
 
 /// Exit code of a wrong command line or configuration.
@@ -64,6 +64,9 @@ enum Command {
     /// Create, inspect and process job queues (share groups)
     #[command(subcommand, alias = "queues")]
     Queue(Box<QueueCommand>),
+    /// Copy another cluster with the same offsets, to move from it or to stand in for it
+    #[command(subcommand, alias = "mirrors")]
+    Mirror(Box<MirrorCommand>),
     #[command(flatten)]
     Store(Box<StoreCommand>),
     #[command(flatten)]
@@ -139,6 +142,7 @@ impl Command {
                 recover_directory(&command).unwrap_or_else(|| run_client(command.run()))
             }
             Command::Queue(command) => run_client(command.run()),
+            Command::Mirror(command) => run_client(command.run()),
             Command::Store(command) => run_client(command.run()),
             Command::Security(command) => run_client(command.run()),
             Command::Cert(args) => args.run(),

@@ -208,7 +208,7 @@ fn print_listing(listing: &Listing) -> Result<(), Failure> {
 }
 
 /// A duration in its two largest units, such as `3h07m`.
-fn duration(ms: u64) -> String {
+pub(super) fn duration(ms: u64) -> String {
     match ms / 1000 {
         seconds @ ..60 => format!("{seconds}s"),
         seconds @ 60..3600 => format!("{}m{:02}s", seconds / 60, seconds % 60),

@@ -7,9 +7,9 @@ use futures_util::future::{FutureExt, LocalBoxFuture};
 use super::{CommandError, CommandLine, ErrorKind};
 use crate::cli::output::Failure;
 use crate::cli::{
-    AclCommand, ClusterCommand, GroupCommand, KvCommand, LeaseCommand, QueueCommand, QuotaCommand,
-    TopicCommand, TransactionCommand, UserCommand, acl, cluster, group_run, kv, queue, quota,
-    topic_run, transaction, user,
+    AclCommand, ClusterCommand, GroupCommand, KvCommand, LeaseCommand, MirrorCommand, QueueCommand,
+    QuotaCommand, TopicCommand, TransactionCommand, UserCommand, acl, cluster, group_run, kv,
+    mirror, queue, quota, topic_run, transaction, user,
 };
 
 /// What a command does to the cluster.
@@ -30,20 +30,20 @@ const COMMANDS: [(Effect, &str); 3] = [
         "acl list,cluster brokers,cluster config get,cluster connections,cluster health,\
          cluster info,cluster paxos,cluster reassignments,group describe,group list,kv get,\
          kv locks,lease describe,lease list,queue describe,queue list,quota list,topic describe,\
-         topic list,transaction describe,transaction list,user list",
+         topic list,transaction describe,transaction list,user list,mirror status",
     ),
     (
         Effect::Change,
         "acl allow,cluster config set,cluster config unset,cluster undrain,group config,kv put,\
          kv quota,queue alter,queue create,quota set,topic alter,topic create,topic reassign,\
-         user create",
+         user create,mirror alter,mirror check,mirror create,mirror pause,mirror resume",
     ),
     (
         Effect::Destructive,
         "acl delete,acl deny,cluster decommission,cluster drain,cluster maintenance,\
          cluster rebalance,group delete,group offset-delete,group reset,kv delete,lease revoke,\
          queue delete,queue redrive,queue reset,quota delete,topic add-partitions,topic delete,\
-         topic trim,transaction abort,user delete",
+         topic trim,transaction abort,user delete,mirror delete,mirror failover,mirror promote",
     ),
 ];
 
@@ -63,6 +63,8 @@ enum Family {
     Kv(KvCommand),
     #[command(subcommand)]
     Lease(LeaseCommand),
+    #[command(subcommand)]
+    Mirror(Box<MirrorCommand>),
     #[command(subcommand)]
     Queue(QueueCommand),
     #[command(subcommand)]
@@ -85,6 +87,7 @@ impl Family {
             Self::Group(command) => group_run::run(command).boxed_local(),
             Self::Kv(command) => kv::run_keys(command).boxed_local(),
             Self::Lease(command) => kv::run_lease(command).boxed_local(),
+            Self::Mirror(command) => mirror::run(*command).boxed_local(),
             Self::Queue(command) => queue::run(command).boxed_local(),
             Self::Quota(command) => quota::run(command).boxed_local(),
             Self::Topic(command) => topic_run::run(*command).boxed_local(),
