@@ -5,3 +5,4 @@ pub mod config;
 mod console;
 pub mod demo;
 pub mod logging;
+mod mirror;

@@ -166,6 +166,7 @@ fn packages_depend_downwards_only() {
             "broker/node",
             &["synod-broker", "synod-client", "synod-server", "tokio*", "futures*", "getrandom"],
         ),
+        ("broker/mirror", &["synod-broker", "synod-client", "synod-server", "tokio*", "getrandom"]),
         ("broker/server", &["synod-broker", "synod-benches", "synod-client"]),
         ("broker", &["synod-simulator"]),
         ("broker/simulator", &["synod-broker", "synod-client", "tokio*", "getrandom"]),
@@ -253,7 +254,7 @@ const MODULES: [(&str, &[&str]); 4] = [
             "run simulation",
         ],
     ),
-    ("broker/src/", &["config", "console demo logging", "cli"]),
+    ("broker/src/", &["config", "console demo logging mirror", "cli"]),
 ];
 
 #[test]

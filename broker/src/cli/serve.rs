@@ -4,11 +4,12 @@ use super::output;
 use crate::config::{Layers, Loaded, Problem, Source, import_hint};
 use crate::console;
 use crate::logging;
+use crate::mirror;
 use clap::Args;
 use std::path::Path;
 use std::process::ExitCode;
 use synod_client::cli::text_of_file;
-use synod_server::ServeError;
+use synod_server::{Program, ServeError};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -110,7 +111,8 @@ impl ServeArgs {
         }
         loaded.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
         let hangup = || Box::pin(synod_client::hangup::received()) as _;
-        match synod_server::run(loaded.config, hangup, console::make) {
+        let program = Program { hangup, console: console::make, mirrors: mirror::install };
+        match synod_server::run(loaded.config, program) {
             Ok(()) => ExitCode::SUCCESS,
             // What the operator wrote is wrong: a supervisor need not try again.
             Err(error @ (ServeError::TopicDefaults(_) | ServeError::Security(_))) => {

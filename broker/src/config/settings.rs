@@ -214,6 +214,10 @@ pub(super) static SETTINGS: &[Setting] = &[
         "Address advertised to other brokers. Unset: this broker's address in `cluster`, or \
          peer_listen."
     ),
+    setting!(
+        mirror_credentials_dir,
+        "Directory with the properties files that `synod mirror create --credentials` names."
+    ),
     setting!(rack, "Rack (failure domain) of this broker. Replicas are spread across racks."),
     setting!(
         replica_selector_class,

@@ -1,0 +1,76 @@
+//! What operators ask for. The source is contacted here, and the controller decides.
+
+use std::rc::Rc;
+
+use bytes::Bytes;
+use synod_node::controller::mirrors::MirrorRequest;
+use synod_node::metadata::{AdminError, AdminErrorKind};
+use synod_wire::mirror::{MirrorOperation, MirrorSettings};
+
+use super::host::Host;
+use super::link::Link;
+use super::supervisor::{Selection, check};
+
+/// Most bytes in the addresses, the expressions and the file name of one mirror.
+const SETTINGS_SIZE: usize = 64 << 10;
+
+/// Below this, fetching one batch could use up the budget of hours.
+const LEAST_BYTES_PER_SECOND: u64 = 1024;
+
+pub(super) async fn operate(
+    host: &Rc<Host>,
+    name: String,
+    operation: MirrorOperation,
+) -> Result<Bytes, AdminError> {
+    let invalid = |reason: String| AdminError::new(AdminErrorKind::InvalidRequest, reason);
+    let source_cluster_id = match &operation {
+        MirrorOperation::Check(settings) => {
+            validate(settings).map_err(invalid)?;
+            let link = Rc::new(Link::new(host, settings.clone(), None));
+            let found = check(host, &link).await.map_err(|it| invalid(it.reason))?;
+            return Ok(serde_json::to_vec(&found).unwrap_or_default().into());
+        }
+        MirrorOperation::Create(settings) | MirrorOperation::Alter(settings) => {
+            validate(settings).map_err(invalid)?;
+            source_cluster_id(host, &name, settings).await.map_err(invalid)?
+        }
+        _ => String::new(),
+    };
+    host.change(MirrorRequest::Operate(name, operation, source_cluster_id)).await?;
+    Ok("null".into())
+}
+
+fn validate(settings: &MirrorSettings) -> Result<(), String> {
+    let MirrorSettings { source, credentials, topics, groups, .. } = settings;
+    let texts = source.iter().chain(credentials).chain(topics).chain(groups);
+    if texts.map(|it| it.len() + 1).sum::<usize>() > SETTINGS_SIZE {
+        return Err(format!("the settings of a mirror must have at most {SETTINGS_SIZE} bytes"));
+    }
+    if settings.bytes_per_second.is_some_and(|it| it < LEAST_BYTES_PER_SECOND) {
+        return Err(format!("the rate must be at least {LEAST_BYTES_PER_SECOND} bytes per second"));
+    }
+    if settings.replication_factor.is_some_and(|it| it < 1) {
+        return Err("the replication factor must be at least 1".into());
+    }
+    Selection::new(settings).map(drop)
+}
+
+/// A mirror's other settings can be changed while its source is down.
+async fn source_cluster_id(
+    host: &Host,
+    name: &str,
+    settings: &MirrorSettings,
+) -> Result<String, String> {
+    let image = host.image();
+    let known = image.mirrors().iter().find(|it| {
+        let MirrorSettings { source, credentials, .. } = &it.settings;
+        it.name == name && *source == settings.source && *credentials == settings.credentials
+    });
+    if let Some(mirror) = known {
+        return Ok(mirror.source_cluster_id.clone());
+    }
+    let metadata = Link::new(host, settings.clone(), None).describe(&[]).await;
+    let id =
+        metadata.map_err(|it| it.reason)?.cluster_id.filter(|it| (1..=256).contains(&it.len()));
+    id.map(Into::into).ok_or_else(|| "the source reports no cluster id".into())
+}

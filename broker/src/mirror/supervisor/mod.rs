@@ -1,0 +1,191 @@
+//! Scans a source from the controller's broker, and copies everything but records.
+
+mod check;
+mod groups;
+mod promotion;
+mod security;
+mod settings;
+mod topics;
+
+use std::fmt::Display;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use synod_client::Error;
+use synod_client::cluster::Metadata;
+use synod_mirror::{Fault, Findings};
+use synod_node::metadata::MetadataImage;
+use synod_node::metadata::mirror::Mirror;
+use synod_wire::ErrorCode;
+use synod_wire::mirror::{MirrorState, MirrorStatus};
+use tokio::time::{Instant, timeout};
+
+pub(super) use self::check::check;
+use self::groups::Groups;
+pub(super) use self::topics::Selection;
+use super::Task;
+use super::host::Host;
+use super::link::{Link, fault};
+use super::reader::locate::Locator;
+
+/// The pause after a scan is this multiple of its duration, within the bounds.
+const PAUSE_FACTOR: u32 = 10;
+const LEAST_PAUSE: Duration = Duration::from_millis(500);
+const LONGEST_PAUSE: Duration = Duration::from_secs(30);
+
+/// The pause after a scan that could not reach the source, or that a promotion waits for.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// Most problems or warnings that are listed.
+const LISTED_COUNT: usize = 100;
+
+pub(super) fn start(host: &Rc<Host>, mirror: &Arc<Mirror>, link: &Rc<Link>) -> Task {
+    host.hub().status().findings.remove(&mirror.id);
+    let (host, id, link) = (host.clone(), mirror.id, link.clone());
+    let locator = Locator::new(link.clone());
+    Task::spawn(Supervisor { host, id, link, locator, groups: Groups::default() }.run())
+}
+
+/// What a scan has found wrong.
+#[derive(Debug, Default)]
+struct Notes {
+    /// Something is not copied.
+    problems: Vec<String>,
+    warnings: Vec<String>,
+}
+
+impl Notes {
+    fn problem(&mut self, subject: impl Display, reason: impl Display) {
+        self.problems.push(format!("{subject}: {reason}"));
+    }
+
+    fn warn(&mut self, subject: impl Display, reason: impl Display) {
+        self.warnings.push(format!("{subject}: {reason}"));
+    }
+}
+
+fn shortened(mut lines: Vec<String>) -> Vec<String> {
+    if lines.len() > LISTED_COUNT {
+        let more = lines.split_off(LISTED_COUNT).len();
+        lines.push(format!("and {more} more"));
+    }
+    lines
+}
+
+/// One scan of a source, and the mirror as it was before.
+struct Scan<'a> {
+    host: &'a Host,
+    link: &'a Link,
+    image: &'a MetadataImage,
+    mirror: &'a Mirror,
+    selection: &'a Selection,
+    source: Arc<Metadata>,
+    /// The source's mirrors of this cluster.
+    reverse: Vec<MirrorStatus>,
+}
+
+/// The mirrors that the source has of this cluster. Only Synod has any, and shows them only to a
+/// user with Describe on the cluster.
+async fn reverse_mirrors(link: &Link, image: &MetadataImage) -> Result<Vec<MirrorStatus>, Fault> {
+    let mut mirrors = match link.admin().await?.mirrors().await {
+        Ok(mirrors) => mirrors,
+        Err(Error::Unsupported { .. } | Error::Broker { code: ErrorCode::INVALID_REQUEST, .. }) => {
+            Vec::new()
+        }
+        Err(Error::Broker { code: ErrorCode::CLUSTER_AUTHORIZATION_FAILED, .. })
+            if !link.settings.reverse =>
+        {
+            Vec::new()
+        }
+        Err(error) => return Err(fault(error)),
+    };
+    mirrors.retain(|it| image.cluster_id().is_some_and(|own| **own == it.source_cluster_id));
+    Ok(mirrors)
+}
+
+struct Supervisor {
+    host: Rc<Host>,
+    id: u64,
+    link: Rc<Link>,
+    locator: Locator,
+    groups: Groups,
+}
+
+impl Supervisor {
+    async fn run(mut self) {
+        let mut findings = Findings::default();
+        loop {
+            let (image, began, mut notes) = (self.host.image(), Instant::now(), Notes::default());
+            let Some(mirror) = image.mirror(self.id) else { return };
+            let mut pause = RETRY_PAUSE;
+            match self.scan(&image, mirror, &mut notes).await {
+                Err(fault) => notes.problems.push(fault.reason),
+                Ok(()) if promotion::is_due(&image, mirror) => findings.scans += 1,
+                Ok(()) => {
+                    findings.scans += 1;
+                    pause = (began.elapsed() * PAUSE_FACTOR).clamp(LEAST_PAUSE, LONGEST_PAUSE);
+                }
+            }
+            let (problems, warnings) = (shortened(notes.problems), shortened(notes.warnings));
+            if let Some(problem) = problems.first().filter(|_| findings.problems.is_empty()) {
+                tracing::warn!(
+                    mirror = mirror.name,
+                    problem,
+                    "the mirror does not copy everything"
+                );
+            }
+            findings =
+                Findings { image_end: self.host.image().end(), problems, warnings, ..findings };
+            self.host.hub().status().findings.insert(self.id, findings.clone());
+            drop(timeout(pause, self.promotion_due(image.end())).await);
+        }
+    }
+
+    /// Returns when metadata after `end` shows that a promotion can be completed.
+    async fn promotion_due(&self, end: u64) {
+        loop {
+            let image = self.host.image();
+            let is_due = |mirror: &Arc<Mirror>| promotion::is_due(&image, mirror);
+            if image.end() > end && image.mirror(self.id).is_some_and(is_due) {
+                return;
+            }
+            self.host.changed.notified().await;
+        }
+    }
+
+    /// The source's topics are read after its groups, which checks that the offsets are those of
+    /// the same cluster and of the same topics.
+    async fn scan(
+        &mut self,
+        image: &MetadataImage,
+        mirror: &Mirror,
+        notes: &mut Notes,
+    ) -> Result<(), Fault> {
+        let (host, link) = (&*self.host, &*self.link);
+        let selection = &Selection::new(&mirror.settings).map_err(Fault::lasting)?;
+        let (is_final, number) = (promotion::is_due(image, mirror), host.next_scan(image));
+        link.describe(&[]).await?;
+        let written = promotion::written(&mut self.locator, image, mirror).await;
+        let groups = groups::read(link, selection, is_final, notes).await?;
+        let reverse = reverse_mirrors(link, image).await?;
+        let source = link.topics().await?;
+        let scan = &Scan { host, link, image, mirror, selection, source, reverse };
+        promotion::watch(scan, written, notes).await;
+        self.groups.copy(scan, groups, (number, is_final), notes).await;
+        // Conflicts do not hold up the promotion of other topics.
+        let mut conflicts = Notes::default();
+        if mirror.state != MirrorState::Promoted {
+            topics::copy(scan, &mut conflicts).await?;
+            settings::copy(scan, notes).await?;
+            security::copy(scan, notes).await?;
+        }
+        let is_whole = mirror.state == MirrorState::Draining;
+        if is_final && notes.problems.is_empty() && (!is_whole || conflicts.problems.is_empty()) {
+            promotion::complete(scan, &mut self.locator, notes).await;
+        }
+        notes.problems.extend(conflicts.problems);
+        notes.warnings.extend(conflicts.warnings);
+        Ok(())
+    }
+}

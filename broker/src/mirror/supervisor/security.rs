@@ -1,0 +1,146 @@
+//! ACLs and quotas. A mirror removes only those that it has set.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use synod_client::Error;
+use synod_client::admin::QuotaEntity;
+use synod_mirror::Fault;
+use synod_node::controller::mirrors::{MirrorRequest, fingerprint};
+use synod_node::controller::request::{AlterSecurity, SecurityItem};
+use synod_node::security::{AUDIT, Change, Entity, Named, Quota, QuotaKey, Secret};
+use synod_node::text::shown;
+use synod_server::random_id;
+use synod_wire::ErrorCode;
+use synod_wire::mirror::{MirrorSettings, MirrorState};
+use synod_wire::security::{Acl, Operation, Permission};
+
+use super::{Notes, Scan};
+
+/// Most changes in one request to the controller.
+const CHANGE_COUNT: usize = 1000;
+
+const LOOP: &str = "the source copies them from this cluster too, so a removed one could come back";
+
+/// The source's ACLs and its quotas; `None` for those that are not to be copied.
+pub(super) async fn read(
+    scan: &Scan<'_>,
+    notes: &mut Notes,
+) -> Result<[Option<Vec<Change>>; 2], Fault> {
+    let (admin, settings) = (scan.link.admin().await?, &scan.mirror.settings);
+    let is_looped = |is_skipped: fn(&MirrorSettings) -> bool| {
+        scan.reverse.iter().any(|it| it.state != MirrorState::Promoted && !is_skipped(&it.settings))
+    };
+    let acls = match settings.skip_acls {
+        true => Ok(None),
+        false if is_looped(|it| it.skip_acls) => Err(LOOP.to_owned()),
+        false => optional(admin.acls().await),
+    };
+    let quotas = match settings.skip_quotas {
+        true => Ok(None),
+        false if is_looped(|it| it.skip_quotas) => Err(LOOP.to_owned()),
+        false => optional(admin.quotas().await),
+    };
+    let acls = acls.map_err(|it| notes.problem("ACLs", it + "; fix that, or pass --skip-acls"));
+    let quotas =
+        quotas.map_err(|it| notes.problem("quotas", it + "; fix that, or pass --skip-quotas"));
+    let acls =
+        acls.ok().flatten().map(|all| all.into_iter().filter_map(|it| acl(it, notes)).collect());
+    let quotas = quotas.ok().flatten().map(|all| {
+        let all = all.iter().flat_map(|(entity, values)| values.iter().map(move |it| (entity, it)));
+        all.filter_map(|(entity, (key, value))| {
+            let change = quota(entity, key, *value);
+            if change.is_none() {
+                notes.warn(format!("quota {} of {entity}", shown(key)), "Synod has no such quota");
+            }
+            change
+        })
+        .collect()
+    });
+    Ok([acls, quotas])
+}
+
+/// `None` if the source has no such thing.
+fn optional<T>(outcome: Result<T, Error>) -> Result<Option<T>, String> {
+    match outcome {
+        Err(
+            Error::Unsupported { .. } | Error::Broker { code: ErrorCode::SECURITY_DISABLED, .. },
+        ) => Ok(None),
+        outcome => outcome.map(Some).map_err(|error| format!("cannot read them: {error}")),
+    }
+}
+
+fn acl(acl: Acl, notes: &mut Notes) -> Option<Change> {
+    if acl.host != "*" && acl.host.parse::<IpAddr>().is_err() {
+        notes.problem(
+            format!("ACL {acl}"),
+            "its host is not an IP address; replace it at the source",
+        );
+        return None;
+    }
+    if (acl.permission, acl.operation, &*acl.principal)
+        == (Permission::Deny, Operation::Write, "User:*")
+    {
+        let reason =
+            "it is copied, so it will stop producers here too; remove it after the promotion";
+        notes.warn(format!("ACL {acl}"), reason);
+    }
+    Some(Change::AclAdded(acl))
+}
+
+fn quota(source: &QuotaEntity, key: &str, value: f64) -> Option<Change> {
+    let mut entity = Entity::default();
+    for (kind, name) in source.parts() {
+        *entity.part_mut(kind)? = Some(match name {
+            None => Named::Default,
+            Some(name) if kind == "ip" => {
+                Named::Name(name.parse::<IpAddr>().ok()?.to_canonical().to_string().into())
+            }
+            Some(name) => Named::Name(name.into()),
+        });
+    }
+    let key = QuotaKey::ALL.into_iter().find(|it| it.name() == key)?;
+    Some(Change::QuotaSet { entity, key, quota: Some(Quota::new(value)?) })
+}
+
+pub(super) async fn copy(scan: &Scan<'_>, notes: &mut Notes) -> Result<(), Fault> {
+    let ([acls, quotas], local) = (read(scan, notes).await?, scan.image.security());
+    let wanted = acls.iter().chain(&quotas).flatten();
+    let kept: BTreeSet<u64> = wanted.clone().map(fingerprint).collect();
+    let removals = local.changes().into_iter().filter_map(|change| match change {
+        Change::AclAdded(acl) if acls.is_some() => Some(Change::AclRemoved(acl)),
+        Change::QuotaSet { entity, key, .. } if quotas.is_some() => {
+            Some(Change::QuotaSet { entity, key, quota: None })
+        }
+        _ => None,
+    });
+    let removals = removals.filter(|change| {
+        let fingerprint = fingerprint(change);
+        scan.mirror.copied.contains(&fingerprint) && !kept.contains(&fingerprint)
+    });
+    let mut changes: Vec<_> =
+        wanted.filter(|it| !local.holds(it)).cloned().chain(removals).collect();
+    if changes.is_empty() {
+        return Ok(());
+    }
+    // A rule that allows must not be in force before one that denies.
+    changes.sort_by_key(
+        |it| !matches!(it, Change::AclAdded(acl) if acl.permission == Permission::Deny),
+    );
+    scan.link.describe(&[]).await?;
+    for changes in changes.chunks(CHANGE_COUNT) {
+        let new_secret = Secret(random_id().map_err(Fault::passing)?);
+        let request =
+            AlterSecurity { items: vec![SecurityItem::Make(changes.to_vec())], new_secret };
+        if let Err(error) =
+            scan.host.change(MirrorRequest::CopySecurity(scan.mirror.id, request)).await
+        {
+            notes.problem("ACLs and quotas", error.message);
+            break;
+        }
+        for change in changes.iter().map(Change::to_string) {
+            tracing::info!(target: AUDIT, mirror = scan.mirror.name, change, "changed");
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,166 @@
+//! Which topics of a source are copied, and adding them and their partitions.
+
+use std::collections::BTreeMap;
+
+use regex_lite::Regex;
+use synod_client::cluster::Topic;
+use synod_mirror::Fault;
+use synod_node::controller::Ask;
+use synod_node::controller::mirrors::{MirrorRequest, SourceTopic};
+use synod_node::controller::request::{CreatePartitions, MorePartitions, NewTopic};
+use synod_node::metadata::{TopicId, TopicImage, is_internal};
+use synod_node::text::shown;
+use synod_server::{compile_name_regex, random_topic_id};
+use synod_wire::mirror::{MirrorSettings, MirrorState, MirroredTopicStatus};
+
+use super::{Notes, Scan, settings};
+
+/// Most topics in one request to the controller.
+const TOPIC_COUNT: usize = 100;
+
+/// The topics and groups that a mirror's expressions select.
+pub(in crate::mirror) struct Selection {
+    topics: Option<Regex>,
+    groups: Option<Regex>,
+}
+
+impl Selection {
+    pub(in crate::mirror) fn new(settings: &MirrorSettings) -> Result<Selection, String> {
+        let compile = |what: &str, pattern: &Option<String>| {
+            let invalid = |error| format!("the regular expression for {what} is invalid: {error}");
+            pattern.as_deref().map(compile_name_regex).transpose().map_err(invalid)
+        };
+        let topics = compile("topics", &settings.topics)?;
+        Ok(Selection { topics, groups: compile("groups", &settings.groups)? })
+    }
+
+    fn has_topic(&self, topic: &Topic) -> bool {
+        let name = &topic.name;
+        let matches = self.topics.as_ref().map_or(!name.starts_with("__"), |it| it.is_match(name));
+        matches && !topic.is_internal && !is_internal(name)
+    }
+
+    pub(super) fn has_group(&self, id: &str) -> bool {
+        self.groups.as_ref().is_none_or(|it| it.is_match(id))
+    }
+}
+
+/// The topics to add; a topic that continues a local one comes with that and with what they share.
+#[derive(Default)]
+pub(super) struct Plan<'a> {
+    pub(super) new: Vec<&'a Topic>,
+    pub(super) reversed: Vec<(&'a Topic, TopicId, Vec<(u64, i64)>)>,
+}
+
+impl Scan<'_> {
+    /// The source's topic from which a local one is or was copied by this mirror.
+    pub(super) fn source_of(&self, local: &TopicImage) -> Option<&Topic> {
+        let mirrored = local.mirror.as_ref().filter(|it| it.mirror == self.mirror.id)?;
+        let topic = self.source.topic(&local.name)?;
+        [[0; 16], topic.id.0].contains(&mirrored.source_id.bytes()).then_some(topic)
+    }
+
+    /// The local topics that are being copied, each with its source.
+    pub(super) fn copied(&self) -> Vec<(&TopicImage, &Topic)> {
+        let topics = self.image.topics().filter(|it| it.mirror_state().is_some());
+        topics.filter_map(|it| Some((&**it, self.source_of(it)?))).collect()
+    }
+
+    /// The source's copies of this cluster's topics, by name.
+    pub(super) fn copies_at_source(&self) -> BTreeMap<&str, &MirroredTopicStatus> {
+        let copies = self.reverse.iter().flat_map(|it| &it.topics).filter(|copy| {
+            self.image.topic_id(&copy.name).is_some_and(|id| id.to_string() == copy.source_topic_id)
+        });
+        copies.map(|it| (it.name.as_str(), it)).collect()
+    }
+}
+
+pub(super) fn plan<'a>(scan: &'a Scan<'_>, notes: &mut Notes) -> Plan<'a> {
+    let (mut plan, copies) = (Plan::default(), scan.copies_at_source());
+    let selected = scan.source.topics().filter(|it| scan.selection.has_topic(it));
+    for topic in selected.filter(|it| !scan.mirror.excluded.contains(&*it.name)) {
+        let Some(local) = scan.image.topic(&topic.name) else {
+            plan.new.push(topic);
+            continue;
+        };
+        let reason = match copies.get(&*topic.name) {
+            _ if local.mirror.as_ref().is_some_and(|it| it.mirror == scan.mirror.id) => continue,
+            Some(copy) if copy.state != MirrorState::Promoted => {
+                "the source copies it from this cluster, so this would be a loop; promote it there \
+                 first, or leave it out with --topics"
+            }
+            Some(copy) if scan.mirror.settings.reverse => {
+                let shared = copy.partitions.iter();
+                let shared = shared.map(|it| (it.end.unwrap_or(0), it.synced_ms.unwrap_or(0)));
+                plan.reversed.push((topic, local.id, shared.collect()));
+                continue;
+            }
+            Some(_) => {
+                "the source once copied it from this cluster; pass --reverse to continue it here"
+            }
+            None => {
+                "a topic with this name exists here already; delete it, or leave it out with --topics"
+            }
+        };
+        notes.problem(format!("topic {}", shown(&topic.name)), reason);
+    }
+    plan
+}
+
+pub(super) async fn copy(scan: &Scan<'_>, notes: &mut Notes) -> Result<(), Fault> {
+    let Plan { new, reversed } = plan(scan, notes);
+    let mut added = Vec::new();
+    for (topic, described) in settings::describe(scan, &new, notes).await? {
+        let configs = described.overrides.into_iter().map(|(name, it)| (name.into(), Some(it)));
+        let id = random_topic_id().map_err(Fault::passing)?;
+        let new = NewTopic {
+            partition_count: Some(topic.partitions.len().try_into().unwrap_or(i32::MAX)),
+            replication_factor: scan.mirror.settings.replication_factor,
+            configs: configs.collect(),
+            ..NewTopic::with_defaults(id, &*topic.name)
+        };
+        added.push(SourceTopic { topic: new, source_id: source_id(topic), shared: None });
+    }
+    added.extend(reversed.into_iter().map(|(topic, id, shared)| SourceTopic {
+        topic: NewTopic::with_defaults(id, &*topic.name),
+        source_id: source_id(topic),
+        shared: Some(shared),
+    }));
+    for topics in added.chunks(TOPIC_COUNT) {
+        let request = MirrorRequest::AddTopics(scan.mirror.id, topics.to_vec());
+        let names = topics.iter().map(|it| it.topic.name.as_str());
+        ask(scan, Ask::Mirrors(request), names, notes).await;
+    }
+    let grown =
+        scan.copied().into_iter().filter(|(own, it)| it.partitions.len() > own.partitions.len());
+    let grown = grown.map(|(_, it)| MorePartitions {
+        name: it.name.to_string(),
+        count: it.partitions.len().try_into().unwrap_or(i32::MAX),
+        assignments: None,
+    });
+    for topics in grown.collect::<Vec<_>>().chunks(TOPIC_COUNT) {
+        let more = CreatePartitions { topics: topics.to_vec(), validate_only: false };
+        let request = MirrorRequest::AddPartitions(scan.mirror.id, more);
+        ask(scan, Ask::Mirrors(request), topics.iter().map(|it| it.name.as_str()), notes).await;
+    }
+    Ok(())
+}
+
+/// Sends a request about these topics to the controller, and notes what fails.
+pub(super) async fn ask(
+    scan: &Scan<'_>,
+    ask: Ask,
+    names: impl Iterator<Item = &str>,
+    notes: &mut Notes,
+) {
+    let outcomes = scan.host.ask(ask).await.unwrap_or_else(|error| vec![Err(error)]);
+    for (name, outcome) in names.zip(outcomes) {
+        if let Err(error) = outcome {
+            notes.problem(format!("topic {}", shown(name)), error.message);
+        }
+    }
+}
+
+pub(super) fn source_id(topic: &Topic) -> TopicId {
+    TopicId::of(synod_log::key::PartitionKey { topic: topic.id.0, partition: 0 })
+}
