@@ -20,6 +20,7 @@ fn every_operation_succeeds_and_matches_its_description() {
     groups(&api, &broker);
     queues(&api, &broker);
     transactions(&api, &broker);
+    mirrors(&api);
     security(&api);
     keys(&api, &broker);
     cluster(&api);
@@ -28,6 +29,25 @@ fn every_operation_succeeds_and_matches_its_description() {
     deletions(&api);
     brokers(&api, &broker);
     assert_eq!(api.uncovered(), [""; 0]);
+}
+
+fn mirrors(api: &Api) {
+    let source = Broker::start();
+    synod(&source, &["topic", "create", "copied"]);
+    api.ok(&format!(
+        "PUT /mirrors/old {}",
+        json!({"source": [source.kafka()], "skip_acls": "true"})
+    ));
+    api.ok(r#"PATCH /mirrors/old {"rate": "1MiB"}"#);
+    assert_eq!(api.ok("GET /mirrors/old?wait=50")[0]["topics"][0]["name"], "copied");
+    api.ok("POST /mirrors/old/pause");
+    assert_eq!(api.ok("GET /mirrors")[0]["settings"]["bytes_per_second"], 1 << 20);
+    api.ok("POST /mirrors/old/resume");
+    api.ok("POST /mirrors/old/promote");
+    assert_eq!(api.ok("POST /mirrors/old/failover")["topics"][0]["state"], "promoted");
+    api.ok("DELETE /mirrors/old");
+    assert_eq!(api.call("GET /mirrors/old").status, 404);
+    api.ok("DELETE /topics/copied");
 }
 
 fn topics(api: &Api) {

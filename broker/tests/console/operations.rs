@@ -228,3 +228,21 @@ fn brokers(browser: &Browser, first: &Broker) {
     browser.confirm(&page, "reassign-cancel?topic=orders", &[], "--cancel");
     eventually(|| browser.open("reassignments").shows("No reassignments"));
 }
+
+#[test]
+fn a_mirror_is_created_and_promoted_in_the_console() {
+    let (source, broker) = (Broker::start(), Broker::start_with(&SMALL));
+    let browser = Browser(Http::new(broker.http()));
+    synod(&source, &["topic", "create", "orders"]);
+    let list = browser.open("mirrors");
+    list.has(&["No mirrors"]);
+    browser.submit(&list, "mirror-create", &[("name", "old"), ("source", source.kafka())]);
+    let page = || browser.open("mirror?name=old");
+    eventually(|| page().shows("orders Mirroring"));
+    let operation = "mirror-operate?name=old&amp;operation=promote";
+    browser.confirm(&page(), operation, &[], "synod mirror promote old");
+    eventually(|| browser.open("mirrors").shows("Promoted"));
+    feed(&source, &["produce", "orders"], b"late\n");
+    eventually(|| page().shows("Source written"));
+    assert_eq!(browser.0.get("/console/mirror?name=none").status, 404);
+}

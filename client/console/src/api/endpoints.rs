@@ -64,6 +64,15 @@ pub(crate) const ENDPOINTS: &[Endpoint] = &[
     endpoint("GET", "/transactions", "transaction list", "[ListedTransaction|HangingTransaction]"),
     endpoint("GET", "/transactions/{id}", "transaction describe", "Transaction"),
     endpoint("POST", "/transactions/abort", "transaction abort", "Id|[HangingTransaction]"),
+    endpoint("GET", "/mirrors", "mirror status", "[Mirror]").without(&["name", "wait"]),
+    endpoint("GET", "/mirrors/{mirror}", "mirror status", "[Mirror]"),
+    endpoint("PUT", "/mirrors/{mirror}", "mirror create", "Outcome"),
+    endpoint("PATCH", "/mirrors/{mirror}", "mirror alter", "Outcome"),
+    endpoint("DELETE", "/mirrors/{mirror}", "mirror delete", "Outcome"),
+    endpoint("POST", "/mirrors/{mirror}/pause", "mirror pause", "Outcome"),
+    endpoint("POST", "/mirrors/{mirror}/resume", "mirror resume", "Outcome"),
+    endpoint("POST", "/mirrors/{mirror}/promote", "mirror promote", "Mirror"),
+    endpoint("POST", "/mirrors/{mirror}/failover", "mirror failover", "Mirror"),
     endpoint("GET", "/users", "user list", "[User]"),
     endpoint("PUT", "/users/{user}", "user create", "CreatedUser"),
     endpoint("DELETE", "/users/{user}", "user delete", "[Outcome]"),
@@ -111,11 +120,12 @@ impl Endpoint {
         parameters.retain(|it| {
             positionals += usize::from(it.is_positional);
             match it.name.as_str() {
+                name if self.without.contains(&name) => false,
                 _ if it.is_positional => positionals > in_path,
                 // Nothing prompts, and a path names exactly one resource.
                 "yes" => false,
                 "regex" => in_path == 0,
-                name => !self.without.contains(&name),
+                _ => true,
             }
         });
         (about, parameters)

@@ -9,6 +9,7 @@ pub(crate) mod groups;
 pub(crate) mod keys;
 pub(crate) mod locks;
 pub(crate) mod login;
+pub(crate) mod mirrors;
 mod newest;
 pub(crate) mod overview;
 pub(crate) mod queues;
