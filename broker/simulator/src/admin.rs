@@ -8,6 +8,8 @@ use super::clients::key_of;
 use super::compaction::{COMPACTED_ID, COMPACTED_KEY, COMPACTED_TOPIC, RETENTION, is_compacted};
 use super::groups::{OFFSETS_ID, OFFSETS_PARTITIONS, is_of_groups};
 use super::kv::{KV_TOPICS, STORE_KEY};
+use super::mirror::is_mirrored;
+use super::options::Options;
 use super::process::Input;
 use super::queues::{JOBS_KEY, is_of_queues};
 use super::scheduled::{SOURCE_KEY, is_of_schedules};
@@ -60,7 +62,8 @@ impl World {
             let lasting = (key_of(0).topic, "lasting", count, self.options.replica_count);
             return self.ask(create(lasting));
         }
-        let needs_offsets = self.options.groups || self.options.queues || self.options.scheduled;
+        let Options { groups, queues, scheduled, mirrors, .. } = self.options;
+        let needs_offsets = groups || queues || scheduled || mirrors;
         if needs_offsets && !self.has_offsets_topic() {
             let (count, replicas) = (OFFSETS_PARTITIONS as i32, self.options.replica_count);
             return self.ask(create((OFFSETS_ID, OFFSETS_TOPIC, count, replicas)));
@@ -83,14 +86,9 @@ impl World {
             let retention_ms = (RETENTION / MS).to_string();
             return self.ask(create_with(topic, &[("delete.retention.ms", &retention_ms)]));
         }
-        if self.options.queues
-            && let Some(ask) = self.set_up_queues()
-        {
-            return self.ask(ask);
-        }
-        if self.options.scheduled
-            && let Some(ask) = self.set_up_schedules()
-        {
+        let ask = queues.then(|| self.set_up_queues()).flatten();
+        let ask = ask.or_else(|| scheduled.then(|| self.set_up_schedules()).flatten());
+        if let Some(ask) = ask.or_else(|| mirrors.then(|| self.set_up_mirror()).flatten()) {
             return self.ask(ask);
         }
         if self.options.passing_topics && self.healed_at.is_none() && self.now >= self.admin.due {
@@ -189,12 +187,16 @@ impl World {
         for key in [JOBS_KEY, SOURCE_KEY].into_iter().filter(|key| news.created.contains(key)) {
             self.begin_writers(key);
         }
+        if news.created.iter().any(|key| is_mirrored(*key)) {
+            self.begin_mirror();
+        }
         let is_passing = |key: &PartitionKey| {
             key.topic != key_of(0).topic
                 && !is_transacted(*key)
                 && !is_compacted(*key)
                 && !is_of_queues(*key)
                 && !is_of_schedules(*key)
+                && !is_mirrored(*key)
         };
         for key in news.created.into_iter().filter(is_passing) {
             let producer = self.clients.add_passing(key);

@@ -32,6 +32,7 @@ impl Bug {
         let broker = broker.chain(planted::PlantedBug::OF_THIRD_PARTY);
         let broker = broker.chain(planted::PlantedBug::OF_QUEUES);
         let broker = broker.chain(planted::PlantedBug::OF_SCHEDULES);
+        let broker = broker.chain(planted::PlantedBug::OF_MIRRORS);
         core.into_iter().chain(log).chain(broker.map(Bug::Broker)).collect()
     }
 
@@ -89,6 +90,11 @@ impl Bug {
     /// Whether it shows only with scheduled delivery.
     pub(crate) fn is_of_schedules(self) -> bool {
         matches!(self, Bug::Broker(bug) if planted::PlantedBug::OF_SCHEDULES.contains(&bug))
+    }
+
+    /// Whether it shows only with a mirror.
+    pub(crate) fn is_of_mirrors(self) -> bool {
+        matches!(self, Bug::Broker(bug) if planted::PlantedBug::OF_MIRRORS.contains(&bug))
     }
 
     /// Whether it shows only where a topic is compacted.

@@ -63,6 +63,9 @@ pub(crate) struct Arguments {
     /// Schedule, replace and cancel records, with the real controller.
     #[arg(long)]
     scheduled: bool,
+    /// Copy a modelled source, and promote the copy, with the real controller.
+    #[arg(long)]
+    mirrors: bool,
     /// Disable membership changes and reassignments. A script assigns leaders unless another flag
     /// enables the real controller.
     #[arg(long)]
@@ -138,7 +141,7 @@ pub(crate) fn run_of(arguments: &Arguments) -> Option<Run> {
 fn run_as_told(arguments: &Arguments, seed: u64, scale: Scale) -> Run {
     let Arguments { governed, wal, transacts, third_party, kv, compacts, still, .. } = *arguments;
     let run = Run { third_party, queues: arguments.queues, ..Run::new(seed, scale) };
-    let run = Run { scheduled: arguments.scheduled, ..run };
+    let run = Run { scheduled: arguments.scheduled, mirrors: arguments.mirrors, ..run };
     Run { governed, wal, transacts, kv, compacts, moves: !still, ..run }
 }
 
@@ -218,7 +221,7 @@ fn sweep(scale: Scale, arguments: &Arguments) -> bool {
     let end = arguments.start + arguments.seeds;
     let events = AtomicU64::new(0);
     let (acked, moved) = (AtomicU64::new(0), AtomicU64::new(0));
-    let (jobs, due) = (Tally::default(), Tally::default());
+    let [jobs, due, promoted]: [Tally; 3] = Default::default();
     let failed: Mutex<Vec<(Run, Outcome)>> = Mutex::default();
     let failures = || failed.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
     std::thread::scope(|scope| {
@@ -239,6 +242,7 @@ fn sweep(scale: Scale, arguments: &Arguments) -> bool {
                     moved.fetch_add(outcome.has_moved.into(), Ordering::Relaxed);
                     jobs.add(outcome.job_count);
                     due.add(outcome.due_count);
+                    promoted.add(outcome.promoted_count);
                     if let Some(violation) = &outcome.violation {
                         println!("seed {seed} FAILED: {violation}\n  again: {run}");
                         failures().push((run, outcome));
@@ -257,6 +261,7 @@ fn sweep(scale: Scale, arguments: &Arguments) -> bool {
     println!("{} seeds moved replicas, and voters where they can", moved.into_inner());
     jobs.print("records were acquired by share groups");
     due.print("scheduled records were delivered");
+    promoted.print("mirrored partitions were drained for a planned promotion");
     let failed = failed.into_inner().unwrap_or_else(std::sync::PoisonError::into_inner);
     if !arguments.no_shrink {
         for (run, outcome) in &failed {
@@ -314,6 +319,7 @@ pub(crate) fn find(bug: Bug, scale: Scale, seeds: std::ops::Range<u64>) -> Optio
         let (transacts, compacts) = (bug.is_of_transactions(), bug.is_of_compaction());
         let run = Run { third_party: bug.is_of_third_party(), ..Run::new(seed, scale) };
         let run = Run { queues: bug.is_of_queues(), scheduled: bug.is_of_schedules(), ..run };
+        let run = Run { mirrors: bug.is_of_mirrors(), ..run };
         let moves = bug.is_of_replicas() || run.third_party;
         let clean = Run { governed, wal, transacts, kv, compacts, moves, ..run };
         let outcome = Run { bug: Some(bug), ..clean.clone() }.execute();

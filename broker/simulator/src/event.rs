@@ -78,6 +78,8 @@ pub(crate) enum Event {
     ReadKeys(usize),
     /// The clients of the store of keys act.
     UseKv,
+    /// A mirror's source, operator and clients act.
+    Mirror,
     Trim,
     Heal,
     /// Time for a step of the liveness phase.

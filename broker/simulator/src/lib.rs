@@ -50,6 +50,7 @@ mod kv;
 mod liveness;
 mod machine;
 mod markers;
+mod mirror;
 mod network;
 mod observe;
 mod operator;

@@ -9,6 +9,7 @@ use super::agenda::{MS, Micros, SECOND};
 use super::clients::key_of;
 use super::compaction::is_compacted;
 use super::invariants::{s05_acked, s06_prefixes, s11_transactions, s16_definite, s23_compaction};
+use super::mirror::is_mirrored;
 use super::process::machine_of;
 use super::process::node;
 use super::queues::is_of_queues;
@@ -119,7 +120,8 @@ impl World {
         let is_calm = are_done && have_written && self.third_party.are_done() && self.are_equal();
         let drained = match is_calm {
             true => {
-                self.check_queues_are_drained().and(self.invariants.schedules.check_delivered())
+                let delivered = self.invariants.schedules.check_delivered();
+                self.check_queues_are_drained().and(delivered).and(self.check_mirror_is_promoted())
             }
             false => Ok(()),
         };
@@ -263,6 +265,7 @@ impl World {
         self.check_kv()?;
         self.check_queues()?;
         self.invariants.schedules.check_cancelled()?;
+        self.check_mirror()?;
         for broker in 0..self.machines.len() {
             let process = self.machines[broker].process.as_ref();
             let found = process.and_then(|process| process.data_dir.partitions().ok());
@@ -308,7 +311,8 @@ impl World {
             return Ok(());
         };
         // What was not looked at when it was decided may be missing here or there.
-        let is_untracked = is_transacted(key) || is_of_queues(key) || is_of_schedules(key);
+        let is_untracked =
+            is_transacted(key) || is_of_queues(key) || is_of_schedules(key) || is_mirrored(key);
         if self.options.forgets_producers || self.unseen.contains(&key) || is_untracked {
             return Ok(());
         }

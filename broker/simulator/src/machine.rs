@@ -216,7 +216,7 @@ impl Machine {
             producer_budget: synod_node::memory::Budgets::default().producers,
             leftovers,
             kinds: setting.kinds(ended),
-            attached: setting.attached(),
+            attached: setting.attached(super::process::machine_of(broker.0)),
             calls,
             control,
             directory,

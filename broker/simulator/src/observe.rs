@@ -9,6 +9,7 @@ use synod_paxos::Role;
 use super::compaction::is_compacted;
 use super::groups::is_of_groups;
 use super::invariants::{Invariants, s04_decided_end, s06_prefixes, s21_bounds};
+use super::mirror::is_mirrored;
 use super::process::machine_of;
 use super::process::{Begun, Process, node};
 use super::scheduled::{SOURCE_KEY, is_of_schedules, true_ms};
@@ -226,6 +227,11 @@ impl World {
                 if is_of_schedules(key) {
                     let (place, now_ms) = ((key, key == SOURCE_KEY), true_ms(self.now));
                     self.invariants.schedules.decided(place, bytes.clone(), now_ms)?;
+                }
+                if is_mirrored(key) {
+                    let (index, mirror) = (key.partition as usize, &self.mirror);
+                    let copy = &mut self.invariants.mirrors[index];
+                    copy.decided(bytes.clone(), &mirror.logs[index], mirror.skips_deleted)?;
                 }
                 if is_compacted(key) {
                     let end = slice.next_offset;

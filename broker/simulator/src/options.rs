@@ -60,6 +60,8 @@ pub(crate) struct Options {
     pub(crate) queues: bool,
     /// Records are scheduled; with the real controller only.
     pub(crate) scheduled: bool,
+    /// A topic is a mirror; with the real controller only.
+    pub(crate) mirrors: bool,
     /// Brokers take no spurious turns, and scrub an intact disk less often.
     pub(crate) is_lean: bool,
     /// Partitions get other replicas; with the real controller only.
@@ -137,6 +139,7 @@ impl Options {
             compacts: false,
             queues: false,
             scheduled: false,
+            mirrors: false,
             is_lean: false,
             moves: false,
             passing_topics: false,
@@ -224,6 +227,7 @@ impl Options {
             compacts: false,
             queues: false,
             scheduled: false,
+            mirrors: false,
             is_lean: false,
             moves: false,
         }

@@ -44,6 +44,8 @@ pub(crate) struct Run {
     pub(crate) queues: bool,
     /// Records are scheduled, with the real controller.
     pub(crate) scheduled: bool,
+    /// A topic is a mirror, with the real controller.
+    pub(crate) mirrors: bool,
     /// Brokers come and go; replicas and voters move. The real controller assigns leaders then.
     pub(crate) moves: bool,
     pub(crate) printed: bool,
@@ -58,6 +60,8 @@ pub(crate) struct Outcome {
     /// Records that a share group has acquired, and scheduled records that were delivered.
     pub(crate) job_count: usize,
     pub(crate) due_count: usize,
+    /// Partitions whose promotion a supervisor has tried to complete.
+    pub(crate) promoted_count: usize,
     /// Replicas moved, and voters where there are brokers for that.
     pub(crate) has_moved: bool,
     /// The rarer kinds of corruption that took place.
@@ -82,6 +86,7 @@ impl Run {
             compacts: false,
             queues: false,
             scheduled: false,
+            mirrors: false,
             moves: false,
             printed: false,
         }
@@ -92,12 +97,11 @@ impl Run {
         let Run { governed, wal, third_party, kv, compacts, moves, .. } = *self;
         let transacts = self.transacts || third_party;
         let mut drawn = Options::draw(self.seed, self.scale);
-        drawn.is_lean = self.queues || self.scheduled;
+        drawn.is_lean = self.queues || self.scheduled || self.mirrors;
         if drawn.is_lean && self.scale == Scale::Small && self.seed % 20 != 19 {
             drawn = drawn.focused();
         }
-        let scripted = ![governed, transacts, kv, compacts, moves, self.queues, self.scheduled]
-            .contains(&true);
+        let scripted = ![governed, transacts, kv, compacts, moves, drawn.is_lean].contains(&true);
         let options = Options {
             scripted,
             wal,
@@ -106,6 +110,7 @@ impl Run {
             compacts,
             queues: self.queues,
             scheduled: self.scheduled,
+            mirrors: self.mirrors,
             third_party,
             // They retry for longer than such brokers remember them.
             forgets_producers: drawn.forgets_producers && !third_party,
@@ -136,6 +141,8 @@ impl Run {
             outcome.acked_count = world.history.acked_count();
             outcome.job_count = world.invariants.queues.values().map(Ledger::job_count).sum();
             outcome.due_count = world.invariants.schedules.delivered_count();
+            let copies = world.invariants.mirrors.iter();
+            outcome.promoted_count = copies.filter(|it| !it.source_ends.is_empty()).count();
             outcome.has_moved = world.controller.has_moved(world.machines.len());
             outcome.struck.append(&mut world.invariants.corruption.struck);
             result
@@ -193,6 +200,9 @@ impl fmt::Display for Run {
         }
         if self.scheduled {
             f.write_str(" --scheduled")?;
+        }
+        if self.mirrors {
+            f.write_str(" --mirrors")?;
         }
         if !self.moves {
             f.write_str(" --still")?;

@@ -11,6 +11,7 @@ use super::bug::Bug;
 use super::compaction::{COMPACTED_KEY, COMPACTED_TOPIC, is_compacted};
 use super::kv::{FENCED_TOPIC, LOCK};
 use super::markers::Outgoing;
+use super::mirror::{MIRROR_TOPIC, Reads};
 use super::options::Options;
 use super::queues::GROUP_BOUNDS;
 use super::scheduled::{SOURCE_TOPIC, TARGET_TOPIC};
@@ -32,6 +33,7 @@ use synod_node::transactions::{self, TRANSACTIONS_TOPIC};
 #[derive(Debug)]
 pub(crate) struct Setting {
     pub(crate) config: Arc<Config>,
+    pub(crate) mirror_reads: Reads,
     topic_config: Arc<TopicConfig>,
     compacted_topic: Arc<TopicConfig>,
     internal_topic: Arc<TopicConfig>,
@@ -75,6 +77,7 @@ impl Setting {
             metadata_topic: Arc::new(metadata_topic(&config)),
             config,
             topic_config,
+            mirror_reads: Reads::default(),
             internal_topic: Arc::new(TopicConfig { is_internal: true, ..compacted_topic.clone() }),
             compacted_topic: Arc::new(compacted_topic),
             tight: options.tuning.tight,
@@ -119,12 +122,13 @@ impl Setting {
     }
 
     /// The services that run beside user partitions.
-    pub(crate) fn attached(&self) -> Vec<AttachedKind> {
+    pub(crate) fn attached(&self, broker: usize) -> Vec<AttachedKind> {
         let statics = StaticConfigs::new(&self.config)
             .unwrap_or_else(|error| unreachable!("the settings are valid: {error}"));
         vec![
             synod_node::queues::kind(BrokerId(1), Arc::new(statics), Budgets::default().queues),
             synod_node::schedule::kind(Budgets::default().schedules),
+            synod_mirror::kind(self.mirror_reads.hub(broker)),
         ]
     }
 
@@ -157,6 +161,9 @@ impl Setting {
             ..(*others).clone()
         });
         let topic = move |_: &MetadataImage, topic: &TopicImage| {
+            if &*topic.name == MIRROR_TOPIC {
+                return Arc::new(TopicConfig { mirror: topic.mirror_state(), ..(*others).clone() });
+            }
             Arc::clone(match &*topic.name {
                 COMPACTED_TOPIC => &compacted,
                 OFFSETS_TOPIC | TRANSACTIONS_TOPIC | KV_TOPIC => &internal,

@@ -137,7 +137,7 @@ impl World {
     }
 
     fn cut_leader_off(&mut self, partition: u64, lasts: Micros) {
-        let count = match self.options.queues || self.options.scheduled {
+        let count = match self.options.queues || self.options.scheduled || self.options.mirrors {
             true => self.controller.assignments().count(),
             false => self.options.partition_count,
         };

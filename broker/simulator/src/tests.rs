@@ -17,6 +17,7 @@ const SCRIPTED_SEED_COUNT: usize = 40;
 const TRANSACTION_SEED_COUNT: u64 = 50;
 const THIRD_PARTY_SEED_COUNT: u64 = 30;
 const SCHEDULED_SEED_COUNT: u64 = 20;
+const MIRROR_SEED_COUNT: u64 = 40;
 const COMPACTION_SEED_COUNT: u64 = 40;
 const QUEUE_SEED_COUNT: u64 = 24;
 
@@ -153,6 +154,17 @@ fn share_groups_finish_every_record_once_and_in_order_under_faults() {
 
 #[test]
 #[ignore = "slow"]
+fn mirrors_copy_their_sources_and_are_promoted_under_faults() {
+    all_hold((0..MIRROR_SEED_COUNT).map(|seed| Run {
+        mirrors: true,
+        wal: seed % 2 == 0,
+        moves: true,
+        ..Run::new(seed, Scale::Small)
+    }));
+}
+
+#[test]
+#[ignore = "slow"]
 fn scheduled_records_are_delivered_once_and_never_early_under_faults() {
     all_hold((0..SCHEDULED_SEED_COUNT).map(|seed| Run {
         scheduled: true,
@@ -253,6 +265,15 @@ fn planted_bugs_are_found() {
         ("delivery-renumbered", 0),
         ("delivered-before-indexed", 14),
         ("pending-record-expired", 0),
+        ("source-epoch-in-batch", 0),
+        ("source-epoch-in-commit", 3),
+        ("divergence-unchecked", 3),
+        ("copied-after-seal", 13),
+        ("mirrored-producers-kept", 0),
+        ("promoted-on-stale-end", 0),
+        ("abort-markers-omitted", 1),
+        ("copied-over-live-group", 0),
+        ("deleted-range-filled", 1),
         ("released-votes", 9),
         ("observer-votes", 1),
         ("joint-skipped", 1),

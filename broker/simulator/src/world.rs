@@ -22,6 +22,7 @@ use super::history::History;
 use super::invariants::{Invariants, s15_state};
 use super::kv::Kv;
 use super::machine::Machine;
+use super::mirror::Mirror;
 use super::network::Network;
 use super::options::Options;
 use super::process::machine_of;
@@ -71,6 +72,7 @@ pub(crate) struct World {
     pub(crate) kv: Kv,
     pub(crate) queues: Queues,
     pub(crate) scheduled: Scheduled,
+    pub(crate) mirror: Mirror,
     pub(crate) history: History,
     pub(crate) invariants: Invariants,
     pub(crate) faults: Vec<Planned>,
@@ -121,6 +123,7 @@ impl World {
             kv: Kv::new(seed),
             queues: Queues::new(seed),
             scheduled: Scheduled::new(seed),
+            mirror: Mirror::new(seed, options.horizon),
             options,
             setting,
             random,
@@ -207,77 +210,39 @@ impl World {
 
     fn happen(&mut self, event: Event) -> Checked {
         match event {
-            Event::Input { broker, pid, input } => self.arrive(broker, pid, input),
+            Event::Input { broker, pid, input } => self.arrive(broker, pid, input)?,
             Event::Replay { broker, route, packet } if self.healed_at.is_none() => {
-                self.arrive(broker, None, Input::Packet(route, packet))
+                self.arrive(broker, None, Input::Packet(route, packet))?;
             }
-            Event::Replay { .. } => Ok(()),
-            Event::Wake { broker } => self.wake(broker),
-            Event::Start { broker } => self.start(broker),
-            Event::Form { broker, pid } => self.form(broker, pid),
-            Event::Administer => {
-                self.administer();
-                Ok(())
-            }
-            Event::Tick { broker, pid } => self.tick(broker, pid),
-            Event::Heartbeat { broker, pid } => {
-                self.heartbeat(broker, pid);
-                Ok(())
-            }
-            Event::Control => {
-                self.control();
-                Ok(())
-            }
-            Event::Fault(index) => {
-                let fault = self.faults[index].fault.clone();
-                self.strike(fault);
-                Ok(())
-            }
-            Event::Undo(undo) => {
-                self.undo(undo);
-                Ok(())
-            }
-            Event::Outdated { broker, pid, start } => {
-                self.give_way(broker, pid, start);
-                Ok(())
-            }
-            Event::Send(producer) => {
-                self.send(producer);
-                Ok(())
-            }
-            Event::Retry { producer, id } => {
-                self.retry(producer, id);
-                Ok(())
-            }
-            Event::Answer(answered) => {
-                self.hear(&answered);
-                Ok(())
-            }
-            Event::Fetch(consumer) => self.fetch(consumer),
-            Event::Consume(member) => self.consume(member),
-            Event::Reconcile(member) => self.send_heartbeat(member),
-            Event::Transact(writer) => {
-                self.transact(writer);
-                Ok(())
-            }
-            Event::ThirdParty(index) => self.run_third_party(index),
-            Event::SetKeys(key, writer) => {
-                self.set_keys(key, writer);
-                Ok(())
-            }
-            Event::Work(worker) => self.run_worker(worker),
-            Event::ReadKeys(reader) => self.read_keys(reader),
-            Event::UseKv => self.use_kv(),
-            Event::Trim => {
-                self.trim();
-                Ok(())
-            }
-            Event::Heal => {
-                self.heal_once_moved();
-                Ok(())
-            }
-            Event::CheckLiveness => self.check_liveness(),
+            Event::Replay { .. } => {}
+            Event::Wake { broker } => self.wake(broker)?,
+            Event::Start { broker } => self.start(broker)?,
+            Event::Form { broker, pid } => self.form(broker, pid)?,
+            Event::Administer => self.administer(),
+            Event::Tick { broker, pid } => self.tick(broker, pid)?,
+            Event::Heartbeat { broker, pid } => self.heartbeat(broker, pid),
+            Event::Control => self.control(),
+            Event::Fault(index) => self.strike(self.faults[index].fault.clone()),
+            Event::Undo(undo) => self.undo(undo),
+            Event::Outdated { broker, pid, start } => self.give_way(broker, pid, start),
+            Event::Send(producer) => self.send(producer),
+            Event::Retry { producer, id } => self.retry(producer, id),
+            Event::Answer(answered) => self.hear(&answered),
+            Event::Fetch(consumer) => self.fetch(consumer)?,
+            Event::Consume(member) => self.consume(member)?,
+            Event::Reconcile(member) => self.send_heartbeat(member)?,
+            Event::Transact(writer) => self.transact(writer),
+            Event::ThirdParty(index) => self.run_third_party(index)?,
+            Event::SetKeys(key, writer) => self.set_keys(key, writer),
+            Event::Work(worker) => self.run_worker(worker)?,
+            Event::ReadKeys(reader) => self.read_keys(reader)?,
+            Event::UseKv => self.use_kv()?,
+            Event::Mirror => self.run_mirror()?,
+            Event::Trim => self.trim(),
+            Event::Heal => self.heal_once_moved(),
+            Event::CheckLiveness => self.check_liveness()?,
         }
+        Ok(())
     }
 
     // ---- a broker's events -------------------------------------------------------------------

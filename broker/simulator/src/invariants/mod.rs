@@ -27,6 +27,7 @@
 //! | S25 deliveries to third-party producers | for each response, and at the end against the log |
 //! | S26 share groups | for each response to a worker, and at the end against the logs |
 //! | S27 scheduled delivery | for each delivered record, and at the end |
+//! | S28 mirrors | for each decided batch and each fetched offset, and at the end |
 //!
 //! S14 (a superseded leader acks nothing) is S5 at the time of the ack: what it acks would not be
 //! decided.
@@ -59,6 +60,7 @@ pub(super) mod s24_keys;
 pub(super) mod s25_deliveries;
 pub(super) mod s26_queues;
 pub(super) mod s27_schedules;
+pub(super) mod s28_mirrors;
 
 use std::collections::BTreeMap;
 
@@ -87,6 +89,7 @@ use self::s26_queues::Ledger;
 use self::s27_schedules::Schedules;
 use super::compaction::{COMPACTED_ID, COMPACTED_KEY, is_compacted};
 use super::history::{FIRST_TIMESTAMP, History};
+use super::mirror::{self, is_mirrored};
 use super::queues::is_of_queues;
 use super::scheduled::is_of_schedules;
 use super::transactions::is_transacted;
@@ -117,6 +120,7 @@ pub(crate) struct Invariants {
     /// By the group's index and the partition.
     pub(crate) queues: BTreeMap<(usize, PartitionKey), Ledger>,
     pub(crate) schedules: Schedules,
+    pub(crate) mirrors: [s28_mirrors::Copy; mirror::PARTITIONS],
 }
 
 impl Invariants {
@@ -156,11 +160,15 @@ impl Invariants {
             self.decided.note_end(key, header.end_offset());
             return Ok(());
         }
+        if is_mirrored(key) {
+            // A mirror may delete a batch in the turn in which it is decided.
+            self.decided.note_end(key, header.base_offset());
+        }
         if !self.decided.observe(who, key, header)? {
             return Ok(());
         }
-        if is_transacted(key) || is_of_queues(key) || is_of_schedules(key) {
-            // S11, S26 and S27 check their content.
+        if is_transacted(key) || is_of_queues(key) || is_of_schedules(key) || is_mirrored(key) {
+            // S11 and S26 to S28 check their content.
             return Ok(());
         }
         if let Some(expected) = self.order.observe(key, header) {
