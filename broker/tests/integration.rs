@@ -12,6 +12,7 @@ mod console;
 mod differential;
 mod interop;
 mod kv;
+mod mirror;
 mod operations;
 mod security;
 mod share_groups;

@@ -29,6 +29,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::chaos::cluster::{TestCluster, WAIT_TIMEOUT};
 use crate::chaos::scrape::{has_said, readiness, says, until};
+use crate::mirror::Cli;
 use crate::support::broker::Broker;
 use crate::support::cli::{command, printed};
 use crate::support::queues::start_offset;
@@ -358,4 +359,22 @@ async fn scheduled_jobs_and_dead_letters_wait_for_space_and_none_is_lost() {
     assert_eq!(dead, Vec::from_iter((1..JOBS).step_by(2)));
     assert!(jobs.into_keys().eq(0..JOBS), "each job reaches the worker");
     drop(broker);
+}
+
+#[test]
+#[ignore = "root: mounts a small tmpfs"]
+fn a_mirror_waits_for_space_and_skips_nothing() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let disk = SmallDisk::mount(directory.path().join("disk"));
+    let (source, target) = (Broker::start(), Broker::start_in(&disk.0.join("data")));
+    let [old, new] = [&source, &target].map(|it| Cli(it.kafka().into()));
+    old.run("topic create t");
+    new.run(&format!("mirror create old --source {}", old.0));
+    new.catch_up();
+    disk.fill();
+    old.feed("produce t", &format!("{:60000}\n", "x").repeat(200));
+    new.until("mirror status", "problem: t-0");
+    disk.empty();
+    new.catch_up();
+    assert!(new.run("mirror verify old").contains("compared 200 records"));
 }

@@ -25,6 +25,7 @@ mod manual;
 mod matrix;
 mod members;
 mod mid_rebalance;
+mod mirror;
 mod offsets_log;
 mod program;
 mod prometheus;

@@ -166,8 +166,8 @@ impl Traffic {
 
 #[test]
 #[ignore = "interop"]
-fn queue_alerts_fire_for_old_records_and_dead_letters() {
-    let rules = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/interop/queue_alerts.yml");
+fn alerts_fire_for_failing_queues_and_mirrors() {
+    let rules = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/interop/alerts_test.yml");
     let promtool = install::prometheus().join("usr/bin/promtool");
     let output =
         Command::new(promtool).args(["test", "rules"]).arg(rules).output().expect("it runs");

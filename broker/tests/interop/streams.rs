@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use serde_json::json;
+use synod_client::Cluster;
 use synod_client::cluster::TopicPartition;
 use synod_client::consumer::{Consumer, ConsumerConfig, Start};
 use synod_client::producer::{Producer, ProducerConfig, ProducerRecord};
@@ -18,25 +19,25 @@ use crate::interop::install;
 use crate::interop::program::Program;
 use crate::interop::world::{WAIT_TIMEOUT, World};
 
-const PARTITIONS: i32 = 2;
+pub(super) const PARTITIONS: i32 = 2;
 
 const KEYS: usize = 5;
 
 /// Numbers that have to be answered before the next incident.
-const CALM: usize = 200;
+pub(super) const CALM: usize = 200;
 
 /// Writes 0, 1, 2 and so on, to the keys in turn, each when the last one is written.
-struct Numbers {
+pub(super) struct Numbers {
     count: Arc<AtomicUsize>,
     stop: watch::Sender<bool>,
     running: JoinHandle<()>,
 }
 
 impl Numbers {
-    fn start(world: &World) -> Numbers {
-        let cluster = world.admin.cluster().clone();
+    pub(super) fn start(world: &World, cluster: &Cluster, first: usize) -> Numbers {
+        let cluster = cluster.clone();
         let (stop, stopped) = watch::channel(false);
-        let count = Arc::new(AtomicUsize::new(0));
+        let count = Arc::new(AtomicUsize::new(first));
         let counter = count.clone();
         let running = world.runtime.spawn(async move {
             let config = ProducerConfig::default();
@@ -52,12 +53,12 @@ impl Numbers {
     }
 
     /// How many there are by now.
-    fn count(&self) -> usize {
+    pub(super) fn count(&self) -> usize {
         self.count.load(Ordering::Relaxed)
     }
 
     /// Writes no more, and tells how many there are.
-    fn end(self, world: &World) -> usize {
+    pub(super) fn end(self, world: &World) -> usize {
         self.stop.send(true).expect("it runs");
         world.runtime.block_on(self.running).expect("everything is written");
         self.count.load(Ordering::Relaxed)
@@ -73,23 +74,23 @@ fn answer(number: usize) -> (String, String) {
 }
 
 /// Reads what the application answers. Every number has to be answered once, in order.
-struct Answers {
+pub(super) struct Answers {
     reader: Consumer,
     /// The number of each key that is answered next.
     next: [usize; KEYS],
 }
 
 impl Answers {
-    fn of(world: &World) -> Answers {
-        let cluster = world.admin.cluster().clone();
-        let mut reader = Consumer::new(cluster, ConsumerConfig::default()).expect("a consumer");
+    pub(super) fn of(world: &World, cluster: &Cluster) -> Answers {
+        let mut reader =
+            Consumer::new(cluster.clone(), ConsumerConfig::default()).expect("a consumer");
         let places = (0..PARTITIONS).map(|it| (TopicPartition::new("sums", it), Start::Beginning));
         world.runtime.block_on(reader.assign(places)).expect("the topic is there");
         Answers { reader, next: std::array::from_fn(|key| key) }
     }
 
     /// Reads on until the first `count` numbers are answered.
-    fn read(&mut self, world: &World, count: usize) {
+    pub(super) fn read(&mut self, world: &World, count: usize) {
         let reading = async {
             while self.next.iter().any(|next| *next < count) {
                 let record = self.reader.next().await.expect("a record");
@@ -106,12 +107,13 @@ impl Answers {
     }
 }
 
-fn start(world: &World) -> Program {
+/// Starts the application with its state in the directory `name`.
+pub(super) fn start(world: &World, name: &str, brokers: &str, session_ms: u32) -> Program {
     let source = install::drivers().join("java/Sums.java");
-    let directory = world.directory.path().join("sums");
+    let directory = world.directory.path().join(name);
     let text = |path: &Path| path.to_str().expect("a path in UTF-8").to_owned();
     let state = text(&directory.join("state"));
-    Program::start(&directory, &[&text(&source), &world.bootstrap(), &state])
+    Program::start(&directory, &[&text(&source), brokers, &state, &session_ms.to_string()])
 }
 
 /// Finds the broker with a certain part.
@@ -129,9 +131,9 @@ fn kafka_streams_counts_exactly_once_whoever_dies() {
     let mut world = World::start_with(&["--set", "groups.initial_rebalance_delay=0ms"]);
     world.create("numbers", PARTITIONS);
     world.create("sums", PARTITIONS);
-    let application = start(&world);
-    let numbers = Numbers::start(&world);
-    let mut answers = Answers::of(&world);
+    let application = start(&world, "sums", &world.bootstrap(), 45_000);
+    let numbers = Numbers::start(&world, world.admin.cluster(), 0);
+    let mut answers = Answers::of(&world, world.admin.cluster());
     answers.read(&world, CALM);
     let roles: [(&str, Who); 2] =
         [("leads a partition", |world| world.leader("sums")), ("coordinates", coordinator)];
@@ -144,20 +146,20 @@ fn kafka_streams_counts_exactly_once_whoever_dies() {
     }
     println!("the application is killed");
     application.kill();
-    let application = start(&world);
+    let application = start(&world, "sums", &world.bootstrap(), 45_000);
     answers.read(&world, numbers.count() + CALM);
     let count = numbers.end(&world);
     answers.read(&world, count);
     application.kill();
-    read(&world, count);
+    read(&world.bootstrap(), count);
 }
 
 /// librdkafka's reader of committed records finds an answer to each number, and nothing else.
-fn read(world: &World, count: usize) {
+pub(super) fn read(brokers: &str, count: usize) {
     let job = json!({
         "do": "consume", "topics": ["sums"], "partitions": PARTITIONS, "committed": true,
     });
-    let records = Client::Confluent.run(&world.bootstrap(), &[job]).remove(0);
+    let records = Client::Confluent.run(brokers, &[job]).remove(0);
     let records = records.as_array().expect("records");
     assert_eq!(records.len(), count);
     for key in 0..KEYS {

@@ -9,11 +9,12 @@ import org.apache.kafka.streams.kstream.KStream;
  * topic "numbers" is answered in "sums" with how many there were, itself, and their sum.
  */
 public final class Sums {
-    /** Takes the brokers and a directory for what it remembers. */
+    /** Takes the brokers, a directory for its state, and its session timeout. */
     public static void main(String[] args) {
         Properties config = new Properties();
         config.put("bootstrap.servers", args[0]);
         config.put("state.dir", args[1]);
+        config.put("session.timeout.ms", args[2]);
         config.put("application.id", "sums");
         // Who comes back under this name takes over at once.
         config.put("group.instance.id", "sums");

@@ -1,0 +1,29 @@
+# A test for promtool: of two queues and of two mirrors, only `failing` raises alerts.
+rule_files: [../../../deploy/alerts.yml]
+tests:
+  - interval: 1m
+    input_series:
+      - {series: 'synod_queue_oldest_seconds{consumergroup="failing"}', values: 3000+60x20}
+      - {series: 'synod_queue_oldest_seconds{consumergroup="healthy"}', values: 5x20}
+      - {series: 'synod_queue_dead_total{consumergroup="failing"}', values: 0+1x20}
+      - {series: 'synod_queue_dead_total{consumergroup="healthy"}', values: 7x20}
+      - {series: 'synod_queue_blocked_partitions{consumergroup="failing"}', values: 1x20}
+      - {series: 'synod_queue_blocked_partitions{consumergroup="healthy"}', values: 0x20}
+    promql_expr_test:
+      - expr: count by (consumergroup) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{consumergroup="failing"}', value: 3}]
+  - interval: 1m
+    input_series:
+      - {series: 'synod_mirror_lag_seconds{mirror="failing"}', values: 0+60x20}
+      - {series: 'synod_mirror_lag_seconds{mirror="healthy"}', values: 0x20}
+      - {series: 'synod_mirror_stopped_partitions{mirror="failing"}', values: 1x20}
+      - {series: 'synod_mirror_stopped_partitions{mirror="healthy"}', values: 0x20}
+      - {series: 'synod_mirror_problems{mirror="failing"}', values: 0x20}
+      - {series: 'synod_mirror_problems{mirror="healthy"}', values: 0x20}
+      - {series: 'synod_mirror_source_written_topics{mirror="failing"}', values: 1x20}
+      - {series: 'synod_mirror_source_written_topics{mirror="healthy"}', values: 0x20}
+    promql_expr_test:
+      - expr: count by (mirror) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{mirror="failing"}', value: 3}]

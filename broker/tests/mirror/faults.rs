@@ -1,0 +1,145 @@
+//! Sources that fail, and mirrors that make no sense.
+
+use std::process::{Command, Stdio};
+
+use rustix::process::Signal;
+
+use super::{Cli, SMALL, start};
+use crate::support::broker::Broker;
+use crate::support::cli::command_at;
+use crate::support::metrics::{sample, scrape};
+
+#[test]
+fn bad_settings_are_rejected_with_their_reason() {
+    let ((_source, old), (_target, new)) = (start(&[]), start(&[]));
+    let source = &old.0;
+    for (options, reason) in [
+        (format!("m --source {}", new.0), "this cluster itself"),
+        ("m --source host:port".into(), "is not host:port"),
+        (format!("a/b --source {source}"), "A mirror's name"),
+        (format!("m --source {source} --topics a)("), "regular expression for topics is invalid"),
+        (format!("m --source {source} --rate 1"), "at least 1024"),
+        (format!("m --source {source} --credentials ../password"), "the name of a file in"),
+        (format!("m --source {source} --credentials none"), "cannot read"),
+    ] {
+        new.fails(&format!("mirror create {options}"), reason);
+    }
+    new.fails(&format!("mirror check --source {}", new.0), "this cluster itself");
+    new.run(&format!("mirror create old --source {source}"));
+    new.fails(&format!("mirror create old --source {source}"), "already exists");
+    new.fails("mirror pause olde", "does not exist");
+    new.fails("mirror promote old none --yes", "none is not a topic of mirror old");
+    new.fails("mirror copy-back old --yes", "--reverse");
+}
+
+#[test]
+fn a_conflict_a_loop_or_a_group_on_both_sides_is_reported_and_changes_nothing() {
+    let ((_source, old), (_target, new)) = (start(&[]), start(&[]));
+    for (cli, topic) in [(&old, "both"), (&new, "both"), (&old, "free")] {
+        cli.run(&format!("topic create {topic}"));
+    }
+    new.produce("both", 0..1);
+    old.produce("free", 0..9);
+    let conflict = "topic both: a topic with this name exists here already";
+    new.fails(&format!("mirror check --source {}", old.0), conflict);
+    new.run(&format!("mirror create old --source {}", old.0));
+    new.fails("mirror status old --wait=60", conflict);
+    assert_eq!((new.records("both").len(), new.records("free").len()), (1, 9));
+    old.fails(&format!("mirror check --source {} --topics free", new.0), "this would be a loop");
+
+    let member = |cli: &Cli| {
+        let mut command =
+            command_at(&cli.0, &["consume", "free", "--group", "g", "-o", "beginning"]);
+        command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("it runs")
+    };
+    let members = [member(&old), member(&new)];
+    let report =
+        std::panic::catch_unwind(|| new.until("mirror status", "group g: it runs on both"));
+    for mut member in members {
+        member.kill().and_then(|()| member.wait()).expect("it ends");
+    }
+    assert!(report.is_ok());
+
+    new.fails("mirror promote old --yes --wait=3", conflict);
+    new.run("mirror alter old --topics free");
+    new.run("mirror promote old --yes --wait=60");
+}
+
+#[test]
+fn each_lost_part_of_the_source_stops_its_partition_and_no_other() {
+    let ((mut source, old), (target, new)) = (start(&[]), start(&[]));
+    let topics = ["trimmed", "deleted", "recreated", "truncated", "healthy"];
+    for topic in topics {
+        old.run(&format!("topic create {topic}"));
+        old.produce(topic, 0..10);
+    }
+    let backup = tempfile::tempdir().unwrap();
+    source.signal(Signal::STOP);
+    let copied =
+        Command::new("cp").arg("-a").arg(source.data_dir().join(".")).arg(backup.path()).status();
+    source.signal(Signal::CONT);
+    assert!(copied.unwrap().success());
+    old.produce("truncated", 10..15);
+    new.run(&format!("mirror create old --source {}", old.0));
+    new.catch_up();
+    let before = topics.map(|it| new.records(it));
+    source.kill();
+    new.until("mirror status", "healthy-0: cannot read from the source");
+
+    let restored = Broker::start_in_with(backup.path(), &SMALL);
+    let old = Cli(restored.kafka().into());
+    old.run("topic delete deleted recreated --yes");
+    old.run("topic create recreated");
+    for topic in ["trimmed", "recreated", "truncated", "healthy"] {
+        old.produce(topic, 100..130);
+    }
+    old.run("topic trim trimmed --offset 20");
+    new.run(&format!("mirror alter old --source {}", old.0));
+    let status = new.fails("mirror status old --wait=60", "some partitions have stopped");
+    for reason in [
+        "trimmed-0: the source deleted offsets 10 to 19 before they were copied",
+        "deleted-0: the source no longer has this topic",
+        "recreated-0: the source has deleted this topic and created another",
+        "truncated-0: the source has diverged: it has lost copied records from offset 10 up to offset 15",
+    ] {
+        assert!(status.contains(reason), "{reason}: {status}");
+    }
+    assert_eq!(topics.map(|it| new.records(it))[..4], before[..4]);
+    assert_eq!(new.records("healthy").len(), 40);
+    assert_eq!(
+        sample(&scrape(&target), "synod_mirror_stopped_partitions{mirror=\"old\"}"),
+        Some(4.0)
+    );
+    new.fails("mirror verify old truncated", "truncated-0: the values at offset 10 differ");
+
+    new.run("mirror alter old --skip-deleted");
+    new.run("topic delete recreated truncated --yes");
+    new.run("mirror failover old deleted --yes");
+    new.until("mirror status", "mirroring, 5 topics, no lag");
+    new.catch_up();
+    for topic in ["trimmed", "recreated", "truncated"] {
+        assert_eq!(new.records(topic), old.records(topic), "{topic}");
+    }
+    assert_eq!(new.records("deleted"), before[1]);
+}
+
+#[test]
+fn another_cluster_at_the_same_address_is_not_copied() {
+    // No other test binds a port of this address.
+    let ((mut source, old), (_target, new)) = (start(&["--listen", "127.0.41.1:0"]), start(&[]));
+    old.run("topic create t");
+    old.produce("t", 0..3);
+    new.run(&format!("mirror create old --source {}", old.0));
+    new.catch_up();
+    source.kill();
+    let (_other, other) = start(&["--listen", &old.0]);
+    other.run("topic create t foreign");
+    other.produce("t", 0..9);
+    new.until("mirror status", "t-0: another cluster");
+    new.fails("mirror verify old", "does not lead to cluster");
+    assert_eq!(new.records("t").len(), 3);
+    assert!(!new.run("topic list").contains("foreign"));
+    new.fails("mirror delete old --delete-topics", "--yes");
+    new.run("mirror delete old --delete-topics --yes");
+    new.fails("topic describe t", "UNKNOWN_TOPIC");
+}
