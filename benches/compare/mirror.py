@@ -3,9 +3,9 @@
 
 import argparse
 import json
+import signal
 import statistics
 import subprocess
-import sys
 import tempfile
 import time
 from collections.abc import Callable
@@ -23,6 +23,14 @@ WARM_SHARE = 0.3
 
 # The heap of Kafka's connect-mirror-maker.sh.
 MIRROR_MAKER_JVM = ["-Xms256M", "-Xmx2G", *systems.KAFKA_JVM[2:]]
+
+# Beyond what a copy needs.
+MIRROR_MAKER_SETTINGS: dict[str, dict[str, int]] = {
+    "defaults": {},
+    "tuned": {"new.producer.batch.size": 900_000, "new.producer.linger.ms": 20},
+}
+
+CASES = ["copy", "throttle", "promotion"]
 
 Figures = dict[str, float]
 
@@ -47,6 +55,7 @@ class Cli:
         return sum(it["end_offset"] or 0 for it in partitions)
 
     def produce(self, topic: str, options: str) -> float:
+        """The benchmark deletes a topic that it has created."""
         line = f"bench produce --topic {topic} -p {PARTITIONS} -s {RECORD_SIZE} {options}"
         return float(self.run(line)["megabytes_per_second"])
 
@@ -66,7 +75,7 @@ def anonymous_mib(processes: list[subprocess.Popen[bytes]]) -> float:
 
 def follow(new: Cli, records: int, share: float, memory: Callable[[], float]) -> Figures:
     """Watches the topic `bulk` fill up. Its rate counts from `share` of the records on."""
-    first, began, peak, deadline = 0, time.monotonic(), 0.0, time.monotonic() + 600
+    first, began, peak, deadline = 0, time.monotonic(), 0.0, time.monotonic() + 180
     while (count := new.count("bulk")) < records:
         if time.monotonic() > deadline:
             raise SystemExit(f"only {count} of {records} records were copied")
@@ -108,7 +117,7 @@ def mirror_maker_class_path() -> str:
 
 
 def copy_by_mirror_maker(old: Cli, new: Cli, records: int, name: str, work: Path) -> Figures:
-    """Its memory is that of its own process. A new `name` for the source makes it start over."""
+    """Its memory is that of its own process. `name` selects settings, and names the source."""
     factors = ["config.storage", "offset.storage", "status.storage", "offset-syncs.topic"]
     settings = {
         "clusters": f"{name},new",
@@ -122,6 +131,7 @@ def copy_by_mirror_maker(old: Cli, new: Cli, records: int, name: str, work: Path
         "replication.policy.class": "org.apache.kafka.connect.mirror.IdentityReplicationPolicy",
         "replication.factor": new.cluster.brokers,
         **{f"{it}.replication.factor": 1 for it in factors},
+        **MIRROR_MAKER_SETTINGS[name],
     }
     path = work / f"{name}.properties"
     path.write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
@@ -159,19 +169,17 @@ def lag(old: Cli, new: Cli, megabytes_per_second: float) -> Figures:
     return {"MB/s": written, "median s": statistics.median(lags), "longest s": max(lags)}
 
 
-def neighbours(old: Cli, new: Cli, rate: float, runs: int) -> Figures:
+def neighbours(old: Cli, new: Cli, rate: float) -> Figures:
     """A producer's throughput, in turns with a throttled mirror paused and running."""
     create(old, new, f"--topics bulk --rate {int(rate * 1e6)}")
     alone, beside, copied = [], [], []
-    for _ in range(runs):
+    for _ in range(7):
         new.run("mirror pause old")
         alone.append(new.produce("own", "--seconds 3"))
-        new.run("topic delete own --yes")
         new.run("mirror resume old")
         count, began = new.count("bulk"), time.monotonic()
         beside.append(new.produce("own", "--seconds 3"))
         copied.append((new.count("bulk") - count) * RECORD_SIZE / (time.monotonic() - began) / 1e6)
-        new.run("topic delete own --yes")
     delete(new)
     figures = {"alone MB/s": alone, "beside MB/s": beside, "mirror MB/s": copied}
     return {name: statistics.median(values) for name, values in figures.items()}
@@ -193,25 +201,28 @@ def show(name: str, *runs: Figures) -> Figures:
     return medians
 
 
-def compare(old: Cli, new: Cli, arguments: argparse.Namespace, work: Path) -> None:
-    size = f"-n {arguments.records}"
-    old.produce("bulk", size)
-    mirror, client, maker = [], [], []
-    for run in range(arguments.runs):
+def copy(old: Cli, new: Cli, arguments: argparse.Namespace, work: Path) -> None:
+    mirror, client = [], []
+    for _ in range(arguments.runs):
         mirror.append(copy_by_mirror(old, new, arguments.records))
-        client.append({"MB/s": new.produce("own", size)})
-        new.run("topic delete own --yes")
-        if run < arguments.mirror_maker_runs:
-            maker.append(copy_by_mirror_maker(old, new, arguments.records, f"old{run}", work))
-        print(f"run {run}: {mirror[-1]}, {client[-1]}, {maker[run:]}", file=sys.stderr)
+        client.append({"MB/s": new.produce("own", f"-n {arguments.records}")})
     # Brokers keep memory that they have used, so only the first run shows what a mirror adds.
     rate = show("mirror", *({**it, "MiB": mirror[0]["MiB"]} for it in mirror))["MB/s"]
     show("Synod's producer", *client)
-    if maker:
-        show("MirrorMaker 2", *maker)
+    for name in MIRROR_MAKER_SETTINGS:
+        show(f"MirrorMaker 2, {name}", copy_by_mirror_maker(old, new, arguments.records, name, work))
     show("lag at half the rate", lag(old, new, rate / 2))
-    show("a producer beside a throttled mirror", neighbours(old, new, arguments.throttle, 7))
-    show("promotion of 1,000 partitions", promotion(old, new))
+
+
+def compare(old: Cli, new: Cli, arguments: argparse.Namespace, work: Path) -> None:
+    old.run(f"topic create bulk -p {PARTITIONS}")
+    old.produce("bulk", f"-n {arguments.records}")
+    if "copy" in arguments.only:
+        copy(old, new, arguments, work)
+    if "throttle" in arguments.only:
+        show("a producer beside a throttled mirror", neighbours(old, new, arguments.throttle))
+    if "promotion" in arguments.only:
+        show("promotion of 1,000 partitions", promotion(old, new))
 
 
 def main() -> None:
@@ -220,10 +231,11 @@ def main() -> None:
     parser.add_argument("--brokers", type=int, default=3, help="of Synod")
     parser.add_argument("--records", type=int, default=1_000_000, help="of 1 KiB each")
     parser.add_argument("--runs", type=int, default=3)
-    parser.add_argument("--mirror-maker-runs", type=int, default=3)
+    parser.add_argument("--only", nargs="+", choices=CASES, default=CASES)
     parser.add_argument("--throttle", type=float, default=10, help="of the slow mirror, in MB/s")
     parser.add_argument("--dir", type=Path, help="for the brokers' data; not a tmpfs")
     arguments = parser.parse_args()
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
     synod = arguments.synod.resolve()
     with ExitStack() as stack:
         work = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=arguments.dir)))

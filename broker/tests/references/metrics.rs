@@ -37,6 +37,8 @@ pub(crate) fn all() -> String {
     run("queue create jobs", b"");
     run("topic create later --config schedule.target=orders", b"");
     run("kv quota locks/ 1MiB", b"");
+    let source = Broker::start();
+    run(&format!("mirror create old --source {}", source.kafka()), b"");
     cli::refused(&broker, &["topic", "describe", "unknown"]);
     let _peer = Broker::start_with(&["--join", broker.peer()]);
 

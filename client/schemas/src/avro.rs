@@ -17,7 +17,8 @@ use crate::json::Json;
 /// Memory for the values of one record.
 const MAX_ALLOCATION_SIZE: usize = 32 << 20;
 
-/// Deepest nesting. A union and a reference to a named type each count as a level.
+/// Deepest nesting. A union and a reference to a named type each count as a level. Unoptimized,
+/// this takes up to 3 MiB of stack; the CLI has 8, and the console 16.
 const MAX_DEPTH: usize = 64;
 
 /// Longer decimals stay bytes: converting them takes quadratic time.

@@ -77,7 +77,13 @@ fn endless_arrays_and_deep_nesting_are_errors() {
     let error = avro(nulls, &[0xfe, 0xff, 0xff, 0xff, 0xff, 0x7f]).unwrap_err();
     assert!(error.contains("allocate"), "{error}");
     let endless = r#"{"type": "record", "name": "A", "fields": [{"name": "a", "type": "A"}]}"#;
-    let error = avro(endless, &[]).unwrap_err();
+    let thread = std::thread::Builder::new().stack_size(4 << 20);
+    let decode = move || {
+        let deep = r#"{"type": "array", "items": "#.repeat(120) + "\"int\"" + &"}".repeat(120);
+        assert!(avro(&deep, &[2; 120]).is_err());
+        avro(endless, &[]).unwrap_err()
+    };
+    let error = thread.spawn(decode).unwrap().join().unwrap();
     assert!(error.contains("recursion"), "{error}");
     let mut nested = Vec::new();
     for _ in 0..1000 {

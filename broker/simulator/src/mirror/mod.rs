@@ -252,3 +252,6 @@ impl World {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests;

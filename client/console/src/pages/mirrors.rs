@@ -103,8 +103,9 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
     });
     let tools = html! {
         @for (operation, label) in offered {
-            @let tone = if ["failover", "delete"].contains(operation) { Tone::Bad } else { Tone::Neutral };
-            (ui::button(&request, link("mirror-operate", &[("name", name), ("operation", operation)]), label, tone))
+            @let is_grave = ["failover", "delete"].contains(operation);
+            @let action = link("mirror-operate", &[("name", name), ("operation", operation)]);
+            (ui::button(&request, action, label, if is_grave { Tone::Bad } else { Tone::Neutral }))
         }
     };
     let page = Page::new("mirrors", name, html! { (ui::live("mirror", content)) (view.command()) });
@@ -147,8 +148,9 @@ fn topic_state(topic: &Value) -> Markup {
     let stuck =
         topic.items("partitions").iter().enumerate().filter(|(_, it)| it["problem"].is_string());
     let stuck = stuck.min_by_key(|(_, it)| !it.is("stopped"));
+    let is_stopped = stuck.is_some_and(|(_, it)| it.is("stopped"));
     html! {
-        @if stuck.is_some_and(|(_, it)| it.is("stopped")) { (ui::badge(Tone::Bad, "Stopped")) } @else { (state(topic)) }
+        @if is_stopped { (ui::badge(Tone::Bad, "Stopped")) } @else { (state(topic)) }
         @if let Some((index, it)) = stuck { " Partition " (index) ": " (ui::text(it.text("problem"))) }
         @if topic.is("source_written") {
             " " (ui::badge(Tone::Bad, "Source written")) " The source has records that this topic lacks."

@@ -118,12 +118,7 @@ fn parse(file: &[u8]) -> Result<Credentials, String> {
 mod tests {
     use super::*;
 
-    const DUMP: &str = r#"Dumping 00000000000000000000.log
-| offset: 4 CreateTime: 1 payload: {"type":"USER_SCRAM_CREDENTIAL_RECORD","version":0,"data":{"name":"zoë","mechanism":2,"salt":"AQ==","storedKey":"Ag==","serverKey":"Aw==","iterations":4096}}
-| offset: 5 CreateTime: 1 payload: {"type":"USER_SCRAM_CREDENTIAL_RECORD","version":0,"data":{"name":"gone","mechanism":1,"salt":"","storedKey":"","serverKey":"","iterations":8192}}
-| offset: 6 CreateTime: 1 payload: {"type":"TOPIC_RECORD","version":0,"data":{"name":"USER_SCRAM_CREDENTIAL_RECORD"}}
-| offset: 7 CreateTime: 1 payload: {"type":"REMOVE_USER_SCRAM_CREDENTIAL_RECORD","version":0,"data":{"name":"gone","mechanism":1}}
-"#;
+    const DUMP: &str = include_str!("metadata_dump.txt");
 
     #[test]
     fn the_last_record_of_each_user_counts_however_the_dump_was_saved() {

@@ -1,0 +1,53 @@
+use super::*;
+use crate::fault::Fault;
+use crate::options::Options;
+use crate::process::machine_of;
+
+/// The progress of a promotion: the topic's state, and each partition's version and log end.
+fn progress(world: &World) -> impl PartialEq + use<> {
+    let topic = world.controller.image().topic(MIRROR_TOPIC);
+    let version = |it: &synod_node::metadata::PartitionImage| it.mirror.as_ref().map(|it| it.version);
+    let versions: Vec<_> = topic.iter().flat_map(|it| &it.partitions).map(version).collect();
+    let ends = [0, 1].map(|it| world.invariants.decided.end(key_of(it)));
+    (topic.map(|it| it.mirror_state()), versions, ends, world.invariants.mirrors[0].source_ends.len())
+}
+
+/// Kills a broker after so many steps of a promotion. Returns whether it had that many.
+fn kill_after(step_count: usize, is_failover: bool, victim: fn(&World) -> Option<usize>) -> bool {
+    const CUT_OVER: Micros = 2 * SECOND;
+    let options = Options { mirrors: true, is_lean: true, ..Options::calm(3, 3) };
+    let mut world = World::of(1, options, Vec::new(), None, false);
+    (world.mirror.cut_over, world.mirror.is_unreliable) = ((CUT_OVER, is_failover), false);
+    world.run_until(CUT_OVER).unwrap();
+    for _ in 0..step_count {
+        let before = progress(&world);
+        while progress(&world) == before {
+            if world.controller.image().topic(MIRROR_TOPIC).unwrap().mirror_state().is_none() {
+                return false;
+            }
+            world.step().unwrap();
+        }
+    }
+    let broker = victim(&world).expect("a broker leads");
+    world.strike(Fault::Kill { broker, down: SECOND });
+    world.agenda.add(world.now + SECOND, Event::Heal);
+    while !world.is_over {
+        let outcome = world.step();
+        assert_eq!(outcome, Ok(()), "step {step_count}, failover: {is_failover}, broker {broker}");
+    }
+    true
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_promotion_survives_the_death_of_a_leader_or_the_controller_at_every_step() {
+    let victims: [fn(&World) -> Option<usize>; 3] = [
+        |world| world.leader(key_of(0)),
+        |world| world.leader(key_of(1)),
+        |world| world.controller.image().controller_id().map(|it| machine_of(it.0)),
+    ];
+    for (is_failover, victim) in [false, true].into_iter().flat_map(|it| victims.map(|who| (it, who))) {
+        let step_count = (0..).take_while(|it| kill_after(*it, is_failover, victim)).count();
+        assert!(step_count > 3, "only {step_count} steps");
+    }
+}
