@@ -255,8 +255,11 @@ impl Leader {
             }
             Reading::Located(source) => self.begin(it, &source)?,
             Reading::Fetched(Fetched { start: source_start, batches, share, .. }) => {
-                if source_start.min(end) > it.view.log().start() {
-                    self.appends.calls().delete_here(it.view.key(), source_start.min(end));
+                // A replica that is copied later must see every open transaction, or it would not
+                // abort it in a failover.
+                let own_start = source_start.min(it.view.last_stable_offset());
+                if own_start > it.view.log().start() {
+                    self.appends.calls().delete_here(it.view.key(), own_start);
                 }
                 let run = Run::new((end, start), batches, || it.view.log().open_transactions())?;
                 self.plan(it, run, share)?;
