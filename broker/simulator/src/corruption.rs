@@ -145,6 +145,10 @@ impl World {
                 _ => (Corruption::BitFlip, HEADER_SIZE as u64),
             };
             let range = stored.position + skipped..stored.position + stored.size;
+            if range.is_empty() {
+                // A gap has only a header.
+                continue;
+            }
             let at = range.start + self.random.below(range.end - range.start);
             let disk = &self.machines[broker].storage;
             if strike(disk, &stored.path, at, range, corruption, place).is_ok() {

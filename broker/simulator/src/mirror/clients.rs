@@ -130,6 +130,8 @@ impl World {
             let offset =
                 CommittedOffset { metadata: OWN_METADATA.into(), ..CommittedOffset::default() };
             let commit = Commit { claim, offsets: vec![(consumed(), offset)], ..Commit::default() };
+            // Clocks jump by years.
+            let commit = Commit { retention_ms: Some(1 << 50), ..commit };
             let request = |reply| GroupRequest::Commit(commit, reply);
             self.mirror.clients.commit = self.send_to_coordinator(GROUP, &mut route, request);
         } else {

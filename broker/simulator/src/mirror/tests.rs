@@ -6,10 +6,16 @@ use crate::process::machine_of;
 /// The progress of a promotion: the topic's state, and each partition's version and log end.
 fn progress(world: &World) -> impl PartialEq + use<> {
     let topic = world.controller.image().topic(MIRROR_TOPIC);
-    let version = |it: &synod_node::metadata::PartitionImage| it.mirror.as_ref().map(|it| it.version);
+    let version =
+        |it: &synod_node::metadata::PartitionImage| it.mirror.as_ref().map(|it| it.version);
     let versions: Vec<_> = topic.iter().flat_map(|it| &it.partitions).map(version).collect();
     let ends = [0, 1].map(|it| world.invariants.decided.end(key_of(it)));
-    (topic.map(|it| it.mirror_state()), versions, ends, world.invariants.mirrors[0].source_ends.len())
+    (
+        topic.map(|it| it.mirror_state()),
+        versions,
+        ends,
+        world.invariants.mirrors[0].source_ends.len(),
+    )
 }
 
 /// Kills a broker after so many steps of a promotion. Returns whether it had that many.
@@ -46,7 +52,9 @@ fn a_promotion_survives_the_death_of_a_leader_or_the_controller_at_every_step() 
         |world| world.leader(key_of(1)),
         |world| world.controller.image().controller_id().map(|it| machine_of(it.0)),
     ];
-    for (is_failover, victim) in [false, true].into_iter().flat_map(|it| victims.map(|who| (it, who))) {
+    for (is_failover, victim) in
+        [false, true].into_iter().flat_map(|it| victims.map(|who| (it, who)))
+    {
         let step_count = (0..).take_while(|it| kill_after(*it, is_failover, victim)).count();
         assert!(step_count > 3, "only {step_count} steps");
     }
