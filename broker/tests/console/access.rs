@@ -170,6 +170,12 @@ fn the_timeline_shows_a_reassignment_and_a_group_rebalance_with_their_causes() {
     eventually(|| shows(&["Broker 2 joined"]));
     let _ = crate::support::cli::run(&broker, &["consume", "moved", "--group=<b>", "--exit"]);
     eventually(|| shows(&["Group rebalance", "a member joined", "pause ", "&lt;b&gt;"]));
+    printed(
+        &broker,
+        &["consume", "moved", "--group=modern", "--group-protocol=consumer", "--exit"],
+    );
+    eventually(|| shows(&["Group rebalance", "a member joined", "modern"]));
+    eventually(|| shows(&["Group rebalance", "a member left", "modern"]));
     let _ = crate::support::cli::run(&broker, &["cluster", "drain", "1"]);
     eventually(|| shows(&["Reassignment finished", "broker 1 is drained", "pause ", "moved-0"]));
 }

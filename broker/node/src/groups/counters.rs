@@ -16,13 +16,13 @@ pub struct GroupCounters {
     recent: Mutex<VecDeque<CompletedRebalance>>,
 }
 
-/// One rebalance of a group with the classic protocol.
+/// One rebalance of a group.
 #[derive(Clone, Debug)]
 pub struct CompletedRebalance {
     pub group: String,
     pub cause: Cause,
-    /// How long the group was without assignments.
-    pub paused_ms: u64,
+    /// How long the group was without assignments. Only the classic protocol stops a whole group.
+    pub paused_ms: Option<u64>,
     /// When it ended, since 1970.
     pub time_ms: i64,
 }
@@ -51,9 +51,11 @@ impl RebalanceCounter {
 impl GroupCounters {
     /// A rebalance came to its end.
     pub(super) fn rebalanced(&self, rebalance: CompletedRebalance) {
-        let counter = self.rebalances(rebalance.cause);
-        counter.count.fetch_add(1, Ordering::Relaxed);
-        counter.paused_ms.fetch_add(rebalance.paused_ms, Ordering::Relaxed);
+        if let Some(paused_ms) = rebalance.paused_ms {
+            let counter = self.rebalances(rebalance.cause);
+            counter.count.fetch_add(1, Ordering::Relaxed);
+            counter.paused_ms.fetch_add(paused_ms, Ordering::Relaxed);
+        }
         let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
         recent.truncate(RECENT - 1);
         recent.push_front(rebalance);

@@ -356,7 +356,9 @@ impl Group {
             let Trigger { cause, member } = trigger;
             let paused_ms = context.now.mono_ms.saturating_sub(started_ms);
             let (group, time_ms) = (self.id.to_string(), context.stamp_ms);
-            context.counters.rebalanced(CompletedRebalance { group, cause, paused_ms, time_ms });
+            let completed =
+                CompletedRebalance { group, cause, paused_ms: Some(paused_ms), time_ms };
+            context.counters.rebalanced(completed);
             tracing::info!(
                 group = %shown(&self.id),
                 generation = self.generation,

@@ -55,7 +55,7 @@ fn rebalance(CompletedRebalance { group, cause, paused_ms, time_ms }: CompletedR
         Cause::Joined => "a member joined",
         Cause::Left => "a member left",
         Cause::SessionTimedOut => "a member's session timed out",
-        Cause::SyncTimedOut => "a member did not request its assignment in time",
+        Cause::SyncTimedOut => "a member did not take up its assignment in time",
         Cause::Changed => "a subscription or a topic changed",
         Cause::Replaced => "a static member was replaced",
         Cause::NotStored => "the assignment could not be stored",
@@ -67,7 +67,7 @@ fn rebalance(CompletedRebalance { group, cause, paused_ms, time_ms }: CompletedR
         kind: Kind::GroupRebalance,
         title: "Group rebalance".into(),
         cause: cause.into(),
-        pause_ms: Some(paused_ms),
+        pause_ms: paused_ms,
         names: vec![group],
         ..Event::default()
     }

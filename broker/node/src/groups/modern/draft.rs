@@ -6,6 +6,7 @@ use synod_wire::Str;
 use synod_wire::modern_groups::{CurrentAssignment, GroupEpoch, MemberMetadata, Part};
 
 use super::state::{GroupType, ModernGroup, size_of};
+use crate::groups::Cause;
 use crate::groups::config::RECORDS_SIZE;
 use crate::groups::error::GroupError;
 use crate::groups::record::GroupRecord;
@@ -40,6 +41,8 @@ pub(in crate::groups) struct Progress {
     pub(super) is_converted: bool,
     /// The target assignment fits the topics of the image, or is due to be computed again.
     pub(super) checked_image: Option<u64>,
+    /// Why the group has a new epoch, if it has.
+    pub(super) rebalanced: Option<Cause>,
 }
 
 impl Draft {

@@ -1,5 +1,6 @@
 //! The coordinator's part: it routes requests to drafts of their groups, and keeps the timers.
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -18,6 +19,7 @@ use crate::groups::request::{
 };
 use crate::groups::state::GroupsState;
 use crate::groups::timers::Timer;
+use crate::groups::{Cause, CompletedRebalance};
 use crate::kafka_config::{ConfigView, GroupSettings, StaticConfigs};
 use crate::metadata::{BrokerId, MetadataImage};
 use crate::text::shown;
@@ -201,11 +203,18 @@ impl Coordinator {
             draft.facts = state.group(&draft.id).cloned();
             let group = draft.facts.as_ref().and_then(|facts| facts.modern.as_deref());
             draft.group = group.cloned().unwrap_or_default();
+            let (epoch, member_count) = (draft.group.epoch.clone(), draft.group.members.size());
             let outcome = step(&mut draft).and_then(|response| {
                 if !draft.records.is_empty() {
                     draft.convert_to_classic();
                     memory.admit_modern(state, &draft.id, draft.group.size)?;
                 }
+                draft.progress.rebalanced = match draft.group.members.size().cmp(&member_count) {
+                    _ if draft.group.epoch == epoch => None,
+                    Ordering::Greater => Some(Cause::Joined),
+                    Ordering::Less => draft.progress.rebalanced.or(Some(Cause::Left)),
+                    Ordering::Equal => Some(Cause::Changed),
+                };
                 Ok(response)
             });
             let must_rejoin = draft.progress.must_rejoin;
@@ -240,6 +249,11 @@ impl Coordinator {
         }
         if progress.checked_image == Some(self.modern.image.end()) {
             self.modern.checked.insert(id.clone());
+        }
+        if let Some(cause) = progress.rebalanced {
+            let (group, time_ms) = (id.to_string(), self.context.stamp_ms);
+            let rebalance = CompletedRebalance { group, cause, paused_ms: None, time_ms };
+            self.context.counters.rebalanced(rebalance);
         }
         if progress.is_converted {
             self.watch_all(id);
@@ -294,7 +308,10 @@ impl Coordinator {
         if !self.context.log.has_capacity() {
             return self.context.start_timer(timer, BUSY_DELAY_MS);
         }
-        let timeout = if matches!(timer, Timer::Session { .. }) { "session" } else { "rebalance" };
+        let (timeout, cause) = match timer {
+            Timer::Session { .. } => ("session", Cause::SessionTimedOut),
+            _ => ("rebalance", Cause::SyncTimedOut),
+        };
         tracing::info!(
             group = %shown(&id), member = %shown(&member),
             "a group member exceeded its {timeout} timeout; removing it"
@@ -303,6 +320,7 @@ impl Coordinator {
             // An earlier request may have been waiting in the log.
             if draft.group.current(&member) == seen {
                 draft.remove_member(&member);
+                draft.progress.rebalanced = Some(cause);
             }
             Ok(())
         });
