@@ -13,10 +13,14 @@ use synod_node::text::shown;
 use synod_wire::mirror::MirrorState;
 
 use super::{Notes, Scan, Selection};
-use crate::mirror::link::Link;
+use crate::mirror::link::{Link, fault};
 
 /// Groups that are read or written at the same time.
 const CONCURRENCY: usize = 32;
+
+/// A group that runs at the source is copied this often even if it is idle, which shows whether it
+/// also runs here.
+const RECHECK_SCANS: u64 = 8;
 
 pub(super) type Group = (ListedGroup, BTreeMap<TopicPartition, CommittedOffset>);
 
@@ -28,7 +32,7 @@ pub(super) async fn read(
     notes: &mut Notes,
 ) -> Result<Vec<Group>, Fault> {
     let admin = &link.admin().await?;
-    admin.cluster().refresh_metadata().await.map_err(crate::mirror::link::fault)?;
+    admin.cluster().refresh_metadata().await.map_err(fault)?;
     let found = admin.reachable_groups().await;
     for (broker, error) in &found.silent {
         notes.problem(format!("groups of the source's broker {broker}"), error);
@@ -61,9 +65,9 @@ fn subject(group: &ListedGroup) -> String {
     format!("group {}", shown(&group.id))
 }
 
-/// What has been copied of each group.
+/// The last copy of each group, and its outcome.
 #[derive(Default)]
-pub(super) struct Groups(BTreeMap<String, Vec<SourceOffset>>);
+pub(super) struct Groups(BTreeMap<String, (Vec<SourceOffset>, CopyOutcome)>);
 
 impl Groups {
     /// Copies the offsets that have changed, or all for the final scan before a promotion.
@@ -78,28 +82,33 @@ impl Groups {
         let copies = stream::iter(groups).map(async |(group, committed)| {
             let offsets = committed.into_iter().filter_map(|it| source_offset(scan, &status, it));
             let offsets: Vec<_> = offsets.collect();
-            if offsets.is_empty() || (!is_final && before.get(&group.id) == Some(&offsets)) {
-                return (group, offsets, CopyOutcome::Copied);
-            }
-            let copy = CopyOffsets { group: group.id.clone(), number, offsets: offsets.clone() };
-            (group, offsets, scan.host.copy_offsets(copy).await)
+            let is_due = is_final || (is_running(&group) && number.is_multiple_of(RECHECK_SCANS));
+            let outcome = match before.get(&group.id) {
+                _ if offsets.is_empty() => CopyOutcome::Copied,
+                Some((known, outcome)) if *known == offsets && !is_due => outcome.clone(),
+                _ => {
+                    let (group, offsets) = (group.id.clone(), offsets.clone());
+                    scan.host.copy_offsets(CopyOffsets { group, number, offsets }).await
+                }
+            };
+            (group, offsets, outcome)
         });
         for (group, offsets, outcome) in copies.buffered(CONCURRENCY).collect::<Vec<_>>().await {
-            let is_running = !matches!(group.state.as_str(), "Empty" | "Dead" | "");
-            match outcome {
-                CopyOutcome::Failed(reason) => {
-                    notes.problem(subject(&group), format!("cannot store its offsets: {reason}"));
-                }
-                CopyOutcome::InUse if is_running => notes.warn(
-                    subject(&group),
-                    "it runs on both clusters, so records are processed twice; stop it on one",
-                ),
-                // It is asked again when it runs at the source, since that must be reported.
-                _ if is_running => {}
-                _ => drop(self.0.insert(group.id, offsets)),
+            if let CopyOutcome::Failed(reason) = outcome {
+                notes.problem(subject(&group), format!("cannot store its offsets: {reason}"));
+                continue;
             }
+            if outcome == CopyOutcome::InUse && is_running(&group) {
+                let reason = "it runs on both clusters, so records are processed twice";
+                notes.warn(subject(&group), format!("{reason}; stop it on one"));
+            }
+            self.0.insert(group.id, (offsets, outcome));
         }
     }
+}
+
+fn is_running(group: &ListedGroup) -> bool {
+    !matches!(group.state.as_str(), "Empty" | "Dead" | "")
 }
 
 /// Offsets are copied after a promotion too, so that a group can finish at the source first.
