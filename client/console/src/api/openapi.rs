@@ -71,6 +71,8 @@ fn operation(endpoint: &Endpoint) -> Value {
     let mut id = endpoint.command.replace([' ', '-'], "_");
     if id == "group_config" {
         id.push_str(if endpoint.has_body() { "_set" } else { "_get" });
+    } else if endpoint.path == "/mirrors" {
+        id = "mirror_list".into();
     }
     let mut operation = json!({
         "operationId": id,
