@@ -38,6 +38,13 @@ pub fn parse_lines(
 ) -> Result<Vec<(usize, ProducerRecord)>, String> {
     let mut shape = produce::Shape::json_lines(topic, partition);
     let text = input.strip_prefix("\u{feff}".as_bytes()).unwrap_or(input);
+    let mut lines = text.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii);
+    // Records below a title or a comment would be written as plain values.
+    if lines.next().is_some_and(|first| !first.starts_with(b"{"))
+        && lines.next().is_some_and(|second| json::is_record(second) == Ok(true))
+    {
+        return Err("line 1: it is not a record, but line 2 is".into());
+    }
     let mut records = Vec::new();
     for (number, line) in (1..).zip(text.split_inclusive(|byte| *byte == b'\n')) {
         if number > max_lines {
@@ -66,4 +73,20 @@ pub fn write_receipt(out: &mut Vec<u8>, receipt: &Receipt) {
 /// Bytes of the keys, values and headers of these records.
 pub fn size_of(records: &[ConsumerRecord]) -> usize {
     records.iter().map(ConsumerRecord::size).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn records_below_a_comment_are_an_error_and_not_plain_values() {
+        let count =
+            |text: &'static str| parse_lines("t".into(), None, &text.into(), 9).map(|it| it.len());
+        assert_eq!(
+            count("# orders\n{\"value\": \"a\"}\n").unwrap_err(),
+            "line 1: it is not a record, but line 2 is"
+        );
+        assert_eq!((count("a\nb\n"), count("{\"id\": 1}\n{\"value\": 2}")), (Ok(2), Ok(2)));
+    }
 }
