@@ -210,7 +210,9 @@ def copy(old: Cli, new: Cli, arguments: argparse.Namespace, work: Path) -> None:
     rate = show("mirror", *({**it, "MiB": mirror[0]["MiB"]} for it in mirror))["MB/s"]
     show("Synod's producer", *client)
     for name in MIRROR_MAKER_SETTINGS:
-        show(f"MirrorMaker 2, {name}", copy_by_mirror_maker(old, new, arguments.records, name, work))
+        show(
+            f"MirrorMaker 2, {name}", copy_by_mirror_maker(old, new, arguments.records, name, work)
+        )
     show("lag at half the rate", lag(old, new, rate / 2))
 
 

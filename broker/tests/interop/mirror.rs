@@ -32,14 +32,15 @@ fn oracle(args: &[&str]) -> String {
 impl Kafka {
     fn start(mode: &str, settings: &[&str]) -> Kafka {
         let directory = tempfile::tempdir().expect("a temporary directory");
-        let printed = oracle(&[&[mode, directory.path().to_str().unwrap()], settings].concat());
+        let printed =
+            oracle(&[&[mode, directory.path().to_str().expect("UTF-8")], settings].concat());
         Kafka { directory, addresses: printed.lines().map(str::to_owned).collect() }
     }
 }
 
 impl Drop for Kafka {
     fn drop(&mut self) {
-        oracle(&["stop", self.directory.path().to_str().unwrap()]);
+        oracle(&["stop", self.directory.path().to_str().expect("UTF-8")]);
     }
 }
 
@@ -114,7 +115,7 @@ fn kafka_streams_and_a_lagging_group_move_to_synod_and_back() {
 #[ignore = "interop"]
 fn compacted_topics_acls_quotas_and_users_of_a_secured_kafka_are_copied() {
     let kafka = Kafka::start("secured", &["log.cleaner.backoff.ms=100", "log.retention.hours=5"]);
-    let directory = kafka.directory.path().to_str().unwrap();
+    let directory = kafka.directory.path().to_str().expect("UTF-8");
     let login = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config=\
                  org.apache.kafka.common.security.plain.PlainLoginModule required \
                  username=\"admin\" password=\"admin-secret\";\n";

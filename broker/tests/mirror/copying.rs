@@ -90,7 +90,6 @@ fn a_failover_aborts_open_transactions_and_an_old_producer_id_is_no_duplicate() 
         let transaction = producer.begin().await.unwrap();
         transaction.send(record("t", 0, "open")).await.unwrap();
         transaction.flush().await;
-        std::mem::forget(transaction);
     });
     new.run(&format!("mirror create old --source {}", old.0));
     new.catch_up();

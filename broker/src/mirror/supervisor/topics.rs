@@ -45,11 +45,14 @@ impl Selection {
     }
 }
 
+/// For each partition: the end of the source's copy, and when that was last complete.
+type Shared = Vec<(u64, i64)>;
+
 /// The topics to add; a topic that continues a local one comes with that and with what they share.
 #[derive(Default)]
 pub(super) struct Plan<'a> {
     pub(super) new: Vec<&'a Topic>,
-    pub(super) reversed: Vec<(&'a Topic, TopicId, Vec<(u64, i64)>)>,
+    pub(super) reversed: Vec<(&'a Topic, TopicId, Shared)>,
 }
 
 impl Scan<'_> {

@@ -1,6 +1,7 @@
 //! Java, librdkafka and franz-go run transactional pipelines, idempotent writes, a queue and a
-//! KIP-848 group, next to scheduled records and compare-and-set on the KV store, while brokers are
-//! killed, paused, joined, drained, replaced and removed. See `docs/internals/testing.md`.
+//! KIP-848 group, next to scheduled records and compare-and-set on the KV store and a mirror, while
+//! brokers are killed, paused, joined, drained, replaced and removed. See
+//! `docs/internals/testing.md`.
 
 mod driver;
 mod faults;
@@ -24,6 +25,8 @@ use self::schedule::Schedule;
 use crate::chaos::cluster::TestCluster;
 use crate::chaos::variable;
 use crate::interop::client::Client;
+use crate::mirror::Cli;
+use crate::support::broker::Broker;
 
 const CLIENTS: [Client; 3] = [Client::Java, Client::Confluent, Client::FranzGo];
 
@@ -97,6 +100,11 @@ async fn run(seed: u64) -> String {
     schedule::set_up(&cluster).await;
     let running = NamedTempFile::new().expect("a temporary file");
     let bootstrap = cluster.bootstrap().join(",");
+    let standby = Broker::start_with(&["--set=groups.offsets_partitions=1"]);
+    let mirror = Cli(standby.kafka().into());
+    mirror.run(&format!(
+        "mirror create old --source {bootstrap} --topics {INPUT}|{OUTPUT}|{COMPACTED}"
+    ));
     let admin = cluster.admin().await;
     let mut drivers = Vec::new();
     // One after the other: on a busy machine, Java would otherwise take minutes to start.
@@ -126,6 +134,8 @@ async fn run(seed: u64) -> String {
     let records = judge::topics(admin.cluster(), &results).await;
     let jobs = queue::judge(admin.cluster(), &results, &ends).await;
     let timers = scheduled.judge(&delivered, &results);
+    assert_eq!(mirror.catch_up()["topics"].as_array().map(Vec::len), Some(3));
+    mirror.run(&format!("mirror verify old --source {}", cluster.bootstrap().join(",")));
     let commits: Vec<_> = results.iter().map(|result| result.commits).collect();
     let failures: Vec<_> = results.iter().map(|result| result.failures.len()).collect();
     format!(
