@@ -116,8 +116,14 @@ impl Run {
         let mut run = Run { end, ..Run::default() };
         if end < start {
             let space = fetched.first().map_or(start, Batch::base_offset).saturating_sub(end);
-            let mut open = open();
-            open.truncate(usize::try_from(space).unwrap_or(usize::MAX));
+            let open = open();
+            if open.len() as u64 > space {
+                return Err(Fault::lasting(format!(
+                    "the deleted offsets from {end} on are too few to abort the {} transactions that \
+                     are open there; delete the topic here to copy it again",
+                    open.len()
+                )));
+            }
             aborts(&open, end, NO_EPOCH, -1).into_iter().for_each(|batch| run.push(batch));
         }
         for batch in fetched {

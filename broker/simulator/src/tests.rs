@@ -155,8 +155,8 @@ fn share_groups_finish_every_record_once_and_in_order_under_faults() {
 #[test]
 #[ignore = "slow"]
 fn mirrors_copy_their_sources_and_are_promoted_under_faults() {
-    // In seed 760, the source deletes the beginning of an open transaction.
-    all_hold((0..MIRROR_SEED_COUNT).chain([760]).map(|seed| Run {
+    // The source deletes the beginning of an open transaction in seed 760, and a marker in 5629.
+    all_hold((0..MIRROR_SEED_COUNT).chain([760, 5629]).map(|seed| Run {
         mirrors: true,
         wal: seed % 2 == 0,
         moves: true,

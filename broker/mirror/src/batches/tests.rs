@@ -90,6 +90,8 @@ fn skipped_offsets_hold_the_abort_markers_of_open_transactions() {
     let run = Run::new((4, 9), Vec::new(), || vec![(7, 1)]).unwrap();
     assert_eq!(ranges(&run), [(4, 5, false), (5, 9, true)]);
     assert!(run.batches[0].header().is_control());
+    let too_many = Run::new((8, 9), Vec::new(), || vec![(7, 1), (8, 2)]).unwrap_err();
+    assert!(too_many.is_lasting && too_many.reason.contains("too few to abort the 2"));
 }
 
 #[test]

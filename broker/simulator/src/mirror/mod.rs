@@ -166,7 +166,8 @@ impl World {
             2 if mirror.is_unreliable || mirror.skips_deleted => {
                 log.write_any(random);
                 log.delete_before(log.end().saturating_sub(random.below(8)));
-                mirror.has_failed |= log.start > copied && !mirror.skips_deleted;
+                // Even a mirror that may skip stops if it cannot abort its open transactions.
+                mirror.has_failed |= log.start > copied;
             }
             3 => log.delete_before(copied.saturating_sub(random.below(8))),
             4 if mirror.is_unreliable && random.chance(5) => {
