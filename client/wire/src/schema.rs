@@ -55,12 +55,16 @@ macro_rules! structs {
         }
 
         impl Default for $name {
+            #[inline]
             fn default() -> Self {
                 Self { $( $field: $crate::schema::default_of!($($default)?), )* }
             }
         }
 
+        // Inlined functions are compiled only where they are used. A broker needs one direction of
+        // each message, and a `release` build optimizes only the frequent ones.
         impl $crate::field::Field for $name {
+            #[inline]
             fn min_size(version: $crate::field::Version) -> usize {
                 usize::from(version.flexible)
                 $(
@@ -70,6 +74,7 @@ macro_rules! structs {
                 )*
             }
 
+            #[inline]
             fn read(
                 r: &mut $crate::Reader,
                 version: $crate::field::Version,
@@ -102,6 +107,7 @@ macro_rules! structs {
                 Ok(this)
             }
 
+            #[inline]
             fn write(
                 &self,
                 w: &mut $crate::Writer,

@@ -1,6 +1,7 @@
 //! What a scrape of the metrics sees of the running broker.
 
 use std::collections::BTreeSet;
+use std::fmt;
 use std::sync::Arc;
 
 use synod_mirror::describe;
@@ -17,10 +18,16 @@ use synod_node::metadata::{BrokerId, MetadataImage, PartitionImage, TopicImage};
 use synod_node::partition::ReplicaFault;
 
 /// Reads the broker's shared views; never waits for a shard.
-#[derive(Debug)]
 pub(super) struct Observer {
     broker: Arc<Broker>,
     lags: Arc<Lags>,
+}
+
+// A derived one would have the `Debug` code of the whole broker compiled for the trait object.
+impl fmt::Debug for Observer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Observer").finish_non_exhaustive()
+    }
 }
 
 impl Observer {

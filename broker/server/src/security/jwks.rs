@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use axum::http::Uri;
+use futures_util::future::{BoxFuture, FutureExt};
 use rustls::ClientConfig;
 use synod_node::config::OAuthConfig;
 use synod_security::pem;
@@ -26,6 +27,8 @@ const FETCH_PAUSE: Duration = Duration::from_secs(10);
 
 const FETCH_TIMEOUT: Duration = Duration::from_secs(4);
 
+type Fetched = Result<Keys, Box<dyn Error + Send + Sync>>;
+
 #[derive(Debug)]
 pub(super) enum Jwks {
     File(Watched<Keys>),
@@ -36,6 +39,9 @@ pub(super) enum Jwks {
 pub(super) struct Remote {
     url: Uri,
     downloader: Downloader,
+    /// [`Remote::fetch`]. Behind this pointer the HTTP client is compiled with the startup code,
+    /// and not with the logins: see [`run`](crate::run()).
+    fetch: fn(&Remote) -> BoxFuture<'_, Fetched>,
     /// The keys, and when they were fetched.
     known: ArcSwap<(Arc<Keys>, Instant)>,
     /// Held by whoever fetches.
@@ -44,6 +50,7 @@ pub(super) struct Remote {
 
 impl Jwks {
     /// A URL is first asked at the first login: a broker starts while its issuer is down.
+    #[inline]
     pub(super) fn load(config: &OAuthConfig, watcher: &mut Watcher) -> Result<Jwks, String> {
         let place = config.jwks.as_deref().ok_or("oauth.jwks is not set")?;
         let tls = match place.split_once("://") {
@@ -66,7 +73,8 @@ impl Jwks {
         let known = ArcSwap::from_pointee((Arc::default(), Instant::now()));
         let next_fetch = Arc::new(Mutex::new(Instant::now()));
         let downloader = Downloader { tls, proxies: proxies(|name| std::env::var(name).ok()) };
-        Ok(Jwks::Url(Arc::new(Remote { url, downloader, known, next_fetch })))
+        let remote = Remote { url, downloader, fetch: |it| it.fetch().boxed(), known, next_fetch };
+        Ok(Jwks::Url(Arc::new(remote)))
     }
 
     /// The keys, with the one of this id if it can be had.
@@ -93,7 +101,7 @@ impl Remote {
         *next_fetch = Instant::now() + FETCH_PAUSE;
         // A task: the login that has used up the turn may be given up meanwhile.
         let fetch = tokio::spawn(async move {
-            let fetched = timeout(FETCH_TIMEOUT, self.fetch()).await;
+            let fetched = timeout(FETCH_TIMEOUT, (self.fetch)(&self)).await;
             match fetched.unwrap_or_else(|late| Err(late.into())) {
                 Ok(keys) => self.known.store(Arc::new((keys.into(), Instant::now()))),
                 Err(error) => {
@@ -108,7 +116,7 @@ impl Remote {
         let _ = fetch.await;
     }
 
-    async fn fetch(&self) -> Result<Keys, Box<dyn Error + Send + Sync>> {
+    async fn fetch(&self) -> Fetched {
         let body = self.downloader.get(&self.url).await?;
         Ok(Keys::parse(str::from_utf8(&body)?)?)
     }
@@ -124,7 +132,6 @@ fn trusting(config: &OAuthConfig) -> Result<Arc<ClientConfig>, String> {
 
 #[cfg(test)]
 mod tests {
-    use futures_util::FutureExt;
     use rustls::ServerConfig;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;
