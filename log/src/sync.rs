@@ -137,9 +137,12 @@ impl Shared {
                 tracing::error!("a storage job's completion callback panicked");
             }
             if background {
-                self.lock().background_running -= 1;
+                let mut queues = self.lock();
+                queues.background_running -= 1;
                 // Others may have left background work alone because of this one.
-                self.work.notify_one();
+                if !queues.background.is_empty() {
+                    self.work.notify_one();
+                }
             }
         }
     }
