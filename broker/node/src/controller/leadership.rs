@@ -1,5 +1,6 @@
 //! Who may lead a partition, and who should.
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use synod_log::key::PartitionKey;
@@ -15,19 +16,29 @@ pub(super) struct Leadership<'a> {
     connectivity: &'a Connectivity,
     /// Brokers that are registered, heard and neither lost nor leaving.
     able: BTreeSet<BrokerId>,
-    /// Partitions that each broker leads.
-    counts: BTreeMap<BrokerId, usize>,
+    /// Partitions that each broker leads in the image; counted only when there is a choice to make.
+    counts: OnceCell<BTreeMap<BrokerId, i64>>,
+    /// How the assignments since then have changed these counts.
+    changes: BTreeMap<BrokerId, i64>,
 }
 
 impl<'a> Leadership<'a> {
     pub(super) fn new(image: &'a MetadataImage, connectivity: &'a Connectivity) -> Self {
         let able = image.brokers().filter(|it| !it.lost && connectivity.is_up(it));
         let able = able.map(|broker| broker.id).collect();
-        let mut counts = BTreeMap::new();
-        for partition in image.topics_by_id().flat_map(|topic| &topic.partitions) {
-            *counts.entry(partition.leader).or_default() += 1;
-        }
-        Self { image, connectivity, able, counts }
+        Self { image, connectivity, able, counts: OnceCell::new(), changes: BTreeMap::new() }
+    }
+
+    /// How many partitions a broker leads.
+    fn load(&self, broker: BrokerId) -> i64 {
+        let counts = self.counts.get_or_init(|| {
+            let mut counts = BTreeMap::new();
+            for partition in self.image.topics_by_id().flat_map(|topic| &topic.partitions) {
+                *counts.entry(partition.leader).or_default() += 1;
+            }
+            counts
+        });
+        [counts, &self.changes].iter().filter_map(|it| it.get(&broker)).sum()
     }
 
     /// Whether `broker` could lead these replicas: it is there and linked to a majority of them.
@@ -60,12 +71,11 @@ impl<'a> Leadership<'a> {
     ) -> Option<BrokerId> {
         let fit = |broker: &&BrokerId| may(**broker) && self.can_lead(**broker, replicas);
         // Of several minima `min_by_key` takes the first: the replicas' order decides.
-        let load = |broker: BrokerId| self.counts.get(&broker).copied().unwrap_or_default();
         replicas
             .iter()
             .filter(fit)
             .min_by_key(|it| {
-                (self.image.is_in_maintenance(**it), self.returned_at(**it), load(**it))
+                (self.image.is_in_maintenance(**it), self.returned_at(**it), self.load(**it))
             })
             .copied()
     }
@@ -90,10 +100,8 @@ impl<'a> Leadership<'a> {
     ) -> Option<MetadataRecord> {
         assert!(image.replicas.contains(&leader), "a leader is one of the replicas");
         let round = next_round(image, promised)?;
-        if let Some(count) = self.counts.get_mut(&image.leader) {
-            *count -= 1;
-        }
-        *self.counts.entry(leader).or_default() += 1;
+        *self.changes.entry(image.leader).or_default() -= 1;
+        *self.changes.entry(leader).or_default() += 1;
         let replicas = image.replicas.to_vec();
         let (topic, partition) = (TopicId::of(key), key.partition);
         Some(MetadataRecord::LeaderAssigned { topic, partition, leader, round, replicas })
