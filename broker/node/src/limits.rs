@@ -33,6 +33,10 @@ pub const REPAIR_TICKS: u64 = 5;
 /// 10 s.
 pub const PROBE_TICKS: u32 = 100;
 
+/// Ticks of a replica without a heartbeat of a broker, after which the idle leaders of its
+/// followers are ticked again. They notice the silence so much later than other leaders.
+pub const IDLE_SILENCE_TICKS: u32 = 3;
+
 /// Ticks for which a follower may lag before it no longer counts as in sync.
 pub const IN_SYNC_LAG_TICKS: u32 = 100;
 

@@ -287,6 +287,27 @@ impl Replica {
         self.finish();
     }
 
+    /// A leader asks its followers where they are, in case one has lost something. For a runtime
+    /// that does not leave this to [`ReplicaConfig::heartbeat_ticks`].
+    pub fn handle_probe(&mut self) {
+        if let Proposer::Phase2(phase) = &mut self.proposer {
+            phase.probe(&mut self.core);
+        }
+        self.finish();
+    }
+
+    /// Whether a tick has nothing to repeat. Until the next input, the runtime may then leave out
+    /// ticks, as long as it hears from all followers by other means, and has them probed.
+    pub fn is_quiescent(&self) -> bool {
+        let core = &self.core;
+        let is_at_rest = !core.has_output() && !core.has_reported && !core.is_learning;
+        match &self.proposer {
+            Proposer::Idle => is_at_rest,
+            Proposer::Phase1(_) => false,
+            Proposer::Phase2(phase) => is_at_rest && phase.is_quiescent(core),
+        }
+    }
+
     /// The next thing to do, in order; `None` when there is nothing until the next input. Drain it
     /// after every input.
     pub fn poll_output(&mut self) -> Option<Output> {

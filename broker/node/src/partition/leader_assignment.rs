@@ -23,13 +23,6 @@ pub(super) struct LeaderAssignment {
     waiting_ticks: u32,
 }
 
-impl LeaderAssignment {
-    /// Whether it was taken up, and names no other replica.
-    pub(super) fn is_taken_alone(&self) -> bool {
-        self.peers.is_empty() && !self.stale
-    }
-}
-
 impl Partition {
     /// Takes a leader assignment. One that was taken before is not news. If the round is used up,
     /// that is told as a [`Resignation`].
@@ -74,10 +67,35 @@ impl Partition {
         self.leader_assignment = None;
     }
 
+    /// Says whether the preferred leader is assigned, and the replicas are not being changed.
+    pub fn set_is_in_place(&mut self, is_in_place: bool) {
+        self.is_in_place = is_in_place;
+    }
+
+    /// The other replicas, if this one is assigned to lead.
+    pub fn followers(&self) -> &[NodeId] {
+        self.leader_assignment.as_ref().map_or(&[], |it| &it.peers)
+    }
+
+    /// Whether it does what it is assigned to do, and has nothing to request of the controller.
+    pub(super) fn is_role_settled(&self) -> bool {
+        let Some(assignment) = &self.leader_assignment else {
+            return self.replica.role() == Role::Follower;
+        };
+        let are_in_sync = || self.is_in_place && self.in_sync.lagging().next().is_none();
+        self.is_ready() && !assignment.stale && (assignment.peers.is_empty() || are_in_sync())
+    }
+
+    pub(super) fn age_leader_assignment(&mut self, ticks: u32) {
+        if let Some(assignment) = &mut self.leader_assignment {
+            assignment.ticks = assignment.ticks.saturating_add(ticks);
+        }
+    }
+
     /// Lets a leader assignment age, and tells if it cannot be followed.
     pub(super) fn check_leader_assignment(&mut self, effects: &mut Effects) {
+        self.age_leader_assignment(1);
         let Some(assignment) = &mut self.leader_assignment else { return };
-        assignment.ticks = assignment.ticks.saturating_add(1);
         let promisers = self.replica.promisers();
         let has_quorum = |set: &ReplicaSet| set.is_quorum(|node| promisers.contains(&node));
         let waits = self.replica.role() == Role::Candidate

@@ -7,7 +7,7 @@ use std::time::Duration;
 use synod_log::{Log, LogConfig, LogError};
 use synod_paxos::{NodeId, ReplicaConfig};
 
-use super::{Effects, EndReason, LeaderAssignment, Marks, OnDemand, Partition, PartitionError};
+use super::{Effects, EndReason, Marks, OnDemand, Partition, PartitionError};
 use crate::config::Config;
 use crate::kafka_config::TopicConfig;
 use crate::limits::{
@@ -46,18 +46,19 @@ impl Partition {
         self.durability.marks = marks;
     }
 
-    /// Whether it needs no ticks: it leads alone, has no fault, and nothing is in flight. Replicas
-    /// with peers always need them, to notice silence.
+    /// Whether it needs no ticks while its [followers](Partition::followers) are heard from: it
+    /// has no fault, nothing is in flight, and it follows, or leads followers that have everything.
     pub fn is_idle(&self) -> bool {
-        let is_empty = self.log.end() == self.log.start();
-        self.leader_assignment.as_ref().is_some_and(LeaderAssignment::is_taken_alone)
-            && self.is_ready()
+        self.replica.is_quiescent()
+            && self.is_role_settled()
+            && self.ended.is_none()
             && self.fault().is_none()
             && self.jobs_out == 0
             && self.answers.is_empty()
+            && self.held.is_empty()
             && self.durability.writes.is_idle()
             && self.log.segment_synced_end() == self.log.end()
-            && (is_empty || !self.view.config().compact)
+            && (self.log.end() == self.log.start() || !self.view.config().compact)
     }
 
     /// Frees the memory that an [idle](Partition::is_idle) replica does not need.
@@ -76,9 +77,12 @@ impl Partition {
         self.log.is_loaded()
     }
 
-    /// Accounts for the ticks and the retention that it missed while it was idle.
+    /// Accounts for the ticks, the probes and the retention that it missed while it was idle.
     pub fn catch_up(&mut self, ticks: u64, missed_retention: bool) {
+        let period = u64::from(PROBE_TICKS);
+        self.missed_probe |= self.ticks % period + ticks >= period;
         self.ticks += ticks;
+        self.age_leader_assignment(u32::try_from(ticks).unwrap_or(u32::MAX));
         self.missed_retention |= missed_retention;
     }
 
@@ -117,6 +121,9 @@ impl Partition {
             self.note_trimmed(before)?;
             // The others follow, and whoever leads next. One that cannot tell them now does later.
             let _ = self.replica.handle_delete(self.log.start());
+        }
+        if std::mem::take(&mut self.missed_probe) {
+            self.replica.handle_probe();
         }
         self.step(effects)
     }
@@ -162,13 +169,13 @@ pub fn log_config(topic: &TopicConfig, broker: &Config) -> LogConfig {
 }
 
 /// How a replica of a data partition behaves. Brokers hear each other by heartbeats of their own,
-/// so replicas probe only now and then: for followers that lost something at rest. Nobody waits for
-/// a follower to learn what is decided.
+/// and the partition has its followers probed, also while the replica gets no ticks. Nobody waits
+/// for a follower to learn what is decided.
 pub fn replica_config(node: NodeId) -> ReplicaConfig {
     ReplicaConfig {
         check_quorum_ticks: CHECK_QUORUM_TICKS,
         resend_ticks: RESEND_TICKS,
-        heartbeat_ticks: PROBE_TICKS,
+        heartbeat_ticks: 0,
         decide_lazily: true,
         ..ReplicaConfig::new(node)
     }

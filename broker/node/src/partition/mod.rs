@@ -56,6 +56,7 @@ use synod_log::sync::JobPanicked;
 use synod_log::{LazyLog, Log, LogError, ProducerState};
 use synod_paxos::{Ballot, Message, NodeId, Replica, Role, WriteId};
 
+use crate::limits::PROBE_TICKS;
 use crate::memory::Charge;
 use crate::messages::PartitionMessage;
 use crate::metadata::{AdminError, BrokerId, named};
@@ -148,6 +149,10 @@ pub struct Partition {
     ticks: u64,
     /// Retention was due while the replica was idle.
     missed_retention: bool,
+    /// So was a probe of its followers.
+    missed_probe: bool,
+    /// Its preferred leader is assigned, and its replicas are not being changed.
+    is_in_place: bool,
 }
 
 impl Partition {
@@ -193,6 +198,8 @@ impl Partition {
             has_warned: false,
             ticks: 0,
             missed_retention: false,
+            missed_probe: false,
+            is_in_place: false,
             log: log.into(),
             replica,
             view,
@@ -333,6 +340,11 @@ impl Partition {
             }
             let role = self.replica.role();
             self.replica.handle_tick();
+            // The metadata group's core sends heartbeats itself.
+            let has_heartbeats = self.replica.config().heartbeat_ticks > 0;
+            if !has_heartbeats && self.ticks.is_multiple_of(PROBE_TICKS.into()) {
+                self.replica.handle_probe();
+            }
             // Most partitions are quiet at most times. What else a step looks at changes by events,
             // which have steps of their own.
             if self.replica.has_output() || self.replica.role() != role {

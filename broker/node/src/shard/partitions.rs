@@ -2,7 +2,8 @@
 //!
 //! Ticks and periodic checks look at the *active* replicas only. A replica that [is
 //! idle](Partition::is_idle) is set aside after a check, and frees what memory it can. It becomes
-//! active again as soon as it is borrowed for a change, or when it is its turn to be checked.
+//! active again as soon as it is borrowed for a change, when it is its turn to be checked, or when
+//! the broker of one of its followers falls silent.
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
@@ -10,8 +11,10 @@ use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::ops::Bound::{Excluded, Unbounded};
 
 use synod_log::key::PartitionKey;
+use synod_paxos::NodeId;
 
 use crate::host::PartitionTable;
+use crate::limits::IDLE_SILENCE_TICKS;
 use crate::partition::Partition;
 
 #[derive(Debug, Default)]
@@ -22,6 +25,21 @@ pub(super) struct Partitions {
     /// The idle replica that was checked last.
     checked: Option<PartitionKey>,
     counts: Counts,
+    contacts: Contacts,
+}
+
+/// The brokers that were heard from lately, each with the ticks since then.
+#[derive(Debug, Default)]
+struct Contacts(BTreeMap<NodeId, u32>);
+
+impl Contacts {
+    fn has_followers_of(&self, partition: &Partition) -> bool {
+        partition.followers().iter().all(|it| self.0.contains_key(it))
+    }
+
+    fn may_set_aside(&self, partition: &Partition) -> bool {
+        partition.is_idle() && self.has_followers_of(partition)
+    }
 }
 
 /// How often the replicas were ticked, and how often retention was due.
@@ -38,12 +56,28 @@ impl Partitions {
 
     /// A replica that is about to change.
     pub(super) fn activate(&mut self, key: &PartitionKey) -> Option<&mut Partition> {
-        if let Some((mut partition, then)) = self.idle.remove(key) {
-            let missed_retention = self.counts.retentions > then.retentions;
-            partition.catch_up(self.counts.ticks - then.ticks, missed_retention);
-            self.active.insert(*key, partition);
+        let entry = match self.active.entry(*key) {
+            Entry::Occupied(active) => return Some(active.into_mut()),
+            Entry::Vacant(entry) => entry,
+        };
+        let (mut partition, then) = self.idle.remove(key)?;
+        let missed_retention = self.counts.retentions > then.retentions;
+        partition.catch_up(self.counts.ticks - then.ticks, missed_retention);
+        Some(entry.insert(partition))
+    }
+
+    /// Changes a replica, which stays aside if it is idle both before and afterwards.
+    pub(super) fn visit<T>(
+        &mut self,
+        key: PartitionKey,
+        change: impl FnOnce(&mut Partition) -> T,
+    ) -> Option<T> {
+        if let Some(partition) = self.active.get_mut(&key) {
+            return Some(change(partition));
         }
-        self.active.get_mut(key).map(|it| &mut **it)
+        let result = change(self.activate(&key)?);
+        self.set_aside_if(key, |_| true);
+        Some(result)
     }
 
     pub(super) fn insert(&mut self, partition: Partition) {
@@ -71,13 +105,26 @@ impl Partitions {
         self.active.values_mut().map(|it| &mut **it)
     }
 
-    /// The active replicas were ticked.
-    pub(super) fn note_tick(&mut self) {
+    /// The active replicas were ticked, and these brokers were heard from since the tick before.
+    pub(super) fn note_tick(&mut self, heard: impl Iterator<Item = NodeId>) {
         self.counts.ticks += 1;
+        let contacts = &mut self.contacts.0;
+        contacts.values_mut().for_each(|ticks| *ticks += 1);
+        contacts.extend(heard.map(|node| (node, 0)));
+        let count = contacts.len();
+        contacts.retain(|_, ticks| *ticks < IDLE_SILENCE_TICKS);
+        if contacts.len() < count {
+            let affected =
+                self.idle.iter().filter(|(_, it)| !self.contacts.has_followers_of(&it.0));
+            for key in affected.map(|(key, _)| *key).collect::<Vec<_>>() {
+                self.activate(&key);
+            }
+        }
     }
 
     /// Activates the next `count` idle replicas for a check. With `retain`, the others apply
-    /// retention when it is their turn. Those whose log is not loaded are checked in place.
+    /// retention when it is their turn. Those whose log is not loaded are checked in place: their
+    /// followers have nothing to lose, so they need no probe.
     pub(super) fn begin_check(&mut self, count: usize, retain: bool) {
         self.counts.retentions += u64::from(retain);
         let later = self.idle.range((self.checked.map_or(Unbounded, Excluded), Unbounded));
@@ -98,9 +145,13 @@ impl Partitions {
     /// Sets a replica aside without a check if it is idle and has never had a record. Otherwise
     /// thousands that begin to lead within a second would all have their full size at once.
     pub(super) fn set_aside_if_unused(&mut self, key: PartitionKey) {
+        self.set_aside_if(key, |partition| partition.log().end() == 0);
+    }
+
+    fn set_aside_if(&mut self, key: PartitionKey, condition: impl FnOnce(&Partition) -> bool) {
         if let Entry::Occupied(entry) = self.active.entry(key)
-            && entry.get().log().end() == 0
-            && entry.get().is_idle()
+            && condition(entry.get())
+            && self.contacts.may_set_aside(entry.get())
         {
             let mut partition = entry.remove();
             partition.shrink();
@@ -110,7 +161,8 @@ impl Partitions {
 
     /// Sets the idle replicas aside.
     pub(super) fn end_check(&mut self) {
-        for (key, mut partition) in self.active.extract_if(|_, partition| partition.is_idle()) {
+        for (key, mut partition) in self.active.extract_if(|_, it| self.contacts.may_set_aside(it))
+        {
             partition.shrink();
             self.idle.insert(key, (partition, self.counts));
         }

@@ -132,8 +132,9 @@ impl Shard {
         for message in messages {
             let Some(message) = self.copier.pass(from, message) else { continue };
             let key = message.key;
-            match self.partitions.activate(&key) {
-                Some(partition) => partition.handle_message(from, message, &mut self.effects)?,
+            let handle = |it: &mut Partition| it.handle_message(from, message, &mut self.effects);
+            match self.partitions.visit(key, handle) {
+                Some(handled) => handled?,
                 None => {
                     tracing::debug!(
                         partition = %named(key), from = %BrokerId(from.0),

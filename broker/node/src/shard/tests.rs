@@ -8,6 +8,7 @@ use synod_paxos::NodeId;
 
 mod attached;
 mod idle;
+mod idle_replicated;
 
 use super::*;
 use crate::calls::tests::{Recorder, calls};
@@ -68,15 +69,19 @@ fn shard() -> Shard {
 }
 
 fn shard_with(attached: Vec<AttachedKind>, recorder: &Arc<Recorder>) -> Shard {
+    shard_of_broker(1, attached, recorder)
+}
+
+fn shard_of_broker(id: u32, attached: Vec<AttachedKind>, recorder: &Arc<Recorder>) -> Shard {
     let directory = Arc::default();
     let device: Arc<dyn Storage> = Arc::new(MemoryStorage::new(1));
     let claim = ClusterClaim::AnyOrNew(ClusterId([1; 16]));
-    let data_dir = DataDir::open(device.clone(), Path::new("/data"), claim, 1).expect("a new one");
+    let data_dir = DataDir::open(device.clone(), Path::new("/data"), claim, id).expect("a new one");
     Shard::new(ShardParts {
         copy_budgets: Default::default(),
         producer_budget: crate::memory::Budgets::default().producers,
         place: Place {
-            broker: BrokerId(1),
+            broker: BrokerId(id),
             incarnation: IncarnationId([1; 16]),
             shard: 0,
             shard_count: 1,
@@ -88,7 +93,7 @@ fn shard_with(attached: Vec<AttachedKind>, recorder: &Arc<Recorder>) -> Shard {
                 let view = ConfigView { image, statics: &statics, broker: BrokerId(1) };
                 Arc::new(TopicConfig::new(topic, &view))
             }),
-            replica: replica_config(NodeId(1)),
+            replica: replica_config(NodeId(id)),
             wal_for_single_appends: false,
         },
         wal: Wal::new(device, &data_dir.wal_path(), 0, 1, 0),
@@ -98,7 +103,7 @@ fn shard_with(attached: Vec<AttachedKind>, recorder: &Arc<Recorder>) -> Shard {
         leftovers: Vec::new(),
         kinds: Vec::new(),
         attached,
-        calls: calls(1, Arc::clone(&directory), recorder),
+        calls: calls(id, Arc::clone(&directory), recorder),
         control: None,
         directory,
         metrics: Arc::default(),

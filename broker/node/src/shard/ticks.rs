@@ -48,11 +48,12 @@ impl Shard {
             let image = self.reconciler.image();
             let large =
                 image.membership().filter(|membership| !membership.is_hub(self.place.broker));
+            let is_presumed = |NodeId(id)| {
+                large.is_some_and(|it| !it.is_hub(BrokerId(id))) && image.is_live(BrokerId(id))
+            };
             for partition in self.partitions.active_mut() {
-                if let Some(membership) = large {
-                    partition.presume_contact(|NodeId(id)| {
-                        !membership.is_hub(BrokerId(id)) && image.is_live(BrokerId(id))
-                    });
+                if large.is_some() {
+                    partition.presume_contact(is_presumed);
                 }
                 partition.tick(&|node| heard(node, since), &mut self.effects)?;
                 let key = partition.key();
@@ -62,7 +63,8 @@ impl Shard {
                 };
                 partition.request_repair(hosts, &mut self.effects);
             }
-            self.partitions.note_tick();
+            let brokers = image.brokers().map(|it| NodeId(it.id.0));
+            self.partitions.note_tick(brokers.filter(|it| heard(*it, since) || is_presumed(*it)));
             self.resign_unopened();
             self.advance_replicas();
         }

@@ -312,12 +312,41 @@ impl Phase2 {
         let behind = progress.match_end < Some(core.log.end())
             || progress.told_decided_end < core.log.decided_end();
         if (resend && behind) || heartbeat {
-            progress.reading = None;
-            self.send_decide(core, node, true);
-            self.pump(core, node);
+            self.probe_follower(core, node);
         } else if progress.lacks_news(core.log.decided_end()) {
             self.send_decide(core, node, false);
         }
+    }
+
+    pub(crate) fn probe(&mut self, core: &mut Core) {
+        for at in 0..self.nodes.len() {
+            self.probe_follower(core, self.nodes[at]);
+        }
+        self.tell_deleted(core);
+    }
+
+    fn probe_follower(&mut self, core: &mut Core, node: NodeId) {
+        if let Some(progress) = self.followers.get_mut(&node).filter(|it| it.match_end.is_some()) {
+            progress.reading = None;
+            self.send_decide(core, node, true);
+            self.pump(core, node);
+        }
+    }
+
+    /// Whether all is decided, and every follower has it all and was told so.
+    pub(crate) fn is_quiescent(&self, core: &Core) -> bool {
+        let end = core.log.end();
+        let has_all = |it: &Progress| {
+            (it.match_end, it.next, it.told_decided_end) == (Some(end), end, end)
+                && it.is_idle()
+                && it.deleted_end == core.deleted_end
+        };
+        self.ready
+            && self.quorum
+            && core.log.decided_end() == end
+            && self.deleted_end == core.deleted_end
+            && self.confirmed(core) == self.asked
+            && self.followers.values().all(has_all)
     }
 
     pub(crate) fn check(&self, core: &Core) {

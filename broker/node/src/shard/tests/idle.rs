@@ -48,16 +48,8 @@ impl Driven {
         loop {
             shard.end_turn(self.now).expect("a healthy disk");
             let Outputs { journal, syncs, work, .. } = std::mem::take(shard.outputs());
-            if journal.is_empty() && syncs.is_empty() && work.is_empty() && !shard.has_more() {
+            if !run(shard, journal, syncs, work) {
                 return;
-            }
-            shard.handle_journaled(journal, Ok(())).expect("journaled");
-            for sync in syncs {
-                shard.handle_done(sync.run()).expect("synced");
-            }
-            for work in work {
-                let done = work.run(&shard.data_dir, &mut |_| Ok(()));
-                shard.handle_done(done).expect("done");
             }
         }
     }
@@ -81,6 +73,25 @@ impl Driven {
         self.settle();
         assert!(outcomes.try_recv().expect("a response").iter().all(Result::is_ok));
     }
+}
+
+/// Does a shard's disk work at once. Returns whether the shard needs another turn.
+pub(super) fn run(
+    shard: &mut Shard,
+    journal: Vec<JournalRecord>,
+    syncs: Vec<Sync>,
+    work: Vec<Work>,
+) -> bool {
+    let is_busy = !(journal.is_empty() && syncs.is_empty() && work.is_empty()) || shard.has_more();
+    shard.handle_journaled(journal, Ok(())).expect("journaled");
+    for sync in syncs {
+        shard.handle_done(sync.run()).expect("synced");
+    }
+    for work in work {
+        let done = work.run(&shard.data_dir, &mut |_| Ok(()));
+        shard.handle_done(done).expect("done");
+    }
+    is_busy
 }
 
 #[test]

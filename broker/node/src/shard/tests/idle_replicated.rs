@@ -1,0 +1,191 @@
+//! Idle replicas that have peers: three shards, with one partition that the first leads.
+
+use super::*;
+use crate::controller::Ask;
+use crate::controller::request::ResignReason;
+use crate::limits::{
+    CHECK_QUORUM_TICKS, DATA_TICKS, IDLE_SILENCE_TICKS, PROBE_TICKS, REPLICA_TICK,
+};
+use crate::partition::lone::plain;
+use crate::partition::{Acks, AppendItem, AppendReply, AppendRequest};
+
+const FIRST: PartitionKey = PartitionKey { partition: 0, ..KEY };
+
+/// Ticks of a replica after which the maintenance has set it aside if it is idle.
+const SETTLING_TICKS: u32 = 20;
+
+struct Brokers {
+    shards: Vec<Shard>,
+    image: Arc<MetadataImage>,
+    now: Now,
+    /// Brokers that neither send nor receive.
+    cut: Vec<NodeId>,
+    message_count: usize,
+    requests: Vec<Ask>,
+}
+
+impl Brokers {
+    /// With one record, and the replicas in this order of preference.
+    fn new(replicas: [u32; 3]) -> Brokers {
+        let registered = replicas.map(|id| MetadataRecord::BrokerRegistered {
+            broker: BrokerId(id),
+            incarnation: IncarnationId([1; 16]),
+            endpoints: Vec::new(),
+            rack: None,
+            start: 0,
+            level: 0,
+        });
+        let (topic, replicas, leader) =
+            (TopicId::of(KEY), replicas.map(BrokerId).into(), BrokerId(1));
+        let created = [
+            MetadataRecord::TopicCreated { topic, name: "t".into() },
+            MetadataRecord::PartitionCreated { topic, partition: 0, replicas, leader, round: 1 },
+        ];
+        let formed = MetadataRecord::ClusterFormed { cluster_id: "c".into(), version: 0 };
+        let mut image = MetadataImage::default();
+        for record in [formed].into_iter().chain(registered).chain(created) {
+            image.apply(image.end(), &record).expect("it follows");
+        }
+        let mut brokers = Brokers {
+            shards: Vec::new(),
+            image: Arc::new(image),
+            now: Now::default(),
+            cut: Vec::new(),
+            message_count: 0,
+            requests: Vec::new(),
+        };
+        brokers.shards = (1..=3).map(|id| brokers.empty_shard(id)).collect();
+        brokers.pass(SETTLING_TICKS);
+        brokers.append();
+        brokers.pass(SETTLING_TICKS);
+        brokers
+    }
+
+    fn empty_shard(&self, id: u32) -> Shard {
+        let mut shard = shard_of_broker(id, Vec::new(), &Arc::default());
+        shard.handle_image(&self.image).expect("followed");
+        shard
+    }
+
+    fn append(&mut self) {
+        let (reply, outcomes) = Reply::channel();
+        let (items, reply) =
+            (vec![AppendItem::new(FIRST, plain(&["a"]))], AppendReply::Outcomes(reply));
+        let request = AppendRequest { items, acks: Acks::All, reply, share: Arc::new(()) };
+        self.shards[0].handle_request(ShardRequest::Append(request), self.now).expect("taken");
+        while self.turn() {}
+        assert!(outcomes.try_recv().expect("a response")[0].is_ok());
+    }
+
+    /// One turn of each shard. Returns whether any had something to do.
+    fn turn(&mut self) -> bool {
+        let mut is_busy = false;
+        for from in (1..=3).map(NodeId) {
+            let shard = &mut self.shards[from.0 as usize - 1];
+            shard.end_turn(self.now).expect("a healthy disk");
+            let outputs = std::mem::take(shard.outputs());
+            self.requests.extend(outputs.requests.into_iter().map(|it| it.ask));
+            is_busy |= !outputs.messages.is_empty();
+            is_busy |= super::idle::run(shard, outputs.journal, outputs.syncs, outputs.work);
+            for (to, messages) in outputs.messages {
+                self.message_count += messages.len();
+                if !self.cut.contains(&from) && !self.cut.contains(&to) {
+                    self.shards[to.0 as usize - 1].handle_messages(from, messages).expect("taken");
+                }
+            }
+        }
+        is_busy
+    }
+
+    /// Lets so many ticks of a replica pass.
+    fn pass(&mut self, ticks: u32) {
+        for _ in 0..ticks * DATA_TICKS {
+            self.now.mono_ms += REPLICA_TICK.as_millis() as u64;
+            for shard in &mut self.shards {
+                let heard = |node, _| !self.cut.contains(&node);
+                shard.handle_tick(self.now, &heard).expect("a healthy disk");
+            }
+            while self.turn() {}
+        }
+    }
+
+    fn active_counts(&self) -> Vec<usize> {
+        self.shards.iter().map(|it| it.partitions.active().count()).collect()
+    }
+
+    fn replica(&self, id: usize) -> &Partition {
+        self.shards[id - 1].partitions.get(&FIRST).expect("it is open")
+    }
+}
+
+#[test]
+fn idle_replicas_get_no_ticks_and_are_still_probed() {
+    let mut brokers = Brokers::new([1, 2, 3]);
+    brokers.message_count = 0;
+    let changes = brokers.shards[0].directory.change_count();
+    for _ in 0..3 * PROBE_TICKS {
+        brokers.pass(1);
+        assert_eq!(brokers.active_counts(), [0, 0, 0]);
+    }
+    assert_eq!(
+        brokers.message_count,
+        3 * 2 * 2,
+        "three probes of two followers, and the responses"
+    );
+    assert_eq!(brokers.shards[0].directory.change_count(), changes);
+
+    brokers.append();
+    brokers.pass(1);
+    assert_eq!([1, 2, 3].map(|id| brokers.replica(id).decided_end()), [2; 3]);
+}
+
+#[test]
+fn idle_leader_notices_silent_followers_and_is_idle_again_when_they_are_back() {
+    let mut brokers = Brokers::new([1, 2, 3]);
+    let changes = brokers.shards[0].directory.change_count();
+    brokers.cut = vec![NodeId(3)];
+    brokers.pass(IDLE_SILENCE_TICKS + CHECK_QUORUM_TICKS);
+    assert_eq!(**brokers.replica(1).view().lagging(), [NodeId(3)]);
+    assert!(brokers.shards[0].directory.change_count() > changes);
+    brokers.pass(SETTLING_TICKS);
+    assert_eq!(brokers.active_counts(), [1, 0, 0]);
+
+    brokers.cut.clear();
+    brokers.pass(SETTLING_TICKS);
+    assert!(brokers.replica(1).view().lagging().is_empty());
+    assert_eq!(brokers.active_counts(), [0, 0, 0]);
+}
+
+#[test]
+fn idle_leader_resigns_without_a_majority_whenever_the_silence_begins() {
+    for delay in 0..SETTLING_TICKS / 2 {
+        let mut brokers = Brokers::new([1, 2, 3]);
+        brokers.pass(delay);
+        brokers.requests.clear();
+        brokers.cut = vec![NodeId(2), NodeId(3)];
+        brokers.pass(IDLE_SILENCE_TICKS + CHECK_QUORUM_TICKS);
+        let resigns = |ask: &Ask| match ask {
+            Ask::Resign(resign) => resign.partitions[0].3 == ResignReason::QuorumLost,
+            _ => false,
+        };
+        assert!(brokers.requests.iter().any(resigns), "after {delay} ticks");
+    }
+}
+
+#[test]
+fn idle_leader_refills_a_follower_that_lost_its_log_unnoticed() {
+    let mut brokers = Brokers::new([1, 2, 3]);
+    brokers.shards[2] = brokers.empty_shard(3);
+    brokers.pass(PROBE_TICKS + SETTLING_TICKS);
+    assert_eq!(brokers.replica(3).decided_end(), 1);
+    brokers.pass(SETTLING_TICKS);
+    assert_eq!(brokers.active_counts(), [0, 0, 0]);
+}
+
+#[test]
+fn leader_that_is_not_preferred_stays_active_to_return_its_partition() {
+    let mut brokers = Brokers::new([2, 1, 3]);
+    brokers.pass(SETTLING_TICKS);
+    assert_eq!(brokers.active_counts(), [1, 0, 0]);
+    assert!(brokers.requests.iter().any(|ask| matches!(ask, Ask::ReturnLeadership(_))));
+}
