@@ -63,6 +63,9 @@ pub const MAINTENANCE_TICKS: u32 = 20;
 /// Idle partitions that a shard looks at each time.
 pub const IDLE_CHECKS: usize = 500;
 
+/// Partitions to which a shard applies changed default settings in one turn.
+pub const RECONFIGURED_PARTITIONS: usize = 256;
+
 /// Largest decompressed size of a batch, in bytes: many times what any client batches, and little
 /// enough for several at once.
 pub const DECOMPRESSED_SIZE: usize = 64 << 20;

@@ -315,6 +315,7 @@ impl Shard {
     /// # Errors
     /// A log failed for good.
     pub fn end_turn(&mut self, now: Now) -> Result<(), PartitionError> {
+        self.reconfigure();
         self.handle_jobs(now)?;
         self.resume()?;
         self.append(now)?;
@@ -338,6 +339,7 @@ impl Shard {
         !self.appends.is_empty()
             || !self.effects.unfinished.is_empty()
             || !self.inbox.is_empty()
+            || !self.reconciler.unconfigured.is_empty()
             || self.attachments.has_more()
     }
 

@@ -93,6 +93,10 @@ impl Partitions {
         self.active().chain(self.idle.values().map(|(partition, _)| &**partition))
     }
 
+    pub(super) fn keys(&self) -> impl Iterator<Item = PartitionKey> {
+        self.idle.keys().chain(self.active.keys()).copied()
+    }
+
     pub(super) fn into_all(self) -> impl Iterator<Item = Partition> {
         self.active.into_values().chain(self.idle.into_values().map(|it| it.0)).map(|it| *it)
     }

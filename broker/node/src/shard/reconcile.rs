@@ -16,7 +16,9 @@ use synod_paxos::{Ballot, NodeId, Replica, ReplicaSet};
 
 use super::blank::BlankSearch;
 use super::{Shard, Work};
-use crate::limits::{MOST_OPENED, OPENING_PARTITIONS, SHARD_BLOCKING_THREADS};
+use crate::limits::{
+    MOST_OPENED, OPENING_PARTITIONS, RECONFIGURED_PARTITIONS, SHARD_BLOCKING_THREADS,
+};
 use crate::metadata::membership::nodes;
 use crate::metadata::{
     BrokerId, MetadataImage, PartitionImage, ReplicaChange, TopicId, TopicImage, named,
@@ -50,6 +52,8 @@ pub(super) struct Reconciler {
     pub(super) changing: BTreeSet<PartitionKey>,
     /// Partitions to be led here that are not ready to serve.
     unready: BTreeSet<PartitionKey>,
+    /// Partitions that may still have the default settings of an earlier image.
+    pub(super) unconfigured: Vec<PartitionKey>,
     /// The image that was reconciled last.
     image: Arc<MetadataImage>,
     /// Partitions that cannot be opened; they are not tried again before a restart.
@@ -83,6 +87,7 @@ impl Reconciler {
             released: BTreeSet::new(),
             changing: BTreeSet::new(),
             unready: BTreeSet::new(),
+            unconfigured: Vec::new(),
             image: Arc::default(),
             refused: BTreeSet::new(),
             pasts: BTreeMap::new(),
@@ -175,13 +180,15 @@ impl Shard {
             return Ok(());
         }
         let old = self.reconciler.image.clone();
-        let defaults_changed = old.default_configs() != image.default_configs()
-            || old.broker_configs(me) != image.broker_configs(me);
+        if old.default_configs() != image.default_configs()
+            || old.broker_configs(me) != image.broker_configs(me)
+        {
+            self.reconciler.unconfigured = self.partitions.keys().collect();
+        }
         let gone = old.topics_changed_since(image).filter(|it| image.topic_by_id(it.id).is_none());
         self.drop_topics(gone.map(|topic| &**topic));
         self.forget_deleted(image);
-        let base = if defaults_changed { &MetadataImage::default() } else { &*old };
-        for topic in image.topics_changed_since(base) {
+        for topic in image.topics_changed_since(&old) {
             self.reconcile_topic(image, topic)?;
         }
         self.reconciler.blank.end();
@@ -194,6 +201,22 @@ impl Shard {
         }
         self.reconciler.image = image.clone();
         Ok(())
+    }
+
+    /// Applies changed default settings to the next few partitions.
+    pub(super) fn reconfigure(&mut self) {
+        let Reconciler { unconfigured, image, .. } = &mut self.reconciler;
+        for key in std::iter::from_fn(|| unconfigured.pop()).take(RECONFIGURED_PARTITIONS) {
+            let Some(topic) = image.topic_by_id(TopicId::of(key)) else { continue };
+            let config = (self.configs.topic)(image, topic);
+            self.partitions.visit(key, |partition| {
+                partition.configure(&config, &self.configs.broker);
+                self.attachments.follow(partition.view());
+            });
+        }
+        if unconfigured.is_empty() {
+            unconfigured.shrink_to_fit();
+        }
     }
 
     fn reconcile_topic(
@@ -489,7 +512,9 @@ impl Shard {
         while unready.first().is_some_and(|key| !partitions.get(key).is_some_and(is_coming)) {
             unready.pop_first();
         }
-        let is_done = self.reconciler.opening.is_empty() && unready.is_empty();
+        let is_done = unready.is_empty()
+            && self.reconciler.opening.is_empty()
+            && self.reconciler.unconfigured.is_empty();
         is_done.then(|| self.reconciler.image.end())
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::*;
-use crate::limits::{IDLE_CHECKS, MAINTENANCE_TICKS, REPLICA_TICK};
+use crate::limits::{IDLE_CHECKS, MAINTENANCE_TICKS, RECONFIGURED_PARTITIONS, REPLICA_TICK};
 use crate::metadata::record::ConfigScope;
 use crate::partition::lone::plain;
 use crate::partition::{Acks, AppendItem, AppendReply, AppendRequest};
@@ -134,4 +134,24 @@ fn unused_replicas_keep_their_logs_unloaded_until_the_first_append() {
         let read = view.log().read(0, 1000, true, view.high_watermark()).expect("readable");
         assert_eq!(read.next_offset, 1);
     }
+}
+
+#[test]
+fn changed_defaults_reach_all_replicas_over_several_turns() {
+    let count = 2 * RECONFIGURED_PARTITIONS + 1;
+    let Driven { mut shard, now } = Driven::leading(count as u32);
+    let mut image = MetadataImage::clone(shard.reconciler.image());
+    let (name, value) = ("log.segment.bytes".into(), "2000000".into());
+    let record = MetadataRecord::ConfigSet { resource: ConfigScope::AllBrokers, name, value };
+    image.apply(image.end(), &record).expect("it follows");
+    let end = image.end();
+    shard.handle_image(&Arc::new(image)).expect("followed");
+    let turns = [(); 3].map(|()| {
+        shard.end_turn(now).expect("a healthy disk");
+        let changed = shard.replicas().filter(|it| it.view().config().segment_size == 2_000_000);
+        (changed.count(), shard.has_more(), shard.carried_out())
+    });
+    let step = RECONFIGURED_PARTITIONS;
+    assert_eq!(turns, [(step, true, None), (2 * step, true, None), (count, false, Some(end))]);
+    assert!(shard.replicas().all(|it| !it.is_log_loaded()), "they stay idle");
 }
