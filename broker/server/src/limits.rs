@@ -203,6 +203,9 @@ pub(crate) const LAG_MAX_AGE: Duration = Duration::from_secs(20);
 
 const _: () = assert!(LAG_PLACES * 64 < PEER_HEADER_SIZE);
 
+/// Most topics or partitions that a response is built for on a shard's thread: a few milliseconds.
+pub(crate) const INLINE_LISTING_COUNT: usize = 1000;
+
 /// Time between two times that a broker tells the others which replicas lag, and how long it
 /// counts.
 pub(crate) const ISR_REPORT_INTERVAL: Duration = Duration::from_millis(500);

@@ -13,6 +13,7 @@ use synod_wire::messages::describe_log_dirs::{
 };
 use synod_wire::{RequestHeader, Str};
 
+use super::listing;
 use crate::context::Context;
 use crate::metrics::DiskSpace;
 use synod_node::metadata::TopicImage;
@@ -30,9 +31,17 @@ pub(crate) async fn handle(
     if let Err(error_code) = context.check_cluster() {
         return DescribeLogDirsResponse { error_code, ..Default::default() };
     }
-    let wanted = Wanted::of(request.topics);
     let statuses =
         if request.synod { context.broker().replica_statuses().await } else { HashMap::new() };
+    let (count, context) = (context.image().partition_count(), context.clone());
+    listing::build(count, move || describe(&context, &Wanted::of(request.topics), &statuses)).await
+}
+
+fn describe(
+    context: &Context,
+    wanted: &Wanted,
+    statuses: &HashMap<PartitionKey, ReplicaStatus>,
+) -> DescribeLogDirsResponse {
     let told = |key: &PartitionKey| {
         let status = statuses.get(key)?;
         let is_metadata = *key == METADATA_KEY && status.fault().is_none();

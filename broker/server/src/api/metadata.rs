@@ -19,7 +19,7 @@ use super::error_codes::of_admin_error;
 use super::internal_topics::is_listed;
 use super::mutations::{self, sift};
 use super::succession::carried_out_image;
-use super::{operations, rights};
+use super::{listing, operations, rights};
 use crate::context::Context;
 use crate::handles::controller::ControllerHandle;
 use crate::random::random_topic_id;
@@ -69,20 +69,28 @@ pub(crate) async fn handle(
         false => listed(&image).collect(),
     };
     let mut response = cluster(&image, &brokers, context);
-    let seen = Seen { image: &image, context };
-    response.topics = wanted.answer(&seen, &failed);
-    if request.include_topic_authorized_operations {
-        let refusals = [ErrorCode::TOPIC_AUTHORIZATION_FAILED, ErrorCode::INVALID_REQUEST];
-        for topic in response.topics.iter_mut().filter(|it| !refusals.contains(&it.error_code)) {
-            if let Some(name) = &topic.name {
-                topic.topic_authorized_operations = operations::of_topic(context, name);
-            }
-        }
-    }
     if request.include_cluster_authorized_operations {
         response.cluster_authorized_operations = operations::of_cluster(context);
     }
+    let (context, with_operations) = (context.clone(), request.include_topic_authorized_operations);
+    response.topics = listing::build(wanted.count(&image), move || {
+        let mut topics = wanted.answer(&Seen { image: &image, context: &context }, &failed);
+        if with_operations {
+            add_operations(&context, &mut topics);
+        }
+        topics
+    })
+    .await;
     response
+}
+
+fn add_operations(context: &Context, topics: &mut [MetadataResponseTopic]) {
+    let refusals = [ErrorCode::TOPIC_AUTHORIZATION_FAILED, ErrorCode::INVALID_REQUEST];
+    for topic in topics.iter_mut().filter(|it| !refusals.contains(&it.error_code)) {
+        if let Some(name) = &topic.name {
+            topic.topic_authorized_operations = operations::of_topic(context, name);
+        }
+    }
 }
 
 /// What answers are made of.
@@ -136,6 +144,12 @@ impl Wanted {
             .filter(|name| !is_internal(name))
             .cloned()
             .collect()
+    }
+
+    /// How many partitions the response lists; a topic that does not exist counts as one.
+    fn count(&self, image: &MetadataImage) -> usize {
+        let Self::These(asked) = self else { return image.partition_count() };
+        asked.iter().map(|one| one.topic(image).map_or(1, |topic| topic.partitions.len())).sum()
     }
 
     /// Whether the answer would name the broker as a leader.
