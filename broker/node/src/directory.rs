@@ -1,5 +1,6 @@
 //! Which partitions this broker hosts.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use arc_swap::ArcSwap;
@@ -18,6 +19,8 @@ pub struct Directory {
     topics: ArcSwap<TopicMap<Hosted>>,
     /// Serialises writers; readers never take it.
     writing: Mutex<()>,
+    /// Raised after a change is visible, so a reader that first reads it misses no change.
+    changes: Arc<AtomicU64>,
 }
 
 impl Directory {
@@ -33,6 +36,12 @@ impl Directory {
         self.topics.load_full()
     }
 
+    /// Grows whenever a partition is opened or closed, starts or stops leading or being intact, or
+    /// has other lagging followers.
+    pub fn change_count(&self) -> u64 {
+        self.changes.load(Ordering::Acquire)
+    }
+
     /// Adds opened partitions and takes closed ones away, in one step.
     pub fn update(
         &self,
@@ -42,6 +51,7 @@ impl Directory {
         let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
         let mut topics = TopicMap::clone(&self.topics.load());
         for view in opened {
+            view.count_changes_in(&self.changes);
             let (topic, index) = (TopicId::of(view.key()), view.key().partition);
             match topics.edit(topic) {
                 Some(hosted) => match position(hosted, index) {
@@ -62,6 +72,7 @@ impl Directory {
             }
         }
         self.topics.store(Arc::new(topics));
+        self.changes.fetch_add(1, Ordering::Release);
     }
 }
 

@@ -18,8 +18,9 @@ use crate::handles::image::ImageReader;
 use crate::handles::response::answer;
 use crate::handles::shard::ShardHandle;
 use crate::health::faults::Condition;
-use crate::health::isr::IsrReports;
+use crate::health::isr::{IsrReports, IsrVersion};
 use crate::health::lost_brokers::Absences;
+use crate::health::memo::Memo;
 use crate::health::under_replicated::Behind;
 use crate::memory::request_budget::Budget;
 use crate::metrics::Metrics;
@@ -74,6 +75,7 @@ pub(crate) struct Broker {
     /// What each shard last told to be wrong.
     faults: Box<[Mutex<ReplicaFaults>]>,
     behind: Behind,
+    last_out_of_sync: Memo<IsrVersion, Vec<PartitionKey>>,
     stopping: watch::Sender<bool>,
 }
 
@@ -143,6 +145,7 @@ impl Broker {
             timeline: Timeline::default(),
             faults,
             behind: Behind::default(),
+            last_out_of_sync: Memo::default(),
             stopping: watch::Sender::new(false),
         }
     }
@@ -387,7 +390,9 @@ impl Broker {
         // Without a majority nobody knows, and before it is registered it has not begun.
         if majority_lost.is_none() && self.is_registered(&image) && !self.is_alone() {
             let ailing: BTreeSet<PartitionKey> = faults.iter().map(|(key, _)| *key).collect();
-            let out_of_sync = self.out_of_sync(&image).filter(|key| !ailing.contains(key));
+            let scan = || self.out_of_sync(&image).collect();
+            let out_of_sync = self.last_out_of_sync.get(self.isr_reports.version(&image), scan);
+            let out_of_sync = out_of_sync.into_iter().filter(|key| !ailing.contains(key));
             let behind = self.behind.look(Instant::now(), out_of_sync);
             faults.extend(behind.into_iter().map(|key| (key, ReplicaFault::Behind)));
         }
@@ -414,7 +419,7 @@ impl Broker {
 
     /// The replicas here that clients are told are not in sync with a leader that is there.
     fn out_of_sync(&self, image: &MetadataImage) -> impl Iterator<Item = PartitionKey> {
-        let followed = image.topics().flat_map(|topic| {
+        let followed = image.topics_by_id().flat_map(|topic| {
             let partitions = (0u32..).zip(&topic.partitions);
             partitions.map(|(partition, it)| (topic.id.partition(partition), it))
         });

@@ -1,7 +1,7 @@
 //! What every thread may see of a partition: its decided log and where it stands.
 
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use synod_log::LogView;
@@ -49,6 +49,8 @@ pub struct PartitionView {
     /// Connections also write here: they reject batches that never reach the shard.
     rejections: Mutex<Rejections>,
     waiters: Arc<Waiters>,
+    /// The change count of the directory, once the partition is in it.
+    changes: OnceLock<Arc<AtomicU64>>,
 }
 
 impl PartitionView {
@@ -79,6 +81,7 @@ impl PartitionView {
             schedule: ArcSwapOption::empty(),
             rejections: Mutex::default(),
             waiters: Arc::default(),
+            changes: OnceLock::new(),
         }
     }
 
@@ -186,6 +189,7 @@ impl PartitionView {
     pub(super) fn set_lagging(&self, lagging: Vec<NodeId>) {
         if **self.lagging.load() != lagging {
             self.lagging.store(Arc::new(lagging));
+            self.note_change();
         }
     }
 
@@ -195,7 +199,10 @@ impl PartitionView {
     }
 
     pub(super) fn set_intact(&self, is_intact: bool) {
-        self.is_intact.store(is_intact, Ordering::Relaxed);
+        if self.is_intact() != is_intact {
+            self.is_intact.store(is_intact, Ordering::Relaxed);
+            self.note_change();
+        }
     }
 
     /// How many ranges of offsets this broker cannot read, as of a second ago.
@@ -236,7 +243,18 @@ impl PartitionView {
     pub(super) fn set_leading_round(&self, round: Option<u32>) {
         let round = round.map_or(NOT_LEADING, i64::from);
         if self.leading_round.swap(round, Ordering::AcqRel) != round {
+            self.note_change();
             self.waiters.wake_all();
+        }
+    }
+
+    pub(crate) fn count_changes_in(&self, changes: &Arc<AtomicU64>) {
+        self.changes.get_or_init(|| changes.clone());
+    }
+
+    fn note_change(&self) {
+        if let Some(changes) = self.changes.get() {
+            changes.fetch_add(1, Ordering::Release);
         }
     }
 

@@ -33,7 +33,13 @@ struct Told {
     lagging: BTreeSet<LaggingReplica>,
     /// Brokers of whose replicas too many lag to be named.
     crowded: BTreeSet<BrokerId>,
+    /// When the broker began to report this same end and these same replicas.
+    unchanged_since: Instant,
 }
+
+/// Stays the same while [`IsrReports::in_sync`] does for all partitions: the image's end, and when
+/// each report that still counts last changed.
+pub(crate) type IsrVersion = (u64, Vec<(BrokerId, Instant)>);
 
 /// How well a broker follows the metadata log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,6 +63,11 @@ impl Told {
     }
 }
 
+/// For how long a report counts.
+fn max_age(image: &MetadataImage) -> Duration {
+    ISR_REPORT_MAX_AGE * isr_report_factor(image.brokers().len())
+}
+
 impl IsrReports {
     /// Takes what a broker tells.
     pub(crate) fn note(&self, from: BrokerId, report: IsrReport) {
@@ -72,11 +83,21 @@ impl IsrReports {
                 before => before.and_then(|before| before.caught_up),
             };
             let (lagging, crowded) = (lagging.clone(), crowded.clone());
-            let told = Told { at, end, newest, caught_up, lagging, crowded };
+            let same = all
+                .get(&from)
+                .filter(|it| (it.end, &it.lagging, &it.crowded) == (end, &lagging, &crowded));
+            let unchanged_since = same.map_or(at, |it| it.unchanged_since);
+            let told = Told { at, end, newest, caught_up, lagging, crowded, unchanged_since };
             let mut all = BTreeMap::clone(all);
             all.insert(from, Arc::new(told));
             all
         });
+    }
+
+    pub(crate) fn version(&self, image: &MetadataImage) -> IsrVersion {
+        let (told, max_age) = (self.0.load(), max_age(image));
+        let recent = told.iter().filter(|(_, told)| told.at.elapsed() < max_age);
+        (image.end(), recent.map(|(broker, told)| (*broker, told.unchanged_since)).collect())
     }
 
     /// How well a broker follows the metadata log, if it has told anything.
@@ -89,7 +110,7 @@ impl IsrReports {
     /// Whether this broker's own `image` lacks records that other brokers have reported, and has
     /// not caught up lately.
     pub(crate) fn lags_metadata(&self, me: BrokerId, image: &MetadataImage) -> bool {
-        let max_age = ISR_REPORT_MAX_AGE * isr_report_factor(image.brokers().len());
+        let max_age = max_age(image);
         self.0.load().get(&me).is_some_and(|own| {
             image.end() < own.newest && own.caught_up.is_none_or(|at| at.elapsed() >= max_age)
         })
@@ -128,7 +149,7 @@ impl IsrReports {
             return Vec::new();
         }
         let told = self.0.load();
-        let max_age = ISR_REPORT_MAX_AGE * isr_report_factor(image.brokers().len());
+        let max_age = max_age(image);
         let vouches = |broker: BrokerId, offset: u64, replica: BrokerId| {
             told.get(&broker).is_some_and(|told| {
                 told.at.elapsed() < max_age && told.vouches(offset, replica, key)
