@@ -1,5 +1,5 @@
 //! A broker that costs next to nothing: it responds to producers and keeps nothing, or only
-//! [writes and syncs](crate::store). No broker can exceed what a client reaches with it.
+//! verifies, [writes and syncs](crate::store). No broker can exceed what a client reaches with it.
 
 use std::collections::HashMap;
 use std::io::{self, Read, Write};
@@ -9,8 +9,11 @@ use std::sync::atomic::{AtomicI32, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use clap::Args;
+use rustix::buffer::spare_capacity;
+use rustix::net::{RecvFlags, recv};
+use synod_client::wire::batch::Batch;
 use synod_client::wire::messages::api_versions::{
     ApiVersion, ApiVersionsRequest, ApiVersionsResponse,
 };
@@ -104,7 +107,6 @@ impl Sink {
     fn serve(&self, socket: &Arc<TcpStream>) -> io::Result<()> {
         socket.set_nodelay(true)?;
         let mut stream = &**socket;
-        let mut buffer = BytesMut::new();
         loop {
             let mut length = [0; LENGTH_SIZE];
             match stream.read_exact(&mut length) {
@@ -112,13 +114,14 @@ impl Sink {
                 read => read?,
             }
             let size = body_size(length, MOST_SIZE).map_err(io::Error::other)?;
-            // The request before is gone, so its memory is used again.
-            buffer.clear();
-            buffer.reserve(size);
-            buffer.resize(size, 0);
-            stream.read_exact(&mut buffer)?;
+            let mut request = Vec::with_capacity(size);
+            while request.len() < size {
+                if recv(stream, spare_capacity(&mut request), RecvFlags::WAITALL)?.0 == 0 {
+                    return Err(io::ErrorKind::UnexpectedEof.into());
+                }
+            }
             let mut change = Change::Append(Vec::new());
-            let frame = self.respond(buffer.split().freeze(), &mut change);
+            let frame = self.respond(request.into(), &mut change);
             let frame = frame.map_err(io::Error::other)?;
             let response = frame.map(|it| it.into_segments().concat()).unwrap_or_default();
             match &self.store {
@@ -141,7 +144,11 @@ impl Sink {
                 let request: ProduceRequest = decode_body(&mut body, version)?;
                 let partitions = request.topic_data.iter().flat_map(|it| &it.partition_data);
                 let batches = partitions.filter_map(|it| Some((it.index, it.records.clone()?)));
-                *change = Change::Append(batches.collect());
+                let batches: Vec<_> = batches.collect();
+                for (_, batch) in batches.iter().filter(|_| self.store.is_some()) {
+                    Batch::split_from(&mut batch.clone())?.verify_crc()?;
+                }
+                *change = Change::Append(batches);
                 if request.acks == 0 {
                     return Ok(None);
                 }

@@ -1,5 +1,5 @@
 //! The least that a durable broker does with batches: write them, and sync before it responds.
-//! There are no checksums, indexes or durability marks, and replicas need no network.
+//! It adds no checksums, indexes or durability marks, and replicas need no network.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs::{self, File};
