@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
-"""Measure the costs that grow with the number of topics, on one broker with empty topics.
+"""Measure the costs that grow with the number of topics, with empty topics of one partition.
 
-Each count gets a new broker. Topics have one partition.
+Each count gets a new cluster, in which every broker has a replica of every topic. CPU time and
+memory are those of the average broker.
 """
 
 import argparse
@@ -20,17 +21,21 @@ from contextlib import closing
 from functools import partial
 from io import BytesIO
 from pathlib import Path
+from statistics import mean
 
 from growth import Cluster, cluster_of
 
 # API keys and versions.
 PRODUCE, LIST_OFFSETS = (0, 3), (2, 1)
-CREATE_TOPICS, DELETE_TOPICS, CREATE_ACLS = (19, 2), (20, 1), (30, 1)
+CREATE_TOPICS, DELETE_TOPICS, CREATE_ACLS, ALTER_CONFIGS = (19, 2), (20, 1), (30, 1), (44, 0)
+
+NOT_LEADER = 6
 
 TIMEOUT_SECONDS = 600
 
-# Topics or ACLs in one request while filling.
-FILL_SIZE = 5000
+# Topics or ACLs in one request while filling. Brokers that share their cores get fewer topics at a
+# time, or they would miss each other's heartbeats.
+FILL_SIZE, CLUSTER_FILL_SIZE = 5000, 250
 
 # The other client's topic. It has partitions for all shards, so a stall of any shard delays it.
 PROBE_TOPIC = "probe"
@@ -48,12 +53,14 @@ ROWS = {
     "create_batch_cpu_ms": "CPU to create {batch} topics at once, ms",
     "delete_batch_cpu_ms": "CPU to delete {batch} topics at once, ms",
     "create_acl_cpu_ms": "CPU to create an ACL, ms",
+    "change_default_cpu_ms": "CPU to change a default of all topics, ms",
     "idle_wait_ms": "longest produce without changes, ms",
     "create_topic_wait_ms": "longest produce while creating a topic, ms",
     "delete_topic_wait_ms": "longest produce while deleting a topic, ms",
     "create_batch_wait_ms": "longest produce while creating {batch}, ms",
     "delete_batch_wait_ms": "longest produce while deleting {batch}, ms",
     "create_acl_wait_ms": "longest produce while creating an ACL, ms",
+    "change_default_wait_ms": "longest produce while changing a default, ms",
     "startup_seconds": "startup until partitions respond, s",
     "startup_cpu_seconds": "CPU of that startup, s",
     "after_startup_cpu_seconds": "CPU in the next {settle:g} s, s",
@@ -106,22 +113,23 @@ class Response(BytesIO):
             if code:
                 raise RuntimeError(f"cannot {action}{name}: error code {code} {message}".rstrip())
 
-    def partition_error(self) -> int:
-        """The first error code in a Produce or ListOffsets response, or 0."""
+    def partition_error(self, ignored: int = 0) -> int:
+        """The first other error code in a Produce or ListOffsets response, or 0."""
         for _ in range(self.integer(4)):
             self.string()
             for _ in range(self.integer(4)):
                 _partition, code, _, _ = struct.unpack(">ihqq", self.read(22))
-                if code:
+                if code not in (0, ignored):
                     return int(code)
         return 0
 
 
 class Connection:
-    """A Kafka client with one request in flight."""
+    """A Kafka client of broker 1, with one request in flight."""
 
-    def __init__(self, address: str) -> None:
-        host, port = address.rsplit(":", 1)
+    def __init__(self, cluster: Cluster) -> None:
+        host, port = cluster.kafka[1].rsplit(":", 1)
+        self.brokers = list(cluster.kafka)
         self.socket = socket.create_connection((host, int(port)), TIMEOUT_SECONDS)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.input = self.socket.makefile("rb")
@@ -140,9 +148,17 @@ class Connection:
             raise RuntimeError(f"the broker closed the connection on a request of API {api[0]}")
         return Response(response[4:])
 
-    def create_topics(self, names: Sequence[str], partitions: int = 1) -> None:
-        layout = struct.pack(">ih", partitions, 1) + array([]) + array([])
-        topics = array([string(name) + layout for name in names])
+    def create_topics(self, names: Sequence[str]) -> None:
+        self.create(names, struct.pack(">ih", 1, len(self.brokers)) + array([]))
+
+    def create_probe_topic(self) -> None:
+        """Broker 1 leads all its partitions."""
+        replicas = array([struct.pack(">i", broker) for broker in self.brokers])
+        assigned = [struct.pack(">i", index) + replicas for index in range(PROBE_PARTITIONS)]
+        self.create([PROBE_TOPIC], struct.pack(">ih", -1, -1) + array(assigned))
+
+    def create(self, names: Sequence[str], layout: bytes) -> None:
+        topics = array([string(name) + layout + array([]) for name in names])
         response = self.call(CREATE_TOPICS, topics + struct.pack(">i?", TIMEOUT_SECONDS * 1000, 0))
         response.check("create topic", has_names=True, has_messages=True)
 
@@ -161,6 +177,13 @@ class Connection:
         response = self.call(CREATE_ACLS, array(acls))
         response.check("create an ACL", has_names=False, has_messages=True)
 
+    def change_default(self, _names: Sequence[str]) -> None:
+        """Gives all topics another retention time."""
+        all_brokers, set_value = b"\x04" + string(""), b"\x00"
+        setting = string("log.retention.ms") + set_value + string(str(time.time_ns() // 10**6))
+        response = self.call(ALTER_CONFIGS, array([all_brokers + array([setting])]) + b"\x00")
+        response.check("change a default", has_names=False, has_messages=True)
+
     def produce(self) -> int:
         """Writes to all partitions of the probe topic with acks=all. Returns an error code."""
         size = len(self.batch)
@@ -177,7 +200,8 @@ class Connection:
         latest = array([struct.pack(">iq", 0, -1)])
         request = struct.pack(">i", -1) + array([string(name) + latest for name in sample])
         deadline = time.monotonic() + TIMEOUT_SECONDS
-        while code := self.call(LIST_OFFSETS, request).partition_error() or self.produce():
+        ignored = NOT_LEADER if len(self.brokers) > 1 else 0
+        while code := self.call(LIST_OFFSETS, request).partition_error(ignored) or self.produce():
             if time.monotonic() > deadline:
                 raise RuntimeError(f"partitions fail with error {code} after {TIMEOUT_SECONDS} s")
             time.sleep(0.01)
@@ -194,7 +218,7 @@ def apply(change: Change, names: Sequence[str], size: int) -> None:
 
 
 class Benchmark:
-    """The measurements on one broker."""
+    """The measurements on one cluster."""
 
     def __init__(self, cluster: Cluster, count: int, arguments: argparse.Namespace) -> None:
         self.cluster, self.arguments = cluster, arguments
@@ -203,18 +227,18 @@ class Benchmark:
         self.admin = self.connect()
 
     def connect(self) -> Connection:
-        return self.cluster.stack.enter_context(closing(Connection(self.cluster.kafka[1])))
+        return self.cluster.stack.enter_context(closing(Connection(self.cluster)))
 
     def progress(self, text: str) -> None:
         print(f"{len(self.topics)} topics: {text}", file=sys.stderr, flush=True)
 
     def cpu_seconds(self) -> float:
         # The id that clock_getcpuclockid(3) returns. /proc/PID/stat counts in steps of 10 ms.
-        return time.clock_gettime(~self.cluster.running[1].pid << 3 | 2)
+        return mean(time.clock_gettime(~it.pid << 3 | 2) for it in self.cluster.running.values())
 
     def resident_kib(self) -> float:
-        pages = Path(f"/proc/{self.cluster.running[1].pid}/statm").read_text().split()[1]
-        return int(pages) * os.sysconf("SC_PAGE_SIZE") / 1024
+        sizes = [Path(f"/proc/{it.pid}/statm").read_text() for it in self.cluster.running.values()]
+        return mean(int(it.split()[1]) for it in sizes) * os.sysconf("SC_PAGE_SIZE") / 1024
 
     def idle_cores(self) -> float:
         time.sleep(self.arguments.settle)
@@ -243,7 +267,7 @@ class Benchmark:
                 longest = max(longest, time.monotonic() - began)
             return longest * 1000
 
-        with closing(Connection(self.cluster.kafka[1])) as client, ThreadPoolExecutor(1) as pool:
+        with closing(Connection(self.cluster)) as client, ThreadPoolExecutor(1) as pool:
             client.wait_until_served([PROBE_TOPIC])
             result = pool.submit(probe, client)
             try:
@@ -267,11 +291,14 @@ class Benchmark:
     def fill(self) -> float:
         """Creates the topics. Returns the cores that the idle broker then uses."""
         self.progress("creating the topics")
-        self.admin.create_topics([PROBE_TOPIC], PROBE_PARTITIONS)
+        self.admin.create_probe_topic()
         self.admin.wait_until_served([PROBE_TOPIC])
         began, empty = time.monotonic(), self.resident_kib()
-        apply(self.admin.create_topics, self.topics, FILL_SIZE)
+        is_cluster = self.arguments.brokers > 1
+        apply(self.admin.create_topics, self.topics, CLUSTER_FILL_SIZE if is_cluster else FILL_SIZE)
         self.admin.wait_until_served(self.topics)
+        if is_cluster:
+            self.cluster.run(f"cluster health --wait={TIMEOUT_SECONDS}")
         self.figures["fill_seconds"] = time.monotonic() - began
         self.progress("measuring the idle broker")
         idle = self.idle_cores()
@@ -303,7 +330,9 @@ class Benchmark:
         self.changes(
             {"create_batch": create, "delete_batch": delete}, 1, self.arguments.batch, idle
         )
-        self.restart()
+        self.changes({"change_default": self.admin.change_default}, 1, 1, idle)
+        if self.arguments.brokers == 1:
+            self.restart()
         self.progress("creating ACLs")
         apply(self.admin.create_acls, numbered("acl", len(self.topics)), FILL_SIZE)
         self.changes({"create_acl": self.admin.create_acls}, count, 1, self.idle_cores())
@@ -319,7 +348,7 @@ def measure(count: int, arguments: argparse.Namespace) -> dict[str, float]:
         *arguments.set,
     ]
     options = " ".join(f"--set {setting}" for setting in settings)
-    with cluster_of(1, arguments.binary, arguments.dir, options) as cluster:
+    with cluster_of(arguments.brokers, arguments.binary, arguments.dir, options) as cluster:
         try:
             return Benchmark(cluster, count, arguments).run()
         except (OSError, RuntimeError, subprocess.TimeoutExpired) as error:
@@ -345,6 +374,7 @@ def parse_arguments() -> argparse.Namespace:
         metavar="N,...",
         help="measure with these numbers of topics and ACLs (1000,100000)",
     )
+    add("--brokers", type=positive, default=1, help="run so many brokers; only 1 is restarted (1)")
     add("--changes", type=positive, default=100, help="average over this many changes (100)")
     add("--batch", type=positive, default=1000, help="change this many topics at once (1000)")
     add("--seconds", type=float, default=5, help="measure idle CPU time for this long (5)")
@@ -377,7 +407,7 @@ def main() -> None:
         print(json.dumps(settings | {"results": results}, indent=2))
         return
     print(f"{'topics':48}" + "".join(f"{count:12}" for count in arguments.counts))
-    for key, label in ROWS.items():
+    for key, label in [row for row in ROWS.items() if row[0] in results[0]]:
         cells = "".join(f"{result[key]:12.2f}" for result in results)
         print(f"{label.format_map(vars(arguments)):48}{cells}")
 
