@@ -61,3 +61,16 @@ async fn a_majority_of_replicas_has_a_record_in_its_file_before_the_response() {
         assert!((0..3).filter(has_record).count() >= 2, "{layout}");
     }
 }
+
+#[test]
+fn backlog_reports_both_layouts_and_leaves_no_file() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let mut command = Command::new(env!("CARGO_BIN_EXE_synod-ceiling"));
+    command.args(["backlog", "--partitions", "3", "--batches", "17", "--dir"]).arg(dir.path());
+    let output = command.output().expect("the binary can be started");
+    assert!(output.status.success(), "{output:?}");
+    let text = String::from_utf8(output.stdout).expect("UTF-8");
+    let names: Vec<_> = text.lines().filter_map(|line| line.split(':').next()).collect();
+    assert_eq!(names, ["one partition from its own file", "one partition from a shared file"]);
+    assert_eq!(std::fs::read_dir(dir.path()).expect("it exists").count(), 0);
+}

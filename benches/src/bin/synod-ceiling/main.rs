@@ -6,6 +6,7 @@
 //! cargo run --profile dist -p synod-benches --bin synod-ceiling -- --dir DIR
 //! ```
 
+mod backlog;
 mod client;
 mod majority;
 mod replica;
@@ -68,6 +69,9 @@ enum Role {
     /// Acknowledge Kafka produce requests with the least possible work, to measure the limits of
     /// a client and a disk
     Sink(sink::SinkArgs),
+    /// Measure how fast one partition is read from the device, from its own file and from a file
+    /// that all partitions share
+    Backlog(backlog::BacklogArgs),
     /// Measure rustls alone, over loopback TCP
     Tls {
         /// Directory created by `synod cert`
@@ -83,6 +87,7 @@ fn main() -> ExitCode {
     let result = match &args.role {
         Some(Role::Replica(replica)) => replica::run(replica),
         Some(Role::Sink(sink)) => sink::run(sink),
+        Some(Role::Backlog(backlog)) => backlog::run(backlog),
         Some(Role::Tls { certificates }) => tls::run(certificates).map_err(io::Error::other),
         None => measure(&args),
     };
