@@ -130,7 +130,7 @@ def tail_ms(cluster: Cluster, console: Console) -> dict[str, float]:
 
 def commit(cluster: Cluster, groups: list[tuple[str, str]]) -> None:
     """Creates groups by committing an offset of a topic. Each broker is tried as coordinator."""
-    connections = [Connection(address) for address in cluster.kafka.values()]
+    connections = [Connection(cluster, broker) for broker in cluster.kafka]
     for group, topic in groups:
         offsets = array([string(topic) + array([struct.pack(">iq", 0, 0) + string("")])])
         body = string(group) + struct.pack(">i", -1) + string("") + struct.pack(">q", -1) + offsets

@@ -125,10 +125,10 @@ class Response(BytesIO):
 
 
 class Connection:
-    """A Kafka client of broker 1, with one request in flight."""
+    """A Kafka client of one broker, with one request in flight."""
 
-    def __init__(self, cluster: Cluster) -> None:
-        host, port = cluster.kafka[1].rsplit(":", 1)
+    def __init__(self, cluster: Cluster, broker: int = 1) -> None:
+        host, port = cluster.kafka[broker].rsplit(":", 1)
         self.brokers = list(cluster.kafka)
         self.socket = socket.create_connection((host, int(port)), TIMEOUT_SECONDS)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
