@@ -13,7 +13,7 @@ use super::{GROUP, NOT_LEADER_OR_FOLLOWER, TOPIC, produce};
 use crate::support::cluster::start_three;
 use crate::support::requests::until_ok;
 use crate::support::share::{ACCEPT, REJECT, RELEASE, Worker, configure};
-use crate::support::wire::{Connection, create_topic_on, topic_name};
+use crate::support::wire::{Connection, create_topic_on, fetch_request, topic_name};
 
 /// Follows the leader hints from the broker at `address` until a leader other than `old` responds.
 fn find_leader(mut address: String, old: &str) -> String {
@@ -36,6 +36,21 @@ fn find_leader(mut address: String, old: &str) -> String {
         partition.error_code
     });
     address
+}
+
+/// Waits until the broker at `address` leads as the only replica. It has led before that, but each
+/// step of a reassignment starts a leader epoch, which takes back the acquired records.
+fn await_last_step(address: &str) {
+    let mut connection = Connection::open(address);
+    until_ok(|| {
+        let topics = connection.call(12, &MetadataRequest::default().with_topics(None)).topics;
+        let topic = topics.iter().find(|it| it.name == Some(topic_name(TOPIC)));
+        let partition = &topic.expect("the topic").partitions[0];
+        let mut fetch = fetch_request(TOPIC, 0, 0, 0);
+        fetch.topics[0].partitions[0].current_leader_epoch = partition.leader_epoch;
+        let error_code = connection.call(11, &fetch).responses[0].partitions[0].error_code;
+        if partition.replica_nodes.len() == 1 { error_code } else { 1 }
+    });
 }
 
 #[test]
@@ -62,6 +77,7 @@ fn confirmed_acknowledgements_survive_a_reassignment_and_a_killed_leader() {
     };
     reassign(&[2]);
     assert_eq!(find_leader(three.clone(), &one), two);
+    await_last_step(&two);
     let mut second = Worker::join(&two, GROUP, TOPIC);
     // A delivery that the leadership change interrupts is not counted.
     assert_eq!(second.take(500), [(1, 1, 1), (2, 2, 2), (4, 5, 1)]);
