@@ -47,6 +47,7 @@ use crate::limits::{
 };
 use crate::node_identity::sole_membership;
 use crate::peers::{ControlLinks, Inbound, Peers, Received};
+use crate::task::spawn;
 use entry::Entry;
 pub use error::ServeError;
 use kv_port::KvPort;
@@ -179,10 +180,10 @@ async fn take_part(
     let kv = kv.await.transpose().map_err(ServeError::Thread)?;
     let addresses: Vec<_> = kafka.iter().map(|bound| bound.address).collect();
     server.http.mount((program.console)(server.broker.config(), &addresses));
-    tokio::spawn(timeline::record(server.broker.clone()));
+    spawn(timeline::record(server.broker.clone()));
     server.health.set_probe(server.broker.clone());
     server.health.set(Readiness::Ready);
-    tokio::spawn(report::report(server.broker.clone()));
+    spawn(report::report(server.broker.clone()));
     server.say_ready(&kafka, kv_address);
     stop.received().await;
     OptionFuture::from(kv.map(KvPort::stop)).await;
@@ -241,8 +242,8 @@ fn serve_peers(
     let (controller, join_needs_mtls) =
         (broker.controller().clone(), broker.config().join_needs_mtls());
     peers.serve(Inbound { shards, control, lags, calls, controller, join_needs_mtls });
-    tokio::spawn(calls::serve(broker.clone(), called));
-    tokio::spawn(calls::watch_links(broker.clone()));
+    spawn(calls::serve(broker.clone(), called));
+    spawn(calls::watch_links(broker.clone()));
     LagMonitor::start(broker.clone(), links, reported)
 }
 
@@ -388,11 +389,11 @@ impl Server {
         let (total, from_address) = self.broker.connection_limits();
         let slots = ConnectionSlots::new(total, from_address);
         slots.set_address_limits(self.broker.address_limits());
-        tokio::spawn(follow_limits(self.broker.clone(), slots.clone()));
+        spawn(follow_limits(self.broker.clone(), slots.clone()));
         for bound in kafka {
             let (listener, broker) = (bound.listener.clone(), self.broker.clone());
             let shards = self.shards.iter().map(ShardThread::connections).collect();
-            tokio::spawn(accept_loop(bound.socket()?, listener, slots.clone(), shards, broker));
+            spawn(accept_loop(bound.socket()?, listener, slots.clone(), shards, broker));
         }
         Ok(slots)
     }

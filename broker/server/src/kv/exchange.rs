@@ -25,6 +25,7 @@ use super::connection::Client;
 use super::memory::{Held, Memory};
 use super::{Port, members};
 use crate::limits::{FRAME_READ_TIMEOUT, STALL_TIMEOUT};
+use crate::task::spawn;
 
 /// What stands before and after each message of a JSON stream.
 const STREAMED: [&str; 2] = ["{\"result\":", "}\n"];
@@ -144,7 +145,7 @@ impl Exchange {
         let (frames, mut sent) = mpsc::channel(1);
         let exchange = self.clone();
         let serve = serve(Responses { exchange: self.clone(), frames: frames.clone() });
-        tokio::spawn(async move {
+        spawn(async move {
             let end = tokio::select! {
                 ended = serve => ended.err().unwrap_or_default(),
                 error = exchange.interrupted() => error,
@@ -235,7 +236,7 @@ impl Requests {
             while let Some(Ok(_)) = body.frame().await {}
             drop(held);
         };
-        tokio::spawn(timeout(STALL_TIMEOUT, read));
+        spawn(timeout(STALL_TIMEOUT, read));
     }
 
     fn decode<M: Message + Json>(&mut self) -> Result<Option<M>, Error> {

@@ -34,6 +34,7 @@ use crate::context::Context;
 use crate::kv_leader;
 use crate::metrics::kv::PortMetrics;
 use crate::security::Listener;
+use crate::task::spawn;
 
 /// Pause before the broker tries something of its own again.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -64,8 +65,8 @@ impl Port {
     pub(crate) async fn serve(self, socket: TcpListener, slots: ConnectionSlots) {
         let port = Arc::new(self);
         port.metrics().connections.set(0);
-        tokio::spawn(create_log(port.broker.clone()));
-        tokio::spawn(watching::feed(port.clone()));
+        spawn(create_log(port.broker.clone()));
+        spawn(watching::feed(port.clone()));
         connection::accept(port, socket, slots).await;
     }
 

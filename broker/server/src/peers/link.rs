@@ -21,6 +21,7 @@ use super::registry::PeerRegistry;
 use crate::limits::{DIAL_PAUSE_LIMIT, PEER_PACK_SIZE, PEER_STALL_TIMEOUT};
 use crate::metrics::LinkMetrics;
 use crate::net::{Segments, Stream, WriteHalf};
+use crate::task::spawn;
 use synod_node::config::Voter;
 use synod_node::messages::ControlMessage;
 
@@ -60,7 +61,7 @@ impl Link {
         };
         let stop = stop.child_token();
         let running = stop.clone().drop_guard();
-        tokio::spawn(async move { stop.run_until_cancelled(task.run()).await });
+        spawn(async move { stop.run_until_cancelled(task.run()).await });
         Link { _running: running, queue, metrics }
     }
 

@@ -12,6 +12,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use super::channel::Channel;
 use super::link::Link;
 use super::registry::PeerRegistry;
+use crate::task::spawn;
 
 /// A shard's links: one to each peer. Clones speak of the same links, which end with the last.
 #[derive(Clone, Debug)]
@@ -55,7 +56,7 @@ impl ControlLinks {
         };
         let first = memberships.borrow_and_update().clone();
         follow(first);
-        tokio::spawn(ended.run_until_cancelled_owned(async move {
+        spawn(ended.run_until_cancelled_owned(async move {
             while memberships.changed().await.is_ok() {
                 let membership = memberships.borrow_and_update().clone();
                 follow(membership);

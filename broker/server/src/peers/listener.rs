@@ -28,6 +28,7 @@ use crate::memory::peer_budget::InboundShare;
 use crate::net::{Stream, UnauthenticatedConnections, plain};
 use crate::random::random_id;
 use crate::security::PeerSecurity;
+use crate::task::spawn;
 use synod_node::messages::ControlMessage;
 
 /// Where introduced connections lead, once the broker serves.
@@ -90,7 +91,7 @@ impl Door {
             match accepted {
                 Ok((socket, address)) => {
                     let meet = self.clone().meet(socket, plain(address));
-                    tokio::spawn(self.stop.clone().run_until_cancelled_owned(meet));
+                    spawn(self.stop.clone().run_until_cancelled_owned(meet));
                 }
                 Err(error) => {
                     tracing::warn!(
@@ -244,10 +245,10 @@ impl Door {
             Channel::Probe | Channel::Join { .. } => {}
             Channel::Control => {
                 let (control, lags) = (inbound.control.clone(), inbound.lags.clone());
-                tokio::spawn(introduced.read(Receiver::Control { control, lags }));
+                spawn(introduced.read(Receiver::Control { control, lags }));
             }
             Channel::Calls => {
-                tokio::spawn(introduced.read(Receiver::Calls(inbound.calls.clone())));
+                spawn(introduced.read(Receiver::Calls(inbound.calls.clone())));
             }
             Channel::Shard(index) => {
                 let shard = &inbound.shards[usize::from(index) % inbound.shards.len()];

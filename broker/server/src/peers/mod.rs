@@ -75,6 +75,7 @@ use self::registry::PeerRegistry;
 use crate::handles::image::ImageReader;
 use crate::metrics::Metrics;
 use crate::security::PeerSecurity;
+use crate::task::spawn;
 use synod_node::config::{Cluster, HostPort, Seed};
 
 /// This broker's part in the peers' protocol. Clones speak of the same.
@@ -128,7 +129,7 @@ impl Peers {
     /// Answers other brokers on `listener`, on this runtime. Messages are taken after
     /// [`Peers::serve`].
     pub(crate) fn listen(&self, listener: TcpListener) {
-        tokio::spawn(self.door.clone().accept(listener));
+        spawn(self.door.clone().accept(listener));
     }
 
     /// Finds the cluster that this broker is to be a part of, or forms it with the others; `report`
@@ -165,7 +166,7 @@ impl Peers {
     /// Goes on to [learn](Peers::learn) from each new image of the metadata, on this runtime.
     pub(crate) fn follow(&self, mut images: ImageReader) {
         let (registry, stop) = (self.registry.clone(), self.stop.clone());
-        tokio::spawn(async move {
+        spawn(async move {
             while let Some(Some(image)) = stop.run_until_cancelled(images.changed()).await {
                 registry.learn(image.brokers().map(|it| (it.id.0, it.registered().into())));
             }

@@ -19,6 +19,7 @@ use crate::peers::{FormationError, Own, Peers};
 use crate::random::random_id;
 use crate::random::random_topic_id;
 use crate::security::Security;
+use crate::task::spawn;
 use synod_node::config::{Cluster, Config, HostPort, PeerTls, Seed};
 use synod_node::messages::Incarnation;
 
@@ -57,7 +58,7 @@ impl Entry {
         }
         let metrics = Arc::new(Metrics::new());
         let security = Security::load(&config).map_err(ServeError::Security)?;
-        tokio::spawn(security.watcher.run(metrics.clone()));
+        spawn(security.watcher.run(metrics.clone()));
         let health = Health::new();
         let directory = DirectoryId(random_id()?);
         let is_allotted = config.joins() && !config.chosen.contains(&"node_id");

@@ -17,6 +17,7 @@ use super::observe_groups::first_time_ms;
 use crate::broker::Broker;
 use crate::limits::{LAG_INTERVAL, LAG_MAX_AGE, LAG_PLACES};
 use crate::peers::{ControlLinks, Received};
+use crate::task::spawn;
 use synod_node::messages::{ControlMessage, LagAsked, LagTold};
 use synod_node::metadata::{BrokerId, TopicId};
 
@@ -111,10 +112,10 @@ impl LagMonitor {
         links: ControlLinks,
         incoming: mpsc::Receiver<Received>,
     ) -> Arc<Lags> {
-        tokio::spawn(isr_report::tell(broker.clone(), links.clone()));
+        spawn(isr_report::tell(broker.clone(), links.clone()));
         let lags = Arc::new(Lags::default());
         let monitor = LagMonitor { broker, lags: lags.clone(), links, incoming };
-        tokio::spawn(monitor.run());
+        spawn(monitor.run());
         lags
     }
 

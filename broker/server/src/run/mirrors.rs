@@ -8,6 +8,7 @@ use synod_node::config::Config;
 use synod_node::kafka_config::StaticConfigs;
 
 use crate::broker::Broker;
+use crate::task::spawn;
 
 /// What that client needs of the broker.
 #[derive(Clone, Debug)]
@@ -27,7 +28,7 @@ pub(super) fn start(broker: &Broker, install: fn(MirrorHost)) {
     let (hub, mut images) = (broker.mirrors().clone(), broker.image_reader().clone());
     let (config, statics) = (broker.config().clone(), broker.statics().clone());
     install(MirrorHost { hub: hub.clone(), calls: broker.calls().clone(), config, statics });
-    tokio::spawn(async move {
+    spawn(async move {
         while let Some(operator) = hub.operator.get() {
             operator.handle_image();
             let Some(_) = images.changed().await else { return };

@@ -13,6 +13,7 @@ use super::listeners::start_http;
 use crate::http::{Health, Readiness};
 use crate::metrics::Metrics;
 use crate::security::Security;
+use crate::task::spawn;
 
 /// Set by a removed broker for the program that replaces it in its process.
 const REMOVED: &str = "_SYNOD_REMOVED";
@@ -41,7 +42,7 @@ pub(super) fn is_idle(config: &Config) -> bool {
 pub(super) async fn idle(config: &Config) -> Result<(), ServeError> {
     let (metrics, health) = (Arc::new(Metrics::new()), Health::new());
     let security = Security::load(config).map_err(ServeError::Security)?;
-    tokio::spawn(security.watcher.run(metrics.clone()));
+    spawn(security.watcher.run(metrics.clone()));
     let _http = start_http(config, &metrics, &health, security.http).await?;
     let reason = "this broker was decommissioned or replaced, and serves no clients; stop it, or \
                   restart it with an empty data directory to rejoin";

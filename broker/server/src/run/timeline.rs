@@ -7,6 +7,7 @@ use synod_node::metadata::TopicId;
 
 use crate::broker::Broker;
 use crate::clock::unix_time_ms;
+use crate::task::spawn;
 use crate::timeline::{Change, Event, broker_events, partition_changes};
 
 /// Time between two looks at whether this broker leads its new partitions.
@@ -26,7 +27,7 @@ pub(super) async fn record(broker: Arc<Broker>) {
         }
         for mut change in partition_changes(&old, &new, broker.id()) {
             change.event.time_ms = time_ms;
-            tokio::spawn(measure(broker.clone(), change));
+            spawn(measure(broker.clone(), change));
         }
         old = new;
     }

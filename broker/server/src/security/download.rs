@@ -14,6 +14,7 @@ use tokio::net::TcpStream;
 
 use crate::limits::SECURITY_FILE_SIZE;
 use crate::net::Stream;
+use crate::task::spawn;
 
 const MAX_REDIRECTS: usize = 5;
 
@@ -122,7 +123,7 @@ async fn send(
     let (mut sender, connection) =
         hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
     // It ends with its response.
-    tokio::spawn(connection.with_upgrades());
+    spawn(connection.with_upgrades());
     Ok(sender.send_request(request).await?)
 }
 
