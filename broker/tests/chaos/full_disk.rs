@@ -157,6 +157,12 @@ async fn endure(controls: bool) {
     create_on(&admin, "last", others).await;
     assert!(knows(&cluster, others[0], "last").await || knows(&cluster, others[1], "last").await);
     assert!(!knows(&cluster, full, "last").await, "it cannot have heard of it");
+    // It passes requests on, and reports their results although it cannot apply them.
+    let mut connection = wire::Connection::open(&cluster.kafka(full).to_string());
+    let mut request = new_topic_request("topic-0", 1, &[]);
+    request.validate_only = true;
+    let code = connection.call(7, &request).topics[0].error_code;
+    assert_eq!(code, ErrorCode::TOPIC_ALREADY_EXISTS.code());
     disk.empty();
     says(&cluster, full, &["reopened the metadata log"]).await;
     let deadline = Instant::now() + WAIT_TIMEOUT;

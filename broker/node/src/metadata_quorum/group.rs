@@ -127,6 +127,9 @@ impl Group {
         self.partition.request_repair(voters, effects);
         let controller = self.controller();
         self.host.service_mut().handle_tick(controller);
+        if self.partition.has_ended() {
+            self.host.service_mut().requests.handle_offline();
+        }
         self.tell_unheard();
         let has_controller = !matches!(controller, Controller::Unknown);
         if !has_controller {

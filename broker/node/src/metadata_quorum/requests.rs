@@ -1,9 +1,10 @@
 //! This broker's own requests to the controller, wherever that is.
 //!
 //! A request waits until a controller is known, goes to the own log or to the broker that leads,
-//! and is answered when this broker's image shows what the answer tells of. It is sent again while
-//! no answer comes: the receiver knows a repeated one within its round. An outcome is told as
-//! unknown whenever the request may have been carried out; only then.
+//! and is answered when this broker's image shows the result, or without that if the image does not
+//! catch up. It is sent again while no answer comes: the receiver recognizes a repeated one within
+//! its round. An outcome is reported as unknown only if the request may have been carried out and
+//! no answer came.
 
 use std::collections::BTreeMap;
 
@@ -102,8 +103,11 @@ impl Requests {
         self.tick += 1;
         let tick = self.tick;
         for late in self.extract(|it| it.deadline_tick <= tick) {
-            let definite = !late.sent && matches!(late.state, State::Waiting { .. });
-            late.reply.send(Err(if definite { NotDone::NotLeading } else { NotDone::Unknown }));
+            late.reply.send(match late.state {
+                State::Answered { answer, .. } => Ok(answer),
+                State::Waiting { .. } if !late.sent => Err(NotDone::NotLeading),
+                _ => Err(NotDone::Unknown),
+            });
         }
         for (id, pending) in &mut self.pending {
             let State::Sent { to, body, count, resend_tick } = &mut pending.state else { continue };
@@ -215,6 +219,11 @@ impl Requests {
                 pending.reply.send(Ok(answer));
             }
         }
+    }
+
+    /// The own replica is offline, so the image cannot catch up with any answer.
+    pub(super) fn handle_offline(&mut self) {
+        self.handle_applied(u64::MAX);
     }
 
     /// Takes out all that `matches`, oldest first.

@@ -21,9 +21,9 @@ use crate::random::random_id;
 /// Asks the controller; cheap to clone, for every task of the broker.
 ///
 /// Any broker may be asked: one that does not lead the metadata group passes requests on to the one
-/// that does, and answers when its own image shows what the answer tells of. Each method waits for
-/// space in the inbox, so a busy controller slows its callers rather than grow. A method whose
-/// future is dropped may still take effect.
+/// that does, and answers when its own image shows the result (without that if the image does not
+/// catch up). Each method waits for space in the inbox, so a busy controller slows its callers
+/// rather than grow. A method whose future is dropped may still take effect.
 #[derive(Clone, Debug)]
 pub(crate) struct ControllerHandle {
     inbox: mpsc::Sender<ControllerRequest>,

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use super::world::World;
+use crate::controller::Answer;
 use crate::partition::EndReason;
 use crate::state_log::NotDone;
 
@@ -31,6 +32,22 @@ fn a_follower_without_space_goes_on_when_there_is_some() {
     world.isolate(third);
     world.create("u", 1, 2);
     assert!(world.image(full).topic("u").is_some());
+}
+
+#[test]
+fn a_follower_without_space_reports_what_the_controller_did() {
+    let mut world = World::running(3);
+    let full = 1 + world.controller().unwrap() % 3;
+    world.storage(full).set_capacity(Some(0));
+    // The first request fills the log, and the second finds it offline.
+    for name in ["t", "u"] {
+        let ask = world.new_topic(name, MANY, 3);
+        let answer = world.ask(full, ask);
+        world.pass(4);
+        let outcome = answer.try_recv().expect("it does not wait for its own image");
+        assert!(matches!(outcome, Ok(Answer::TopicsCreated(it)) if it[0].is_ok()));
+        assert!(world.image(full).topic(name).is_none());
+    }
 }
 
 #[test]
