@@ -5,11 +5,11 @@
 use std::fs;
 use std::io;
 use std::os::fd::AsRawFd as _;
-use std::sync::LazyLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
-use memmap2::{Mmap, MmapOptions};
+use memmap2::{MmapOptions, MmapRaw};
 use rustix::io::Errno;
 
 /// Pages that one call of [`is_resident`] looks at; a longer range is judged by its beginning.
@@ -18,23 +18,44 @@ const RESIDENCY_PAGE_COUNT: usize = 1024;
 /// `F_SETSIG` of `fcntl(2)`.
 const SET_SIGNAL: libc::c_int = 10;
 
-/// Maps the first `size` bytes of a file. Slices of the result share the mapping, which ends with
-/// the last of them. What is written to the file through its descriptor afterwards is visible.
-///
-/// The file must have at least `size` bytes and must not shrink while the mapping lives: touching a
-/// page beyond the end kills the process. `OsFile` keeps both promises for its own files.
-///
-/// # Errors
-/// Whatever the system reports, and `ENOMEM` when this process has enough mappings.
-pub(crate) fn map(file: &fs::File, size: usize) -> io::Result<Bytes> {
-    let place = Place::take(&COUNT, *COUNT_LIMIT).ok_or(Errno::NOMEM)?;
-    // SAFETY: the mapping is read-only and handed out only as `&[u8]`. It stays inside the file, as
-    // the doc comment demands. The bytes may change under a reader: the one owner of the file
-    // overwrites a range (only to wipe what a truncation cut) while an older slice of it may be
-    // alive. Nothing here or in the callers makes memory safety depend on the content: slices are
-    // copied to a socket or parsed with bounds checks, and each batch carries a checksum.
-    let map = unsafe { MmapOptions::new().len(size).map(file)? };
-    Ok(Bytes::from_owner(Mapping { map, _place: place }))
+/// How far the mapping of a file that has grown reaches beyond its end. A new mapping for every
+/// append would interrupt all cores to flush their TLBs. A much longer one would keep the pages
+/// that were read in the resident memory of the process.
+const GROWTH_SIZE: usize = 4 << 20;
+
+/// The mapped beginning of a file. What is written to the file through its descriptor is visible.
+#[derive(Debug, Default)]
+pub(crate) struct Map {
+    mapping: Option<Arc<Mapping>>,
+    bytes: Bytes,
+}
+
+impl Map {
+    /// Slices of this share the mapping, which ends with the last of them.
+    pub(crate) fn bytes(&self) -> &Bytes {
+        &self.bytes
+    }
+
+    /// Covers the first `size` bytes of the file, which is the same one in every call.
+    ///
+    /// The file must have at least `size` bytes and must not shrink below that while the mapping
+    /// lives: touching a page beyond the end kills the process. `OsFile` keeps both promises.
+    ///
+    /// # Errors
+    /// Whatever the system reports, and `ENOMEM` when this process has enough mappings.
+    pub(crate) fn extend(&mut self, file: &fs::File, size: usize) -> io::Result<()> {
+        if size <= self.bytes.len() {
+            return Ok(());
+        }
+        let mapping = match &self.mapping {
+            Some(mapping) if size <= mapping.map.len() => mapping.clone(),
+            Some(_) => Mapping::new(file, size.saturating_add(GROWTH_SIZE))?,
+            None => Mapping::new(file, size)?,
+        };
+        self.mapping = Some(mapping.clone());
+        self.bytes = Bytes::from_owner(Prefix { mapping, size });
+        Ok(())
+    }
 }
 
 /// Mappings of files that this process has.
@@ -47,18 +68,40 @@ static COUNT_LIMIT: LazyLock<usize> = LazyLock::new(|| {
     limit.and_then(|limit| limit.trim().parse().ok()).unwrap_or(1 << 16) / 2
 });
 
+#[derive(Debug)]
 struct Mapping {
-    map: Mmap,
+    map: MmapRaw,
     _place: Place<'static>,
 }
 
-impl AsRef<[u8]> for Mapping {
+impl Mapping {
+    fn new(file: &fs::File, size: usize) -> io::Result<Arc<Mapping>> {
+        let place = Place::take(&COUNT, *COUNT_LIMIT).ok_or(Errno::NOMEM)?;
+        let map = MmapOptions::new().len(size).map_raw_read_only(file)?;
+        Ok(Arc::new(Mapping { map, _place: place }))
+    }
+}
+
+/// The part of a mapping that lies inside its file.
+struct Prefix {
+    mapping: Arc<Mapping>,
+    size: usize,
+}
+
+impl AsRef<[u8]> for Prefix {
     fn as_ref(&self) -> &[u8] {
-        &self.map
+        // SAFETY: the mapping is readable and lives as long as `self`. `Map::extend` keeps `size`
+        // inside it, and its caller inside the file. The bytes may change under a reader: the one
+        // owner of the file overwrites a range (to append, or to wipe what a truncation cut) while
+        // an older slice of it may be alive. Nothing here or in the callers makes memory safety
+        // depend on the content: slices are copied to a socket or parsed with bounds checks, and
+        // each batch carries a checksum.
+        unsafe { std::slice::from_raw_parts(self.mapping.map.as_ptr(), self.size) }
     }
 }
 
 /// A place among a limited number, given back on drop.
+#[derive(Debug)]
 struct Place<'a>(&'a AtomicUsize);
 
 impl Place<'_> {
@@ -77,7 +120,7 @@ impl Drop for Place<'_> {
     }
 }
 
-/// Whether all pages that hold `bytes`, a slice of a [`map`], are in memory. `false` when unknown.
+/// Whether all pages that hold `bytes`, a slice of a [`Map`], are in memory. `false` when unknown.
 pub(crate) fn is_resident(bytes: &[u8]) -> bool {
     if bytes.is_empty() {
         return true;
@@ -96,7 +139,7 @@ pub(crate) fn is_resident(bytes: &[u8]) -> bool {
     status == 0 && pages[..page_count].iter().all(|page| page & 1 == 1)
 }
 
-/// Brings all pages that hold `bytes`, a slice of a [`map`], into memory and into the page tables.
+/// Brings all pages that hold `bytes`, a slice of a [`Map`], into memory and into the page tables.
 /// `false` if some cannot be read, where touching them would end the process, or if the system
 /// (Linux before 5.14) does not do that.
 pub(crate) fn populate(bytes: &[u8]) -> bool {

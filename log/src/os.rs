@@ -189,9 +189,8 @@ struct OsFile {
     size: AtomicU64,
     /// One writer changes the length at a time.
     growth: Mutex<()>,
-    /// Mapping of a prefix of the file; made by the first read, made again when a read passes its
-    /// end. Old mappings live until the last slice of them is dropped.
-    map: RwLock<Bytes>,
+    /// A prefix of the file; made by the first read, and extended when a read passes its end.
+    map: RwLock<mmap::Map>,
     /// Set by the first final failure; every later write and sync is refused.
     failed: AtomicBool,
     /// The device could not read a part. To touch that in the mapping would end the process.
@@ -211,7 +210,7 @@ impl OsFile {
             file,
             size: AtomicU64::new(metadata.len()),
             growth: Mutex::new(()),
-            map: RwLock::new(Bytes::new()),
+            map: RwLock::default(),
             failed: AtomicBool::new(false),
             is_corrupt: AtomicBool::new(false),
             is_brief: AtomicBool::new(false),
@@ -249,7 +248,7 @@ impl OsFile {
         match &result {
             Ok(()) => self.size.store(size.max(end), Ordering::Release),
             Err(error) if is_resource_exhausted(error) => {
-                let mapped = self.map.read().unwrap_or_else(PoisonError::into_inner).len();
+                let mapped = self.map.read().unwrap_or_else(PoisonError::into_inner).bytes().len();
                 assert!(mapped as u64 <= size, "nobody can touch what goes away here");
                 self.note(self.file.set_len(size))?;
             }
@@ -273,17 +272,13 @@ impl OsFile {
         let map = self.map.read().unwrap_or_else(PoisonError::into_inner);
         let start = usize::try_from(range.start).ok()?;
         let end = usize::try_from(range.end).ok()?;
-        (end <= map.len()).then(|| map.slice(start..end))
+        (end <= map.bytes().len()).then(|| map.bytes().slice(start..end))
     }
 
     /// Makes the mapping cover the whole file as it is now.
     fn remap(&self) -> io::Result<()> {
         let mut map = self.map.write().unwrap_or_else(PoisonError::into_inner);
-        let size = usize::try_from(self.size()).map_err(invalid)?;
-        if map.len() < size {
-            *map = mmap::map(&self.file, size)?;
-        }
-        Ok(())
+        map.extend(&self.file, usize::try_from(self.size()).map_err(invalid)?)
     }
 
     fn advise(&self, range: Range<u64>, advice: Advice) {

@@ -125,10 +125,11 @@ mod tests {
             Err(error) if error.kind() == io::ErrorKind::Unsupported => return,
             answer => assert!(!answer.unwrap(), "open"),
         }
-        let map = mmap::map(&reader, PIECE_SIZE as usize).unwrap();
+        let mut map = mmap::Map::default();
+        map.extend(&reader, PIECE_SIZE as usize).unwrap();
         drop(reader);
         assert!(!mmap::is_sole_user(&remains).unwrap(), "mapped");
-        let slice = map.slice(100..200);
+        let slice = map.bytes().slice(100..200);
         drop(map);
         assert!(!mmap::is_sole_user(&remains).unwrap(), "a slice of the map");
         assert_eq!(slice[..], [7; 100]);

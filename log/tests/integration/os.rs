@@ -38,6 +38,27 @@ fn reads_are_slices_that_see_later_writes_and_outlive_the_file() {
 }
 
 #[test]
+fn a_file_that_is_read_as_it_grows_is_rarely_mapped_again() {
+    const PIECE: u64 = 10_000;
+    let dir = tempfile::tempdir().unwrap();
+    let file = OsStorage.create_file(&dir.path().join("file")).unwrap();
+    let append_and_read = |number: u64| {
+        write(&*file, number * PIECE, &[number as u8; PIECE as usize]);
+        assert!(file.read(0..(number + 1) * PIECE + 1).is_err(), "beyond the end");
+        file.read(number * PIECE..(number + 1) * PIECE).unwrap()
+    };
+    // The slices keep their mappings, so no two of those have the same address.
+    let slices: Vec<_> = (0..1000).map(append_and_read).collect();
+    let mut mappings = Vec::new();
+    for (number, slice) in (0..).zip(&slices) {
+        assert!(slice[..] == [number as u8; PIECE as usize], "piece {number}");
+        mappings.push(slice.as_ptr() as u64 - number * PIECE);
+    }
+    mappings.dedup();
+    assert_eq!(mappings.len(), 4, "the first one, and one for every 4 MiB");
+}
+
+#[test]
 fn nothing_beyond_the_end_is_ever_read() {
     let dir = tempfile::tempdir().unwrap();
     let file = OsStorage.create_file(&dir.path().join("file")).unwrap();
