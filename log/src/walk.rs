@@ -15,7 +15,7 @@ use crate::storage::File;
 const WINDOW_SIZE: usize = 64 << 10;
 
 /// Batches at least this large are hopped over by reading only their headers.
-const LARGE_SIZE: usize = 16 << 10;
+const LARGE_SIZE: usize = 8 << 10;
 
 /// Bytes that are searched at once for a batch behind corruption: about a sector, so that one that
 /// cannot be read hides little of what follows.
