@@ -20,12 +20,8 @@ use crate::descriptors;
 use crate::error::{LockError, is_resource_exhausted};
 use crate::mmap;
 use crate::storage::{
-    Access, Entry, EntryKind, File, Lock, Stay, Storage, check_same_dir, invalid,
+    Access, Entry, EntryKind, File, Lock, Stay, Storage, ZEROS, check_same_dir, invalid,
 };
-
-/// Zeros are written in pieces of this size.
-const ZERO_SIZE: usize = 256 * 1024;
-static ZEROS: [u8; ZERO_SIZE] = [0; ZERO_SIZE];
 
 /// Bytes read at a time where a range cannot be brought into memory by its mapping.
 const LOAD_SIZE: usize = 128 * 1024;
@@ -323,7 +319,7 @@ impl File for OsFile {
         self.write_up_to(range.end, || {
             let mut position = range.start;
             while position < range.end {
-                let size = (range.end - position).min(ZERO_SIZE as u64);
+                let size = (range.end - position).min(ZEROS.len() as u64);
                 self.file.write_all_at(&ZEROS[..size as usize], position)?;
                 position += size;
             }

@@ -17,7 +17,7 @@ use crate::index::Index;
 use crate::log_error::LogResult;
 use crate::mutex::lock;
 use crate::planted::{PlantedBug, is_planted};
-use crate::storage::{Access, File, Stay, Storage};
+use crate::storage::{Access, File, Stay, Storage, ZEROS};
 
 use seal::Checked;
 
@@ -27,10 +27,13 @@ pub(crate) const PREPARE_UNIT: u64 = 4096;
 /// How much a background job zeroes between two chances for the writer to take over.
 const PREPARE_CHUNK_SIZE: u64 = 128 << 10;
 
+/// A padded write ends at a multiple of at most this many bytes.
+const MAX_PADDING_UNIT: u64 = 64 << 10;
+
 /// Most parts of one vectored write: two per batch, below the systems' limit of 1024.
 const WRITE_BATCH_COUNT: usize = 500;
 
-const _: () = assert!(2 * WRITE_BATCH_COUNT <= 1024, "the system takes them all at once");
+const _: () = assert!(2 * WRITE_BATCH_COUNT < 1024, "the system takes them all at once");
 
 /// Counts truncations, and keeps index files still while one is in progress.
 pub(crate) type Fence = Mutex<u64>;
@@ -344,11 +347,16 @@ impl Segment {
     /// Writes batches behind the last one, in the space that was [reserved](Self::reserve). Nothing
     /// counts before [`publish`](Self::publish). Of the first batch's records, `ahead` bytes are
     /// [there already](Self::write_ahead).
+    ///
+    /// With `pads`, a write that grows the file continues with zeros, which leave space for a few
+    /// more like it. The kernel then allocates its page cache in large aligned pieces, which halves
+    /// the CPU time of writing and syncing. Most of the zeros are overwritten before the next sync.
     pub(crate) fn write(
         &self,
         opened: &Opened,
         mut batches: &[Batch],
         ahead: usize,
+        pads: bool,
     ) -> io::Result<()> {
         let mut position = self.size();
         let end = position + batches.iter().map(|batch| batch.size() as u64).sum::<u64>();
@@ -369,13 +377,18 @@ impl Segment {
             position += first.size() as u64;
             batches = rest;
         }
+        let unit = (4 * (end - position)).next_power_of_two().clamp(PREPARE_UNIT, MAX_PADDING_UNIT);
+        let pads = pads && end > prepared_end && !batches.is_empty();
+        let padded_end = if pads { end.next_multiple_of(unit) } else { end };
         for some in batches.chunks(WRITE_BATCH_COUNT) {
-            let parts: Vec<IoSlice<'_>> = some.iter().flat_map(Batch::parts).collect();
-            opened.file.write_at(&parts, position)?;
-            position += some.iter().map(|b| b.size() as u64).sum::<u64>();
+            let next = position + some.iter().map(|b| b.size() as u64).sum::<u64>();
+            let padding = (next == end && pads).then(|| &ZEROS[..(padded_end - end) as usize]);
+            let parts = some.iter().flat_map(Batch::parts).chain(padding.map(IoSlice::new));
+            opened.file.write_at(&parts.collect::<Vec<_>>(), position)?;
+            position = next;
         }
         assert_eq!(position, end, "every batch has its place");
-        self.prepared_end.fetch_max(end, Ordering::AcqRel);
+        self.prepared_end.fetch_max(padded_end, Ordering::AcqRel);
         Ok(())
     }
 

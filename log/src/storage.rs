@@ -28,6 +28,9 @@ use bytes::Bytes;
 
 use crate::error::LockError;
 
+/// The most zeros that are written at a time.
+pub(crate) static ZEROS: [u8; 256 << 10] = [0; _];
+
 /// How a file is opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {

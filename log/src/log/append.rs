@@ -41,7 +41,9 @@ impl Log {
         assert_eq!(files.len(), parts.len(), "every part is written");
         for (part, file) in parts.iter().zip(&files) {
             let batches = &batches[part.batches.clone()];
-            let written = part.segment.write(file, batches, std::mem::take(&mut staged_size));
+            let ahead = std::mem::take(&mut staged_size);
+            // Without the WAL, the next sync would write the padding to the device.
+            let written = part.segment.write(file, batches, ahead, self.maintenance.used_wal);
             if let Err(error) = written {
                 self.unstage();
                 return Err(self.undo_write(&parts, &files[0], error));

@@ -62,7 +62,7 @@ pub(crate) struct Maintenance {
     /// See [`Log::set_has_readers`].
     has_readers: bool,
     /// The last sync was done by the WAL.
-    used_wal: bool,
+    pub(crate) used_wal: bool,
     segment_sync_wanted: bool,
     /// Up to where the segment sync in progress reaches and what it covers, unless a cut came in
     /// between.

@@ -16,6 +16,7 @@ mod journal;
 mod memory;
 mod model;
 mod os;
+mod padding;
 mod repair;
 mod scrub;
 mod transactions;
