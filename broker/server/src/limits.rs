@@ -10,7 +10,7 @@ pub(crate) use synod_node::limits::*;
 /// Bytes of a request that may arrive before the global budget is asked for memory.
 ///
 /// A request that is not larger than this never waits for the budget while it arrives, so a client
-/// must really send this much before it can hold a share of the budget.
+/// must really send this much, in this request or the one before, to hold a share of the budget.
 pub(crate) const FREE_FRAME_SIZE: usize = 64 << 10;
 
 /// How long a request may take from its first byte to its last.

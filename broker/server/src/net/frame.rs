@@ -62,6 +62,9 @@ pub(crate) struct FrameReader {
     budget: Arc<Budget>,
     /// The request that is arriving, once it is known to be a large one.
     arrival: Option<Arrival>,
+    /// The last request was a large one. The next such request then gets its share and its whole
+    /// buffer at once, so that its first bytes need not be copied twice.
+    sends_large: bool,
     deadline: Instant,
     within_frame: bool,
     pace: Pace,
@@ -105,6 +108,7 @@ impl FrameReader {
             idle_timeout,
             budget,
             arrival: None,
+            sends_large: false,
             deadline: Instant::now() + idle_timeout,
             within_frame: false,
             pace: Pace::default(),
@@ -138,7 +142,9 @@ impl FrameReader {
                 if have >= size {
                     return self.take(size).await.map(Some);
                 }
-                if self.arrival.is_none() && have >= FREE_FRAME_SIZE {
+                let is_large =
+                    have >= FREE_FRAME_SIZE || self.sends_large && size > FREE_FRAME_SIZE;
+                if self.arrival.is_none() && is_large {
                     let asked = Instant::now();
                     let share = self.budget.take(size).await;
                     let now = Instant::now();
@@ -175,6 +181,7 @@ impl FrameReader {
             Some(arrival) => arrival.share,
             None => self.budget.take(size).await,
         };
+        self.sends_large = size > FREE_FRAME_SIZE;
         let mut frame = self.buffer.split_to(4 + size);
         let mut body = frame.split_off(4).freeze();
         if size >= LARGE_SIZE {
@@ -406,6 +413,19 @@ mod tests {
         // It has the memory for itself, so that it may take its time.
         assert!(matches!(other, Err(FrameError::SlowFrame)), "{other:?}");
         assert!(began.elapsed() >= FRAME_READ_TIMEOUT);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_client_that_sent_a_large_request_gets_budget_for_an_announced_one() {
+        const SIZE: usize = FREE_FRAME_SIZE + 1;
+        for (first, held) in [(FREE_FRAME_SIZE, 0), (SIZE, SIZE)] {
+            let budget = Arc::new(Budget::new(1 << 20));
+            let (mut client, mut reader, _write) = request_in_part(first, first, &budget).await;
+            client.write_all(&(SIZE as u32).to_be_bytes()).await.expect("write");
+            assert_eq!(reader.next().await.expect("read").expect("a frame").body.len(), first);
+            assert!(matches!(reader.next().await, Err(FrameError::SlowFrame)));
+            assert_eq!(budget.used(), held);
+        }
     }
 
     /// None has its full time after all others.
