@@ -1,13 +1,13 @@
 //! Which partitions this broker hosts.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use arc_swap::ArcSwap;
 use synod_log::key::PartitionKey;
 
 use crate::metadata::{TopicId, TopicMap};
-use crate::partition::PartitionView;
+use crate::partition::{ChangedTopics, PartitionView};
 
 /// The partitions of one topic that are hosted here, sorted by index.
 type Hosted = Vec<(u32, Arc<PartitionView>)>;
@@ -19,8 +19,8 @@ pub struct Directory {
     topics: ArcSwap<TopicMap<Hosted>>,
     /// Serialises writers; readers never take it.
     writing: Mutex<()>,
-    /// Raised after a change is visible, so a reader that first reads it misses no change.
-    changes: Arc<AtomicU64>,
+    /// A topic is added after its change is visible, so whoever takes it out sees the change.
+    changed: ChangedTopics,
 }
 
 impl Directory {
@@ -36,10 +36,10 @@ impl Directory {
         self.topics.load_full()
     }
 
-    /// Grows whenever a partition is opened or closed, starts or stops leading or being intact, or
-    /// has other lagging followers.
-    pub fn change_count(&self) -> u64 {
-        self.changes.load(Ordering::Acquire)
+    /// The topics of which, since the last call, a partition was opened or closed, has started or
+    /// stopped leading or being intact, or has other lagging followers.
+    pub fn take_changed(&self) -> BTreeSet<TopicId> {
+        std::mem::take(&mut self.changed.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// Adds opened partitions and takes closed ones away, in one step.
@@ -50,9 +50,11 @@ impl Directory {
     ) {
         let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
         let mut topics = TopicMap::clone(&self.topics.load());
+        let mut changed = Vec::new();
         for view in opened {
-            view.count_changes_in(&self.changes);
+            view.report_changes_to(&self.changed);
             let (topic, index) = (TopicId::of(view.key()), view.key().partition);
+            changed.push(topic);
             match topics.edit(topic) {
                 Some(hosted) => match position(hosted, index) {
                     Ok(at) => hosted[at].1 = view,
@@ -66,13 +68,14 @@ impl Directory {
                 && let Ok(at) = position(hosted, index)
             {
                 hosted.remove(at);
+                changed.push(topic);
                 if hosted.is_empty() {
                     topics.remove(topic);
                 }
             }
         }
         self.topics.store(Arc::new(topics));
-        self.changes.fetch_add(1, Ordering::Release);
+        self.changed.lock().unwrap_or_else(PoisonError::into_inner).extend(changed);
     }
 }
 

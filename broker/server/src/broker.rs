@@ -18,9 +18,8 @@ use crate::handles::image::ImageReader;
 use crate::handles::response::answer;
 use crate::handles::shard::ShardHandle;
 use crate::health::faults::Condition;
-use crate::health::isr::{IsrReports, IsrVersion};
+use crate::health::isr::{IsrReports, OutOfSync};
 use crate::health::lost_brokers::Absences;
-use crate::health::memo::Memo;
 use crate::health::under_replicated::Behind;
 use crate::memory::request_budget::Budget;
 use crate::metrics::Metrics;
@@ -75,7 +74,7 @@ pub(crate) struct Broker {
     /// What each shard last told to be wrong.
     faults: Box<[Mutex<ReplicaFaults>]>,
     behind: Behind,
-    last_out_of_sync: Memo<IsrVersion, Vec<PartitionKey>>,
+    out_of_sync: Mutex<OutOfSync>,
     stopping: watch::Sender<bool>,
 }
 
@@ -145,7 +144,7 @@ impl Broker {
             timeline: Timeline::default(),
             faults,
             behind: Behind::default(),
-            last_out_of_sync: Memo::default(),
+            out_of_sync: Mutex::default(),
             stopping: watch::Sender::new(false),
         }
     }
@@ -380,7 +379,7 @@ impl Broker {
         self.parts.contacts.majority_lost()
     }
 
-    /// What is wrong with this broker and its cluster, as of the last second. Looks at every
+    /// What is wrong with this broker and its cluster, as of the last second. May look at every
     /// partition.
     pub(crate) fn condition(&self) -> Condition {
         let told = self.faults.iter().map(|it| it.lock().unwrap_or_else(PoisonError::into_inner));
@@ -390,9 +389,9 @@ impl Broker {
         // Without a majority nobody knows, and before it is registered it has not begun.
         if majority_lost.is_none() && self.is_registered(&image) && !self.is_alone() {
             let ailing: BTreeSet<PartitionKey> = faults.iter().map(|(key, _)| *key).collect();
-            let scan = || self.out_of_sync(&image).collect();
-            let out_of_sync = self.last_out_of_sync.get(self.isr_reports.version(&image), scan);
-            let out_of_sync = out_of_sync.into_iter().filter(|key| !ailing.contains(key));
+            let mut last = self.out_of_sync.lock().unwrap_or_else(PoisonError::into_inner);
+            let out_of_sync = last.update(self.id(), &image, &self.isr_reports);
+            let out_of_sync = out_of_sync.filter(|key| !ailing.contains(key));
             let behind = self.behind.look(Instant::now(), out_of_sync);
             faults.extend(behind.into_iter().map(|key| (key, ReplicaFault::Behind)));
         }
@@ -415,21 +414,6 @@ impl Broker {
             return Some(MetadataFault::Stale);
         }
         awaits_vote(&image, &self.membership(), self.id()).then_some(MetadataFault::NotVoting)
-    }
-
-    /// The replicas here that clients are told are not in sync with a leader that is there.
-    fn out_of_sync(&self, image: &MetadataImage) -> impl Iterator<Item = PartitionKey> {
-        let followed = image.topics_by_id().flat_map(|topic| {
-            let partitions = (0u32..).zip(&topic.partitions);
-            partitions.map(|(partition, it)| (topic.id.partition(partition), it))
-        });
-        let followed = followed.filter(|(_, it)| {
-            (it.replicas.contains(&self.id()) || it.absent == Some(self.id()))
-                && it.leader != self.id()
-                && image.is_live(it.leader)
-        });
-        let is_behind = |key, it| !self.isr_reports.in_sync(image, key, it).contains(&self.id());
-        followed.filter(move |(key, it)| is_behind(*key, it)).map(|(key, _)| key)
     }
 
     /// Whether another broker was refused last because its data directory is an older copy.

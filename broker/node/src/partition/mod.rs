@@ -82,6 +82,7 @@ pub(crate) use schedule_headers::ScheduleHeaders;
 pub use status::ReplicaStatus;
 use storing::Mark;
 pub use transactions::Verified;
+pub(crate) use view::ChangedTopics;
 pub use view::PartitionView;
 pub use waiters::Registration;
 

@@ -1,5 +1,6 @@
 //! What every thread may see of a partition: its decided log and where it stands.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, OnceLock, PoisonError};
 
@@ -15,6 +16,7 @@ use super::rejections::Rejections;
 use super::schedule::Schedule;
 use super::waiters::Waiters;
 use crate::kafka_config::TopicConfig;
+use crate::metadata::TopicId;
 use crate::topic_metrics::TopicMetrics;
 
 /// Not leading; leader rounds are never negative.
@@ -49,9 +51,12 @@ pub struct PartitionView {
     /// Connections also write here: they reject batches that never reach the shard.
     rejections: Mutex<Rejections>,
     waiters: Arc<Waiters>,
-    /// The change count of the directory, once the partition is in it.
-    changes: OnceLock<Arc<AtomicU64>>,
+    /// Those of the directory, once the partition is in it.
+    changed: OnceLock<ChangedTopics>,
 }
+
+/// See [`Directory::take_changed`](crate::directory::Directory::take_changed).
+pub(crate) type ChangedTopics = Arc<Mutex<BTreeSet<TopicId>>>;
 
 impl PartitionView {
     pub fn new(
@@ -81,7 +86,7 @@ impl PartitionView {
             schedule: ArcSwapOption::empty(),
             rejections: Mutex::default(),
             waiters: Arc::default(),
-            changes: OnceLock::new(),
+            changed: OnceLock::new(),
         }
     }
 
@@ -248,13 +253,13 @@ impl PartitionView {
         }
     }
 
-    pub(crate) fn count_changes_in(&self, changes: &Arc<AtomicU64>) {
-        self.changes.get_or_init(|| changes.clone());
+    pub(crate) fn report_changes_to(&self, changed: &ChangedTopics) {
+        self.changed.get_or_init(|| changed.clone());
     }
 
     fn note_change(&self) {
-        if let Some(changes) = self.changes.get() {
-            changes.fetch_add(1, Ordering::Release);
+        if let Some(changed) = self.changed.get() {
+            changed.lock().unwrap_or_else(PoisonError::into_inner).insert(TopicId::of(self.key));
         }
     }
 

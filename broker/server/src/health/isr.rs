@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use arc_swap::ArcSwap;
 use synod_log::key::PartitionKey;
 
+use super::topic_scan::TopicScan;
 use crate::limits::{ISR_REPORT_MAX_AGE, LAGGING_TOLD, isr_report_factor};
 use synod_node::controller::FIRST_ROUND;
 use synod_node::messages::{IsrReport, LaggingReplica};
@@ -33,13 +34,15 @@ struct Told {
     lagging: BTreeSet<LaggingReplica>,
     /// Brokers of whose replicas too many lag to be named.
     crowded: BTreeSet<BrokerId>,
-    /// When the broker began to report this same end and these same replicas.
-    unchanged_since: Instant,
 }
 
-/// Stays the same while [`IsrReports::in_sync`] does for all partitions: the image's end, and when
-/// each report that still counts last changed.
-pub(crate) type IsrVersion = (u64, Vec<(BrokerId, Instant)>);
+/// The replicas of one broker that clients are told are not in sync with a live leader.
+#[derive(Debug, Default)]
+pub(crate) struct OutOfSync {
+    scan: TopicScan<PartitionKey>,
+    /// The ends of the reports that could vouch for these replicas at the last scan.
+    vouching: BTreeMap<BrokerId, u64>,
+}
 
 /// How well a broker follows the metadata log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,21 +86,11 @@ impl IsrReports {
                 before => before.and_then(|before| before.caught_up),
             };
             let (lagging, crowded) = (lagging.clone(), crowded.clone());
-            let same = all
-                .get(&from)
-                .filter(|it| (it.end, &it.lagging, &it.crowded) == (end, &lagging, &crowded));
-            let unchanged_since = same.map_or(at, |it| it.unchanged_since);
-            let told = Told { at, end, newest, caught_up, lagging, crowded, unchanged_since };
+            let told = Told { at, end, newest, caught_up, lagging, crowded };
             let mut all = BTreeMap::clone(all);
             all.insert(from, Arc::new(told));
             all
         });
-    }
-
-    pub(crate) fn version(&self, image: &MetadataImage) -> IsrVersion {
-        let (told, max_age) = (self.0.load(), max_age(image));
-        let recent = told.iter().filter(|(_, told)| told.at.elapsed() < max_age);
-        (image.end(), recent.map(|(broker, told)| (*broker, told.unchanged_since)).collect())
     }
 
     /// How well a broker follows the metadata log, if it has told anything.
@@ -177,9 +170,45 @@ impl IsrReports {
     }
 }
 
+impl OutOfSync {
+    /// A replica leaves the ISR only if its topic or a broker changes, a report names it, or a
+    /// report vouches for less than before. So most topics need not be scanned again.
+    pub(crate) fn update(
+        &mut self,
+        me: BrokerId,
+        image: &MetadataImage,
+        reports: &IsrReports,
+    ) -> impl Iterator<Item = PartitionKey> {
+        let told = reports.0.load_full();
+        let reports = IsrReports(ArcSwap::new(told.clone()));
+        let may_vouch = |it: &Told| it.at.elapsed() < max_age(image) && !it.crowded.contains(&me);
+        let vouching = told.iter().filter(|(_, it)| may_vouch(it)).map(|(id, it)| (*id, it.end));
+        let before = std::mem::replace(&mut self.vouching, vouching.collect());
+        let vouches_less = before.iter().any(|(id, end)| self.vouching.get(id) < Some(end));
+        if vouches_less || !image.brokers().eq(self.scan.image().brokers()) {
+            self.scan = TopicScan::default();
+        }
+        let named = told.values().flat_map(|it| &it.lagging).filter(|it| it.node == me.0);
+        let named = named.map(|it| PartitionKey { topic: it.topic, partition: it.partition });
+        let suspects = named.chain(self.scan.found().copied()).map(TopicId::of).collect();
+        self.scan.update(image, suspects, |topic| {
+            let keys = (0..).map(|index| topic.id.partition(index));
+            let is_behind = |(key, it): &(PartitionKey, &PartitionImage)| {
+                (it.replicas.contains(&me) || it.absent == Some(me))
+                    && it.leader != me
+                    && image.is_live(it.leader)
+                    && !reports.in_sync(image, *key, it).contains(&me)
+            };
+            keys.zip(&topic.partitions).filter(is_behind).map(|(key, _)| key).collect()
+        });
+        self.scan.found().copied()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use synod_log::random::Random;
     use synod_node::metadata::IncarnationId;
     use synod_node::metadata::record::MetadataRecord as Record;
 
@@ -285,6 +314,43 @@ mod tests {
         assert_eq!(world.in_sync(), [3], "the next one has yet to look");
         world.tell(3, &[]);
         assert_eq!(world.in_sync(), [2, 3]);
+    }
+
+    #[test]
+    fn an_updated_scan_finds_what_a_new_one_does() {
+        let mut change_count = 0;
+        for seed in 0..50 {
+            let (mut world, mut random) = (World::new(), Random::new(seed));
+            let (mut updated, mut last) = (OutOfSync::default(), Vec::new());
+            for step in 2..200 {
+                let broker = 1 + random.below(3) as u32;
+                let (topic, partition, leader) = (TOPIC, 0, BrokerId(broker));
+                let (replicas, round) = ([1, 2, 3].map(BrokerId).to_vec(), step.into());
+                let report = |end, crowded| IsrReport { end, lagging: Vec::new(), crowded };
+                match random.below(20) {
+                    0 => world.register(broker, step),
+                    1 => world.decide(Record::LeaderAssigned {
+                        topic,
+                        partition,
+                        leader,
+                        round,
+                        replicas,
+                    }),
+                    2 => world.isr_reports.note(leader, report(world.image.end(), vec![2])),
+                    3 => world.isr_reports.note(leader, report(0, Vec::new())),
+                    4 => world.tell(broker, &[2]),
+                    _ => world.tell(broker, &[]),
+                }
+                let scan = |it: &mut OutOfSync| -> Vec<_> {
+                    it.update(BrokerId(2), &world.image, &world.isr_reports).collect()
+                };
+                let found = scan(&mut updated);
+                assert_eq!(found, scan(&mut OutOfSync::default()), "seed {seed}, step {step}");
+                change_count += usize::from(found != last);
+                last = found;
+            }
+        }
+        assert!(change_count > 500, "{change_count}");
     }
 
     #[test]

@@ -7,10 +7,10 @@
 //! | [`under_replicated`] | which replicas of this broker lag, and since when |
 //! | [`faults`] | the faults that make this broker unhealthy |
 //! | [`lost_brokers`] | lost brokers that Metadata responses still list for librdkafka |
-//! | [`memo`] | the results of scans, while nothing changes |
+//! | [`topic_scan`] | the results of scans, which are repeated only for changed topics |
 
 pub(crate) mod faults;
 pub(crate) mod isr;
 pub(crate) mod lost_brokers;
-pub(crate) mod memo;
+pub(crate) mod topic_scan;
 pub(crate) mod under_replicated;

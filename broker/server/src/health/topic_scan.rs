@@ -1,22 +1,51 @@
-//! The result of a periodic scan of all partitions, kept while its inputs stay the same.
+//! The result of a periodic scan of all topics, of which only the changed ones are scanned again.
 
-use std::sync::{Mutex, PoisonError};
+use std::collections::{BTreeMap, BTreeSet};
 
-/// The last value, with the key of the inputs that it was computed from.
+use synod_node::metadata::{MetadataImage, TopicId, TopicImage};
+
+/// What was found in each topic.
 #[derive(Debug)]
-pub(crate) struct Memo<K, V>(Mutex<Option<(K, V)>>);
+pub(crate) struct TopicScan<T> {
+    /// The image of the last scan.
+    image: MetadataImage,
+    /// No list is empty.
+    found: BTreeMap<TopicId, Vec<T>>,
+}
 
-impl<K, V> Default for Memo<K, V> {
+impl<T> Default for TopicScan<T> {
     fn default() -> Self {
-        Memo(Mutex::new(None))
+        TopicScan { image: MetadataImage::default(), found: BTreeMap::new() }
     }
 }
 
-impl<K: PartialEq, V: Clone> Memo<K, V> {
-    /// The value for `key`, which must be read before the inputs are.
-    pub(crate) fn get(&self, key: K, compute: impl FnOnce() -> V) -> V {
-        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        last.take_if(|(known, _)| *known != key);
-        last.get_or_insert_with(|| (key, compute())).1.clone()
+impl<T> TopicScan<T> {
+    pub(crate) fn image(&self) -> &MetadataImage {
+        &self.image
+    }
+
+    /// Scans the topics that `image` has changed, and the `others`.
+    pub(crate) fn update(
+        &mut self,
+        image: &MetadataImage,
+        mut others: BTreeSet<TopicId>,
+        scan: impl Fn(&TopicImage) -> Vec<T>,
+    ) {
+        if image.end() != self.image.end() {
+            self.found.retain(|id, _| image.topic_by_id(*id).is_some());
+        }
+        others.extend(image.topics_changed_since(&self.image).map(|topic| topic.id));
+        for topic in others.into_iter().filter_map(|id| image.topic_by_id(id)) {
+            match scan(topic) {
+                found if found.is_empty() => self.found.remove(&topic.id),
+                found => self.found.insert(topic.id, found),
+            };
+        }
+        self.image = image.clone();
+    }
+
+    /// In the order of the topics' ids.
+    pub(crate) fn found(&self) -> impl Iterator<Item = &T> {
+        self.found.values().flatten()
     }
 }

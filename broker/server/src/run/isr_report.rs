@@ -9,11 +9,11 @@ use tokio::task::spawn_blocking;
 use tokio::time::{MissedTickBehavior, interval};
 
 use crate::broker::Broker;
-use crate::health::memo::Memo;
+use crate::health::topic_scan::TopicScan;
 use crate::limits::{ISR_REPORT_INTERVAL, LAGGING_TOLD, isr_report_factor};
 use crate::peers::ControlLinks;
 use synod_node::messages::{ControlMessage, IsrReport, LaggingReplica};
-use synod_node::metadata::{BrokerId, MetadataImage};
+use synod_node::metadata::{BrokerId, TopicImage};
 
 /// Tells it until the broker stops. Notes who is lost on the way.
 pub(super) async fn tell(broker: Arc<Broker>, links: ControlLinks) {
@@ -23,7 +23,7 @@ pub(super) async fn tell(broker: Arc<Broker>, links: ControlLinks) {
     });
     let mut timer = interval(ISR_REPORT_INTERVAL);
     timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let last = Arc::new(Memo::default());
+    let mut scan = TopicScan::default();
     loop {
         tokio::select! {
             _ = timer.tick() => {}
@@ -31,48 +31,26 @@ pub(super) async fn tell(broker: Arc<Broker>, links: ControlLinks) {
         }
         broker.absences().look(&broker.image(), Instant::now());
         timer.reset_after(ISR_REPORT_INTERVAL * isr_report_factor(broker.image().brokers().len()));
-        let (looking, last) = (broker.clone(), last.clone());
-        let report = move || {
-            let image = looking.image();
-            last.get((image.end(), looking.directory().change_count()), || look(&looking, &image))
-        };
+        let looking = broker.clone();
+        let looked = spawn_blocking(move || (look(&looking, &mut scan), scan));
         // It fails only if it panics, which then has been told.
-        let Ok(report) = spawn_blocking(report).await else { return };
+        let Ok((report, updated)) = looked.await else { return };
+        scan = updated;
         links.send_all(&ControlMessage::IsrReport(report.clone()));
         broker.isr_reports().note(broker.id(), report);
     }
 }
 
-/// The replicas here that are out of service, and the followers here that lag.
-fn look(broker: &Broker, image: &MetadataImage) -> IsrReport {
-    let me = broker.id();
-    let mut lagging = BTreeMap::<u32, Vec<LaggingReplica>>::new();
-    let directory = broker.directory().all();
+fn look(broker: &Broker, scan: &mut TopicScan<LaggingReplica>) -> IsrReport {
+    let (changed, image) = (broker.directory().take_changed(), broker.image());
     // A leader always counts as in sync, so a single broker has nothing to report.
-    for topic in (!broker.is_alone()).then(|| image.topics_by_id()).into_iter().flatten() {
-        let hosted = directory.get(topic.id).map_or(&[][..], |it| it);
-        for (partition, known) in (0u32..).zip(&topic.partitions) {
-            if !known.replicas.contains(&me) {
-                continue;
-            }
-            let mut note = |BrokerId(node)| {
-                let replica = LaggingReplica { node, topic: topic.id.bytes(), partition };
-                lagging.entry(node).or_default().push(replica);
-            };
-            let view =
-                hosted.binary_search_by_key(&partition, |it| it.0).ok().map(|at| &hosted[at].1);
-            let Some(view) = view.filter(|view| view.is_intact()) else {
-                note(me);
-                continue;
-            };
-            if view.leading_round().is_some() {
-                view.lagging().iter().for_each(|node| note(BrokerId(node.0)));
-            } else if known.leader == me {
-                // It has yet to find out where they are.
-                known.replicas.iter().filter(|it| **it != me).for_each(|it| note(*it));
-            }
-        }
+    if broker.is_alone() {
+        *scan = TopicScan::default();
+    } else {
+        scan.update(&image, changed, |topic| lagging_replicas(broker, topic));
     }
+    let mut lagging = BTreeMap::<u32, Vec<LaggingReplica>>::new();
+    scan.found().for_each(|replica| lagging.entry(replica.node).or_default().push(*replica));
     let (few, many): (Vec<_>, Vec<_>) =
         lagging.into_iter().partition(|(_, replicas)| replicas.len() <= LAGGING_TOLD);
     IsrReport {
@@ -80,4 +58,29 @@ fn look(broker: &Broker, image: &MetadataImage) -> IsrReport {
         lagging: few.into_iter().flat_map(|(_, replicas)| replicas).collect(),
         crowded: many.into_iter().map(|(node, _)| node).collect(),
     }
+}
+
+/// A topic's replicas here that are out of service, and its followers here that lag.
+fn lagging_replicas(broker: &Broker, topic: &TopicImage) -> Vec<LaggingReplica> {
+    let (me, mut lagging) = (broker.id(), Vec::new());
+    for (partition, known) in (0u32..).zip(&topic.partitions) {
+        if !known.replicas.contains(&me) {
+            continue;
+        }
+        let mut note = |BrokerId(node)| {
+            lagging.push(LaggingReplica { node, topic: topic.id.bytes(), partition });
+        };
+        let view = broker.directory().partition(topic.id, partition);
+        let Some(view) = view.filter(|view| view.is_intact()) else {
+            note(me);
+            continue;
+        };
+        if view.leading_round().is_some() {
+            view.lagging().iter().for_each(|node| note(BrokerId(node.0)));
+        } else if known.leader == me {
+            // It has yet to find out where they are.
+            known.replicas.iter().filter(|it| **it != me).for_each(|it| note(*it));
+        }
+    }
+    lagging
 }

@@ -122,7 +122,7 @@ impl Brokers {
 fn idle_replicas_get_no_ticks_and_are_still_probed() {
     let mut brokers = Brokers::new([1, 2, 3]);
     brokers.message_count = 0;
-    let changes = brokers.shards[0].directory.change_count();
+    brokers.shards[0].directory.take_changed();
     for _ in 0..3 * PROBE_TICKS {
         brokers.pass(1);
         assert_eq!(brokers.active_counts(), [0, 0, 0]);
@@ -132,7 +132,7 @@ fn idle_replicas_get_no_ticks_and_are_still_probed() {
         3 * 2 * 2,
         "three probes of two followers, and the responses"
     );
-    assert_eq!(brokers.shards[0].directory.change_count(), changes);
+    assert!(brokers.shards[0].directory.take_changed().is_empty());
 
     brokers.append();
     brokers.pass(1);
@@ -142,11 +142,11 @@ fn idle_replicas_get_no_ticks_and_are_still_probed() {
 #[test]
 fn idle_leader_notices_silent_followers_and_is_idle_again_when_they_are_back() {
     let mut brokers = Brokers::new([1, 2, 3]);
-    let changes = brokers.shards[0].directory.change_count();
+    brokers.shards[0].directory.take_changed();
     brokers.cut = vec![NodeId(3)];
     brokers.pass(IDLE_SILENCE_TICKS + CHECK_QUORUM_TICKS);
     assert_eq!(**brokers.replica(1).view().lagging(), [NodeId(3)]);
-    assert!(brokers.shards[0].directory.change_count() > changes);
+    assert_eq!(brokers.shards[0].directory.take_changed().len(), 1);
     brokers.pass(SETTLING_TICKS);
     assert_eq!(brokers.active_counts(), [1, 0, 0]);
 
