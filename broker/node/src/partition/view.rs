@@ -29,7 +29,7 @@ static NONE_LAGGING: LazyLock<Arc<Vec<NodeId>>> = LazyLock::new(Arc::default);
 #[derive(Debug)]
 pub struct PartitionView {
     key: PartitionKey,
-    shard: usize,
+    shard: u16,
     log: LogView,
     config: ArcSwap<TopicConfig>,
     metrics: Arc<TopicMetrics>,
@@ -70,7 +70,7 @@ impl PartitionView {
         let leading_round = AtomicI64::new(NOT_LEADING);
         PartitionView {
             key,
-            shard,
+            shard: shard.try_into().unwrap_or_else(|_| unreachable!("at most 256 shards")),
             log,
             config: ArcSwap::new(config),
             metrics,
@@ -96,7 +96,7 @@ impl PartitionView {
 
     /// The shard that owns the partition.
     pub fn shard(&self) -> usize {
-        self.shard
+        self.shard.into()
     }
 
     /// The greatest token that this replica took when it last led.
