@@ -2,7 +2,9 @@
 
 use std::process::ExitCode;
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> ExitCode {
-    synod_log::merge_freed_memory_at_once();
     synod_broker::cli::run(std::env::args_os())
 }

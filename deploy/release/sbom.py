@@ -16,6 +16,9 @@ from process import REPOSITORY, expect, run
 
 LICENSE_FILE = re.compile(r"(un)?licen[cs]e|copying|copyright|notice", re.IGNORECASE)
 
+# Crates without a licence file, each with the crate of the same project that has it.
+LICENSED_WITH = {"mimalloc": "libmimalloc-sys"}
+
 
 @dataclass(frozen=True)
 class Component:
@@ -38,14 +41,18 @@ def linked_into(binary: Binary) -> list[Component]:
     tree = run("cargo", "tree", "--package=synod-broker", *options, cwd=REPOSITORY)
     linked = set(re.findall(r"^(\S+) v(\S+)", tree, re.MULTILINE))
     options = ["--locked", "--format-version=1", f"--filter-platform={target}"]
+    packages = json.loads(run("cargo", "metadata", *options, cwd=REPOSITORY))["packages"]
+    directories = {it["name"]: Path(it["manifest_path"]).parent for it in packages}
     crates = []
-    for package in json.loads(run("cargo", "metadata", *options, cwd=REPOSITORY))["packages"]:
+    for package in packages:
         name, version = package["name"], package["version"]
         if package["source"] and (name, version) in linked:
             texts = license_texts(Path(package["manifest_path"]).parent)
             if not texts and package["license"] == "MIT OR Apache-2.0":
                 # Unlike the MIT licence, this text names no author, so any copy of it will do.
                 texts = {"LICENSE-APACHE": (REPOSITORY / "LICENSE").read_text()}
+            if not texts and name in LICENSED_WITH:
+                texts = license_texts(directories[LICENSED_WITH[name]])
             expect(texts and package["license"], f"the crate {name} lacks a licence or its text")
             expression = re.sub(r" */ *", " OR ", package["license"])
             purl = f"pkg:cargo/{name}@{quote(version)}"

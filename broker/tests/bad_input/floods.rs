@@ -157,7 +157,7 @@ fn check_new_clients(connection: &mut Connection) {
 fn start(settings: &[&str]) -> Broker {
     let acls = ["acl.enabled=true", "acl.super_users=User:ANONYMOUS"];
     let args: Vec<&str> = acls.iter().chain(settings).flat_map(|it| ["--set", it]).collect();
-    Broker::start_with(&args)
+    Broker::start_without_reserved_memory(&args)
 }
 
 /// Runs all floods against one broker, each with its count divided by `scale`.

@@ -79,7 +79,7 @@ fn a_server_that_gets_no_thread_is_an_error_to_the_task_that_starts_it() {
 #[test]
 fn a_request_for_which_there_is_no_memory_is_refused() {
     const REQUEST_SIZE: i32 = 100 << 20;
-    let mut broker = Broker::start();
+    let mut broker = Broker::start_without_reserved_memory(&[]);
     let connection = &mut Connection::open(broker.kafka());
     create_topic(connection, "small", 1, &[]);
     let status = format!("/proc/{}/status", broker.id());

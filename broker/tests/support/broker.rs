@@ -41,6 +41,13 @@ struct Launch {
     args: Vec<String>,
     /// The hard limit of its open files, if not that of the tests.
     open_files: Option<u32>,
+    environment: Vec<(&'static str, &'static str)>,
+}
+
+impl Launch {
+    fn with(args: &[&str]) -> Launch {
+        Launch { args: args.iter().map(|arg| String::from(*arg)).collect(), ..Launch::default() }
+    }
 }
 
 /// The addresses in the broker's ready line, each `host:port`.
@@ -75,17 +82,23 @@ impl Broker {
 
     /// As [`Broker::start`], with more arguments for `synod serve`.
     pub(crate) fn start_with(args: &[&str]) -> Broker {
-        let temporary = tempfile::tempdir().expect("a temporary directory");
-        let mut broker = Broker::start_in_with(&temporary.path().join("data"), args);
-        broker._temporary = Some(temporary);
-        broker
+        Broker::start_temporary(Launch::with(args))
     }
 
     /// As [`Broker::start_with`], in a process that may open so many files.
     pub(crate) fn start_with_open_files(open_files: u32, args: &[&str]) -> Broker {
+        Broker::start_temporary(Launch { open_files: Some(open_files), ..Launch::with(args) })
+    }
+
+    /// As [`Broker::start_with`], for a test that lowers a memory limit of the running process. By
+    /// default the allocator has reserved 1 GiB by then, to which the limit would not apply.
+    pub(crate) fn start_without_reserved_memory(args: &[&str]) -> Broker {
+        let environment = vec![("MIMALLOC_ARENA_RESERVE", "32MiB")];
+        Broker::start_temporary(Launch { environment, ..Launch::with(args) })
+    }
+
+    fn start_temporary(launch: Launch) -> Broker {
         let temporary = tempfile::tempdir().expect("a temporary directory");
-        let args = args.iter().map(|arg| String::from(*arg)).collect();
-        let launch = Launch { args, open_files: Some(open_files) };
         let mut broker =
             Broker::launch(&temporary.path().join("data"), launch).unwrap_or_else(|refusal| {
                 panic!("synod did not start: {}\n{}", refusal.status, refusal.stderr)
@@ -127,8 +140,7 @@ impl Broker {
 
     /// Starts a broker that may refuse to start.
     pub(crate) fn try_start(data_dir: &Path, args: &[&str]) -> Result<Broker, Refusal> {
-        let args = args.iter().map(|arg| String::from(*arg)).collect();
-        Broker::launch(data_dir, Launch { args, open_files: None })
+        Broker::launch(data_dir, Launch::with(args))
     }
 
     fn launch(data_dir: &Path, launch: Launch) -> Result<Broker, Refusal> {
@@ -291,7 +303,7 @@ impl Process {
     }
 
     fn spawn(data_dir: &Path, launch: &Launch, stderr: File, path: PathBuf) -> Process {
-        let Launch { args, open_files } = launch;
+        let Launch { args, open_files, environment } = launch;
         let binary = env!("CARGO_BIN_EXE_synod");
         let mut command = Command::new(if open_files.is_some() { "sh" } else { binary });
         if let Some(count) = open_files {
@@ -310,6 +322,7 @@ impl Process {
             command.env_remove(name);
         }
         let child = command
+            .envs(environment.iter().copied())
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(stderr)
