@@ -8,6 +8,7 @@
 
 mod backlog;
 mod client;
+mod link;
 mod majority;
 mod replica;
 mod sink;

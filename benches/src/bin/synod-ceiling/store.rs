@@ -1,10 +1,12 @@
 //! The least that a durable broker does with batches: write them, and sync before it responds.
-//! It adds no checksums, indexes or durability marks, and replicas need no network.
+//! It adds no checksums, indexes or durability marks.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs::{self, File};
-use std::io::{self, IoSlice, Seek, Write};
+use std::io::{self, IoSlice, Read, Seek, SeekFrom, Write};
 use std::net::TcpStream;
+use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{self, Receiver, SyncSender};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -13,6 +15,7 @@ use std::thread;
 use bytes::Bytes;
 use clap::ValueEnum;
 
+use crate::link;
 use crate::majority::Majority;
 use crate::space::Written;
 
@@ -20,12 +23,16 @@ use crate::space::Written;
 const WAL_SIZE: u64 = 32 << 20;
 
 /// Bytes after which a partition's file is synced behind the WAL.
-const BACKGROUND_SYNC_SIZE: usize = 1 << 20;
+const BACKGROUND_SYNC_SIZE: u64 = 1 << 20;
+
+/// Writes behind the WAL are padded to a multiple of at most this, which saves the kernel time.
+const MAX_PADDING_UNIT: u64 = 64 << 10;
+static ZEROS: [u8; MAX_PADDING_UNIT as usize] = [0; _];
 
 /// Most threads that sync the files of one replica.
 const SYNC_THREADS: usize = 8;
 
-/// Requests by which a replica may fall behind.
+/// Requests by which the leader's replica may fall behind.
 const QUEUE_LENGTH: usize = 64;
 
 /// Which files the batches go to.
@@ -41,16 +48,17 @@ pub(crate) enum Layout {
 
 /// What a request changes.
 #[derive(Debug)]
-pub(crate) enum Change {
+pub(crate) enum Change<B = Bytes> {
     /// Batches, each with the number of its partition.
-    Append(Vec<(i32, Bytes)>),
+    Append(Vec<(i32, B)>),
     DeleteAll,
 }
 
 /// Replicas, each with a thread and files of its own.
 #[derive(Debug)]
 pub(crate) struct Store {
-    replicas: Mutex<Vec<SyncSender<Arc<Change>>>>,
+    /// The ways to the leader's replica, and to the followers.
+    replicas: Mutex<(SyncSender<Change>, Vec<TcpStream>)>,
     responses: Arc<Mutex<Responses>>,
 }
 
@@ -66,9 +74,17 @@ struct Replica {
     layout: Layout,
     dir: PathBuf,
     shared: File,
-    /// Each partition's file, and its bytes since the last sync was requested.
-    partitions: BTreeMap<i32, (Arc<File>, usize)>,
+    partitions: BTreeMap<i32, Partition>,
     background: SyncSender<Arc<File>>,
+    change_count: u64,
+}
+
+struct Partition {
+    file: Arc<File>,
+    size: u64,
+    padded_size: u64,
+    /// The size when the last sync was requested.
+    synced_size: u64,
 }
 
 impl Store {
@@ -76,25 +92,33 @@ impl Store {
         let majority = Majority::new(count);
         let responses = Responses { waiting: VecDeque::new(), sent_count: 0, majority };
         let responses = Arc::new(Mutex::new(responses));
-        let mut replicas = Vec::new();
-        for index in 0..count {
-            let replica = Replica::create(layout, dir.join(format!("replica-{index}")))?;
-            let (sender, changes) = mpsc::sync_channel(QUEUE_LENGTH);
-            let responses = responses.clone();
-            spawn(move || replica.run(index, &changes, &responses));
-            replicas.push(sender);
+        let create = |index| Replica::create(layout, dir.join(format!("replica-{index}")));
+        let mut followers = Vec::new();
+        for index in 1..count {
+            let (replica, (leader, follower)) = (create(index)?, link::connect()?);
+            spawn(move || replica.follow(&follower));
+            followers.push(leader.try_clone()?);
+            let (responses, mut synced_count) = (responses.clone(), [0; 8]);
+            spawn(move || {
+                while (&leader).read_exact(&mut synced_count).is_ok() {
+                    lock(&responses).handle_synced(index, u64::from_be_bytes(synced_count));
+                }
+                Ok(())
+            });
         }
-        Ok(Store { replicas: Mutex::new(replicas), responses })
+        let (replica, (sender, changes)) = (create(0)?, mpsc::sync_channel(QUEUE_LENGTH));
+        let own = responses.clone();
+        spawn(move || replica.lead(&changes, &own));
+        Ok(Store { replicas: Mutex::new((sender, followers)), responses })
     }
 
     /// Sends the response once the change, and all before it, are durable on a majority.
     pub(crate) fn submit(&self, change: Change, socket: Arc<TcpStream>, response: Vec<u8>) {
-        let (replicas, change) = (lock(&self.replicas), Arc::new(change));
+        let (own, followers) = &*lock(&self.replicas);
         lock(&self.responses).waiting.push_back((socket, response));
-        for replica in replicas.iter() {
-            // A replica that fails ends the process.
-            let _ = replica.send(change.clone());
-        }
+        // A replica that fails ends the process.
+        let _ = followers.iter().try_for_each(|follower| link::send(follower, &change));
+        let _ = own.send(change);
     }
 }
 
@@ -119,37 +143,54 @@ impl Replica {
         let shared = File::options().write(true).open(path)?;
         let (background, files) = mpsc::sync_channel::<Arc<File>>(QUEUE_LENGTH);
         spawn(move || files.iter().try_for_each(|file| file.sync_data()));
-        Ok(Replica { layout, dir, shared, partitions: BTreeMap::new(), background })
+        Ok(Replica {
+            layout,
+            dir,
+            shared,
+            partitions: BTreeMap::new(),
+            background,
+            change_count: 0,
+        })
     }
 
-    /// Commits all waiting changes together, again and again.
-    fn run(
-        mut self,
-        index: usize,
-        changes: &Receiver<Arc<Change>>,
-        responses: &Mutex<Responses>,
-    ) -> io::Result<()> {
-        let mut count = 0;
+    fn lead(mut self, changes: &Receiver<Change>, responses: &Mutex<Responses>) -> io::Result<()> {
         while let Ok(first) = changes.recv() {
             let group: Vec<_> = [first].into_iter().chain(changes.try_iter()).collect();
-            let mut batches = Vec::new();
-            for change in &group {
-                match &**change {
-                    Change::Append(more) => batches.extend(more),
-                    Change::DeleteAll => self.delete_all()?,
-                }
-            }
-            self.commit(&batches)?;
-            count += group.len() as u64;
-            lock(responses).handle_synced(index, count);
-            if self.layout == Layout::Wal {
-                self.write_to_partitions(&batches)?;
-            }
+            self.apply(&group, |count| {
+                lock(responses).handle_synced(0, count);
+                Ok(())
+            })?;
         }
         Ok(())
     }
 
-    fn commit(&mut self, batches: &[&(i32, Bytes)]) -> io::Result<()> {
+    fn follow(mut self, mut leader: &TcpStream) -> io::Result<()> {
+        link::receive(leader, |group| self.apply(group, |it| leader.write_all(&it.to_be_bytes())))
+    }
+
+    /// Commits changes together, and reports how many are durable by now.
+    fn apply<B: Deref<Target = [u8]>>(
+        &mut self,
+        group: &[Change<B>],
+        report: impl FnOnce(u64) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let mut batches = Vec::new();
+        for change in group {
+            match change {
+                Change::Append(more) => batches.extend(more.iter().map(|(at, it)| (*at, &**it))),
+                Change::DeleteAll => self.delete_all()?,
+            }
+        }
+        self.commit(&batches)?;
+        self.change_count += group.len() as u64;
+        report(self.change_count)?;
+        if self.layout == Layout::Wal {
+            self.write_to_partitions(&batches)?;
+        }
+        Ok(())
+    }
+
+    fn commit(&mut self, batches: &[(i32, &[u8])]) -> io::Result<()> {
         if batches.is_empty() {
             return Ok(());
         }
@@ -158,7 +199,7 @@ impl Replica {
             if self.layout == Layout::Wal && self.shared.stream_position()? + size > WAL_SIZE {
                 self.shared.rewind()?;
             }
-            write_all(&self.shared, batches.iter().map(|(_, batch)| batch))?;
+            write_all(&self.shared, batches.iter().map(|(_, batch)| *batch))?;
             return self.shared.sync_data();
         }
         let files = self.write_to_partitions(batches)?;
@@ -174,21 +215,23 @@ impl Replica {
     }
 
     /// Returns the files that were written to.
-    fn write_to_partitions(&mut self, batches: &[&(i32, Bytes)]) -> io::Result<Vec<Arc<File>>> {
-        let mut files = Vec::new();
-        for partition in batches.iter().map(|(it, _)| *it).collect::<BTreeSet<_>>() {
-            let (file, unsynced_size) = match self.partitions.remove(&partition) {
-                Some(open) => open,
-                None => (Arc::new(File::create(self.dir.join(partition.to_string()))?), 0),
+    fn write_to_partitions(&mut self, batches: &[(i32, &[u8])]) -> io::Result<Vec<Arc<File>>> {
+        let (mut files, has_wal) = (Vec::new(), self.layout == Layout::Wal);
+        for index in batches.iter().map(|(it, _)| *it).collect::<BTreeSet<_>>() {
+            let partition = match self.partitions.entry(index) {
+                Entry::Occupied(open) => open.into_mut(),
+                Entry::Vacant(entry) => {
+                    let file = Arc::new(File::create(self.dir.join(index.to_string()))?);
+                    entry.insert(Partition { file, size: 0, padded_size: 0, synced_size: 0 })
+                }
             };
-            let own = batches.iter().filter(|(it, _)| *it == partition).map(|(_, batch)| batch);
-            let mut unsynced_size = unsynced_size + write_all(&file, own)?;
-            if self.layout == Layout::Wal && unsynced_size >= BACKGROUND_SYNC_SIZE {
-                self.background.send(file.clone()).map_err(io::Error::other)?;
-                unsynced_size = 0;
+            let own = batches.iter().filter(|(it, _)| *it == index).map(|(_, batch)| *batch);
+            partition.append(own, has_wal)?;
+            if has_wal && partition.size - partition.synced_size >= BACKGROUND_SYNC_SIZE {
+                self.background.send(partition.file.clone()).map_err(io::Error::other)?;
+                partition.synced_size = partition.size;
             }
-            files.push(file.clone());
-            self.partitions.insert(partition, (file, unsynced_size));
+            files.push(partition.file.clone());
         }
         Ok(files)
     }
@@ -205,16 +248,36 @@ impl Replica {
     }
 }
 
-/// Writes with as few calls as possible, and returns the number of bytes.
-fn write_all<'a>(mut file: &File, batches: impl Iterator<Item = &'a Bytes>) -> io::Result<usize> {
-    let mut parts: Vec<IoSlice<'_>> = batches.map(|batch| IoSlice::new(batch)).collect();
-    let (mut rest, mut size) = (&mut parts[..], 0);
-    while !rest.is_empty() {
-        let written = file.write_vectored(rest)?;
-        IoSlice::advance_slices(&mut rest, written);
-        size += written;
+impl Partition {
+    fn append<'a>(
+        &mut self,
+        batches: impl Iterator<Item = &'a [u8]> + Clone,
+        pads: bool,
+    ) -> io::Result<()> {
+        let size: u64 = batches.clone().map(|it| it.len() as u64).sum();
+        self.size += size;
+        if !pads || self.size <= self.padded_size {
+            return write_all(&*self.file, batches);
+        }
+        let unit = (4 * size).next_power_of_two().min(MAX_PADDING_UNIT);
+        self.padded_size = self.size.next_multiple_of(unit);
+        write_all(&*self.file, batches.chain([&ZEROS[..(self.padded_size - self.size) as usize]]))?;
+        (&*self.file).seek(SeekFrom::Start(self.size)).map(drop)
     }
-    Ok(size)
+}
+
+/// Writes with as few calls as possible.
+pub(crate) fn write_all<'a>(
+    mut to: impl Write,
+    parts: impl Iterator<Item = &'a [u8]>,
+) -> io::Result<()> {
+    let mut parts: Vec<IoSlice<'_>> = parts.map(IoSlice::new).collect();
+    let mut rest = &mut parts[..];
+    while !rest.is_empty() {
+        let written = to.write_vectored(rest)?;
+        IoSlice::advance_slices(&mut rest, written);
+    }
+    Ok(())
 }
 
 /// Starts a thread whose failure ends the process.
