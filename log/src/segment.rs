@@ -304,7 +304,11 @@ impl Segment {
             return Ok((opened, false));
         }
         // Where nothing is stale, zeros would only have the device write everything twice.
-        if from < self.stale_end.load(Ordering::Acquire) {
+        let stale_end = self.stale_end.load(Ordering::Acquire);
+        if from < stale_end {
+            // The padding of an earlier process needs one sync, and not one for each append.
+            let is_padding = stale_end - from <= MAX_PADDING_UNIT;
+            let target = if is_padding { target.max(stale_end) } else { target };
             let target = target.next_multiple_of(PREPARE_UNIT);
             opened.file.zero(from..target)?;
             self.sync_file(&*opened.file)?;

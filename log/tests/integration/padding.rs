@@ -8,7 +8,7 @@ use synod_log::storage::Storage;
 use synod_log::wal::{Wal, WalOutcome};
 use synod_log::{Log, LogConfig, PartitionKey};
 
-use crate::support::BatchSpec;
+use crate::support::{BatchSpec, open};
 
 #[test]
 fn appends_behind_the_wal_grow_their_segment_in_aligned_pieces() {
@@ -16,8 +16,8 @@ fn appends_behind_the_wal_grow_their_segment_in_aligned_pieces() {
     let storage: Arc<dyn Storage> = Arc::new(disk.clone());
     storage.create_dir(dir).expect("created");
     let config = LogConfig { carry_max_size: 80 << 10, ..LogConfig::default() };
-    let mut log = Log::create(storage.clone(), dir, config).expect("created");
-    let mut wal = Wal::new(storage, Path::new("/carrier"), 0, 1, 4 << 20);
+    let mut log = Log::create(storage.clone(), dir, config.clone()).expect("created");
+    let mut wal = Wal::new(storage.clone(), Path::new("/carrier"), 0, 1, 4 << 20);
     let (mut written, mut sizes) = (Vec::new(), Vec::new());
     for offset in 0..10 {
         let batch = BatchSpec::new(offset, 1).body(vec![7; 15_000]).batch();
@@ -42,4 +42,15 @@ fn appends_behind_the_wal_grow_their_segment_in_aligned_pieces() {
     }
     sizes.dedup();
     assert_eq!(sizes, [15_061, 30_122, 64 << 10, 128 << 10, 192 << 10]);
+
+    // After a restart nobody knows that the padding is zeros. The first append clears all of it.
+    let mark = log.close().expect("closed");
+    let (mut log, _) = open(&storage, dir, &config, mark);
+    let mut append = |offset| {
+        let before = disk.operation_count();
+        log.append(&[BatchSpec::new(offset, 1).body(vec![7; 15_000]).batch()]).expect("appended");
+        disk.operation_count() - before
+    };
+    append(10);
+    assert_eq!([append(11), append(12)], [1, 1], "only the write of the batch");
 }
