@@ -22,6 +22,9 @@ const DAY: Duration = Duration::from_secs(86_400);
 /// How long it waits for another broker to take the vote.
 const HAND_OVER: Duration = Duration::from_secs(10);
 
+/// How long `replace` waits for the controller to notice that a broker has just failed.
+const FAILURE_DETECTION: Duration = Duration::from_secs(5);
+
 /// Moves that are shown to a person.
 const SHOWN_MOVES: usize = 20;
 
@@ -116,14 +119,17 @@ pub(super) async fn run(
     operation: Operation,
 ) -> Result<(), Failure> {
     let admin = args.admin.admin().await?;
-    match operation {
+    let result = match operation {
         Operation::Drain(id) | Operation::Remove(id) => {
             return drain(&admin, &args, id, &operation).await;
         }
-        Operation::Replace(id) => check_copies(&admin, id).await?,
-        _ => {}
-    }
-    let mut outlook = match admin.operate(&operation, args.dry_run).await {
+        Operation::Replace(id) => {
+            check_copies(&admin, id).await?;
+            retry_if_rejected(&admin, &operation, args.dry_run, FAILURE_DETECTION).await
+        }
+        _ => admin.operate(&operation, args.dry_run).await,
+    };
+    let mut outlook = match result {
         Err(error) if is_already_so(&error) => admin.operate(&Operation::Look, true).await?,
         outlook => outlook?,
     };
@@ -186,14 +192,24 @@ async fn drain(
 /// Removes a drained broker once another has its vote. The inner error is the controller's reason
 /// for rejecting that; after the outer one the outcome is unknown.
 async fn remove(admin: &Admin, id: i32) -> Result<Result<Outlook, String>, crate::Error> {
-    let deadline = Deadline::new(HAND_OVER);
+    match retry_if_rejected(admin, &Operation::Remove(id), false, HAND_OVER).await {
+        Err(error) if is_refusal(&error) => Ok(Err(error.to_string())),
+        removed => removed.map(Ok),
+    }
+}
+
+/// Repeats an operation for at most `limit`, while the controller rejects it.
+async fn retry_if_rejected(
+    admin: &Admin,
+    operation: &Operation,
+    dry_run: bool,
+    limit: Duration,
+) -> Result<Outlook, crate::Error> {
+    let deadline = Deadline::new(limit);
     loop {
-        match admin.operate(&Operation::Remove(id), false).await {
-            Err(error) if is_refusal(&error) && deadline.is_over() => {
-                return Ok(Err(error.to_string()));
-            }
-            Err(error) if is_refusal(&error) => deadline.pause().await,
-            removed => return removed.map(Ok),
+        match admin.operate(operation, dry_run).await {
+            Err(error) if is_refusal(&error) && !deadline.is_over() => deadline.pause().await,
+            result => return result,
         }
     }
 }
