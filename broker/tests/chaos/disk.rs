@@ -35,7 +35,6 @@ impl Disk {
         let disk = Disk { directory };
         let image = File::create(disk.image()).expect("an image");
         image.set_len(SIZE).expect("a sparse file");
-        fs::create_dir(disk.path()).expect("a mount point");
         run(Command::new("mkfs.ext4").args(["-q", "-F"]).arg(disk.image()));
         disk.mount();
         disk
@@ -51,6 +50,7 @@ impl Disk {
     }
 
     fn mount(&self) {
+        fs::create_dir(self.path()).expect("a mount point");
         run(Command::new("mount").args(["-o", "loop"]).arg(self.image()).arg(self.path()));
     }
 
@@ -74,6 +74,9 @@ impl Disk {
     /// Brings the power back, after everybody who used the file system has ended.
     pub(crate) fn restore(&self) {
         assert!(self.unmount(), "{} stays busy", self.path().display());
+        // A mount namespace that another test has created meanwhile has a copy of the mount, and
+        // would keep the stopped file system alive. Removing the mount point unmounts all copies.
+        fs::remove_dir(self.path()).expect("an unused mount point");
         self.mount();
     }
 }
