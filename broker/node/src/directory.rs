@@ -19,7 +19,7 @@ pub struct Directory {
     topics: ArcSwap<TopicMap<Hosted>>,
     /// Serialises writers; readers never take it.
     writing: Mutex<()>,
-    /// A topic is added after its change is visible, so whoever takes it out sees the change.
+    /// A topic is added after its change is visible, so `take_changed` misses no change.
     changed: ChangedTopics,
 }
 
