@@ -1,9 +1,9 @@
 //! Reading a log from any thread, beside the writer.
 
 use std::io;
-use std::ops::Range;
+use std::ops::{Deref, DerefMut, Range};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, LazyLock, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, LazyLock, Mutex, PoisonError, RwLock};
 
 use bytes::Bytes;
 
@@ -21,6 +21,7 @@ const CORRUPTION_REPORTS: usize = 16;
 /// Shared by all blank logs.
 static NO_SEGMENTS: LazyLock<Arc<Vec<Arc<Segment>>>> = LazyLock::new(Arc::default);
 static NO_EPOCHS: LazyLock<Arc<EpochHistory>> = LazyLock::new(Arc::default);
+static NO_TRANSACTIONS: LazyLock<Transactions> = LazyLock::new(Transactions::default);
 
 /// What the owner of a log shares with its readers.
 #[derive(Debug)]
@@ -28,7 +29,8 @@ pub(crate) struct Shared {
     /// Ascending; the last one is active. Empty only while a blank log is unloaded.
     segments: RwLock<Arc<Vec<Arc<Segment>>>>,
     epochs: RwLock<Arc<EpochHistory>>,
-    transactions: RwLock<Transactions>,
+    /// Allocated by the first change.
+    transactions: RwLock<Option<Box<Transactions>>>,
     start: AtomicU64,
     /// Counts truncations: what a reader found corrupt may only have been cut meanwhile.
     generation: AtomicU64,
@@ -90,12 +92,12 @@ impl Shared {
         *self.epochs.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(epochs);
     }
 
-    pub(crate) fn transactions(&self) -> RwLockReadGuard<'_, Transactions> {
-        self.transactions.read().unwrap_or_else(PoisonError::into_inner)
+    pub(crate) fn transactions(&self) -> impl Deref<Target = Transactions> {
+        Locked(self.transactions.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    pub(crate) fn transactions_mut(&self) -> RwLockWriteGuard<'_, Transactions> {
-        self.transactions.write().unwrap_or_else(PoisonError::into_inner)
+    pub(crate) fn transactions_mut(&self) -> impl DerefMut<Target = Transactions> {
+        Locked(self.transactions.write().unwrap_or_else(PoisonError::into_inner))
     }
 
     pub(crate) fn start(&self) -> u64 {
@@ -128,6 +130,23 @@ impl Shared {
     /// What readers found corrupt since the last call.
     pub(crate) fn take_corruption(&self) -> Vec<Range<u64>> {
         std::mem::take(&mut *self.corrupted.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+}
+
+/// A lock guard of transactions that may not be allocated yet.
+struct Locked<G>(G);
+
+impl<G: Deref<Target = Option<Box<Transactions>>>> Deref for Locked<G> {
+    type Target = Transactions;
+
+    fn deref(&self) -> &Transactions {
+        self.0.as_deref().unwrap_or(&NO_TRANSACTIONS)
+    }
+}
+
+impl<G: DerefMut<Target = Option<Box<Transactions>>>> DerefMut for Locked<G> {
+    fn deref_mut(&mut self) -> &mut Transactions {
+        self.0.get_or_insert_default()
     }
 }
 
