@@ -29,8 +29,11 @@
 //! vouches for the last frame of the file before it. Nothing of frames with smaller numbers than
 //! the floor counts any more.
 //!
-//! A frame that is written once may be followed by its [parity](super::parity). No field says so: a
-//! reader skips it like any other bytes between two frames.
+//! A frame that is written once may be followed by its [parity](super::parity), and a large frame
+//! by zeros [up to the end of its block](padded_end). No field says so: a reader skips them like
+//! any other bytes between two frames.
+
+use std::ops::Range;
 
 use super::parity::{self, BLOCK_SIZE};
 use crate::journal::{take, take_key, take_u32, take_u64};
@@ -214,7 +217,7 @@ pub(super) struct Summary {
 
 impl Summary {
     /// Bytes that one copy of the frame takes.
-    fn frame_size(&self) -> usize {
+    pub(super) fn frame_size(&self) -> usize {
         frame_size(self.lines.len(), self.size)
     }
 
@@ -268,7 +271,7 @@ impl Summary {
     /// All that are intact anywhere in a range, each with the position of its frame.
     pub(super) fn search(
         file: &[u8],
-        range: std::ops::Range<usize>,
+        range: Range<usize>,
         seal: Seal,
     ) -> impl Iterator<Item = (usize, Summary)> {
         positions(file, range).filter_map(move |at| match Summary::in_front(file, at, seal) {
@@ -288,7 +291,7 @@ impl Summary {
 }
 
 /// Positions where a frame or its tail may begin.
-fn positions(file: &[u8], range: std::ops::Range<usize>) -> impl Iterator<Item = usize> {
+fn positions(file: &[u8], range: Range<usize>) -> impl Iterator<Item = usize> {
     let bytes = file.get(range.clone()).unwrap_or_default();
     let begins = move |at: &usize| bytes[*at..].starts_with(&MARKER[..2]);
     (0..bytes.len()).filter(begins).map(move |at| range.start + at)
@@ -349,6 +352,16 @@ impl<'a> Frame<'a> {
 /// Bytes that a frame takes at most, however its copies lie.
 pub(super) const fn most_size(line_count: usize, batches_size: usize, copies: usize) -> u64 {
     (copies * frame_size(line_count, batches_size) + SECTOR_SIZE) as u64
+}
+
+/// Where the next frame begins after one that takes `range` with its copies and its parity. If that
+/// is the start of a block, the device does not have to write the last block of this one again.
+/// Small frames get no padding, since it would fill the file.
+pub(super) fn padded_end(range: Range<u64>, lines: &[Line]) -> u64 {
+    let size = lines.iter().map(Line::size).sum();
+    let end = range.end.next_multiple_of(BLOCK_SIZE as u64);
+    let fits = end - range.start <= most_size(lines.len(), size, 2);
+    if size >= BLOCK_SIZE && fits { end } else { range.end }
 }
 
 /// Appends all copies of a frame to `out`, which ends at position `at` of the file, and gives the

@@ -4,7 +4,9 @@ use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use super::frame::{FRAMES_START, Frame, Header, HeaderFound, Kind, SECTOR_SIZE, Seal, Summary};
+use super::frame::{
+    FRAMES_START, Frame, Header, HeaderFound, Kind, SECTOR_SIZE, Seal, Summary, padded_end,
+};
 use super::parity::{self, BLOCK_SIZE};
 use super::replay::file_pairs;
 use crate::key::PartitionKey;
@@ -101,6 +103,7 @@ fn scan(path: &Path, bytes: &[u8], seal: Seal, found: &mut Vec<FrameFound>) {
         let has_parity = bytes.get(at..end + BLOCK_SIZE).is_some_and(parity::is_intact);
         let (path, is_last) = (path.to_owned(), false);
         found.push(FrameFound { path, copies, has_parity, is_last, batches, sequence, floor });
-        at = if has_parity { end + BLOCK_SIZE } else { end };
+        let end = if has_parity { end + BLOCK_SIZE } else { end };
+        at = padded_end(at as u64..end as u64, &frame.summary.lines) as usize;
     }
 }

@@ -223,11 +223,13 @@ impl Scan<'_> {
     fn refuse_if_cut(&self, sequence: u64) -> Result<(), WalError> {
         let bytes = &self.file.bytes;
         let is_cut = |at: usize| {
-            Summary::in_front(bytes, at, self.seal)
-                .is_some_and(|torn| torn.sequence == sequence && torn.end(at) > bytes.len())
+            Summary::in_front(bytes, at, self.seal).is_some_and(|torn| {
+                torn.sequence == sequence && at + torn.frame_size() > bytes.len()
+            })
         };
-        // The frame before may have parity.
-        match is_cut(self.at) || is_cut(self.at + BLOCK_SIZE) {
+        // The frame before may have parity, and padding.
+        let ends = [self.at, self.at + BLOCK_SIZE];
+        match ends.into_iter().any(|end| is_cut(end) || is_cut(end.next_multiple_of(BLOCK_SIZE))) {
             true => Err(self.corrupted("the file is truncated")),
             false => Ok(()),
         }

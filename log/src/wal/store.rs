@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use super::frame::{
     FRAMES_START, Header, Kind, Line, Link, MAX_BATCHES_SIZE, MAX_ENTRY_COUNT, Seal, encode_frame,
-    most_size,
+    most_size, padded_end,
 };
 use super::parity::{self, BLOCK_SIZE};
 use super::replay::MAX_FILE_SIZE;
@@ -444,7 +444,7 @@ impl Wal {
         let seal = Seal { salt: self.salt, generation: slot.generation };
         let place = self.place;
         let Place { position, previous, sequence } = place;
-        let capacity = most_size(lines.len(), batches_size, copies) as usize + BLOCK_SIZE;
+        let capacity = most_size(lines.len(), batches_size, copies) as usize + 2 * BLOCK_SIZE;
         let mut bytes = Vec::with_capacity(capacity);
         let begins = position == FRAMES_START;
         if begins {
@@ -463,8 +463,9 @@ impl Wal {
         if has_parity {
             parity::append(&mut bytes, from);
         }
+        let end = padded_end(position..position + (bytes.len() - from) as u64, lines);
         let position = if begins { 0 } else { position };
-        let end = position + bytes.len() as u64;
+        bytes.resize((end - position) as usize, 0);
         self.place = Place { position: end, previous: crc, sequence: sequence + 1 };
         assert!(self.place.position <= slot.prepared_end, "a frame lies in prepared space");
         for line in lines {

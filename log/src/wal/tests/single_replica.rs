@@ -13,11 +13,15 @@ struct Lab {
 impl Lab {
     /// An empty log, and a WAL with prepared space.
     fn new() -> Lab {
+        Lab::with_file_size(MIN_FILE_SIZE)
+    }
+
+    fn with_file_size(size: u64) -> Lab {
         let disk = MemoryStorage::new(0);
         let config = LogConfig { carry_max_size: 8 << 10, ..LogConfig::default() };
         disk.create_dir(Path::new("/log")).expect("a healthy disk");
         let log = Log::create(Arc::new(disk.clone()), Path::new("/log"), config).expect("a log");
-        let wal = Wal::new(Arc::new(disk.clone()), Path::new("/wal"), 0, 1, MIN_FILE_SIZE);
+        let wal = Wal::new(Arc::new(disk.clone()), Path::new("/wal"), 0, 1, size);
         let mut lab = Lab { disk, log, wal };
         let job = lab.append(1);
         lab.wal.add(key(0), job);
@@ -150,6 +154,31 @@ fn file_that_ends_inside_a_frame_behind_parity_is_rejected() {
     let bytes = frames_with_parity(&[BLOCK_SIZE, 3 * BLOCK_SIZE]).bytes;
     let result = read(&[&bytes[..bytes.len() - 2 * BLOCK_SIZE]]);
     assert!(matches!(result, Err(WalError::Damaged { .. })), "{result:?}");
+}
+
+#[test]
+fn frame_after_a_large_one_begins_a_block_and_is_recovered() {
+    let mut lab = Lab::with_file_size(128 << 10);
+    let (mut positions, mut expected_ends) = (Vec::new(), Vec::new());
+    for count in [1, 1, 80, 1, 80, 80] {
+        let job = lab.append(count);
+        let round = lab.round(job);
+        positions.push(round.position as usize);
+        expected_ends.push(lab.log.end());
+        lab.finish(round.run());
+    }
+    let begin_a_block: Vec<bool> = positions.iter().map(|it| it % BLOCK_SIZE == 0).collect();
+    assert_eq!(begin_a_block, [true, false, false, true, false, true], "{positions:?}");
+    let (file, last) = (lab.file(), positions[5]);
+    let expected = read(&[&file]).expect("intact");
+    assert_eq!(ends(&expected, 0), expected_ends);
+    for block in (last..last + 3 * BLOCK_SIZE).step_by(BLOCK_SIZE) {
+        let mut corrupted = file.clone();
+        corrupted[block..][..BLOCK_SIZE].fill(0xa5);
+        assert!(read(&[&corrupted]).expect("repaired") == expected, "block at {block}");
+    }
+    let truncated = read(&[&file[..last + BLOCK_SIZE]]);
+    assert!(matches!(truncated, Err(WalError::Damaged { .. })), "{truncated:?}");
 }
 
 #[test]
