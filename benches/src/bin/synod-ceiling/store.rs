@@ -22,6 +22,9 @@ use crate::space::Written;
 /// Size of the WAL, which is overwritten in a loop.
 const WAL_SIZE: u64 = 32 << 20;
 
+/// Each write to the WAL is padded to a multiple of this, so that no block is written twice.
+const BLOCK_SIZE: u64 = 4096;
+
 /// Bytes after which a partition's file is synced behind the WAL.
 const BACKGROUND_SYNC_SIZE: u64 = 1 << 20;
 
@@ -196,10 +199,16 @@ impl Replica {
         }
         if self.layout != Layout::Partitions {
             let size: u64 = batches.iter().map(|(_, batch)| batch.len() as u64).sum();
-            if self.layout == Layout::Wal && self.shared.stream_position()? + size > WAL_SIZE {
-                self.shared.rewind()?;
+            let mut padding = 0;
+            if self.layout == Layout::Wal {
+                if self.shared.stream_position()? + size > WAL_SIZE {
+                    self.shared.rewind()?;
+                }
+                let end = self.shared.stream_position()? + size;
+                padding = (end.next_multiple_of(BLOCK_SIZE) - end) as usize;
             }
-            write_all(&self.shared, batches.iter().map(|(_, batch)| *batch))?;
+            let batches = batches.iter().map(|(_, batch)| *batch);
+            write_all(&self.shared, batches.chain([&ZEROS[..padding]]))?;
             return self.shared.sync_data();
         }
         let files = self.write_to_partitions(batches)?;
