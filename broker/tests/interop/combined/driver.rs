@@ -13,6 +13,7 @@ use synod_client::admin::Admin;
 use synod_client::cluster::TopicPartition;
 use tempfile::TempDir;
 
+use super::progress::Progress;
 use super::queue::Delivery;
 use super::{PARTITIONS, pace_ms};
 use crate::chaos::cluster::{LOOK_PAUSE, WAIT_TIMEOUT};
@@ -66,15 +67,16 @@ impl Driver {
 
     /// Waits until the pipeline has committed input beyond these offsets.
     pub(super) async fn wait_for_commit(&mut self, admin: &Admin, ends: &[(TopicPartition, i64)]) {
-        let (started, name) = (Instant::now(), self.name());
-        loop {
-            let offsets = admin.group_offsets(name).await.unwrap_or_default();
-            if ends.iter().all(|(at, end)| offsets.get(at).is_some_and(|it| it.offset > *end)) {
-                return;
+        for (at, end) in ends {
+            let mut progress = Progress::new(self.name());
+            while let offsets = admin.group_offsets(self.name()).await.unwrap_or_default()
+                && let offset = offsets.get(at).map_or(0, |it| it.offset)
+                && offset <= *end
+            {
+                self.assert_is_running();
+                progress.check(offset, (at, end));
+                tokio::time::sleep(10 * LOOK_PAUSE).await;
             }
-            self.assert_is_running();
-            assert!(started.elapsed() < WAIT_TIMEOUT, "{name} stays at {offsets:?} of {ends:?}");
-            tokio::time::sleep(10 * LOOK_PAUSE).await;
         }
     }
 

@@ -6,6 +6,7 @@
 mod driver;
 mod faults;
 mod judge;
+mod progress;
 mod queue;
 mod register;
 mod schedule;

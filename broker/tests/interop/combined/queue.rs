@@ -2,7 +2,6 @@
 //! reject every seventh record, and release another seventh once.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Instant;
 
 use bytes::Bytes;
 use serde::Deserialize;
@@ -13,8 +12,9 @@ use synod_client::consumer::ConsumerRecord;
 
 use super::driver::Observed;
 use super::judge::read;
+use super::progress::Progress;
 use super::{INPUT, PARTITIONS};
-use crate::chaos::cluster::{LOOK_PAUSE, TestCluster, WAIT_TIMEOUT};
+use crate::chaos::cluster::{LOOK_PAUSE, TestCluster};
 use crate::support::queues::start_offset;
 
 const GROUP: &str = "workers";
@@ -57,13 +57,13 @@ pub(super) async fn wait_until_finished(
     ends: &[(TopicPartition, i64)],
     mut check: impl FnMut(),
 ) {
-    let started = Instant::now();
     for (at, end) in ends {
+        let mut progress = Progress::new(GROUP);
         while let start = start_offset(admin, GROUP, at).await
             && start <= Some(*end)
         {
             check();
-            assert!(started.elapsed() < WAIT_TIMEOUT, "{GROUP} stays at {start:?} of {at}: {end}");
+            progress.check(start.unwrap_or(0), (at, end));
             tokio::time::sleep(10 * LOOK_PAUSE).await;
         }
     }
