@@ -1,5 +1,6 @@
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
+import java.lang.management.ManagementFactory;
 import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -136,6 +137,8 @@ public final class JavaLoad {
     }
 
     private String load() throws InterruptedException {
+        var compiler = ManagementFactory.getCompilationMXBean();
+        long compiledBefore = compiler.getTotalCompilationTime();
         begin = System.nanoTime() + RAMP_UP;
         end = begin + duration;
         consumers.forEach(Thread::start);
@@ -155,17 +158,20 @@ public final class JavaLoad {
             consumer.join();
             endToEnd.merge(consumer.latency);
         }
+        long compiledMs = compiler.getTotalCompilationTime() - compiledBefore;
         return String.format(
                 Locale.ROOT,
                 "{\"records\": %d, \"megabytes_per_second\": %.3f,"
                         + " \"ack_p50_ms\": %s, \"ack_p99_ms\": %s,"
-                        + " \"end_to_end_p50_ms\": %s, \"end_to_end_p99_ms\": %s}",
+                        + " \"end_to_end_p50_ms\": %s, \"end_to_end_p99_ms\": %s,"
+                        + " \"client_jit_cores\": %.3f}",
                 total,
                 measured * size / 1e6 * SECOND / duration,
                 ack.milliseconds(0.5),
                 ack.milliseconds(0.99),
                 endToEnd.milliseconds(0.5),
-                endToEnd.milliseconds(0.99));
+                endToEnd.milliseconds(0.99),
+                compiledMs * 1e6 / (System.nanoTime() - begin + RAMP_UP));
     }
 
     private void delete() throws Exception {

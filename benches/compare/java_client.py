@@ -7,6 +7,7 @@ C compiler for --sync-delay-us.
 
 import argparse
 import importlib
+import itertools
 import json
 import os
 import signal
@@ -15,6 +16,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections import deque
 from contextlib import ExitStack, suppress
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
@@ -70,6 +72,9 @@ WARM_GAIN = 1.03
 WARM_ROUNDS = 2
 WARM_RUN_SECONDS = 3.0
 
+# The client is warm for a case when its JIT compiler has used less than this share of a core.
+WARM_JIT_CORES = 0.1
+
 SLOW_SYNC_LIBRARY = "slow_sync.so"
 
 # Longest wait for the brokers to remove a deleted topic's files.
@@ -118,9 +123,9 @@ class Client:
         classes = ["-cp", ":".join([*(f"{it}/*" for it in libraries), str(work)])]
         sources = ["-sourcepath", str(HERE), str(HERE / f"{main}.java")]
         subprocess.run(["javac", "-proc:none", *classes, "-d", str(work), *sources], check=True)
-        options = ["-Xmx2g", "-XX:+UseParallelGC", "-Dlog4j2.level=OFF"]
+        heap = ["-Xms2g", "-Xmx2g", "-XX:+AlwaysPreTouch", "-XX:+UseParallelGC"]
         self.process = subprocess.Popen(
-            ["java", *options, *classes, main],
+            ["java", *heap, "-Dlog4j2.level=OFF", *classes, main],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             bufsize=0,
@@ -276,23 +281,35 @@ def warm_kafka(client: Client, system: System, limit: float) -> dict[str, float 
     return {"seconds": time.monotonic() - began, "steady": True}
 
 
-def warm(client: Client, started: list[System], cases: list[str], limit: float) -> dict[str, Any]:
-    """Warms the brokers, and with them the client's JVM. Returns how each Kafka's warm-up ended."""
+def warm_brokers(client: Client, started: list[System], limit: float) -> dict[str, Any]:
+    """Returns how each Kafka's warm-up ended."""
     if limit == 0:
         return {}
     report = {it.name: warm_kafka(client, it, limit) for it in started if it.is_kafka}
-    if not report:
-        # A cold client would slow the first system alone.
-        progress("warming the client")
-        has_consumers = any(CASES[name].consumers for name in cases)
-        for name in ["small-12", "fan-out-12"] if has_consumers else ["small-12"]:
-            client.run(started[0], CASES[name], min(limit, 1.0))
     for system in started:
         if not system.is_kafka and not system.is_bare:
             # A new broker zero-fills its WAL files, once.
             progress(f"warming {system.name}")
             client.run(system, CASES["bulk-12"], min(limit, WARM_RUN_SECONDS))
     return report
+
+
+def warm_client(client: Client, started: list[System], name: str, limit: float) -> bool:
+    """Runs a case on all systems in turn, until the client has compiled the code that it needs.
+
+    Its compiler would otherwise take a core from the first runs. Returns False after `limit`.
+    """
+    deadline, recent = time.monotonic() + limit, deque[float](maxlen=max(3, len(started)))
+    for system in itertools.cycle(started):
+        if time.monotonic() >= deadline:
+            break
+        figures = client.run(system, CASES[name], min(limit, 1.0), sync=False)
+        recent.append(figures["client_jit_cores"] or 0)
+        progress(f"warming the client, {name}: its compiler used {recent[-1]:.2f} cores")
+        if len(recent) == recent.maxlen and statistics.mean(recent) < WARM_JIT_CORES:
+            return True
+    progress(f"warning: the client may not be warm for {name} after {limit:g} s; raise --warm")
+    return False
 
 
 def measure(client: Client, started: list[System], name: str, runs: int, seconds: float) -> None:
@@ -390,7 +407,7 @@ def parse_arguments() -> argparse.Namespace:
     add("--brokers", type=int, choices=(1, 3), default=1, help="set brokers and replicas (1)")
     add("--runs", type=int, default=3, help="take medians of this many runs (3)")
     add("--seconds", type=float, default=4, help="measure this long, after 1 s of ramp-up (4)")
-    add("--warm", type=float, default=180, help="warm each Kafka for at most this many s (180)")
+    add("--warm", type=float, default=180, help="limit each warm-up to this many s (180)")
     add("--sync-delay-us", type=int, default=0, metavar="N", help="make each sync N µs slower")
     add("--dir", type=Path, default=ROOT / "target", help="put the data here (target)")
     add("--json", action="store_true", help="print JSON, with the figures of every run")
@@ -429,9 +446,10 @@ def compare(arguments: argparse.Namespace) -> dict[str, Any]:
         client = Client(stack, "JavaLoad", [jars], work)
         environment = slow_sync_environment(arguments.sync_delay_us, work)
         started = start_systems(stack, arguments, jars, work, environment)
-        warm_up = warm(client, started, arguments.cases, arguments.warm)
-        results = []
+        warm_up = warm_brokers(client, started, arguments.warm)
+        results, is_client_warm = [], {}
         for name in arguments.cases:
+            is_client_warm[name] = warm_client(client, started, name, arguments.warm)
             measure(client, started, name, arguments.runs, arguments.seconds)
             runs = {it.name: it.runs[name] for it in started}
             if arguments.bare and name == "bulk-1":
@@ -447,6 +465,7 @@ def compare(arguments: argparse.Namespace) -> dict[str, Any]:
         "sync_delay_us": arguments.sync_delay_us,
         "cases": {name: asdict(CASES[name]) for name in arguments.cases},
         "warm_up": warm_up,
+        "is_client_warm": is_client_warm,
         "results": results,
     }
 
