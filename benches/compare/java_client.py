@@ -10,6 +10,7 @@ import importlib
 import itertools
 import json
 import os
+import select
 import signal
 import statistics
 import subprocess
@@ -138,11 +139,19 @@ class Client:
         fields = Path(f"/proc/{self.process.pid}/stat").read_text().rsplit(")", 1)[1].split()
         return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
+    def read_line(self, cluster: Cluster) -> bytes:
+        """Empty if the client has exited, or most of the brokers that it waits for."""
+        assert self.process.stdout
+        while not select.select([self.process.stdout], [], [], 1)[0]:
+            if 2 * sum(it.poll() is not None for it in cluster.processes) > len(cluster.processes):
+                return b""
+        return self.process.stdout.readline()
+
     def call(self, system: System, command: str) -> Any:
-        assert self.process.stdin and self.process.stdout
+        assert self.process.stdin
         with suppress(BrokenPipeError):
             self.process.stdin.write(f"{command}\n".encode())
-        while line := self.process.stdout.readline():
+        while line := self.read_line(system.cluster):
             if line.startswith(b"{"):
                 return json.loads(line)
             progress(line.decode(errors="replace").rstrip())
