@@ -150,13 +150,13 @@ impl Consumer {
         let (identity, instance_id) = (self.identity(), self.instance_id());
         self.commits.is_in_flight = true;
         let committer = self.commits.committer.clone();
-        self.in_flight.push(Box::pin(async move {
+        self.in_flight.spawn(async move {
             let done = match committer {
                 Some(committer) => committer.commit_all().await,
                 None => commit_all(coordinator, identity, instance_id, offsets.clone()).await,
             };
             Outcome::Committed(offsets, last, done)
-        }));
+        });
     }
 
     /// A commit of the consumer's own came back. What failed is tried again the next time.

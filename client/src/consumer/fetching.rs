@@ -1,13 +1,12 @@
 //! Fetching ahead: what is asked for, what comes back, and what goes wrong.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::panic::resume_unwind;
 use std::sync::Arc;
 
-use futures_util::future::{BoxFuture, FutureExt, ready};
-use futures_util::stream::StreamExt;
 use synod_wire::ErrorCode;
 use synod_wire::messages::fetch::FetchResponse;
-use tokio::task::yield_now;
+use tokio::task::{JoinError, yield_now};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::divergence::{self, Verdicts};
@@ -83,9 +82,7 @@ impl Consumer {
                 }
             };
             tokio::select! {
-                Some(outcome) = self.in_flight.next(), if !self.in_flight.is_empty() => {
-                    self.handle(outcome)?;
-                }
+                Some(outcome) = self.in_flight.join_next() => self.handle(outcome)?,
                 Some((number, news)) = Membership::news(&mut self.membership) => {
                     self.handle_news(number, news);
                 }
@@ -98,7 +95,7 @@ impl Consumer {
     /// after a newer one.
     pub(super) async fn finish_commit(&mut self) -> Result<(), Error> {
         while self.commits.is_in_flight
-            && let Some(outcome) = self.in_flight.next().await
+            && let Some(outcome) = self.in_flight.join_next().await
         {
             self.handle(outcome)?;
         }
@@ -231,7 +228,7 @@ impl Consumer {
         let given_up = inquiry.given_up();
         self.inquiries.insert(leader, inquiry);
         let channel = self.channel.clone();
-        let mut fetch: BoxFuture<'static, Outcome> = Box::pin(async move {
+        self.in_flight.spawn(async move {
             let mut connection = None;
             let answer = async {
                 let open = connection.insert(channel.broker(leader).await?);
@@ -250,11 +247,6 @@ impl Consumer {
                 Err(Error::broker(code, format!("broker {leader}"), None))
             });
             Outcome::Fetched(leader, asked, answer)
-        });
-        // Nothing is sent before the first poll, and the caller may have records for a while.
-        self.in_flight.push(match (&mut fetch).now_or_never() {
-            Some(outcome) => Box::pin(ready(outcome)),
-            None => fetch,
         });
     }
 
@@ -313,13 +305,16 @@ impl Consumer {
         self.is_refreshing = true;
         self.wants_refresh = false;
         let cluster = self.cluster.clone();
-        self.in_flight.push(Box::pin(async move {
-            Outcome::Refreshed(cluster.refresh_metadata().await.map(drop))
-        }));
+        self.in_flight
+            .spawn(async move { Outcome::Refreshed(cluster.refresh_metadata().await.map(drop)) });
         None
     }
 
-    fn handle(&mut self, outcome: Outcome) -> Result<(), Error> {
+    fn handle(&mut self, outcome: Result<Outcome, JoinError>) -> Result<(), Error> {
+        // A task is cancelled only when its runtime shuts down.
+        let outcome = outcome.map_err(|error| {
+            error.try_into_panic().map_or(Error::Closed, |it| resume_unwind(it))
+        })?;
         let now = Instant::now();
         match outcome {
             Outcome::Refreshed(result) => {
@@ -479,12 +474,12 @@ impl Consumer {
         }
         let (cluster, isolation) = (self.cluster.clone(), self.config.isolation);
         let asked = asked.clone();
-        self.in_flight.push(Box::pin(async move {
+        self.in_flight.spawn(async move {
             let wanted = BTreeMap::from([(asked.partition.clone(), start)]);
             let found = position::resolve(&cluster, &wanted, isolation).await;
             let offset = found.map(|offsets| offsets.into_values().next().unwrap_or(0));
             Outcome::Reset(asked, offset)
-        }));
+        });
         Ok(())
     }
 

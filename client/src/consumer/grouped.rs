@@ -462,11 +462,11 @@ impl Consumer {
         let Some(coordinator) = self.coordinator.clone() else { return };
         let (cluster, isolation) = (self.cluster.clone(), self.config.isolation);
         let reset = self.config.offset_reset;
-        self.in_flight.push(Box::pin(async move {
+        self.in_flight.spawn(async move {
             tokio::time::sleep(pause).await;
             let found = position::committed(&coordinator, &cluster, &new, reset, isolation).await;
             Outcome::Started(new, generation, found)
-        }));
+        });
     }
 
     /// The places are known, or not.

@@ -35,14 +35,13 @@ mod share;
 mod stream;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::stream::FuturesUnordered;
 use synod_wire::Str;
 use synod_wire::batch::Record;
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::backoff::Backoff;
@@ -120,8 +119,6 @@ impl ConsumerRecord {
     }
 }
 
-type Answer = Pin<Box<dyn Future<Output = Outcome> + Send>>;
-
 /// Reads partitions that the caller chooses. Records are fetched ahead, up to the configured size.
 ///
 /// Every future of it may be dropped at any time without losing or repeating a record.
@@ -144,7 +141,9 @@ pub struct Consumer {
     /// Fetched and not read, in the order in which it came.
     ready: VecDeque<Fetched>,
     buffered_size: usize,
-    in_flight: FuturesUnordered<Answer>,
+    /// Requests run as tasks, because they take locks that other users of the cluster need, and the
+    /// application may stop polling at any time.
+    in_flight: JoinSet<Outcome>,
     channel: Channel,
     /// Brokers with a fetch in flight.
     inquiries: BTreeMap<i32, Inquiry>,
@@ -197,7 +196,7 @@ impl Consumer {
             partitions: BTreeMap::new(),
             ready: VecDeque::new(),
             buffered_size: 0,
-            in_flight: FuturesUnordered::new(),
+            in_flight: JoinSet::new(),
             inquiries: BTreeMap::new(),
             sessions: BTreeMap::new(),
             pattern: None,

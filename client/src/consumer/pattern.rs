@@ -68,7 +68,7 @@ impl Consumer {
         }
         pattern.look_at = None;
         let cluster = self.cluster.clone();
-        self.in_flight.push(Box::pin(async move { Outcome::Listed(cluster.all_topics().await) }));
+        self.in_flight.spawn(async move { Outcome::Listed(cluster.all_topics().await) });
         None
     }
 

@@ -17,6 +17,8 @@ use synod_client::wire::messages::list_offsets::{
 use synod_client::wire::{ApiKey, ErrorCode, Records};
 use synod_client::{Compression, Error};
 use synod_log::random::Random;
+use tokio::sync::watch;
+use tokio::time::timeout;
 
 use crate::fake::{Call, Fake, Reply, basics, cluster};
 
@@ -333,4 +335,34 @@ async fn pause_in_turn(config: ConsumerConfig) {
         *next += 1;
     }
     assert_eq!(next, [100, 100]);
+}
+
+#[tokio::test]
+async fn a_consumer_that_is_not_polled_does_not_block_other_users_of_its_cluster() {
+    let (listener, address) = Fake::bind().await;
+    let ((open, gate), (ask, mut asked)) = (watch::channel(false), watch::channel(false));
+    let mut has_fetched = false;
+    let _fake = Fake::run(listener, move |call| match (call.key, basics(call, &[address], &[1])) {
+        (ApiKey::METADATA, Some(Reply::Bytes(bytes))) if has_fetched => {
+            ask.send_replace(true);
+            Reply::Gated(gate.clone(), bytes)
+        }
+        (_, Some(reply)) => reply,
+        (ApiKey::LIST_OFFSETS, None) => list_offsets(call, 0, 0),
+        (_, None) => {
+            has_fetched = true;
+            fetch(call, |_, _| Err(ErrorCode::NOT_LEADER_OR_FOLLOWER))
+        }
+    });
+    let cluster = cluster(address).await;
+    let mut consumer = Consumer::new(cluster.clone(), ConsumerConfig::default()).unwrap();
+    consumer.assign_topic("t", Start::Beginning).await.unwrap();
+    // The application stops polling while the consumer waits for metadata.
+    tokio::select! {
+        record = consumer.next() => panic!("{record:?}"),
+        _ = asked.wait_for(|asked| *asked) => {}
+    }
+    open.send_replace(true);
+    let refreshed = timeout(Duration::from_secs(20), cluster.refresh_topic("t")).await;
+    refreshed.expect("the refresh does not wait for the consumer").unwrap();
 }
