@@ -2,12 +2,16 @@
 
 import hashlib
 import json
+import tempfile
 from collections.abc import Mapping
 from datetime import UTC, datetime
+from os import environ
 from pathlib import Path
 
+import tools
 from binary import Binary
-from files import compress, timestamp, write
+from files import timestamp, write
+from process import run
 
 MEDIA_TYPE = "application/vnd.oci.image"
 
@@ -18,6 +22,16 @@ def digest(content: bytes) -> str:
 
 def blob_path(digest: object) -> str:
     return f"blobs/{str(digest).replace(':', '/')}"
+
+
+def compress(layer: bytes) -> bytes:
+    """With zstd, a layer is a quarter smaller than with gzip."""
+    zstd = tools.debian("zstd", "zstd") / "root/usr/bin/zstd"
+    with tempfile.TemporaryDirectory() as directory:
+        path = Path(directory, "layer")
+        write(path, layer)
+        run(zstd, "--threads=0", path, env={"ZSTD_CLEVEL": environ.get("ZSTD_CLEVEL", "19")})
+        return path.with_suffix(".zst").read_bytes()
 
 
 def write_layout(
@@ -39,7 +53,7 @@ def write_layout(
         "history": [created],
     }
     config = blob("config.v1+json", json.dumps(image).encode())
-    packed = blob("layer.v1.tar+gzip", compress(layer))
+    packed = blob("layer.v1.tar+zstd", compress(layer))
     manifest = {
         "schemaVersion": 2,
         "mediaType": f"{MEDIA_TYPE}.manifest.v1+json",

@@ -10,8 +10,11 @@ fn the_release_artifacts_install_and_serve() {
     let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let mut release = Command::new(repository.join("deploy/release/release.py"));
     release.args(["--binary", env!("CARGO_BIN_EXE_synod"), "--output"]).arg(output.path());
-    // The .rpm needs rpmbuild, and the size limit is for an optimized binary.
-    release.args(["--only", "archive", "deb", "wheel", "image", "--max-image-size", "100"]);
+    // The .rpm needs rpmbuild.
+    release.args(["--only", "archive", "deb", "wheel", "image"]);
+    // With this binary and fast compression, the image is 1.5 times as large as that of a release,
+    // which may have 20 MB.
+    release.args(["--max-image-size", "29"]).env("ZSTD_CLEVEL", "3");
     assert!(release.status().expect("Python 3 is installed").success());
 
     let mut check = Command::new("sha256sum");

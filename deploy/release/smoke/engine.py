@@ -1,10 +1,12 @@
-"""Runs containers of the image without a container engine: umoci unpacks, bubblewrap isolates.
+"""Runs containers of the image without a container engine.
 
+skopeo reads the archive as Podman does, umoci unpacks it, and bubblewrap isolates a container.
 As under Docker, each container has the image's user and variables, a host name, an address on a
 bridge, and a copy of the image's directory for each volume. Its root is always read-only.
 """
 
 import json
+import os
 import shutil
 import socket
 import subprocess
@@ -22,7 +24,19 @@ from smoke.server import Server
 
 
 def programs() -> Path:
-    return tools.debian("containers", "bubblewrap", "umoci") / "root/usr/bin"
+    libraries = ("libassuan0", "libdevmapper1.02.1", "libgpgme11")
+    return tools.debian("containers", "bubblewrap", "skopeo", "umoci", *libraries) / "root/usr/bin"
+
+
+def unpack(archive: Path, bundle: Path) -> None:
+    # umoci reads only layers that are compressed with gzip.
+    copy = ["--insecure-policy", "copy", "--dest-compress-format=gzip", "--dest-compress-level=1"]
+    libraries = os.pathsep.join(map(str, programs().parents[1].glob("**/lib/*-linux-gnu")))
+    source, image = f"oci-archive:{archive}", "converted:image"
+    # The last two variables keep its cache out of /var/lib/containers.
+    env = {"LD_LIBRARY_PATH": libraries, "_CONTAINERS_ROOTLESS_UID": "1", "XDG_DATA_HOME": "."}
+    run(programs() / "skopeo", *copy, source, f"oci:{image}", env=env)
+    run(programs() / "umoci", "unpack", f"--image={image}", bundle)
 
 
 class Engine:
@@ -32,7 +46,7 @@ class Engine:
         layout, bundle = Path("layout"), Path("bundle").resolve()
         layout.mkdir()
         run("tar", "-C", layout, "-xf", archive)
-        run(programs() / "umoci", "unpack", f"--image={layout}:{binary.version}", bundle)
+        unpack(archive, bundle)
         bundle.chmod(0o755)
         self.root = bundle / "rootfs"
         (docker,) = json.loads((layout / "manifest.json").read_text())
