@@ -1,16 +1,14 @@
 //! Runs a client's driver: jobs in, results out, as JSON.
 
-use std::io::{Read, Write};
-use std::process::{Child, Command, Output, Stdio};
+use std::io::Write;
+use std::process::{Child, Command, Stdio};
 use std::thread::{self, JoinHandle};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
 use crate::interop::install;
-
-/// Bound on one run of a driver. It catches a client that waits for ever, nothing else.
-pub(crate) const RUN_TIMEOUT: Duration = Duration::from_secs(240);
+use crate::support::process::{RUN_TIMEOUT, run};
 
 /// The client libraries under test.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -167,46 +165,4 @@ pub(crate) fn java(class_path: &str) -> Command {
         .arg("-Dlog4j2.level=ERROR")
         .args(["-cp", class_path]);
     command
-}
-
-/// Runs a command to its end with the given input; one that takes too long is killed.
-pub(crate) fn run(mut command: Command, input: &[u8], timeout: Duration) -> Output {
-    let mut child = command
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap_or_else(|error| panic!("{command:?}: {error}"));
-    let mut stdin = child.stdin.take().expect("a pipe to the client");
-    let input = input.to_vec();
-    // A client that ends early need not have read everything.
-    let writer = thread::spawn(move || drop(stdin.write_all(&input)));
-    let stdout = collect(child.stdout.take().expect("a pipe from the client"));
-    let stderr = collect(child.stderr.take().expect("a pipe from the client"));
-    let deadline = Instant::now() + timeout;
-    let status = loop {
-        if let Some(status) = child.try_wait().expect("the client can be waited for") {
-            break status;
-        }
-        if Instant::now() > deadline {
-            child.kill().expect("the client can be killed");
-            child.wait().expect("the client can be waited for");
-            let stderr = stderr.join().unwrap_or_default();
-            let text = String::from_utf8_lossy(&stderr);
-            panic!("{command:?} did not end within {timeout:?}\n{text}");
-        }
-        thread::sleep(Duration::from_millis(5));
-    };
-    writer.join().expect("the writing thread");
-    let stdout = stdout.join().expect("the reading thread");
-    let stderr = stderr.join().expect("the reading thread");
-    Output { status, stdout, stderr }
-}
-
-fn collect(mut pipe: impl Read + Send + 'static) -> JoinHandle<Vec<u8>> {
-    thread::spawn(move || {
-        let mut bytes = Vec::new();
-        let _ = pipe.read_to_end(&mut bytes);
-        bytes
-    })
 }

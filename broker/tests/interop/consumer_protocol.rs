@@ -11,10 +11,11 @@ use kafka_protocol::messages::{
 };
 use synod_client::consumer::Assignor;
 
-use crate::interop::client::{self, Client, RUN_TIMEOUT};
+use crate::interop::client::{self, Client};
 use crate::interop::coordinator::Scene;
 use crate::interop::install;
 use crate::interop::members::{Job, Library, Member};
+use crate::support::process::{RUN_TIMEOUT, run};
 use crate::support::wire::{Connection, text};
 
 const BROKER_RESOURCE: i8 = 4;
@@ -45,7 +46,7 @@ fn described_by_kafkas_tool(scene: &Scene) -> String {
     command.arg("org.apache.kafka.tools.consumer.group.ConsumerGroupCommand");
     command.args(["--bootstrap-server", &scene.world.bootstrap(), "--group", &scene.job.group]);
     command.args(["--describe", "--members", "--verbose"]);
-    let output = client::run(command, b"", RUN_TIMEOUT);
+    let output = run(command, b"", RUN_TIMEOUT);
     assert!(output.status.success(), "{output:?}");
     String::from_utf8_lossy(&output.stdout).into_owned()
 }

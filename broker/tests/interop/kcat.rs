@@ -2,10 +2,10 @@
 
 use std::process::Command;
 
-use crate::interop::client::{RUN_TIMEOUT, run};
 use crate::interop::corpus::{Record, base64};
 use crate::interop::{fresh, install};
 use crate::support::broker::Broker;
+use crate::support::process::{RUN_TIMEOUT, run};
 use crate::support::wire::{self, Connection};
 
 /// A command that runs kcat.

@@ -17,11 +17,12 @@ use synod_client::consumer::{Consumer, ConsumerConfig, Start};
 use synod_client::producer::{ProducerConfig, ProducerRecord, TransactionalProducer};
 use tokio::time::timeout;
 
-use crate::interop::client::{Client, RUN_TIMEOUT, run};
+use crate::interop::client::Client;
 use crate::interop::kcat;
 use crate::interop::world::{WAIT_TIMEOUT, World};
 use crate::operations::http::scrape;
 use crate::support::batch::Batch;
+use crate::support::process::{RUN_TIMEOUT, run};
 use crate::support::wire::{
     Connection, create_topic_on, fetch_request, produce_request, text, topic_name,
 };

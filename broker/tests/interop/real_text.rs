@@ -7,11 +7,12 @@ use std::process::Command;
 use crc_fast::{CrcAlgorithm, Digest};
 use serde_json::json;
 
-use crate::interop::client::{Client, RUN_TIMEOUT, run};
+use crate::interop::client::Client;
 use crate::interop::corpus::{Record, base64};
 use crate::interop::{fresh, kcat};
 use crate::support::batch::timestamp;
 use crate::support::broker::Broker;
+use crate::support::process::{RUN_TIMEOUT, run};
 use crate::support::wire::{self, Connection};
 
 /// Folders whose files are read if they are there. A Debian machine has the first.

@@ -17,6 +17,7 @@ pub(crate) mod guarded;
 pub(crate) mod issuer;
 pub(crate) mod metrics;
 pub(crate) mod namespaces;
+pub(crate) mod process;
 pub(crate) mod queues;
 pub(crate) mod random;
 pub(crate) mod requests;
