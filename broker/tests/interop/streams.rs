@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use serde_json::json;
 use synod_client::Cluster;
@@ -11,7 +12,7 @@ use synod_client::consumer::{Consumer, ConsumerConfig, Start};
 use synod_client::producer::{Producer, ProducerConfig, ProducerRecord};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use tokio::time::timeout;
+use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use crate::interop::client::Client;
 use crate::interop::corpus::base64;
@@ -25,6 +26,10 @@ const KEYS: usize = 5;
 
 /// Numbers that have to be answered before the next incident.
 pub(super) const CALM: usize = 200;
+
+/// Least time between two numbers. At full speed, the writer and Apache Kafka would take the CPU
+/// time that the application needs to start.
+const WRITE_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Writes 0, 1, 2 and so on, to the keys in turn, each when the last one is written.
 pub(super) struct Numbers {
@@ -42,7 +47,10 @@ impl Numbers {
         let running = world.runtime.spawn(async move {
             let config = ProducerConfig::default();
             let producer = Producer::new(cluster, config).expect("a producer");
+            let mut pace = interval(WRITE_INTERVAL);
+            pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
             while !*stopped.borrow() {
+                pace.tick().await;
                 let number = counter.fetch_add(1, Ordering::Relaxed);
                 let record = ProducerRecord::new("numbers").key((number % KEYS).to_string());
                 let sent = producer.send(record.value(number.to_string())).await;
