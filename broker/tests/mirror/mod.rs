@@ -5,14 +5,13 @@ mod copying;
 mod faults;
 mod security;
 
-use std::io::Write;
-use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
 use crate::support::broker::Broker;
 use crate::support::cli::{command_at, json};
+use crate::support::process::{RUN_TIMEOUT, run};
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -29,11 +28,8 @@ pub(crate) struct Cli(pub(crate) String);
 impl Cli {
     /// Whether a command succeeds, its output, and its errors.
     pub(crate) fn attempt(&self, line: &str, input: &str) -> (bool, String, String) {
-        let mut command = command_at(&self.0, &line.split_whitespace().collect::<Vec<_>>());
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut child = command.spawn().expect("it runs");
-        child.stdin.take().expect("a pipe").write_all(input.as_bytes()).expect("it reads");
-        let output = child.wait_with_output().expect("it ends");
+        let command = command_at(&self.0, &line.split_whitespace().collect::<Vec<_>>());
+        let output = run(command, input.as_bytes(), RUN_TIMEOUT);
         let [out, errors] =
             [output.stdout, output.stderr].map(|it| String::from_utf8(it).expect("text"));
         (output.status.success(), out, errors)

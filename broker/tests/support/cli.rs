@@ -1,13 +1,13 @@
 //! The `synod` binary's client commands, run against a broker.
 
-use std::io::Write;
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Output};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::SystemTime;
 
 use serde_json::Value;
 
 use super::broker::Broker;
+use super::process::{self, RUN_TIMEOUT};
 
 /// The binary, with no setting from the environment it runs in.
 pub(crate) fn command(broker: &Broker, args: &[&str]) -> Command {
@@ -26,7 +26,7 @@ pub(crate) fn command_at(brokers: &str, args: &[&str]) -> Command {
 }
 
 pub(crate) fn run(broker: &Broker, args: &[&str]) -> Output {
-    command(broker, args).stdin(Stdio::null()).output().expect("the binary runs")
+    process::run(command(broker, args), b"", RUN_TIMEOUT)
 }
 
 /// Standard output of a command that must succeed in silence on standard error.
@@ -49,11 +49,8 @@ pub(crate) fn refused(broker: &Broker, args: &[&str]) -> (i32, String) {
 
 /// Standard output of a command that must succeed with this input.
 pub(crate) fn feed(broker: &Broker, args: &[&str], input: &[u8]) -> String {
-    let mut command = command(broker, args);
-    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it runs");
-    child.stdin.take().expect("a pipe").write_all(input).expect("the command reads");
-    let output = child.wait_with_output().expect("it ends");
-    assert!(output.status.success(), "{args:?}");
+    let output = process::run(command(broker, args), input, RUN_TIMEOUT);
+    assert!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).expect("text")
 }
 
