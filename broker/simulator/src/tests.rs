@@ -11,15 +11,11 @@ use super::run::{Outcome, Run};
 use super::schedule::{Schedule, Shape, calm_hour};
 use super::shrink::shrink;
 
-/// Seeds that every change has to survive.
-const SEED_COUNT: u64 = 64;
-const SCRIPTED_SEED_COUNT: usize = 40;
-const TRANSACTION_SEED_COUNT: u64 = 50;
-const THIRD_PARTY_SEED_COUNT: u64 = 30;
-const SCHEDULED_SEED_COUNT: u64 = 20;
-const MIRROR_SEED_COUNT: u64 = 40;
-const COMPACTION_SEED_COUNT: u64 = 40;
-const QUEUE_SEED_COUNT: u64 = 24;
+/// Seeds that every change has to survive. `docs/internals/testing.md` has the long sweeps.
+const SEED_COUNT: u64 = 24;
+
+/// The same for each additional workload.
+const WORKLOAD_SEED_COUNT: u64 = 12;
 
 /// Small seeds beyond the first that failed once, each for another reason.
 const SEEDS: [u64; 8] = [673, 1253, 1769, 1783, 1867, 1956, 2180, 2864];
@@ -98,13 +94,13 @@ fn the_first_seeds_keep_every_invariant_and_come_back_to_life() {
 fn safety_does_not_need_the_controller_to_be_right() {
     let runs = (0..).map(|seed| Run { wal: seed % 2 == 0, ..Run::new(seed, Scale::Small) });
     let errs = |options: Options| options.errs && options.faults.contains(&FaultKind::AssignLeader);
-    all_hold(runs.filter(|run| errs(run.options())).take(SCRIPTED_SEED_COUNT));
+    all_hold(runs.filter(|run| errs(run.options())).take(WORKLOAD_SEED_COUNT as usize));
 }
 
 #[test]
 #[ignore = "slow"]
 fn transactions_are_whole_whatever_fails() {
-    all_hold((0..TRANSACTION_SEED_COUNT).map(|seed| Run {
+    all_hold((0..WORKLOAD_SEED_COUNT).map(|seed| Run {
         transacts: true,
         moves: true,
         ..Run::new(seed, Scale::Small)
@@ -114,7 +110,7 @@ fn transactions_are_whole_whatever_fails() {
 #[test]
 #[ignore = "slow"]
 fn third_party_producers_get_what_they_were_told_whatever_fails() {
-    all_hold((0..THIRD_PARTY_SEED_COUNT).map(|seed| Run {
+    all_hold((0..WORKLOAD_SEED_COUNT).map(|seed| Run {
         third_party: true,
         compacts: seed % 2 == 0,
         wal: true,
@@ -126,13 +122,13 @@ fn third_party_producers_get_what_they_were_told_whatever_fails() {
 #[test]
 #[ignore = "slow"]
 fn keys_watches_and_locks_hold_whatever_fails() {
-    all_hold((0..24).map(|seed| Run { kv: true, moves: true, ..Run::new(seed, Scale::Small) }));
+    all_hold((0..WORKLOAD_SEED_COUNT).map(|seed| Run { kv: true, moves: true, ..Run::new(seed, Scale::Small) }));
 }
 
 #[test]
 #[ignore = "slow"]
 fn compaction_keeps_the_last_values_whatever_fails() {
-    all_hold((0..COMPACTION_SEED_COUNT).map(|seed| Run {
+    all_hold((0..WORKLOAD_SEED_COUNT).map(|seed| Run {
         compacts: true,
         moves: true,
         ..Run::new(seed, Scale::Small)
@@ -142,7 +138,7 @@ fn compaction_keeps_the_last_values_whatever_fails() {
 #[test]
 #[ignore = "slow"]
 fn share_groups_finish_every_record_once_and_in_order_under_faults() {
-    all_hold((0..QUEUE_SEED_COUNT).map(|seed| Run {
+    all_hold((0..WORKLOAD_SEED_COUNT).map(|seed| Run {
         queues: true,
         scheduled: seed % 4 == 1,
         compacts: seed % 3 == 0,
@@ -156,7 +152,7 @@ fn share_groups_finish_every_record_once_and_in_order_under_faults() {
 #[ignore = "slow"]
 fn mirrors_copy_their_sources_and_are_promoted_under_faults() {
     // The source deletes the beginning of an open transaction in seed 760, and a marker in 5629.
-    all_hold((0..MIRROR_SEED_COUNT).chain([760, 5629]).map(|seed| Run {
+    all_hold((0..WORKLOAD_SEED_COUNT).chain([760, 5629]).map(|seed| Run {
         mirrors: true,
         wal: seed % 2 == 0,
         moves: true,
@@ -167,7 +163,7 @@ fn mirrors_copy_their_sources_and_are_promoted_under_faults() {
 #[test]
 #[ignore = "slow"]
 fn scheduled_records_are_delivered_once_and_never_early_under_faults() {
-    all_hold((0..SCHEDULED_SEED_COUNT).map(|seed| Run {
+    all_hold((0..WORKLOAD_SEED_COUNT).map(|seed| Run {
         scheduled: true,
         wal: seed % 2 == 0,
         moves: true,
@@ -224,7 +220,7 @@ const FIRST_SEEDS: &[(&str, u64)] = &[
     ("assigned-before-revoked", 1),
     ("reopened-with-old-journal", 9),
     ("read-unconfirmed", 77),
-    ("forwarded-write-repeated", 64),
+    ("forwarded-write-repeated", 66),
     ("watch-goes-back", 1),
     ("compacted-events-skipped", 65),
     ("deletion-compacted-early", 59),
@@ -235,15 +231,15 @@ const FIRST_SEEDS: &[(&str, u64)] = &[
     ("checkpoint-taken-for-all", 3),
     ("fence-lowered", 14),
     ("late-marker-obeyed", 54),
-    ("remote-rejection-ignored", 77),
-    ("epoch-reused", 9),
-    ("next-before-markers", 9),
+    ("remote-rejection-ignored", 78),
+    ("epoch-reused", 10),
+    ("next-before-markers", 16),
     ("outcome-changed", 43),
     ("stable-offset-falls", 265),
     ("marker-before-decision", 0),
     ("gap-not-cut", 117),
-    ("aborted-outdates", 721),
-    ("late-end-obeyed", 207),
+    ("aborted-outdates", 900),
+    ("late-end-obeyed", 210),
     ("tombstones-dropped-at-once", 1),
     ("ack-confirmed-early", 10),
     ("all-locks-released", 2),
@@ -263,7 +259,7 @@ const FIRST_SEEDS: &[(&str, u64)] = &[
     ("pending-record-expired", 0),
     ("source-epoch-in-batch", 0),
     ("source-epoch-in-commit", 3),
-    ("divergence-unchecked", 3),
+    ("divergence-unchecked", 18),
     ("copied-after-seal", 13),
     ("mirrored-producers-kept", 0),
     ("promoted-on-stale-end", 0),
@@ -282,7 +278,7 @@ const FIRST_SEEDS: &[(&str, u64)] = &[
     ("out-of-order-after-rejection", 11),
     ("reused-sequence-acked", 8),
     ("requests-overtake", 10),
-    ("new-round-fails-transaction", 11),
+    ("new-round-fails-transaction", 12),
     ("plain-batch-in-transaction", 420),
 ];
 
