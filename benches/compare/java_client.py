@@ -20,6 +20,7 @@ import time
 from collections import deque
 from contextlib import ExitStack, suppress
 from dataclasses import asdict, dataclass, field, replace
+from functools import partial
 from pathlib import Path
 from typing import Any, Protocol, cast
 from unittest import mock
@@ -57,6 +58,9 @@ CASES = {
     "tail-100": Case(100, rate=10_000, producers=2, consumers=1),
     "fan-out-12": Case(12, rate=5_000, consumers=4),
 }
+
+# The flags that add a variant of each build, and their variants in systems.py.
+SYNOD_VARIANTS = {"without-wal": "nowal", "one-shard": "oneshard"}
 
 # The values of --kafka, and their variants in systems.py.
 KAFKA_VARIANTS = {"default": "", "synced": "synced"}
@@ -253,10 +257,10 @@ def start_systems(
             directory = work / str(index)
             cluster = start_cluster(stack, systems.Synod, directory, binary, arguments.brokers)
             started.append(System(name, cluster))
-            if arguments.without_wal:
-                variant = (directory, binary, arguments.brokers, "nowal")
+            for label in arguments.variants:
+                variant = (directory, binary, arguments.brokers, SYNOD_VARIANTS[label])
                 cluster = start_cluster(stack, systems.Synod, *variant)
-                started.append(System(f"{name}-without-wal", cluster))
+                started.append(System(f"{name}-{label}", cluster))
         for mode in arguments.kafka:
             progress(f"starting kafka-{mode}")
             options = (work, jars, arguments.brokers, KAFKA_VARIANTS[mode], None)
@@ -391,7 +395,9 @@ def parse_arguments() -> argparse.Namespace:
         metavar="[NAME=]BINARY",
         help="measure this build; may be repeated",
     )
-    add("--without-wal", action="store_true", help="measure each build with its WAL off too")
+    variant = partial(add, dest="variants", action="append_const", default=[])
+    variant("--without-wal", const="without-wal", help="measure each build with its WAL off too")
+    variant("--one-shard", const="one-shard", help="measure each build with one shard too")
     add(
         "--kafka",
         action="append",

@@ -139,6 +139,8 @@ class Synod(System):
                 command += ["--listen", f"127.0.0.1:{kafka[n]}"]
             if variant == "nowal":
                 command += ["--set", "storage.wal_size=0"]
+            if variant == "oneshard":
+                command += ["--shards", "1"]
             if variant == "rules":
                 command += [f"--set={setting}" for setting in AUTHORIZER]
             if brokers > 1:
