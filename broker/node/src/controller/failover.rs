@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use synod_log::key::PartitionKey;
 
+use super::Census;
 use super::leadership::Leadership;
 use crate::controller::{
     pacing::Pacing,
@@ -37,6 +38,7 @@ pub fn failover(
     connectivity: &Connectivity,
     pacing: &Pacing,
     resignations: &Resignations,
+    census: &mut Census,
 ) -> Vec<MetadataRecord> {
     if !connectivity.is_informed(&image.voters()) {
         // It is this controller that is lost, or was a moment ago. What it sees of the others is
@@ -53,6 +55,7 @@ pub fn failover(
     // The released stay so for ever, and lead nothing as a rule.
     let looks_at_all = connectivity.tick().is_multiple_of(TIMEOUT_TICKS);
     suspects.retain(|broker, _| looks_at_all || !ahead.is_released(*broker));
+    suspects.retain(|broker, _| census.is_leader(image, *broker));
     if suspects.is_empty() && resignations.is_empty() {
         return records;
     }

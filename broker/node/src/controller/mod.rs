@@ -5,6 +5,7 @@
 //! what the items before it made.
 
 mod admission;
+mod census;
 mod compaction;
 mod configs;
 mod create_partitions;
@@ -41,6 +42,7 @@ use crate::metadata::record::LEVEL;
 use crate::metadata::{BrokerId, error::AdminError, image::MetadataImage};
 
 pub use admission::admit;
+pub use census::Census;
 pub use compaction::compact;
 pub use configs::alter_configs;
 pub use create_partitions::create_partitions;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::controller::ControllerContext;
 use crate::controller::plan::{Move, Survey, is_skewed, plan};
-use crate::controller::{begin_moves, choose_voters, relieve, unblock};
+use crate::controller::{Census, begin_moves, choose_voters, relieve, unblock};
 use crate::failure_detection::connectivity::Connectivity;
 use crate::limits::REPLICA_TICK;
 use crate::metadata::cordon::{REBALANCING, flag};
@@ -88,6 +88,7 @@ impl Rebalancer {
         image: &MetadataImage,
         connectivity: &Connectivity,
         context: &ControllerContext,
+        census: &mut Census,
     ) -> Vec<MetadataRecord> {
         if tick < self.look_tick
             || !image.has_level(REPLICAS_LEVEL)
@@ -106,7 +107,9 @@ impl Rebalancer {
         let membership = context.membership(image);
         let is_news = self.planned_end != image.end();
         let mut records = Vec::new();
-        if !self.lost_since.is_empty() || is_news && !membership.released.is_empty() {
+        let lacks_brokers =
+            !self.lost_since.is_empty() || is_news && !membership.released.is_empty();
+        if lacks_brokers && census.has_minority(image) {
             records = unblock(image, connectivity, context, &self.survey);
         }
         let resting = membership.ids().filter(|id| image.is_in_maintenance(*id));

@@ -7,7 +7,7 @@ use super::rebalancer::Rebalancer;
 use crate::controller::pacing::Pacing;
 use crate::controller::request::{Resign, ResignReason, Resigned};
 use crate::controller::{Ask, ControllerContext};
-use crate::controller::{Resignations, failover, should_yield};
+use crate::controller::{Census, Resignations, failover, should_yield};
 use crate::failure_detection::connectivity::Connectivity;
 use crate::metadata::{MetadataImage, MetadataRecord, TopicId};
 use crate::state_log::StateLog;
@@ -21,6 +21,7 @@ pub(super) struct Supervisor {
     tick: u64,
     pacing: Pacing,
     resignations: Resignations,
+    census: Census,
     /// Something may have changed since the last look.
     due: bool,
     pub(super) rebalancer: Rebalancer,
@@ -123,9 +124,10 @@ impl Supervisor {
             let known = image.partition(TopicId::of(*key), key.partition);
             resigned.until_tick > tick && known.is_some_and(|known| resigned.is_of(known))
         });
-        let mut records = failover(image, connectivity, &self.pacing, &self.resignations);
+        let census = &mut self.census;
+        let mut records = failover(image, connectivity, &self.pacing, &self.resignations, census);
         if records.is_empty() {
-            records = self.rebalancer.look(tick, image, connectivity, context);
+            records = self.rebalancer.look(tick, image, connectivity, context, census);
         }
         if records.is_empty() {
             return;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::*;
 use crate::controller::{
-    ASSIGNMENTS_PER_BATCH, Resignations, failover,
+    ASSIGNMENTS_PER_BATCH, Census, Resignations, failover,
     pacing::Pacing,
     request::{ResignReason, Resigned},
     should_yield,
@@ -18,6 +18,7 @@ pub(super) struct Net {
     pub(super) connectivity: Connectivity,
     pacing: Pacing,
     resignations: Resignations,
+    census: Census,
     controller: u32,
     size: u32,
     /// Directed: the second hears nothing of the first.
@@ -39,6 +40,7 @@ impl Net {
             connectivity: Connectivity::new(BrokerId(controller), 10),
             pacing: Pacing::default(),
             resignations: Resignations::new(),
+            census: Census::default(),
             controller,
             size,
             cut: Vec::new(),
@@ -104,7 +106,8 @@ impl Net {
                 self.beat();
             }
             let image = &self.cluster.image;
-            let records = failover(image, &self.connectivity, &self.pacing, &self.resignations);
+            let (pacing, census) = (&self.pacing, &mut self.census);
+            let records = failover(image, &self.connectivity, pacing, &self.resignations, census);
             for record in &records {
                 match record {
                     MetadataRecord::LeaderAssigned { topic, partition, .. } => {
