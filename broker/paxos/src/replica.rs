@@ -297,14 +297,15 @@ impl Replica {
     }
 
     /// Whether a tick has nothing to repeat. Until the next input, the runtime may then leave out
-    /// ticks, as long as it hears from all followers by other means, and has them probed.
-    pub fn is_quiescent(&self) -> bool {
+    /// ticks, as long as it hears from all followers by other means, and has them probed. It may
+    /// name followers that are down, if it resumes the ticks when it hears from one of them.
+    pub fn is_quiescent(&self, is_down: impl Fn(NodeId) -> bool) -> bool {
         let core = &self.core;
         let is_at_rest = !core.has_output() && !core.has_reported && !core.is_learning;
         match &self.proposer {
             Proposer::Idle => is_at_rest,
             Proposer::Phase1(_) => false,
-            Proposer::Phase2(phase) => is_at_rest && phase.is_quiescent(core),
+            Proposer::Phase2(phase) => is_at_rest && phase.is_quiescent(core, is_down),
         }
     }
 

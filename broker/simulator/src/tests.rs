@@ -122,7 +122,11 @@ fn third_party_producers_get_what_they_were_told_whatever_fails() {
 #[test]
 #[ignore = "slow"]
 fn keys_watches_and_locks_hold_whatever_fails() {
-    all_hold((0..WORKLOAD_SEED_COUNT).map(|seed| Run { kv: true, moves: true, ..Run::new(seed, Scale::Small) }));
+    all_hold((0..WORKLOAD_SEED_COUNT).map(|seed| Run {
+        kv: true,
+        moves: true,
+        ..Run::new(seed, Scale::Small)
+    }));
 }
 
 #[test]

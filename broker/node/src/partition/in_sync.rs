@@ -105,6 +105,12 @@ impl InSync {
         self.followers.iter().filter(lags).map(|follower| follower.node)
     }
 
+    /// Whether a follower has been silent for so long that more ticks change nothing about it.
+    pub(super) fn is_down(&self, node: NodeId) -> bool {
+        let is_down = |it: &Follower| !it.in_contact && it.behind_ticks >= IN_SYNC_LAG_TICKS;
+        self.followers.iter().any(|follower| follower.node == node && is_down(follower))
+    }
+
     /// For how many ticks a follower has kept up without a break.
     pub(super) fn caught_up_ticks(&self, node: NodeId) -> u32 {
         let known = self.followers.iter().find(|follower| follower.node == node);

@@ -67,9 +67,9 @@ impl Partition {
         self.leader_assignment = None;
     }
 
-    /// Says whether the preferred leader is assigned, and the replicas are not being changed.
-    pub fn set_is_in_place(&mut self, is_in_place: bool) {
-        self.is_in_place = is_in_place;
+    /// Names the preferred leader. There is none while the replicas are being changed.
+    pub fn set_preferred_leader(&mut self, node: Option<NodeId>) {
+        self.preferred_leader = node;
     }
 
     /// The other replicas, if this one is assigned to lead.
@@ -77,13 +77,21 @@ impl Partition {
         self.leader_assignment.as_ref().map_or(&[], |it| &it.peers)
     }
 
+    /// Whether this leader no longer expects anything of a follower until its broker is heard from.
+    pub fn is_follower_down(&self, follower: NodeId) -> bool {
+        self.in_sync.is_down(follower)
+    }
+
     /// Whether it does what it is assigned to do, and has nothing to request of the controller.
     pub(super) fn is_role_settled(&self) -> bool {
         let Some(assignment) = &self.leader_assignment else {
             return self.replica.role() == Role::Follower;
         };
-        let are_in_sync = || self.is_in_place && self.in_sync.lagging().next().is_none();
-        self.is_ready() && !assignment.stale && (assignment.peers.is_empty() || are_in_sync())
+        let is_down = |node| self.in_sync.is_down(node);
+        let stays_leader =
+            self.preferred_leader.is_some_and(|it| it == self.replica.node() || is_down(it));
+        let are_settled = stays_leader && self.in_sync.lagging().all(is_down);
+        self.is_ready() && !assignment.stale && (assignment.peers.is_empty() || are_settled)
     }
 
     pub(super) fn age_leader_assignment(&mut self, ticks: u32) {

@@ -46,10 +46,11 @@ impl Partition {
         self.durability.marks = marks;
     }
 
-    /// Whether it needs no ticks while its [followers](Partition::followers) are heard from: it
-    /// has no fault, nothing is in flight, and it follows, or leads followers that have everything.
+    /// Whether it needs no ticks until one of its [followers](Partition::followers) falls silent or
+    /// returns: it has no fault, nothing is in flight, and it follows, or leads followers that have
+    /// everything or [are down](Partition::is_follower_down).
     pub fn is_idle(&self) -> bool {
-        self.replica.is_quiescent()
+        self.replica.is_quiescent(|follower| self.is_follower_down(follower))
             && self.is_role_settled()
             && self.ended.is_none()
             && self.fault().is_none()

@@ -152,8 +152,8 @@ pub struct Partition {
     missed_retention: bool,
     /// So was a probe of its followers.
     missed_probe: bool,
-    /// Its preferred leader is assigned, and its replicas are not being changed.
-    is_in_place: bool,
+    /// `None` while its replicas are being changed.
+    preferred_leader: Option<NodeId>,
 }
 
 impl Partition {
@@ -200,7 +200,7 @@ impl Partition {
             ticks: 0,
             missed_retention: false,
             missed_probe: false,
-            is_in_place: false,
+            preferred_leader: None,
             log: log.into(),
             replica,
             view,

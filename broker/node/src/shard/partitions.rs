@@ -3,7 +3,7 @@
 //! Ticks and periodic checks look at the *active* replicas only. A replica that [is
 //! idle](Partition::is_idle) is set aside after a check, and frees what memory it can. It becomes
 //! active again as soon as it is borrowed for a change, when it is its turn to be checked, or when
-//! the broker of one of its followers falls silent.
+//! the broker of one of its followers falls silent or returns.
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
@@ -33,12 +33,14 @@ pub(super) struct Partitions {
 struct Contacts(BTreeMap<NodeId, u32>);
 
 impl Contacts {
-    fn has_followers_of(&self, partition: &Partition) -> bool {
-        partition.followers().iter().all(|it| self.0.contains_key(it))
+    /// Whether a leader takes exactly those followers to be down whose brokers are silent.
+    fn agree_with(&self, partition: &Partition) -> bool {
+        let agree = |it: &NodeId| self.0.contains_key(it) != partition.is_follower_down(*it);
+        partition.followers().iter().all(agree)
     }
 
     fn may_set_aside(&self, partition: &Partition) -> bool {
-        partition.is_idle() && self.has_followers_of(partition)
+        partition.is_idle() && self.agree_with(partition)
     }
 }
 
@@ -113,13 +115,13 @@ impl Partitions {
     pub(super) fn note_tick(&mut self, heard: impl Iterator<Item = NodeId>) {
         self.counts.ticks += 1;
         let contacts = &mut self.contacts.0;
+        let before = contacts.len();
         contacts.values_mut().for_each(|ticks| *ticks += 1);
         contacts.extend(heard.map(|node| (node, 0)));
         let count = contacts.len();
         contacts.retain(|_, ticks| *ticks < IDLE_SILENCE_TICKS);
-        if contacts.len() < count {
-            let affected =
-                self.idle.iter().filter(|(_, it)| !self.contacts.has_followers_of(&it.0));
+        if before < count || contacts.len() < count {
+            let affected = self.idle.iter().filter(|(_, it)| !self.contacts.agree_with(&it.0));
             for key in affected.map(|(key, _)| *key).collect::<Vec<_>>() {
                 self.activate(&key);
             }

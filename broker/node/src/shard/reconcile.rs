@@ -366,7 +366,8 @@ impl Shard {
         let me = self.place.broker;
         let Some(partition) = self.partitions.activate(&key) else { return Ok(()) };
         partition.set_has_absent(image.absent.is_some());
-        partition.set_is_in_place(image.replicas.first() == Some(&me) && image.change.is_none());
+        let preferred = image.replicas.first().filter(|_| image.change.is_none());
+        partition.set_preferred_leader(preferred.map(|it| NodeId(it.0)));
         partition.set_own_start(image.mirror.as_ref().and_then(|it| it.own_start()).unwrap_or(0));
         if image.is_only_on(me) {
             partition.handle_last_copy();

@@ -333,8 +333,8 @@ impl Phase2 {
         }
     }
 
-    /// Whether all is decided, and every follower has it all and was told so.
-    pub(crate) fn is_quiescent(&self, core: &Core) -> bool {
+    /// Whether all is decided, and every follower that is not down has it all and was told so.
+    pub(crate) fn is_quiescent(&self, core: &Core, is_down: impl Fn(NodeId) -> bool) -> bool {
         let end = core.log.end();
         let has_all = |it: &Progress| {
             (it.match_end, it.next, it.told_decided_end) == (Some(end), end, end)
@@ -346,7 +346,7 @@ impl Phase2 {
             && core.log.decided_end() == end
             && self.deleted_end == core.deleted_end
             && self.confirmed(core) == self.asked
-            && self.followers.values().all(has_all)
+            && self.followers.iter().all(|(node, progress)| has_all(progress) || is_down(*node))
     }
 
     pub(crate) fn check(&self, core: &Core) {

@@ -4,7 +4,8 @@ use super::*;
 use crate::controller::Ask;
 use crate::controller::request::ResignReason;
 use crate::limits::{
-    CHECK_QUORUM_TICKS, DATA_TICKS, IDLE_SILENCE_TICKS, PROBE_TICKS, REPLICA_TICK,
+    CHECK_QUORUM_TICKS, DATA_TICKS, IDLE_SILENCE_TICKS, IN_SYNC_LAG_TICKS, NOMINATION_TICKS,
+    PROBE_TICKS, REPLICA_TICK,
 };
 use crate::partition::lone::plain;
 use crate::partition::{Acks, AppendItem, AppendReply, AppendRequest};
@@ -13,6 +14,10 @@ const FIRST: PartitionKey = PartitionKey { partition: 0, ..KEY };
 
 /// Ticks of a replica after which the maintenance has set it aside if it is idle.
 const SETTLING_TICKS: u32 = 20;
+
+/// The same for a leader, from when one of its followers falls silent.
+const DOWN_TICKS: u32 =
+    IDLE_SILENCE_TICKS + CHECK_QUORUM_TICKS + IN_SYNC_LAG_TICKS + SETTLING_TICKS;
 
 struct Brokers {
     shards: Vec<Shard>,
@@ -187,5 +192,54 @@ fn leader_that_is_not_preferred_stays_active_to_return_its_partition() {
     let mut brokers = Brokers::new([2, 1, 3]);
     brokers.pass(SETTLING_TICKS);
     assert_eq!(brokers.active_counts(), [1, 0, 0]);
+    assert!(brokers.requests.iter().any(|ask| matches!(ask, Ask::ReturnLeadership(_))));
+}
+
+#[test]
+fn leader_is_idle_while_a_follower_is_down_and_refills_it_as_soon_as_it_returns() {
+    let mut brokers = Brokers::new([1, 2, 3]);
+    brokers.cut = vec![NodeId(3)];
+    brokers.append();
+    brokers.pass(DOWN_TICKS);
+    for _ in 0..PROBE_TICKS {
+        brokers.pass(1);
+        assert_eq!(brokers.active_counts(), [0, 0, 0]);
+    }
+    assert_eq!(**brokers.replica(1).view().lagging(), [NodeId(3)]);
+    brokers.append();
+    brokers.pass(SETTLING_TICKS);
+    assert_eq!(brokers.active_counts(), [0, 0, 0]);
+
+    brokers.cut.clear();
+    brokers.pass(1);
+    assert_eq!(brokers.active_counts()[0], 1);
+    brokers.pass(PROBE_TICKS + SETTLING_TICKS);
+    assert_eq!(brokers.replica(3).decided_end(), 3);
+    assert!(brokers.replica(1).view().lagging().is_empty());
+    assert_eq!(brokers.active_counts(), [0, 0, 0]);
+}
+
+#[test]
+fn idle_leader_resigns_when_the_second_follower_falls_silent_too() {
+    let mut brokers = Brokers::new([1, 2, 3]);
+    brokers.cut = vec![NodeId(3)];
+    brokers.pass(DOWN_TICKS);
+    assert_eq!(brokers.active_counts(), [0, 0, 0]);
+    brokers.cut.push(NodeId(2));
+    brokers.pass(IDLE_SILENCE_TICKS + CHECK_QUORUM_TICKS);
+    assert!(brokers.requests.iter().any(|ask| matches!(ask, Ask::Resign(_))));
+    brokers.pass(DOWN_TICKS);
+    assert_eq!(brokers.active_counts(), [1, 0, 0]);
+}
+
+#[test]
+fn leader_is_idle_while_the_preferred_one_is_down_and_returns_its_partition_afterwards() {
+    let mut brokers = Brokers::new([2, 1, 3]);
+    brokers.cut = vec![NodeId(2)];
+    brokers.pass(DOWN_TICKS);
+    assert_eq!(brokers.active_counts(), [0, 0, 0]);
+    brokers.requests.clear();
+    brokers.cut.clear();
+    brokers.pass(NOMINATION_TICKS + SETTLING_TICKS);
     assert!(brokers.requests.iter().any(|ask| matches!(ask, Ask::ReturnLeadership(_))));
 }
