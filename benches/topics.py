@@ -44,9 +44,13 @@ PROBE_PARTITIONS = max(8, 2 * (os.cpu_count() or 1))
 # Work that a broker does this long after its last response still counts for a change.
 TRAILING_SECONDS = 0.25
 
+# After this time, leaders are idle again although one of their followers is down.
+DOWN_SECONDS = 20
+
 ROWS = {
     "fill_seconds": "creating all topics, s",
     "idle_cpu_percent": "idle CPU, % of a core",
+    "down_cpu_percent": "idle CPU with one broker down, % of a core",
     "resident_kib_per_partition": "resident memory per partition, KiB",
     "create_topic_cpu_ms": "CPU to create a topic, ms",
     "delete_topic_cpu_ms": "CPU to delete a topic, ms",
@@ -321,6 +325,12 @@ class Benchmark:
         time.sleep(self.arguments.settle)
         self.figures["after_startup_cpu_seconds"] = self.cpu_seconds() - cpu
 
+    def kill_broker(self) -> None:
+        self.progress("killing a broker")
+        self.cluster.running.pop(self.arguments.brokers).kill()
+        time.sleep(DOWN_SECONDS)
+        self.figures["down_cpu_percent"] = self.idle_cores() * 100
+
     def run(self) -> dict[str, float]:
         count, idle = self.arguments.changes, self.fill()
         self.progress("creating and deleting topics")
@@ -336,6 +346,8 @@ class Benchmark:
         self.progress("creating ACLs")
         apply(self.admin.create_acls, numbered("acl", len(self.topics)), FILL_SIZE)
         self.changes({"create_acl": self.admin.create_acls}, count, 1, self.idle_cores())
+        if self.arguments.brokers >= 3:
+            self.kill_broker()
         return self.figures
 
 
