@@ -10,7 +10,6 @@ use serde_json::{Value, json};
 use synod_broker::demo::port::Port;
 use synod_client::cluster::TopicPartition;
 use synod_client::consumer::{Consumer, ConsumerConfig, Start};
-use tokio::time::timeout;
 
 use crate::interop::program::Program;
 use crate::interop::world::{WAIT_TIMEOUT, World};
@@ -112,17 +111,14 @@ impl Pipeline {
 
     /// Reads so many more lines from the topic; each has to come once, in order.
     fn read(&mut self, count: usize) {
-        let end = self.read + count;
-        let reading = async {
-            while self.read < end {
-                let record = self.reader.next().await.expect("a record");
-                let line = String::from_utf8_lossy(record.value.as_deref().unwrap_or_default());
-                assert_eq!(line.parse(), Ok(self.read), "offset {}", record.offset);
-                self.read += 1;
-            }
-        };
-        let read = self.world.runtime.block_on(async { timeout(WAIT_TIMEOUT, reading).await });
-        assert!(read.is_ok(), "line {} of {} does not come", self.read, self.written);
+        for _ in 0..count {
+            let Some(record) = self.world.next_record(&mut self.reader) else {
+                panic!("line {} of {} does not come", self.read, self.written);
+            };
+            let line = String::from_utf8_lossy(record.value.as_deref().unwrap_or_default());
+            assert_eq!(line.parse(), Ok(self.read), "offset {}", record.offset);
+            self.read += 1;
+        }
     }
 
     /// Reads everything that was written.
@@ -200,6 +196,7 @@ fn kafka_connect_copies_exactly_once_whoever_dies() {
         pipeline.take(&line);
     }
     let worker = pipeline.work("");
+    pipeline.follow(&worker, |_, line| line.contains(STARTED));
     pipeline.read_all();
     pipeline.write();
     pipeline.read(CALM);

@@ -12,13 +12,13 @@ use synod_client::consumer::{Consumer, ConsumerConfig, Start};
 use synod_client::producer::{Producer, ProducerConfig, ProducerRecord};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use tokio::time::{MissedTickBehavior, interval, timeout};
+use tokio::time::{MissedTickBehavior, interval};
 
 use crate::interop::client::Client;
 use crate::interop::corpus::base64;
 use crate::interop::install;
 use crate::interop::program::Program;
-use crate::interop::world::{WAIT_TIMEOUT, World};
+use crate::interop::world::World;
 
 pub(super) const PARTITIONS: i32 = 2;
 
@@ -99,19 +99,17 @@ impl Answers {
 
     /// Reads on until the first `count` numbers are answered.
     pub(super) fn read(&mut self, world: &World, count: usize) {
-        let reading = async {
-            while self.next.iter().any(|next| *next < count) {
-                let record = self.reader.next().await.expect("a record");
-                let [key, value] = [&record.key, &record.value]
-                    .map(|text| String::from_utf8_lossy(text.as_deref().unwrap_or_default()));
-                let next = self.next.iter_mut().find(|next| answer(**next).0 == key);
-                let next = next.expect("a known key");
-                assert_eq!(value, answer(*next).1, "{key}, offset {}", record.offset);
-                *next += KEYS;
-            }
-        };
-        let read = world.runtime.block_on(async { timeout(WAIT_TIMEOUT, reading).await });
-        assert!(read.is_ok(), "{count} numbers are to be answered; the next are {:?}", self.next);
+        while self.next.iter().any(|next| *next < count) {
+            let Some(record) = world.next_record(&mut self.reader) else {
+                panic!("{count} numbers are to be answered; the next are {:?}", self.next);
+            };
+            let [key, value] = [&record.key, &record.value]
+                .map(|text| String::from_utf8_lossy(text.as_deref().unwrap_or_default()));
+            let next = self.next.iter_mut().find(|next| answer(**next).0 == key);
+            let next = next.expect("a known key");
+            assert_eq!(value, answer(*next).1, "{key}, offset {}", record.offset);
+            *next += KEYS;
+        }
     }
 }
 

@@ -5,9 +5,11 @@ use std::time::{Duration, Instant};
 use synod_broker::demo::brokers::Brokers;
 use synod_client::admin::{Admin, NewTopic};
 use synod_client::cluster::{Isolation, OffsetSpec, TopicPartition};
+use synod_client::consumer::{Consumer, ConsumerRecord};
 use synod_client::{ClientConfig, Cluster};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
+use tokio::time::timeout;
 
 use crate::support::cluster::start_three;
 
@@ -61,6 +63,12 @@ impl World {
         let answer = cluster.list_offsets(asked, OffsetSpec::End, Isolation::ReadUncommitted);
         let answer = self.runtime.block_on(answer).into_values().next().expect("an answer");
         answer.ok().flatten().map_or(0, |found| found.offset)
+    }
+
+    /// A consumer's next record, unless none arrives within the timeout.
+    pub(crate) fn next_record(&self, consumer: &mut Consumer) -> Option<ConsumerRecord> {
+        let next = self.runtime.block_on(async { timeout(WAIT_TIMEOUT, consumer.next()).await });
+        next.ok().map(|record| record.expect("a record"))
     }
 
     /// The leader of a topic's first partition.
