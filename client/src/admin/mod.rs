@@ -76,7 +76,8 @@ pub use users::User;
 ///
 /// Operations that only read are retried for the whole operation time-out. Those that change
 /// something are retried only while it is certain that they did nothing: after an
-/// [`Error::Timeout`] or [`Error::Disconnected`] look first what happened.
+/// [`Error::Timeout`] or [`Error::Disconnected`] look first what happened. Reads that follow a
+/// change go to the broker that acknowledged it, so they show the change.
 ///
 /// ```no_run
 /// use synod_client::admin::{Admin, NewTopic};
@@ -125,6 +126,7 @@ impl Admin {
                     reason: "the broker is not responding and has left the cluster".into(),
                 }),
             };
+            self.cluster.prefer_controller();
             match answer {
                 Ok(response) => {
                     check(&response)?;

@@ -34,10 +34,13 @@ pub struct AdminArgs {
 impl AdminArgs {
     /// Finds the cluster.
     pub(super) async fn admin(&self) -> Result<Admin, Failure> {
-        match self.connected.clone().or_else(super::embedded::admin) {
-            Some(admin) => Ok(admin),
-            None => Ok(Admin::new(self.access.cluster(&self.connect).await?)),
-        }
+        let admin = match self.connected.clone().or_else(super::embedded::admin) {
+            Some(admin) => admin,
+            None => Admin::new(self.access.cluster(&self.connect).await?),
+        };
+        // The previous command may have changed something over another connection.
+        admin.cluster().prefer_controller();
+        Ok(admin)
     }
 
     /// Prints a result: as JSON if that is asked for, else as `plain` does.

@@ -47,21 +47,43 @@ impl Cluster {
     /// # Errors
     /// [`Error::NoBroker`] with every address's reason.
     pub async fn any_broker(&self) -> Result<Connection, Error> {
-        self.race(|connection| async { Ok(connection) }).await
+        self.race(None, |connection| async { Ok(connection) }).await
+    }
+
+    /// For the length of the request timeout, questions go to the controller first: other brokers
+    /// learn of a change after it is acknowledged. The preference ends because a former controller
+    /// that is cut off from the cluster still names itself.
+    pub(crate) fn prefer_controller(&self) {
+        self.state().controller_preferred_at = Some(Instant::now());
     }
 
     /// Sends a question to any broker. When one keeps silent, another is asked as well, and the
     /// first answer counts: a broker that hangs costs a moment and no more.
     pub(crate) async fn ask_any<R: Request>(&self, request: &R) -> Result<R::Response, Error> {
-        self.race(|connection| async move { connection.send(request).await }).await
+        let since = self.state().controller_preferred_at;
+        let is_preferred = since.is_some_and(|it| it.elapsed() < self.inner.config.request_timeout);
+        self.ask_first(self.metadata().controller().filter(|_| is_preferred), request).await
+    }
+
+    /// Like [`Cluster::ask_any`], but starts with the broker `first`, or with a random one.
+    pub(super) async fn ask_first<R: Request>(
+        &self,
+        first: Option<i32>,
+        request: &R,
+    ) -> Result<R::Response, Error> {
+        self.race(first, |connection| async move { connection.send(request).await }).await
     }
 
     /// Tries one way after the other, the next as soon as one fails or keeps silent for a while.
-    async fn race<T, F>(&self, attempt: impl Fn(Connection) -> F) -> Result<T, Error>
+    async fn race<T, F>(
+        &self,
+        first: Option<i32>,
+        attempt: impl Fn(Connection) -> F,
+    ) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
     {
-        let mut ways = self.ways().into_iter().peekable();
+        let mut ways = self.ways(first).into_iter().peekable();
         let mut attempts = FuturesUnordered::new();
         let mut failures: Vec<Error> = Vec::new();
         loop {
@@ -116,9 +138,10 @@ impl Cluster {
         attempt(connection).await
     }
 
-    /// Known brokers from a random one on, so that no single one's picture of the cluster is asked
-    /// for ever; then the bootstrap addresses likewise; what lately kept silent comes last.
-    fn ways(&self) -> Vec<Way> {
+    /// `first`; then known brokers from a random one on, so that no single one's picture of the
+    /// cluster is asked for ever; then the bootstrap addresses likewise. What lately kept silent
+    /// comes last.
+    fn ways(&self, first: Option<i32>) -> Vec<Way> {
         let suspect_after = self.inner.config.suspect_after;
         let (silent, open): (Vec<_>, Vec<_>) =
             self.open_connections().into_iter().partition(|(_, connection)| {
@@ -138,6 +161,12 @@ impl Cluster {
 
         let open = open.iter().map(|(id, open)| Way::Open(*id, open.clone()));
         let mut ways = rotated(open.chain(brokers.into_iter().map(Way::Broker)).collect());
+        if let Some(first) = first.and_then(|id| metadata.broker(id)) {
+            ways.sort_by_key(|way| match way {
+                Way::Open(None, seed) => seed.address() != first.address(),
+                _ => way.broker() != Some(first.id),
+            });
+        }
         ways.extend(rotated(configured.map(Way::Address).collect()));
         ways.extend(silent.into_iter().map(|(id, silent)| Way::Open(id, silent)));
         ways.extend(shunned.into_iter().map(Way::Broker));

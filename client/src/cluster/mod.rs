@@ -65,6 +65,8 @@ struct State {
     seed: Option<Connection>,
     /// Brokers that kept silent lately, and until when they come last.
     shunned: BTreeMap<i32, Instant>,
+    /// The last call of [`Cluster::prefer_controller`].
+    controller_preferred_at: Option<Instant>,
 }
 
 impl Cluster {
@@ -92,6 +94,7 @@ impl Cluster {
             slots: BTreeMap::new(),
             seed: None,
             shunned: BTreeMap::new(),
+            controller_preferred_at: None,
         };
         let inner = Inner {
             config,
@@ -355,7 +358,11 @@ impl Cluster {
             allow_auto_topic_creation: matches!(ask, Ask::One(_, true)),
             ..MetadataRequest::default()
         };
-        let response = self.ask_any(&request).await?;
+        let response = match ask {
+            // This refresh is how a new controller is found, so it must not prefer the old one.
+            Ask::Wanted => self.ask_first(None, &request).await?,
+            Ask::All | Ask::One(..) => self.ask_any(&request).await?,
+        };
         let mut state = self.state();
         let metadata = Arc::new(state.metadata.updated(response, matches!(ask, Ask::All)));
         state.metadata = metadata.clone();

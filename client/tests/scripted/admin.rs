@@ -1,17 +1,19 @@
 //! Administration: what is retried, and what must not be.
 
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
-use synod_client::Error;
 use synod_client::admin::{Admin, NewTopic};
 use synod_client::wire::messages::create_topics::{
     CreatableTopicResult, CreateTopicsRequest, CreateTopicsResponse,
 };
 use synod_client::wire::{ApiKey, ErrorCode};
+use synod_client::{Cluster, Error};
 
 use crate::fake::{Call, Fake, Reply, basics, cluster};
+use crate::world::World;
 
-fn created(call: &Call, code: ErrorCode) -> Reply {
+pub(crate) fn created(call: &Call, code: ErrorCode) -> Reply {
     let request: CreateTopicsRequest = call.request();
     let topic = CreatableTopicResult {
         name: request.topics[0].name.clone(),
@@ -63,6 +65,27 @@ async fn a_change_that_may_have_happened_is_not_repeated() {
     let (result, attempts) = create(vec![|call| created(call, ErrorCode::REQUEST_TIMED_OUT)]).await;
     assert_eq!(result.unwrap_err().code(), Some(ErrorCode::REQUEST_TIMED_OUT));
     assert_eq!(attempts, 1);
+}
+
+#[tokio::test]
+async fn reads_after_a_change_go_to_the_broker_that_acknowledged_it() {
+    let world = World::start(3, 1, 0).await;
+    world.state().controller = 2;
+    let config = world.config().suspect_after(Duration::from_secs(60));
+    let admin = Admin::new(Cluster::connect(config).await.unwrap());
+    admin.create_topic(NewTopic::new("t")).await.unwrap();
+    world.state().calls.clear();
+    for _ in 0..20 {
+        admin.topic("t").await.unwrap();
+        admin.topics().await.unwrap();
+    }
+    assert_eq!(world.state().calls, [(2, ApiKey::METADATA); 40]);
+
+    // A former controller would name itself forever, so the search for a new one asks any broker.
+    while world.state().calls.iter().all(|(broker, _)| *broker == 2) {
+        admin.cluster().refresh_metadata().await.unwrap();
+        assert!(world.state().calls.len() < 200);
+    }
 }
 
 #[tokio::test]

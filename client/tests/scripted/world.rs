@@ -25,7 +25,7 @@ use tokio::sync::watch;
 
 use crate::fake::{Call, Fake, Reply, basics, metadata, versions};
 use crate::model::Partition;
-use crate::producer;
+use crate::{admin, producer};
 
 /// One partition of topic `t`.
 #[derive(Debug, Default)]
@@ -198,6 +198,7 @@ fn answer(state: &mut State, id: i32, call: &Call) -> Reply {
             });
             call.answer(&response)
         }
+        ApiKey::CREATE_TOPICS => admin::created(call, ErrorCode::NONE),
         ApiKey::FETCH => answer_fetch(state, id, call),
         ApiKey::LIST_OFFSETS => answer_list_offsets(state, id, call),
         ApiKey::OFFSET_FOR_LEADER_EPOCH => answer_epoch_ends(state, id, call),
