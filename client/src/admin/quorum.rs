@@ -209,18 +209,22 @@ impl Admin {
     }
 
     pub(crate) async fn broker_statuses(&self) -> Result<Vec<BrokerStatus>, Error> {
-        let request = DescribeClusterRequest {
-            endpoint_type: 1,
-            synod: true,
-            ..DescribeClusterRequest::default()
-        };
         let response = self
-            .ask(&request, |response| {
+            .ask(&statuses_request(), |response| {
                 let message = response.error_message.as_deref();
                 Error::check(response.error_code, || "cluster".into(), message)
             })
             .await?;
         read(&String::from_utf8_lossy(&response.synod))
+    }
+
+    /// The brokers that `broker` has rejected because their data directory is an older copy. Only
+    /// a broker that was connected to them knows that.
+    #[cfg(feature = "cli")]
+    pub(crate) async fn older_copies_rejected_by(&self, broker: i32) -> Result<Vec<i32>, Error> {
+        let response = self.cluster.broker(broker).await?.send(&statuses_request()).await?;
+        let brokers: Vec<RegisteredBroker> = read(&String::from_utf8_lossy(&response.synod))?;
+        Ok(brokers.into_iter().filter(|it| it.older_copy).map(|it| it.id).collect())
     }
 
     /// The brokers that vote on the cluster's metadata, and the members that only follow it. The
@@ -301,6 +305,10 @@ impl Admin {
         });
         Ok(told.collect())
     }
+}
+
+fn statuses_request() -> DescribeClusterRequest {
+    DescribeClusterRequest { endpoint_type: 1, synod: true, ..DescribeClusterRequest::default() }
 }
 
 pub(super) fn read<'a, T: Deserialize<'a>>(text: &'a str) -> Result<T, Error> {

@@ -147,11 +147,24 @@ impl Survey {
             warnings,
             growing: BTreeSet::new(),
         };
+        survey.find_older_copies(admin).await;
         // Only the controller knows its plan, and without a majority the request would wait.
         if is_synod && survey.brokers.len() > 1 && survey.problems().is_empty() {
             survey.growing = growing(admin, survey.cluster.controller).await?;
         }
         Ok(survey)
+    }
+
+    /// Asks each of Synod's brokers that responds whether it has rejected a lost one.
+    async fn find_older_copies(&mut self, admin: &Admin) {
+        if !self.brokers.values().any(|it| it.lost) {
+            return;
+        }
+        let responding = self.brokers.iter().filter(|(_, it)| matches!(it.answer, Ok(Some(_))));
+        let reports = join_all(responding.map(|(id, _)| admin.older_copies_rejected_by(*id))).await;
+        for id in reports.into_iter().flatten().flatten() {
+            self.brokers.entry(id).and_modify(|it| it.older_copy = it.lost);
+        }
     }
 
     /// As [`Survey::take`], but looks again for a few seconds while the only problems are those
