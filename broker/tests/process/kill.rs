@@ -8,9 +8,12 @@ use kafka_protocol::messages::delete_topics_request::DeleteTopicsRequest;
 use kafka_protocol::messages::metadata_request::MetadataRequest;
 
 use crate::load::Load;
+use crate::support::batch::Batch;
 use crate::support::broker::Broker;
 use crate::support::random::seeded_random;
-use crate::support::wire::{Connection, create_topic, new_topic_request, topic_name};
+use crate::support::wire::{
+    Connection, create_topic, new_topic_request, produce_request, read_partition, topic_name,
+};
 
 /// Kills in one run; `SYNOD_KILL_ROUNDS` asks for more.
 const ROUNDS: usize = 20;
@@ -48,6 +51,34 @@ fn acked_records_survive_kill_9() {
         idempotent.recover(connection);
         idempotent.check(connection);
         println!("round {round}: {} and {}", plain.acked_count(), idempotent.acked_count());
+    }
+}
+
+/// Each start assigns the partitions to other shards, and so to other WALs.
+#[test]
+fn acked_records_survive_kill_9_and_a_change_of_the_shard_count() {
+    const PARTITIONS: i32 = 6;
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let mut expected = Vec::new();
+    for shards in ["4", "2", "1", "3", "2"] {
+        let mut broker = Broker::start_in_with(directory.path(), &["--shards", shards]);
+        let connection = &mut Connection::open(broker.kafka());
+        if expected.is_empty() {
+            create_topic(connection, "spread", PARTITIONS, &[]);
+        }
+        let value = format!("record {}", expected.len());
+        let mut request = produce_request("spread", 0, -1, Batch::of(&[&value]).encode());
+        let batches = &mut request.topic_data[0].partition_data;
+        *batches = (0..PARTITIONS).map(|index| batches[0].clone().with_index(index)).collect();
+        let results = connection.call(9, &request).responses.remove(0).partition_responses;
+        assert!(results.iter().all(|it| it.error_code == 0), "{results:?}");
+        expected.push(Some(value.into()));
+        for partition in 0..PARTITIONS {
+            let records = read_partition(connection, "spread", partition, 0);
+            let values = Vec::from_iter(records.into_iter().map(|it| it.value));
+            assert_eq!(values, expected, "partition {partition} with {shards} shards");
+        }
+        broker.kill();
     }
 }
 
