@@ -81,10 +81,13 @@ impl Driver {
         }
         tracing::debug!(broker = %self.socket.address, %error, "connection to the broker closed");
         self.queue.close();
-        let unsent = self.held.into_iter().chain(std::iter::from_fn(|| self.queue.try_recv().ok()));
-        for expected in self.in_flight.into_iter().chain(unsent.filter_map(|it| it.expected)) {
-            // Whoever gave up waiting does not need the error either.
-            let _ = expected.reply.send(Err(error.clone()));
+        drop((self.socket, self.gone));
+        // Whoever gave up waiting does not need the error either.
+        let fail = |expected: Expected| drop(expected.reply.send(Err(error.clone())));
+        self.in_flight.into_iter().chain(self.held.and_then(|it| it.expected)).for_each(fail);
+        // Unlike `try_recv`, this waits for a sender that has reserved a slot but not filled it.
+        while let Some(unsent) = self.queue.recv().await {
+            unsent.expected.into_iter().for_each(fail);
         }
     }
 
@@ -184,5 +187,38 @@ impl Driver {
                 Err(Error::Timeout { address: (*self.socket.address).into(), after: late.within })
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use synod_wire::Str;
+    use synod_wire::messages::api_versions::ApiVersionsRequest;
+    use tokio::net::TcpListener;
+
+    use super::*;
+    use crate::ClientConfig;
+
+    /// A send reserves a slot and then fills it. On another thread, the connection can fail between
+    /// the two steps.
+    #[tokio::test]
+    async fn request_that_is_being_queued_when_the_connection_fails_gets_the_error() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let socket = Socket::open(&address, &ClientConfig::new([address.clone()])).await.unwrap();
+        let (requests, queue) = mpsc::channel(1);
+        let slot = requests.reserve().await.unwrap();
+        let driver = tokio::spawn(Driver::new(socket, None, queue).run());
+        drop(listener.accept().await.unwrap());
+        requests.closed().await;
+
+        let request = ApiVersionsRequest::default();
+        let frame = super::super::encode(0, &Str::default(), 0, &request).unwrap();
+        let (reply, mut answer) = oneshot::channel();
+        let deadline = Instant::now() + FAR;
+        let expected = Some(Expected { correlation_id: 0, deadline, within: FAR, reply });
+        slot.send(Outgoing { frame, expected, gone: None });
+        driver.await.unwrap();
+        assert!(matches!(answer.try_recv(), Ok(Err(Error::Disconnected { .. }))));
     }
 }
