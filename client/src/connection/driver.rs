@@ -82,7 +82,7 @@ impl Driver {
         tracing::debug!(broker = %self.socket.address, %error, "connection to the broker closed");
         self.queue.close();
         drop((self.socket, self.gone));
-        // Whoever gave up waiting does not need the error either.
+        // The send fails only if the caller has cancelled the request.
         let fail = |expected: Expected| drop(expected.reply.send(Err(error.clone())));
         self.in_flight.into_iter().chain(self.held.and_then(|it| it.expected)).for_each(fail);
         // Unlike `try_recv`, this waits for a sender that has reserved a slot but not filled it.
