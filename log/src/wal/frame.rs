@@ -35,9 +35,12 @@
 
 use std::ops::Range;
 
+use bytes::Bytes;
+
 use super::parity::{self, BLOCK_SIZE};
 use crate::journal::{take, take_key, take_u32, take_u64};
 use crate::key::PartitionKey;
+use crate::storage::ZEROS;
 
 /// The format that this build writes, and the newest that it reads.
 pub(super) const FORMAT: u32 = 2;
@@ -140,12 +143,12 @@ fn read_header(copy: &[u8]) -> Option<Header> {
 }
 
 impl Seal {
-    fn checksum(&self, parts: &[&[u8]]) -> u32 {
+    fn checksum(&self, parts: impl IntoIterator<Item = impl AsRef<[u8]>>) -> u32 {
         let mut hasher = crc32fast::Hasher::new();
         hasher.update(&self.salt.to_le_bytes());
         hasher.update(&self.generation.to_le_bytes());
         for part in parts {
-            hasher.update(part);
+            hasher.update(part.as_ref());
         }
         hasher.finalize()
     }
@@ -243,7 +246,7 @@ impl Summary {
             return None;
         }
         let directory = directory(count * LINE_SIZE)?;
-        if crc != seal.checksum(&[&summary[..SUMMARY_CHECKED], &directory]) {
+        if crc != seal.checksum([&summary[..SUMMARY_CHECKED], &directory]) {
             return None;
         }
         let mut rest = &directory[..];
@@ -321,7 +324,7 @@ impl<'a> Frame<'a> {
         let bytes = file.get(at..at.checked_add(summary.frame_size())?)?;
         let mut fields = &bytes[4..];
         let crc = take_u32(&mut fields)?;
-        if crc != seal.checksum(&[&bytes[8..]]) {
+        if crc != seal.checksum([&bytes[8..]]) {
             return None;
         }
         let from = PREFIX_SIZE + summary.lines.len() * LINE_SIZE;
@@ -364,17 +367,15 @@ pub(super) fn padded_end(range: Range<u64>, lines: &[Line]) -> u64 {
     if size >= BLOCK_SIZE && fits { end } else { range.end }
 }
 
-/// Appends all copies of a frame to `out`, which ends at position `at` of the file, and gives the
-/// frame's checksum. `batches` puts them in the order of the lines.
+/// All copies of a frame at position `at` of the file, as parts of a vectored write, and the
+/// frame's checksum. `batches` are in the order of the lines, and are not copied.
 pub(super) fn encode_frame(
-    out: &mut Vec<u8>,
     at: u64,
     seal: Seal,
     link: Link,
     lines: &[Line],
-    batches: impl FnOnce(&mut Vec<u8>),
-) -> u32 {
-    let from = out.len();
+    batches: impl Iterator<Item = Bytes>,
+) -> (Vec<Bytes>, u32) {
     let size: usize = lines.iter().map(Line::size).sum();
     assert!(size <= MAX_BATCHES_SIZE && lines.len() <= MAX_ENTRY_COUNT, "a frame has a limit");
     assert!((1..=2).contains(&link.copies), "a frame is written once or twice");
@@ -388,28 +389,32 @@ pub(super) fn encode_frame(
     summary.extend_from_slice(&(link.copies as u32).to_le_bytes());
     summary.extend_from_slice(&(lines.len() as u32).to_le_bytes());
     assert_eq!(summary.len(), SUMMARY_CHECKED, "the checksum covers the summary");
-    let crc = seal.checksum(&[&summary, &directory]);
+    let crc = seal.checksum([&summary, &directory]);
     summary.extend_from_slice(&crc.to_le_bytes());
-    out.extend_from_slice(MARKER);
-    out.extend_from_slice(&[0; 4]);
-    out.extend_from_slice(&summary);
-    out.extend_from_slice(&directory);
-    batches(out);
-    out.extend_from_slice(&directory);
-    out.extend_from_slice(TAIL_MARKER);
-    out.extend_from_slice(&summary);
-    assert_eq!(out.len() - from, frame_size(lines.len(), size), "the directory is right");
-    let crc = seal.checksum(&[&out[from + 8..]]);
-    out[from + 4..from + 8].copy_from_slice(&crc.to_le_bytes());
+
+    // The head is inserted once the checksum is known.
+    let mut parts = Vec::with_capacity(2 * lines.len() + 4);
+    parts.extend(batches);
+    parts.push([&directory, &TAIL_MARKER[..], &summary].concat().into());
+    let checked = [&summary[..], &directory].into_iter().chain(parts.iter().map(|it| &it[..]));
+    let crc = seal.checksum(checked);
+    parts.insert(0, [&MARKER[..], &crc.to_le_bytes(), &summary, &directory].concat().into());
+    let frame_size = frame_size(lines.len(), size);
+    assert_eq!(size_of_parts(&parts), frame_size as u64, "the directory is right");
+
     if link.copies == 2 {
-        let end = out.len();
-        let padding = second_copy(at as usize + end - from) - (at as usize + end - from);
-        out.resize(end + padding, 0);
-        out.extend_from_within(from..end);
+        let (end, count) = (at as usize + frame_size, parts.len());
+        parts.push(Bytes::from_static(&ZEROS[..second_copy(end) - end]));
+        parts.extend_from_within(..count);
     }
     let most = most_size(lines.len(), size, link.copies);
-    assert!((out.len() - from) as u64 <= most, "a frame takes no more than was reckoned");
-    crc
+    assert!(size_of_parts(&parts) <= most, "a frame takes no more than was reckoned");
+    (parts, crc)
+}
+
+/// Bytes of a vectored write.
+pub(super) fn size_of_parts(parts: &[Bytes]) -> u64 {
+    parts.iter().map(|part| part.len() as u64).sum()
 }
 
 /// Where a frame stands among the others.

@@ -9,11 +9,11 @@
 /// or a device loses at once.
 pub(super) const BLOCK_SIZE: usize = 4096;
 
-/// Appends the parity of the frame at the end of `out`, which begins at `from`.
-pub(super) fn append(out: &mut Vec<u8>, from: usize) {
-    let mut parity = xor_of_blocks(&out[from..]);
-    parity.rotate_left((out.len() - from) % BLOCK_SIZE);
-    out.extend_from_slice(&parity);
+/// The parity of a frame that consists of these parts.
+pub(super) fn of(parts: &[impl AsRef<[u8]>]) -> Vec<u8> {
+    let size: usize = parts.iter().map(|part| part.as_ref().len()).sum();
+    // The parity begins where the frame ends.
+    xor_of_blocks(parts, size.next_multiple_of(BLOCK_SIZE) - size)
 }
 
 /// Repairs a frame that is followed by its parity, and begins at `position` of its file.
@@ -22,7 +22,7 @@ pub(super) fn repair(
     position: usize,
     is_intact: impl Fn(&[u8]) -> bool,
 ) -> Option<Vec<u8>> {
-    let change = xor_of_blocks(bytes);
+    let change = xor_of_blocks(&[bytes], 0);
     let mut frame = bytes[..bytes.len() - BLOCK_SIZE].to_vec();
     let mut start = 0;
     while start < frame.len() {
@@ -43,13 +43,18 @@ pub(super) fn repair(
 /// Whether the bytes are a frame and its parity.
 #[cfg(feature = "planted-bugs")]
 pub(super) fn is_intact(bytes: &[u8]) -> bool {
-    xor_of_blocks(bytes) == [0; BLOCK_SIZE]
+    xor_of_blocks(&[bytes], 0) == [0; BLOCK_SIZE]
 }
 
-fn xor_of_blocks(bytes: &[u8]) -> [u8; BLOCK_SIZE] {
-    let mut sum = [0; BLOCK_SIZE];
-    for block in bytes.chunks(BLOCK_SIZE) {
-        sum.iter_mut().zip(block).for_each(|(sum, byte)| *sum ^= byte);
+/// The XOR of the blocks of consecutive parts, the first of which begins at `at` of a block.
+fn xor_of_blocks(parts: &[impl AsRef<[u8]>], mut at: usize) -> Vec<u8> {
+    let mut sum = vec![0; BLOCK_SIZE];
+    for part in parts {
+        let (first, rest) = part.as_ref().split_at(part.as_ref().len().min(BLOCK_SIZE - at));
+        for piece in [first].into_iter().chain(rest.chunks(BLOCK_SIZE)) {
+            sum[at..].iter_mut().zip(piece).for_each(|(sum, byte)| *sum ^= byte);
+            at = (at + piece.len()) % BLOCK_SIZE;
+        }
     }
     sum
 }

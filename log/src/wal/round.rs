@@ -5,6 +5,8 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use crate::log_error::{LogError, LogResult};
 use crate::storage::{File, Storage};
 
@@ -15,7 +17,7 @@ use crate::storage::{File, Storage};
 pub struct WalRound {
     pub(super) file: Arc<dyn File>,
     pub(super) path: PathBuf,
-    pub(super) bytes: Vec<u8>,
+    pub(super) parts: Vec<Bytes>,
     pub(super) position: u64,
 }
 
@@ -29,7 +31,8 @@ pub struct WalDone {
 impl WalRound {
     /// Writes and syncs. A failure is final and is never tried again.
     pub fn run(self) -> WalDone {
-        let written = self.file.write_at(&[IoSlice::new(&self.bytes)], self.position);
+        let parts: Vec<_> = self.parts.iter().map(|part| IoSlice::new(part)).collect();
+        let written = self.file.write_at(&parts, self.position);
         let result = written.and_then(|()| self.file.sync());
         WalDone { result: result.map_err(LogError::io(&self.path)) }
     }

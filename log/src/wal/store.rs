@@ -7,19 +7,22 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use super::frame::{
     FRAMES_START, Header, Kind, Line, Link, MAX_BATCHES_SIZE, MAX_ENTRY_COUNT, Seal, encode_frame,
-    most_size, padded_end,
+    most_size, padded_end, size_of_parts,
 };
 use super::parity::{self, BLOCK_SIZE};
 use super::replay::MAX_FILE_SIZE;
 use super::round::{WalDone, WalPreparation, WalPrepared, WalRound};
 use super::segment_syncs::SegmentSyncs;
+use crate::batch::Batch;
 use crate::jobs::{SyncDone, SyncJob};
 use crate::key::PartitionKey;
 use crate::log_error::{LogError, LogResult};
 use crate::planted::{PlantedBug, is_planted};
-use crate::storage::{File, Storage};
+use crate::storage::{File, Storage, ZEROS};
 
 /// Space is prepared in steps of at most this many bytes.
 const PREPARE_STEP: u64 = 1 << 20;
@@ -136,6 +139,15 @@ pub struct Wal {
     /// Bytes of batches since the last tick, and between the last two.
     tick_size: u64,
     last_tick_size: u64,
+}
+
+impl Item {
+    fn batches(&self) -> &[Batch] {
+        match self {
+            Item::Append(_, SyncJob { small: Some(small), .. }) => &small.batches,
+            Item::Append(..) | Item::Invalidation(_) => &[],
+        }
+    }
 }
 
 impl Slot {
@@ -444,28 +456,22 @@ impl Wal {
         let seal = Seal { salt: self.salt, generation: slot.generation };
         let place = self.place;
         let Place { position, previous, sequence } = place;
-        let capacity = most_size(lines.len(), batches_size, copies) as usize + 2 * BLOCK_SIZE;
-        let mut bytes = Vec::with_capacity(capacity);
-        let begins = position == FRAMES_START;
-        if begins {
-            bytes.extend_from_slice(&Header { seal, sequence, previous }.encode());
-            assert_eq!(bytes.len() as u64, FRAMES_START, "the first frame follows the header");
-        }
         let link = Link { previous, sequence, floor: self.floor, copies };
-        let from = bytes.len();
-        let crc = encode_frame(&mut bytes, position, seal, link, lines, |out| {
-            for item in &items {
-                if let Item::Append(_, job) = item {
-                    job.encode_into(out);
-                }
-            }
+        let batches = items.iter().flat_map(Item::batches).flat_map(|batch| {
+            let [header, _] = batch.parts();
+            [Bytes::copy_from_slice(&header), batch.body().clone()]
         });
+        let (mut parts, crc) = encode_frame(position, seal, link, lines, batches);
         if has_parity {
-            parity::append(&mut bytes, from);
+            parts.push(parity::of(&parts).into());
         }
-        let end = padded_end(position..position + (bytes.len() - from) as u64, lines);
-        let position = if begins { 0 } else { position };
-        bytes.resize((end - position) as usize, 0);
+        let frame = position..position + size_of_parts(&parts);
+        let end = padded_end(frame.clone(), lines);
+        parts.push(Bytes::from_static(&ZEROS[..(end - frame.end) as usize]));
+        if position == FRAMES_START {
+            parts.insert(0, Header { seal, sequence, previous }.encode().into());
+        }
+        let position = end - size_of_parts(&parts);
         self.place = Place { position: end, previous: crc, sequence: sequence + 1 };
         assert!(self.place.position <= slot.prepared_end, "a frame lies in prepared space");
         for line in lines {
@@ -485,7 +491,7 @@ impl Wal {
         let path = file_path(&self.dir, self.shard, self.current);
         let file = slot.file.clone();
         let Some(file) = file else { unreachable!("a prepared slot has a file") };
-        WalRound { file, path, bytes, position }
+        WalRound { file, path, parts, position }
     }
 
     /// Space to prepare, if there soon is need of it and none is being prepared.
@@ -558,11 +564,5 @@ impl SyncJob {
     fn wal_kind(&self) -> Kind {
         let base = self.small.as_ref().map_or(self.end, |small| small.base);
         Kind::Batches { base, end: self.end, size: self.wal_size() as u32 }
-    }
-
-    fn encode_into(&self, out: &mut Vec<u8>) {
-        for batch in self.small.iter().flat_map(|small| &small.batches) {
-            batch.parts().iter().for_each(|part| out.extend_from_slice(part));
-        }
     }
 }

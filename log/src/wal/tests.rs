@@ -50,20 +50,20 @@ impl Writer {
                 Line { key: key(partition), kind }
             })
             .collect();
-        self.write_lines(copies, &lines, |out| {
-            for &(partition, base, size) in entries {
-                out.extend((0..size).map(|i| (i as u64 + base) as u8 ^ partition as u8));
-            }
+        let batches = entries.iter().map(|&(partition, base, size)| {
+            (0..size).map(|i| (i as u64 + base) as u8 ^ partition as u8).collect()
         });
+        self.write_lines(copies, &lines, batches.collect());
     }
 
     fn invalidate(&mut self, partition: u32) {
-        self.write_lines(2, &[Line { key: key(partition), kind: Kind::Invalidation }], |_| {});
+        self.write_lines(2, &[Line { key: key(partition), kind: Kind::Invalidation }], vec![]);
     }
 
-    fn write_lines(&mut self, copies: usize, lines: &[Line], batches: impl FnOnce(&mut Vec<u8>)) {
+    fn write_lines(&mut self, copies: usize, lines: &[Line], batches: Vec<Bytes>) {
         let (at, link) = (self.bytes.len() as u64, Link { copies, ..self.link });
-        let crc = encode_frame(&mut self.bytes, at, self.seal, link, lines, batches);
+        let (parts, crc) = encode_frame(at, self.seal, link, lines, batches.into_iter());
+        self.bytes.extend(parts.concat());
         self.link = Link { previous: crc, sequence: self.link.sequence + 1, ..self.link };
     }
 
@@ -305,7 +305,7 @@ fn what_a_client_wrote_is_not_taken_for_a_frame() {
     let forged = forged.bytes[FRAMES_START as usize..].to_vec();
     let mut writer = Writer::new(SEAL, 1, 0);
     let kind = Kind::Batches { base: 0, end: 1, size: forged.len() as u32 };
-    writer.write_lines(1, &[Line { key: key(0), kind }], |out| out.extend_from_slice(&forged));
+    writer.write_lines(1, &[Line { key: key(0), kind }], vec![forged.into()]);
     let mut file = writer.file();
     file[FRAMES_START as usize + 4] ^= 1;
     assert!(read(&[&file]).expect("torn").is_empty());
@@ -318,10 +318,8 @@ fn the_corpus_is_what_is_written_today() {
     let write = |writer: &mut Writer, copies: usize, base: u64| {
         let kind = |end| Kind::Batches { base, end, size: batch.len() as u32 };
         let lines = [Line { key: key(0), kind: kind(base + 1) }];
-        writer.write_lines(copies, &lines, |out| {
-            out.extend_from_slice(&base.to_be_bytes());
-            out.extend_from_slice(&batch[8..]);
-        });
+        let parts = [&base.to_be_bytes(), &batch[8..]].map(Bytes::copy_from_slice);
+        writer.write_lines(copies, &lines, parts.into());
     };
     first.invalidate(0);
     (0..4).for_each(|base| write(&mut first, 1 + base as usize % 2, base));

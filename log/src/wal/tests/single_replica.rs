@@ -116,7 +116,9 @@ fn frames_with_parity(sizes: &[usize]) -> Writer {
     for (base, size) in (0..).zip(sizes) {
         let from = writer.bytes.len();
         writer.write(1, &[(0, base, *size)]);
-        parity::append(&mut writer.bytes, from);
+        // Parts of any size give the same parity.
+        let parts: Vec<_> = writer.bytes[from..].chunks(size / 3).collect();
+        writer.bytes.extend(parity::of(&parts));
     }
     writer
 }
