@@ -145,7 +145,12 @@ impl Committer {
         }
         let (done, answer) = oneshot::channel();
         self.0.requests.send(Request { record, done }).map_err(|_| Error::Closed)?;
-        answer.await.map_err(|_| Error::Closed)?
+        tokio::select! {
+            biased;
+            answer = answer => answer.map_err(|_| Error::Closed)?,
+            // A request that is queued while the task ends on another thread is never dropped.
+            () = self.0.requests.closed() => Err(Error::Closed),
+        }
     }
 }
 
@@ -257,4 +262,22 @@ impl CommitTask {
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn commit_that_stays_in_the_closed_queue_fails() {
+        let (requests, mut received) = mpsc::unbounded_channel();
+        let inner = Inner { progress: Arc::default(), requests, task: Mutex::default() };
+        let committer = Committer(Arc::new(inner));
+        let mut commit = Box::pin(committer.commit_all());
+        assert!((&mut commit).now_or_never().is_none());
+        received.close();
+        assert!(matches!(commit.now_or_never(), Some(Err(Error::Closed))));
+    }
 }
