@@ -51,12 +51,13 @@ impl TestCluster {
     /// As [`TestCluster::start`], with more arguments for every broker.
     pub(crate) async fn start_with(broker_count: u32, args: &[&str]) -> TestCluster {
         let directory = tempfile::tempdir().expect("a temporary directory");
-        let mut cluster = TestCluster::launch(directory.path(), broker_count, args).await;
+        let mut cluster = TestCluster::start_in(directory.path(), broker_count, args).await;
         cluster.directory = Some(directory);
         cluster
     }
 
-    /// As [`TestCluster::start`], with TLS between the brokers.
+    /// As [`TestCluster::start`], with TLS between the brokers, and with four shards, so that even
+    /// a small topic uses two.
     pub(crate) async fn start_with_tls(broker_count: u32) -> TestCluster {
         let directory = tempfile::tempdir().expect("a temporary directory");
         crate::support::guarded::prepare(directory.path(), "cert . --nodes 1,2,3,4,5");
@@ -68,15 +69,10 @@ impl TestCluster {
         let [certificate, key, authority] = files.map(|(key, file)| {
             format!("--set=peers.{key}={}", directory.path().join(file).display())
         });
-        let args = ["--set=peers.tls=require", &certificate, &key, &authority];
-        let mut cluster = TestCluster::launch(directory.path(), broker_count, &args).await;
+        let args = ["--shards=4", "--set=peers.tls=require", &certificate, &key, &authority];
+        let mut cluster = TestCluster::start_in(directory.path(), broker_count, &args).await;
         cluster.directory = Some(directory);
         cluster
-    }
-
-    /// As [`TestCluster::start`], with data and logs below this directory.
-    pub(crate) async fn start_in(directory: &Path, broker_count: u32) -> TestCluster {
-        TestCluster::launch(directory, broker_count, &[]).await
     }
 
     /// As [`TestCluster::start_in`], without a WAL and with syncs that are 2 ms slower, so that
@@ -97,7 +93,12 @@ impl TestCluster {
         cluster
     }
 
-    async fn launch(directory: &Path, broker_count: u32, args: &[&str]) -> TestCluster {
+    /// As [`TestCluster::start_with`], with data and logs below this directory.
+    pub(crate) async fn start_in(
+        directory: &Path,
+        broker_count: u32,
+        args: &[&str],
+    ) -> TestCluster {
         let mut cluster = TestCluster::prepare(directory, broker_count, args).await;
         let started = Instant::now();
         cluster.start_all(WAIT_TIMEOUT).unwrap_or_else(|error| panic!("{error}"));

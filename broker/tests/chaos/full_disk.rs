@@ -139,7 +139,7 @@ async fn endure(controls: bool) {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let place = |node| directory.path().join(format!("brokers/broker-{node}"));
     let disks: Vec<SmallDisk> = (1..=3).map(|node| SmallDisk::mount(place(node))).collect();
-    let mut cluster = TestCluster::start_in(directory.path(), 3).await;
+    let mut cluster = TestCluster::start_in(directory.path(), 3, &[]).await;
     let admin = cluster.admin().await;
     let controller = cluster.wait_all_there(admin.cluster()).await;
     let full = if controls { controller } else { 1 + controller % 3 };

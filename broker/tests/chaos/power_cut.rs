@@ -20,7 +20,8 @@ async fn run(broker_count: u32, has_slow_syncs: bool) {
     let (disk, tools) = (Disk::new(), tempfile::tempdir().expect("a temporary directory"));
     let mut cluster = match has_slow_syncs {
         true => TestCluster::start_slow(&disk.path(), tools.path(), broker_count).await,
-        false => TestCluster::start_in(&disk.path(), broker_count).await,
+        // Each topic then uses two WALs, whatever the number of cores.
+        false => TestCluster::start_in(&disk.path(), broker_count, &["--shards=4"]).await,
     };
     let replicas = broker_count.min(3) as i16;
     let small = [("segment.bytes", "1048576")];

@@ -25,12 +25,37 @@ use crate::partition::tests::cluster::Cluster;
 use crate::reply::Reply;
 
 #[test]
-fn partitions_of_a_topic_spread_evenly() {
-    let mut counts = [0; 4];
-    for partition in 0..400 {
-        counts[shard_of(PartitionKey { topic: *b"0123456789abcdef", partition }, 4)] += 1;
+fn a_small_topic_uses_half_of_the_shards_and_a_large_one_all() {
+    let cases: [(u32, &[usize]); 8] = [
+        (100, &[100]),
+        (12, &[0, 12]),
+        (100, &[48, 52]),
+        (12, &[0, 6, 6]),
+        (96, &[32, 32, 32]),
+        (12, &[0, 0, 6, 6]),
+        (384, &[96, 96, 96, 96]),
+        (12, &[0, 0, 0, 0, 3, 3, 3, 3]),
+    ];
+    for (partition_count, expected) in cases {
+        let mut counts = vec![0; expected.len()];
+        for partition in 0..partition_count {
+            let key = PartitionKey { topic: *b"0123456789abcdef", partition };
+            counts[shard_of(key, expected.len())] += 1;
+        }
+        counts.sort_unstable();
+        assert_eq!(counts, expected);
     }
-    assert_eq!(counts, [100; 4]);
+}
+
+#[test]
+fn small_topics_spread_evenly_over_the_shards() {
+    let mut counts = [0; 4];
+    for id in 0..100u128 {
+        for partition in 0..6 {
+            counts[shard_of(PartitionKey { topic: id.to_be_bytes(), partition }, 4)] += 1;
+        }
+    }
+    assert_eq!(counts, [150; 4]);
 }
 
 #[test]
