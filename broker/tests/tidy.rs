@@ -209,7 +209,7 @@ const MODULES: [(&str, &[&str]); 4] = [
         "log/src/",
         &[
             "batch config error fields file_names identity index_block key mmap mutex planted sync",
-            "log_error random storage transactions",
+            "log_error pieces random storage transactions",
             "descriptors epochs index journal memory producers start walk",
             "snapshots",
             "data_dir epochs_file os segment",

@@ -47,6 +47,7 @@ pub mod memory;
 mod mmap;
 mod mutex;
 pub mod os;
+pub mod pieces;
 #[cfg(feature = "planted-bugs")]
 pub mod planted;
 #[cfg(not(feature = "planted-bugs"))]

@@ -3,8 +3,9 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use synod_log::batch::{Batch, BatchError, BatchHeader};
+use synod_log::pieces::pieces;
 use synod_log::{LogError, LogView};
 use synod_paxos as paxos;
 
@@ -42,9 +43,6 @@ pub(super) fn proposal(batch: &Batch) -> Option<paxos::Proposal> {
     })
 }
 
-/// Bodies that are not larger than this are cheaper to copy together than to share.
-const COPIED_SIZE: usize = 4 << 10;
-
 /// Batches that the core is being told of: what it says of them at once need not be read back from
 /// the log, nor checked again.
 #[derive(Debug, Default)]
@@ -74,7 +72,7 @@ impl InHand {
             return None;
         }
         if self.made.as_ref().is_none_or(|(made, _)| *made != range) {
-            self.made = Some((range, pieces(held)));
+            self.made = Some((range, pieces(held.iter())));
         }
         self.made.as_ref().map(|(_, pieces)| pieces.clone())
     }
@@ -90,30 +88,6 @@ pub(super) struct InTransit {
     /// Batches that came beside the message being handled.
     pub(super) incoming: VecDeque<Batch>,
     pub(super) producer_snapshots: ProducerSnapshots,
-}
-
-/// Batches back to back. Large bodies are shared, the rest is copied together.
-fn pieces(batches: &[Batch]) -> Vec<Bytes> {
-    let copied = |batch: &Batch| match batch.body().len() {
-        size if size <= COPIED_SIZE => batch.size(),
-        size => batch.size() - size,
-    };
-    let mut small = BytesMut::with_capacity(batches.iter().map(copied).sum());
-    let mut pieces = Vec::new();
-    for batch in batches {
-        let [header, body] = batch.parts();
-        small.extend_from_slice(&header);
-        if body.len() <= COPIED_SIZE {
-            small.extend_from_slice(&body);
-        } else {
-            pieces.push(small.split().freeze());
-            pieces.push(batch.body().clone());
-        }
-    }
-    if !small.is_empty() {
-        pieces.push(small.freeze());
-    }
-    pieces
 }
 
 /// The batches of a payload: exactly those described, each intact, as far as that was not checked
