@@ -21,6 +21,7 @@ use crate::batch::Batch;
 use crate::jobs::{SyncDone, SyncJob};
 use crate::key::PartitionKey;
 use crate::log_error::{LogError, LogResult};
+use crate::pieces::pieces;
 use crate::planted::{PlantedBug, is_planted};
 use crate::storage::{File, Storage, ZEROS};
 
@@ -457,10 +458,7 @@ impl Wal {
         let place = self.place;
         let Place { position, previous, sequence } = place;
         let link = Link { previous, sequence, floor: self.floor, copies };
-        let batches = items.iter().flat_map(Item::batches).flat_map(|batch| {
-            let [header, _] = batch.parts();
-            [Bytes::copy_from_slice(&header), batch.body().clone()]
-        });
+        let batches = pieces(items.iter().flat_map(Item::batches)).into_iter();
         let (mut parts, crc) = encode_frame(position, seal, link, lines, batches);
         if has_parity {
             parts.push(parity::of(&parts).into());
