@@ -128,7 +128,7 @@ impl Compaction {
                 None => Output::begin(self, &source)?,
             };
             let source_end = self.sources.get(self.at + 1).map_or(self.end, |next| next.base());
-            let reader = Reader::at(&source, self.offset)?;
+            let mut reader = Reader::at(&source, self.offset)?;
             let run = reader.read(&self.epochs, left, true, source_end)?;
             let Some(run) = run else { return Err(output.corrupt(Corruption::Missing)) };
             assert!(run.next_offset > self.offset, "every run goes forward");

@@ -294,6 +294,11 @@ impl File for OsFile {
         keeps
     }
 
+    fn overwrites_in_place(&self) -> bool {
+        let known = [libc::EXT4_SUPER_MAGIC, libc::XFS_SUPER_MAGIC, libc::TMPFS_MAGIC];
+        rustix::fs::fstatfs(&self.file).is_ok_and(|it| known.contains(&it.f_type))
+    }
+
     fn size(&self) -> u64 {
         self.size.load(Ordering::Acquire)
     }

@@ -24,11 +24,13 @@ pub enum PlantedBug {
     CorruptFrameEnds,
     /// What is staged of one batch is taken for the beginning of another.
     StagedForAnother,
+    /// A segment is synced without the batches in its buffer.
+    BufferNotSynced,
 }
 
 impl PlantedBug {
     /// Every bug there is.
-    pub const ALL: [PlantedBug; 9] = [
+    pub const ALL: [PlantedBug; 10] = [
         PlantedBug::DedupForgotten,
         PlantedBug::TornTailBelowMark,
         PlantedBug::CutNotZeroed,
@@ -38,6 +40,7 @@ impl PlantedBug {
         PlantedBug::WalReusedEarly,
         PlantedBug::CorruptFrameEnds,
         PlantedBug::StagedForAnother,
+        PlantedBug::BufferNotSynced,
     ];
 }
 

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use crate::batch::{self, BatchError, BatchHeader, HEADER_SIZE};
 use crate::epochs::EpochHistory;
 use crate::log_error::{Corruption, LogError, LogResult};
-use crate::segment::Segment;
+use crate::segment::{BufferedFile, Segment};
 use crate::storage::File;
 
 /// Bytes that are looked at in one piece, at least.
@@ -33,9 +33,12 @@ pub(crate) enum Next {
 #[derive(Debug)]
 pub(crate) struct Reader<'a> {
     segment: &'a Segment,
-    file: Arc<dyn File>,
+    file: Arc<BufferedFile>,
     /// Bytes of the segment that hold batches.
     size: u64,
+    /// From here on they may be in the file's buffer. Windows and runs end here, so that nothing
+    /// before is copied.
+    buffer_position: u64,
     /// Offset from which batches are wanted.
     from: u64,
     /// Base offset and position of the next batch.
@@ -65,14 +68,16 @@ impl<'a> Reader<'a> {
         from: u64,
         entry: Option<crate::index_block::IndexEntry>,
     ) -> LogResult<Self> {
-        let file = segment.file().map_err(LogError::io(segment.path()))?;
+        let file = segment.buffered_file().map_err(LogError::io(segment.path()))?;
         let (offset, position) = entry.map_or((segment.base(), 0), |e| {
             (segment.base() + u64::from(e.offset_delta), u64::from(e.position))
         });
+        let size = segment.size();
         Ok(Self {
             segment,
+            buffer_position: file.buffer_position().unwrap_or(u64::MAX),
             file,
-            size: segment.size(),
+            size,
             from,
             offset,
             position,
@@ -126,9 +131,10 @@ impl<'a> Reader<'a> {
 
     /// Whole, checked batches of at most `max_size` bytes together, or one of any size with
     /// `min_one`. `None` if there are none. A corrupt batch ends the run, and is an error only at
-    /// its beginning. The epochs were read after this reader began.
+    /// its beginning; so does [the buffer](Self::is_at_buffer). The epochs were read after this
+    /// reader began.
     pub(crate) fn read(
-        mut self,
+        &mut self,
         epochs: &EpochHistory,
         max_size: usize,
         min_one: bool,
@@ -143,7 +149,9 @@ impl<'a> Reader<'a> {
         let bytes = self.bytes(first.size())?;
         self.verify(epochs, &first, &bytes)?;
         self.skip(&first);
-        while let Ok(Next::Batch(header)) = self.next(end) {
+        while !self.is_at_buffer()
+            && let Ok(Next::Batch(header)) = self.next(end)
+        {
             let whole = self.position + header.size() as u64 - begin;
             if whole > max_size as u64 {
                 break;
@@ -156,14 +164,30 @@ impl<'a> Reader<'a> {
         }
         let size = (self.position - begin) as usize;
         assert!(size <= max_size.max(first.size()), "a run is no longer than asked for");
-        let next_offset = self.offset;
         self.position = begin;
-        Ok(Some(Run { bytes: self.bytes(size)?, first_offset, next_offset }))
+        let mut bytes = self.bytes(size)?;
+        self.position += size as u64;
+        if begin >= self.buffer_position && size < self.window.len() {
+            // Whoever holds the run must not keep more memory than it has asked for.
+            bytes = Bytes::copy_from_slice(&bytes);
+        }
+        Ok(Some(Run { bytes, first_offset, next_offset: self.offset }))
+    }
+
+    /// Whether the next batch is the first in the file's buffer, which begins another run.
+    pub(crate) fn is_at_buffer(&self) -> bool {
+        self.position == self.buffer_position
+    }
+
+    /// Where a window from the position on ends if it is to have `size` bytes.
+    fn window_end(&self, size: u64) -> u64 {
+        let end = self.size.min(self.position.saturating_add(size));
+        if self.position < self.buffer_position { end.min(self.buffer_position) } else { end }
     }
 
     /// Takes the window from the position on, so that a run of this size is one piece of it.
     fn look_ahead(&mut self, size: u64) {
-        let range = self.position..self.size.min(self.position.saturating_add(size));
+        let range = self.position..self.window_end(size);
         let held = self.window_position + self.window.len() as u64;
         if range.end > held
             && let Ok(window) = self.file.read(range)
@@ -200,8 +224,7 @@ impl<'a> Reader<'a> {
         let wanted = self.position..self.position + size as u64;
         assert!(wanted.end <= self.size, "what lies behind the batches is not read");
         if wanted.start < held.start || wanted.end > held.end {
-            let ahead = self.size.min(wanted.end.max(wanted.start + WINDOW_SIZE));
-            let range = wanted.start..ahead.max(wanted.end);
+            let range = wanted.start..self.window_end(WINDOW_SIZE).max(wanted.end);
             // The end of a window may be corrupt where its beginning is not.
             let read = self.file.read(range).or_else(|_| self.file.read(wanted.clone()));
             self.window = read.map_err(|_| self.corrupt(Corruption::Unreadable))?;

@@ -1,8 +1,9 @@
 //! One segment: a file of batches, back to back, with its sparse index.
 //!
 //! The log's owner is the only writer; any number of views read at the same time. A reader learns
-//! how far it may read from [`Segment::size`], which moves only after the bytes are in the file.
+//! how far it may read from [`Segment::size`], which moves only after the bytes can be read.
 
+mod buffer;
 pub(crate) mod seal;
 
 use std::io::{self, IoSlice};
@@ -12,6 +13,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 
 use crate::batch::{Batch, HEADER_SIZE};
+use crate::error::is_resource_exhausted;
 use crate::file_names::{LOG_SUFFIX, file_name, join};
 use crate::index::Index;
 use crate::log_error::LogResult;
@@ -19,6 +21,7 @@ use crate::mutex::lock;
 use crate::planted::{PlantedBug, is_planted};
 use crate::storage::{Access, File, Stay, Storage, ZEROS};
 
+pub(crate) use buffer::BufferedFile;
 use seal::Checked;
 
 /// Space is prepared in multiples of this many bytes.
@@ -80,18 +83,18 @@ pub(crate) struct Segment {
 #[derive(Debug, Default)]
 struct OpenFile {
     /// The file that stays open for whoever comes next.
-    kept: Option<Arc<dyn File>>,
+    kept: Option<Arc<BufferedFile>>,
     /// It does so until all that was written is synced.
     until_synced: bool,
     /// The one that is in use. There is never a second: it would not know what this one has
     /// written.
-    used: Option<Weak<dyn File>>,
+    used: Option<Weak<BufferedFile>>,
 }
 
 /// A segment's file while somebody writes to it.
 #[derive(Debug)]
 pub(crate) struct Opened {
-    file: Arc<dyn File>,
+    file: Arc<BufferedFile>,
     stays: bool,
 }
 
@@ -205,6 +208,11 @@ impl Segment {
 
     /// The file, to be read. It stays open if there are descriptors to spare.
     pub(crate) fn file(&self) -> io::Result<Arc<dyn File>> {
+        Ok(self.buffered_file()?)
+    }
+
+    /// The same for a reader that avoids copies.
+    pub(crate) fn buffered_file(&self) -> io::Result<Arc<BufferedFile>> {
         Ok(self.open(Access::ReadOnly)?.file)
     }
 
@@ -214,6 +222,7 @@ impl Segment {
             Some(file) => file,
             None => {
                 let file = self.storage.open_file(&self.path, Access::ReadWrite)?;
+                let file = Arc::new(BufferedFile::new(file));
                 open.used = Some(Arc::downgrade(&file));
                 file
             }
@@ -239,7 +248,7 @@ impl Segment {
     /// Has whoever reads the segment from now on keep to the files that it has, though others may
     /// take over their names.
     pub(crate) fn pin(&self) -> io::Result<()> {
-        let file = self.file()?;
+        let file = self.buffered_file()?;
         lock(&self.file).kept = Some(file);
         self.index.pin()
     }
@@ -352,15 +361,16 @@ impl Segment {
     /// counts before [`publish`](Self::publish). Of the first batch's records, `ahead` bytes are
     /// [there already](Self::write_ahead).
     ///
-    /// With `pads`, a write that grows the file continues with zeros, which leave space for a few
-    /// more like it. The kernel then allocates its page cache in large aligned pieces, which halves
-    /// the CPU time of writing and syncing. Most of the zeros are overwritten before the next sync.
+    /// With `uses_wal`, a write that grows the file continues with zeros, which leave space for a
+    /// few more like it. The kernel then allocates its page cache in large aligned pieces, which
+    /// halves the CPU time of writing and syncing. Most of the zeros are overwritten before the
+    /// next sync. Small batches that fit that space are [buffered](BufferedFile).
     pub(crate) fn write(
         &self,
         opened: &Opened,
         mut batches: &[Batch],
         ahead: usize,
-        pads: bool,
+        uses_wal: bool,
     ) -> io::Result<()> {
         let mut position = self.size();
         let end = position + batches.iter().map(|batch| batch.size() as u64).sum::<u64>();
@@ -368,8 +378,13 @@ impl Segment {
         let _preparing = (end > self.prepared_end()).then(|| lock(&self.preparing));
         let (prepared_end, stale_end) =
             (self.prepared_end(), self.stale_end.load(Ordering::Acquire));
-        let is_reserved = end + HEADER_SIZE as u64 <= prepared_end || stale_end <= prepared_end;
-        assert!(is_reserved, "no old batch can continue a new one");
+        let is_prepared = end + HEADER_SIZE as u64 <= prepared_end;
+        assert!(is_prepared || stale_end <= prepared_end, "no old batch can continue a new one");
+        // Neither the buffer's write nor a replay of the WAL will have to grow the file.
+        let may_buffer = uses_wal && is_prepared && ahead == 0 && opened.stays;
+        if may_buffer && opened.file.try_buffer(batches, position) {
+            return Ok(());
+        }
         if ahead > 0
             && let Some((first, rest)) = batches.split_first()
         {
@@ -382,7 +397,7 @@ impl Segment {
             batches = rest;
         }
         let unit = (4 * (end - position)).next_power_of_two().clamp(PREPARE_UNIT, MAX_PADDING_UNIT);
-        let pads = pads && end > prepared_end && !batches.is_empty();
+        let pads = uses_wal && end > prepared_end && !batches.is_empty();
         let padded_end = if pads { end.next_multiple_of(unit) } else { end };
         for some in batches.chunks(WRITE_BATCH_COUNT) {
             let next = position + some.iter().map(|b| b.size() as u64).sum::<u64>();
@@ -484,6 +499,8 @@ impl Segment {
     /// The same through another descriptor, without waiting for a sync that is in progress. It
     /// leaves the synced size as it is, since the segment may be truncated meanwhile.
     pub(crate) fn sync_through(&self, descriptor: &dyn File) -> io::Result<()> {
+        let kept = lock(&self.file).kept.clone();
+        kept.map_or(Ok(()), |file| file.flush())?;
         let result = descriptor.sync();
         self.note_sync(|| result)
     }
@@ -491,9 +508,9 @@ impl Segment {
     fn sync_file(&self, file: &dyn File) -> io::Result<()> {
         self.note_sync(|| {
             let size = self.size();
-            let result = file.sync();
+            file.sync()?;
             self.synced_size.store(size, Ordering::Relaxed);
-            result
+            Ok(())
         })
     }
 
@@ -503,7 +520,8 @@ impl Segment {
             return Err(io::Error::other("an earlier sync of the file failed"));
         }
         let result = sync();
-        *failed = result.is_err() && !is_planted(PlantedBug::SyncRetried);
+        let is_final = result.as_ref().is_err_and(|error| !is_resource_exhausted(error));
+        *failed = is_final && !is_planted(PlantedBug::SyncRetried);
         result
     }
 }

@@ -172,6 +172,12 @@ pub trait File: fmt::Debug + Send + Sync {
         true
     }
 
+    /// Whether writing over earlier bytes needs no new space, unlike on file systems that copy on
+    /// write. A hint.
+    fn overwrites_in_place(&self) -> bool {
+        false
+    }
+
     /// Length in bytes, zero-filled space included.
     fn size(&self) -> u64;
 

@@ -150,7 +150,7 @@ impl<G: DerefMut<Target = Option<Box<Transactions>>>> DerefMut for Locked<G> {
     }
 }
 
-/// Whole batches, read without a copy.
+/// Whole batches, read without a copy unless they are still in their segment's buffer.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Slice {
     /// Batches back to back: each element holds one or more whole batches of one segment. Sent in
@@ -175,7 +175,8 @@ impl Slice {
     }
 }
 
-/// A reader's handle on a log: cheap to clone, usable from any thread, never blocked by the writer.
+/// A reader's handle on a log: cheap to clone, and usable from any thread. It waits for the writer
+/// only while that writes a buffer of small batches to its file.
 ///
 /// A view knows nothing of what is decided: every read takes the end that the caller may see, and
 /// never looks beyond it. What it returns stays valid when the segment is deleted. It stays the
@@ -268,30 +269,14 @@ impl LogView {
             if from == end {
                 return Ok(slice);
             }
-            let mut left = max_size;
             for segment in segments_from(&self.shared.segments(), from) {
                 if slice.next_offset >= end || segment.base() > slice.next_offset {
                     break;
                 }
-                let first = slice.batches.is_empty();
-                let read = Reader::at(segment, slice.next_offset).and_then(|reader| {
-                    reader.read(&self.shared.epochs(), left, min_one && first, end)
-                });
-                match read {
-                    Ok(Some(run)) => {
-                        if first {
-                            slice.first_offset = run.first_offset;
-                        }
-                        slice.next_offset = run.next_offset;
-                        left = left.saturating_sub(run.bytes.len());
-                        slice.batches.push(run.bytes);
-                        if slice.next_offset < segment.end() {
-                            break;
-                        }
-                    }
-                    Ok(None) => break,
-                    Err(error) if first => return Err(error),
-                    Err(_) => break,
+                match self.extend(&mut slice, segment, max_size, min_one, end) {
+                    Ok(()) if slice.next_offset >= segment.end() => {}
+                    Err(error) if slice.is_empty() => return Err(error),
+                    Ok(()) | Err(_) => break,
                 }
             }
             assert!(slice.first_offset <= from, "a read begins with the offset asked for");
@@ -301,6 +286,33 @@ impl LogView {
             assert!(is_short, "only a first batch may be longer than asked for");
             Ok(slice)
         })
+    }
+
+    /// Continues a [read](LogView::read) with the batches of one segment.
+    fn extend(
+        &self,
+        slice: &mut Slice,
+        segment: &Segment,
+        max_size: usize,
+        min_one: bool,
+        end: u64,
+    ) -> LogResult<()> {
+        let mut reader = Reader::at(segment, slice.next_offset)?;
+        let epochs = self.shared.epochs();
+        loop {
+            let (left, is_first) = (max_size.saturating_sub(slice.size()), slice.is_empty());
+            let Some(run) = reader.read(&epochs, left, min_one && is_first, end)? else {
+                return Ok(());
+            };
+            if is_first {
+                slice.first_offset = run.first_offset;
+            }
+            slice.next_offset = run.next_offset;
+            slice.batches.push(run.bytes);
+            if !reader.is_at_buffer() {
+                return Ok(());
+            }
+        }
     }
 
     /// Whether [`LogView::read`] with these arguments would most likely not wait for the device.

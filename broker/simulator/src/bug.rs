@@ -113,7 +113,10 @@ impl Bug {
         matches!(
             self,
             Bug::Log(
-                InLog::InvalidationNotWritten | InLog::WalReusedEarly | InLog::CorruptFrameEnds
+                InLog::InvalidationNotWritten
+                    | InLog::WalReusedEarly
+                    | InLog::CorruptFrameEnds
+                    | InLog::BufferNotSynced
             )
         )
     }

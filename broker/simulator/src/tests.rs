@@ -217,6 +217,7 @@ const FIRST_SEEDS: &[(&str, u64)] = &[
     ("orphan-directory-deleted", 12),
     ("round-assigned-twice", 1),
     ("wal-reused-early", 24),
+    ("buffer-not-synced", 2),
     ("deleted-by-leader-alone", 26),
     ("answered-before-decided", 18),
     ("snapshot-part-missing", 9),

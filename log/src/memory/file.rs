@@ -62,6 +62,10 @@ impl Drop for MemoryFile {
 }
 
 impl File for MemoryFile {
+    fn overwrites_in_place(&self) -> bool {
+        true
+    }
+
     fn size(&self) -> u64 {
         let mut world = self.storage.world();
         if world.era != self.era {

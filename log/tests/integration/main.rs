@@ -6,6 +6,7 @@ mod support;
 
 mod arbitrary;
 mod basic;
+mod behind_wal;
 mod combined;
 mod compaction;
 mod corruption;
@@ -16,7 +17,6 @@ mod journal;
 mod memory;
 mod model;
 mod os;
-mod padding;
 mod repair;
 mod scrub;
 mod transactions;
