@@ -72,6 +72,8 @@ pub(crate) struct Segment {
     pub(crate) checked: Mutex<Option<(u64, Box<Checked>)>>,
     /// Written before the last sync.
     synced_size: AtomicU64,
+    /// The same for [overlapping syncs](Self::sync_through). A truncation does not lower it.
+    overlapped_size: AtomicU64,
     /// Up to here the page cache was given back to the system.
     evicted_end: AtomicU64,
     /// A sync of the file failed. The kernel tells of that once, and whoever syncs next on another
@@ -146,6 +148,7 @@ impl Segment {
             stale_end: AtomicU64::new(0),
             checked: Mutex::default(),
             synced_size: AtomicU64::new(0),
+            overlapped_size: AtomicU64::new(0),
             evicted_end: AtomicU64::new(0),
             sync_failed: Mutex::default(),
         }
@@ -478,6 +481,12 @@ impl Segment {
         self.synced_size.load(Ordering::Relaxed)
     }
 
+    /// Whether the bytes from a position on were written since the last sync, and so lately.
+    pub(crate) fn is_unsynced(&self, position: u64) -> bool {
+        let overlapped_size = self.overlapped_size.load(Ordering::Relaxed);
+        position >= self.synced_size().max(self.found_size()).max(overlapped_size)
+    }
+
     /// Up to where [`Segment::evict`] reached.
     pub(crate) fn evicted_end(&self) -> u64 {
         self.evicted_end.load(Ordering::Relaxed)
@@ -499,6 +508,7 @@ impl Segment {
     /// The same through another descriptor, without waiting for a sync that is in progress. It
     /// leaves the synced size as it is, since the segment may be truncated meanwhile.
     pub(crate) fn sync_through(&self, descriptor: &dyn File) -> io::Result<()> {
+        self.overlapped_size.fetch_max(self.size(), Ordering::Relaxed);
         let kept = lock(&self.file).kept.clone();
         kept.map_or(Ok(()), |file| file.flush())?;
         let result = descriptor.sync();

@@ -317,8 +317,11 @@ impl LogView {
 
     /// Whether [`LogView::read`] with these arguments would most likely not wait for the device.
     pub fn is_resident(&self, from: u64, max_size: usize) -> bool {
-        file_ranges(&self.shared.segments(), from, max_size)
-            .all(|(segment, range)| segment.file().is_ok_and(|file| file.is_resident(range)))
+        file_ranges(&self.shared.segments(), from, max_size).all(|(segment, range)| {
+            // Asking the system would cost a tailing consumer more than its read.
+            segment.is_unsynced(range.start)
+                || segment.file().is_ok_and(|file| file.is_resident(range))
+        })
     }
 
     /// Asks the system to read ahead what [`LogView::read`] with these arguments would need.

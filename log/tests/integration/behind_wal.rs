@@ -198,3 +198,15 @@ fn a_full_disk_rejects_the_append_that_would_grow_the_file_and_keeps_the_buffer(
     let mark = fixture.log.sync_segments().expect("needs no space");
     assert_eq!((mark, fixture.written_count()), (6, 6));
 }
+
+#[test]
+fn only_what_was_written_since_the_last_sync_is_assumed_to_be_in_memory() {
+    let mut fixture = Fixture::new();
+    (0..20).for_each(|_| _ = fixture.commit(1000));
+    fixture.disk.set_resident(false);
+    let view = fixture.log.view();
+    assert!(view.is_resident(19, 1000) && !view.is_resident(0, 1000));
+    let mark = fixture.log.close().expect("closed");
+    assert!(!view.is_resident(19, 1000));
+    assert!(!reopen(&fixture.disk, mark).view().is_resident(19, 1000));
+}

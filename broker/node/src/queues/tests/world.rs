@@ -129,6 +129,8 @@ impl World {
         let mut batch = StoredBatch::parse(bytes).unwrap().0;
         batch.stamp(self.log.end(), 1);
         self.log.append(&[batch]).unwrap();
+        // Only what is synced can be cold.
+        self.log.sync_segments().unwrap();
         self.settle();
     }
 
@@ -149,9 +151,6 @@ impl World {
     }
 
     pub(super) fn delete_before(&mut self, offset: u64) {
-        while let Some(job) = self.log.poll_sync() {
-            self.log.handle_synced(job.run()).unwrap();
-        }
         self.log.trim(offset).unwrap();
     }
 
