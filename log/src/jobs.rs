@@ -9,6 +9,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use smallvec::SmallVec;
+
 use crate::batch::Batch;
 use crate::epochs::EpochHistory;
 use crate::epochs_file::{EpochsExtension, EpochsFile};
@@ -37,7 +39,7 @@ pub struct SyncJob {
 /// What it takes to have a log's own files durable.
 pub(crate) struct FileSync {
     /// In order of their base offsets: what lies before must be durable first.
-    pub(crate) segments: Vec<Arc<Segment>>,
+    pub(crate) segments: SmallVec<[Arc<Segment>; 1]>,
     /// Set where a name in the directory may not be durable.
     pub(crate) dir: Option<(Arc<dyn Storage>, PathBuf)>,
     pub(crate) epochs: Option<(Arc<EpochsFile>, EpochsExtension)>,

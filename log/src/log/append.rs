@@ -5,11 +5,16 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
+use smallvec::SmallVec;
+
 use crate::batch::{Batch, Marker};
 use crate::error::is_resource_exhausted;
 use crate::log::Log;
 use crate::log_error::{LogError, LogResult};
 use crate::segment::{Opened, Segment};
+
+/// One element for each segment of an append, which nearly always has only one.
+type PerSegment<T> = SmallVec<[T; 1]>;
 
 /// Batches of one append that go into one segment.
 struct Part {
@@ -118,8 +123,8 @@ impl Log {
     }
 
     /// Decides which segments the batches go to, and creates new ones.
-    fn place(&mut self, batches: &[Batch]) -> LogResult<Vec<Part>> {
-        let mut parts: Vec<Part> = Vec::new();
+    fn place(&mut self, batches: &[Batch]) -> LogResult<PerSegment<Part>> {
+        let mut parts = PerSegment::new();
         let mut part = Part { segment: self.active.clone(), batches: 0..0, size: 0 };
         let mut first_timestamp = self.active.first_timestamp();
         for (i, batch) in batches.iter().enumerate() {
@@ -171,9 +176,9 @@ impl Log {
     }
 
     /// Opens the parts' files and reserves the space.
-    fn reserve(&mut self, parts: &[Part]) -> LogResult<Vec<Opened>> {
+    fn reserve(&mut self, parts: &[Part]) -> LogResult<PerSegment<Opened>> {
         assert!(!self.sync_before_append, "the end of the log is synced first");
-        let mut files = Vec::with_capacity(parts.len());
+        let mut files = PerSegment::new();
         for part in parts {
             let (file, late) = part.segment.reserve(part.size).map_err(|error| {
                 self.refused_after_roll(segments(parts), error, part.segment.path())

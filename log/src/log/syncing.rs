@@ -94,8 +94,7 @@ impl Log {
 
     /// What has to be synced for everything appended to be durable in the log's own files.
     pub(crate) fn file_sync(&self) -> (FileSync, Covered) {
-        let mut segments = self.rolled.clone();
-        segments.push(self.active.clone());
+        let segments = self.rolled.iter().chain([&self.active]).cloned().collect();
         let epoch_count = self.epochs.entries().len();
         let epochs = (epoch_count > self.stored_epoch_count).then(|| {
             let extension = self.epochs_file.extension(&self.epochs, self.stored_epoch_count);

@@ -10,12 +10,14 @@ pub(super) struct OnDemand<T>(OnceCell<Box<T>>);
 impl<T: Default> Deref for OnDemand<T> {
     type Target = T;
 
+    #[inline]
     fn deref(&self) -> &T {
         self.0.get_or_init(Box::default)
     }
 }
 
 impl<T: Default> DerefMut for OnDemand<T> {
+    #[inline]
     fn deref_mut(&mut self) -> &mut T {
         self.0.get_or_init(Box::default);
         self.0.get_mut().unwrap_or_else(|| unreachable!("it was just allocated"))

@@ -82,7 +82,7 @@ impl WriteStream {
     /// Whether the log as it is may differ from the log as the core takes it to be by more than
     /// its end.
     pub(super) fn has_cut(&self) -> bool {
-        self.started.iter().any(|(_, started)| *started == Started::Cut)
+        matches!(self.started.front(), Some((_, Started::Cut)))
             || self.waiting.iter().any(|(_, write)| matches!(write, Write::Cut(_)))
     }
 

@@ -11,6 +11,9 @@ use synod_node::messages::{
     BrokerHeartbeat, ControlMessage, IsrReport, LagAsked, LagTold, PartitionMessage,
 };
 
+/// Bytes that an Accept of one batch takes in a header, about.
+const USUAL_ENVELOPE_SIZE: usize = 64;
+
 /// Tells a connection's frames from those of all others, and from each other: drawn by the side
 /// that accepted the connection, so that nothing recorded earlier can pass for news.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,11 +89,15 @@ pub(super) fn pack(
         return pack_halves(sequence, messages, packed);
     }
     let (count, is_new) = (messages.len(), messages.iter().any(ControlMessage::is_of_growth));
-    let mut segments = vec![Bytes::new()];
+    let mut segments = Vec::with_capacity(1 + count);
+    segments.push(Bytes::new());
     let messages: Vec<Envelope> =
         messages.into_iter().map(|message| Envelope::take(message, &mut segments)).collect();
     let mut header = Header { session: sequence.session, number: sequence.next, messages };
-    let head = encode_head(Kind::Messages, is_new, size, |head| postcard::to_extend(&header, head));
+    let head = encode_head(Kind::Messages, is_new, size, |mut head| {
+        head.reserve(count * USUAL_ENVELOPE_SIZE);
+        postcard::to_extend(&header, head)
+    });
     match head {
         Ok(head) => {
             sequence.next += 1;

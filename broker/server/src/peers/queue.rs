@@ -8,6 +8,9 @@ use tokio::sync::Notify;
 use crate::limits::{LINK_QUEUE_COUNT, LINK_QUEUE_SIZE};
 use synod_node::messages::{BrokerHeartbeat, ControlMessage};
 
+/// Most messages for which space is reserved at once.
+const RESERVED_COUNT: usize = 256;
+
 /// Messages on their way to one peer. Messages may be lost anywhere between two brokers, so what
 /// does not fit, or finds no connection, is simply dropped: it would be stale when it arrives.
 #[derive(Debug, Default)]
@@ -61,6 +64,7 @@ impl Queue {
     pub(super) fn take(&self, taken: &mut Vec<ControlMessage>, size: usize) {
         let mut state = self.state();
         taken.extend(state.heartbeat.take().map(ControlMessage::Heartbeat));
+        taken.reserve(state.messages.len().min(RESERVED_COUNT));
         let mut total = 0;
         while total <= size
             && let Some(message) = state.messages.pop_front()

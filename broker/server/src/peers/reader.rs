@@ -231,6 +231,10 @@ async fn to_shards(
     shards: &[ShardHandle],
 ) -> Result<(), FrameError> {
     let mut by_shard: Vec<Vec<PartitionMessage>> = shards.iter().map(|_| Vec::new()).collect();
+    if let Some(ControlMessage::Partition(first)) = messages.first() {
+        // Between brokers with as many shards, all messages are for the same one.
+        by_shard[shard_of(first.key, shards.len())].reserve_exact(messages.len());
+    }
     for message in messages {
         match message {
             ControlMessage::Partition(message) => {
