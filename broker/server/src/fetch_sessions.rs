@@ -1,11 +1,12 @@
 //! Incremental fetch sessions (KIP-227): the broker remembers what a client wants, so that neither
 //! side repeats the list of partitions that did not change.
 
-use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
 use synod_node::metadata::{MetadataImage, TopicId, TopicImage};
+use synod_node::partition::PartitionView;
 use synod_wire::{Str, Uuid};
 
 /// A session that was not used for this long may be evicted for a new one (Kafka's default).
@@ -17,7 +18,7 @@ const FINAL_EPOCH: i32 = -1;
 const INITIAL_EPOCH: i32 = 0;
 
 /// How a client names a topic: by name, or by id from version 13 on.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum TopicKey {
     Name(Str),
     Id(Uuid),
@@ -53,6 +54,25 @@ pub(crate) struct Wanted {
     pub(crate) last_fetched_epoch: i32,
 }
 
+/// The leader that had no records for a [`Wanted`], and no objection to it. Most partitions of a
+/// tailing consumer are like that, and need not be looked up and checked again with each fetch.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Checked {
+    view: Weak<PartitionView>,
+    round: u32,
+}
+
+impl Checked {
+    pub(crate) fn by(view: &Arc<PartitionView>, round: u32) -> Checked {
+        Checked { view: Arc::downgrade(view), round }
+    }
+
+    /// The leader, as long as it leads the same round. Its log can only have grown then.
+    pub(crate) fn view(&self) -> Option<Arc<PartitionView>> {
+        self.view.upgrade().filter(|view| view.leading_round() == Some(self.round))
+    }
+}
+
 /// The views of a partition that an incremental response repeats only when they moved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Told {
@@ -70,6 +90,8 @@ pub(crate) struct Turn {
     pub(crate) incremental: bool,
     /// Partitions to read, in the order in which they are answered.
     pub(crate) wanted: Vec<Wanted>,
+    /// One for each of them.
+    pub(crate) checked: Vec<Checked>,
 }
 
 /// Why a request does not fit its session; all make the client start over.
@@ -101,6 +123,13 @@ struct Session {
 struct Entry {
     wanted: Wanted,
     told: Option<Told>,
+    checked: Checked,
+}
+
+impl Entry {
+    fn new(wanted: Wanted) -> Entry {
+        Entry { wanted, told: None, checked: Checked::default() }
+    }
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -113,7 +142,7 @@ impl Sessions {
         Sessions { capacity, by_id: Mutex::default() }
     }
 
-    /// Takes one request into its session.
+    /// Takes one request into its session. `wanted` has each partition once.
     ///
     /// # Errors
     /// [`SessionError`] for an unknown session, an epoch that is not the next one, or topics that
@@ -139,10 +168,11 @@ impl Sessions {
                 Some((id, session)) => (id, Some(session)),
                 None => (0, None),
             };
-            return Ok(Turn { session, session_id, incremental: false, wanted });
+            let checked = vec![Checked::default(); wanted.len()];
+            return Ok(Turn { session, session_id, incremental: false, wanted, checked });
         }
         let session = lock(&self.by_id).get(&session_id).cloned().ok_or(SessionError::NotFound)?;
-        let wanted = {
+        let (wanted, checked) = {
             let mut session = lock(&session);
             if session.next_epoch != session_epoch {
                 return Err(SessionError::InvalidEpoch);
@@ -152,10 +182,10 @@ impl Sessions {
             }
             session.next_epoch = session.next_epoch.checked_add(1).unwrap_or(1);
             session.used = now;
-            session.update(wanted, forgotten);
-            session.entries.iter().map(|entry| entry.wanted.clone()).collect()
+            session.update(&wanted, forgotten);
+            session.entries.iter().map(|it| (it.wanted.clone(), it.checked.clone())).collect()
         };
-        Ok(Turn { session: Some(session), session_id, incremental: true, wanted })
+        Ok(Turn { session: Some(session), session_id, incremental: true, wanted, checked })
     }
 
     fn open(
@@ -178,8 +208,7 @@ impl Sessions {
             }
         }
         let id = free_id(&by_id)?;
-        let entries =
-            wanted.iter().map(|wanted| Entry { wanted: wanted.clone(), told: None }).collect();
+        let entries = wanted.iter().cloned().map(Entry::new).collect();
         let session =
             Arc::new(Mutex::new(Session { next_epoch: 1, uses_topic_ids, used: now, entries }));
         by_id.insert(id, session.clone());
@@ -199,33 +228,24 @@ fn free_id<T>(by_id: &HashMap<i32, T>) -> Option<i32> {
 }
 
 impl Session {
-    fn update(&mut self, wanted: Vec<Wanted>, forgotten: &[(TopicKey, i32)]) {
-        if !forgotten.is_empty() {
-            self.entries.retain(|entry| {
-                !forgotten.iter().any(|(topic, partition)| {
-                    *partition == entry.wanted.partition && *topic == entry.wanted.topic
-                })
-            });
-        }
-        if wanted.is_empty() {
-            return;
-        }
-        let mut places: HashMap<(TopicKey, i32), usize> = self
-            .entries
+    /// A request names few of a large session's partitions, so only those are indexed.
+    fn update(&mut self, wanted: &[Wanted], forgotten: &[(TopicKey, i32)]) {
+        let forgotten: BTreeSet<_> = forgotten.iter().map(|(topic, at)| (*at, topic)).collect();
+        self.entries.retain(|it| !forgotten.contains(&(it.wanted.partition, &it.wanted.topic)));
+        let places: BTreeMap<_, _> = wanted
             .iter()
             .enumerate()
-            .map(|(place, entry)| ((entry.wanted.topic.clone(), entry.wanted.partition), place))
+            .map(|(place, it)| ((it.partition, &it.topic), place))
             .collect();
-        for wanted in wanted {
-            let key = (wanted.topic.clone(), wanted.partition);
-            match places.get(&key) {
-                Some(&place) => self.entries[place].wanted = wanted,
-                None => {
-                    places.insert(key, self.entries.len());
-                    self.entries.push(Entry { wanted, told: None });
-                }
+        let mut is_new = vec![true; wanted.len()];
+        for entry in &mut self.entries {
+            if let Some(&place) = places.get(&(entry.wanted.partition, &entry.wanted.topic)) {
+                is_new[place] = false;
+                (entry.wanted, entry.checked) = (wanted[place].clone(), Checked::default());
             }
         }
+        let new = wanted.iter().zip(is_new).filter(|(_, is_new)| *is_new);
+        self.entries.extend(new.map(|(wanted, _)| Entry::new(wanted.clone())));
     }
 }
 
@@ -247,6 +267,9 @@ impl Turn {
             included.push(!self.incremental || news || moved);
             if let Some(entry) = entry {
                 entry.told = Some(told);
+                if entry.wanted == self.wanted[place] {
+                    entry.checked.clone_from(&self.checked[place]);
+                }
             }
         }
         if unchanged && answers.iter().any(|&(_, news)| news) {
@@ -313,6 +336,26 @@ mod tests {
         let third =
             sessions.begin(claim(id, 2), vec![wanted("c", 7, 0)], &gone, now).expect("goes on");
         assert_eq!(places(&third), [(name("b"), 0), (name("a"), 0), (name("c"), 7)]);
+    }
+
+    #[test]
+    fn a_check_is_kept_until_the_client_wants_something_else() {
+        let (sessions, now) = (Sessions::new(10), Instant::now());
+        let begin = |id, epoch, wanted| sessions.begin(claim(id, epoch), wanted, &[], now);
+        let check = |mut turn: Turn, round| {
+            turn.checked.iter_mut().for_each(|checked| checked.round = round);
+            turn.finish(&[(told(0), false); 2]);
+        };
+        let rounds = |turn: &Turn| turn.checked.iter().map(|it| it.round).collect::<Vec<_>>();
+        let first = begin(0, 0, vec![wanted("a", 0, 0), wanted("a", 1, 0)]).expect("opens");
+        let id = first.session_id;
+        check(first, 7);
+        let second = begin(id, 1, vec![wanted("a", 1, 5)]).expect("goes on");
+        assert_eq!(rounds(&second), [7, 0]);
+        // The second request is still parked when the third one comes.
+        begin(id, 2, vec![wanted("a", 0, 9)]).expect("goes on");
+        check(second, 8);
+        assert_eq!(rounds(&begin(id, 3, Vec::new()).expect("goes on")), [0, 8]);
     }
 
     #[test]

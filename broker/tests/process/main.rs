@@ -5,6 +5,7 @@ mod support;
 
 mod corruption;
 mod descriptors;
+mod fetch_sessions;
 mod kill;
 mod load;
 mod metadata_log;

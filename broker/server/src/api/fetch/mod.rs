@@ -4,6 +4,7 @@ mod batches;
 mod followers;
 
 use std::collections::HashMap;
+use std::iter::zip;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -29,7 +30,7 @@ use synod_node::metadata::named;
 use synod_node::partition::{PartitionView, Registration};
 use synod_node::security::QuotaKey;
 
-use crate::fetch_sessions::{Claim, SessionError, Told, TopicKey, Turn, Wanted};
+use crate::fetch_sessions::{Checked, Claim, SessionError, Told, TopicKey, Turn, Wanted};
 
 /// First version whose clients know `KAFKA_STORAGE_ERROR`.
 const STORAGE_ERROR_VERSION: i16 = 6;
@@ -77,7 +78,7 @@ pub(crate) async fn handle(
     header: &RequestHeader,
     request: FetchRequest,
 ) -> FetchResponse {
-    let turn = match begin(context, header.api_version, &request) {
+    let mut turn = match begin(context, header.api_version, &request) {
         Ok(turn) => turn,
         Err(error) => {
             return FetchResponse { error_code: of_session_error(error), ..Default::default() };
@@ -90,11 +91,11 @@ pub(crate) async fn handle(
     let wait = max_wait(request.max_wait_ms);
     let deadline = tokio::time::Instant::now() + wait;
     let min_size = usize::try_from(request.min_bytes).unwrap_or(0).min(limits.response_size);
-    let mut look = look(context, &turn, &limits).await;
+    let mut look = look(context, &mut turn, &limits).await;
     let unknown_count = look.unknown_count;
     let is_due = |look: &Look| look.is_due(min_size, unknown_count);
     if !wait.is_zero() && !is_due(&look) {
-        look = park(context, &turn, &limits, is_due, deadline).await;
+        look = park(context, &mut turn, &limits, is_due, deadline).await;
     }
     if header.api_version >= LEADERS_FROM {
         name_leaders(context, &turn, &mut look);
@@ -212,7 +213,7 @@ impl Limits<'_> {
 /// Waits until enough is there, something urgent happened, the time is over or the broker stops.
 async fn park(
     context: &Context,
-    turn: &Turn,
+    turn: &mut Turn,
     limits: &Limits<'_>,
     is_due: impl Fn(&Look) -> bool,
     deadline: tokio::time::Instant,
@@ -220,10 +221,9 @@ async fn park(
     let news = Arc::<News>::default();
     let lookup = Lookup::new(context);
     // Registered first, looked at afterwards: what is decided in between is not missed.
-    let _registrations: Vec<Registration> = turn
-        .wanted
-        .iter()
-        .filter_map(|wanted| lookup.hosted(lookup.name(&wanted.topic).ok()?, wanted.partition).ok())
+    let hosted = |it: &Wanted| lookup.hosted(lookup.name(&it.topic).ok()?, it.partition).ok();
+    let _registrations: Vec<Registration> = zip(&turn.wanted, &turn.checked)
+        .filter_map(|(wanted, checked)| checked.view().or_else(|| hosted(wanted)))
         .map(|view| Registration::new(view.waiters().clone(), news.clone().into()))
         .collect();
     let mut stopping = context.broker().stopping();
@@ -243,15 +243,15 @@ async fn park(
 }
 
 /// Reads what is there now.
-async fn look(context: &Context, turn: &Turn, limits: &Limits<'_>) -> Look {
+async fn look(context: &Context, turn: &mut Turn, limits: &Limits<'_>) -> Look {
     let lookup = Lookup::new(context);
     let partitions = Vec::with_capacity(turn.wanted.len());
     let mut found =
         Look { partitions, size: 0, urgent: false, unknown_count: 0, leaders: Vec::new() };
-    for wanted in &turn.wanted {
+    for (wanted, checked) in zip(&turn.wanted, &mut turn.checked) {
         let size = limits.response_size.saturating_sub(found.size);
         let budget = ResponseBudget { size, first: found.size == 0 && !limits.is_over_quota };
-        let answer = answer(context, &lookup, wanted, limits, budget).await;
+        let answer = answer(context, &lookup, wanted, checked, limits, budget).await;
         let mut answer = answer.unwrap_or_else(|code| refused(wanted.partition, limits.code(code)));
         match answer.error_code {
             // It may be in a moment. If it is not when the client's time is over, the leader knows.
@@ -286,12 +286,19 @@ async fn answer(
     context: &Context,
     lookup: &Lookup<'_>,
     wanted: &Wanted,
+    checked: &mut Checked,
     limits: &Limits<'_>,
     budget: ResponseBudget,
 ) -> Result<PartitionData, ErrorCode> {
     if let Some(code) = limits.denied.get(&wanted.topic) {
         return Err(*code);
     }
+    if let Some(view) = checked.view().filter(|_| limits.rack.is_none())
+        && wanted.fetch_offset == wire_offset(view.high_watermark())
+    {
+        return Ok(without_records(&view, wanted, limits.isolated?).0);
+    }
+    *checked = Checked::default();
     let topic = lookup.name(&wanted.topic)?;
     let (index, epoch) = (wanted.partition, wanted.current_leader_epoch);
     if limits.rack.is_some()
@@ -311,12 +318,33 @@ async fn answer(
         Some(rack) => followers::preferred(context, &view, wanted.fetch_offset, rack).await,
         None => None,
     };
-    let Some(preferred) = preferred else { return read(&view, wanted, limits, budget).await };
+    let Some(preferred) = preferred else {
+        let answer = read(&view, wanted, limits, budget).await?;
+        if answer.records.size() == 0 && !is_directed(&answer) {
+            *checked = Checked::by(&view, round);
+        }
+        return Ok(answer);
+    };
     let mut answer = read(&view, wanted, limits, ResponseBudget { size: 0, first: false }).await?;
     if !is_directed(&answer) {
         answer.preferred_read_replica = preferred.as_wire();
     }
     Ok(answer)
+}
+
+/// A partition's offsets, and the end of what the client may read.
+fn without_records(view: &PartitionView, wanted: &Wanted, isolated: bool) -> (PartitionData, u64) {
+    let last_stable_offset = view.last_stable_offset();
+    let high_watermark = view.high_watermark();
+    let answer = PartitionData {
+        partition_index: wanted.partition,
+        high_watermark: wire_offset(high_watermark),
+        last_stable_offset: wire_offset(last_stable_offset),
+        log_start_offset: wire_offset(view.log().start()),
+        aborted_transactions: isolated.then(Vec::new),
+        ..Default::default()
+    };
+    (answer, if isolated { last_stable_offset } else { high_watermark })
 }
 
 /// Reads what this replica holds of one partition.
@@ -327,18 +355,7 @@ async fn read(
     ResponseBudget { size: left, first }: ResponseBudget,
 ) -> Result<PartitionData, ErrorCode> {
     let log = view.log();
-    let last_stable_offset = view.last_stable_offset();
-    let high_watermark = view.high_watermark();
-    let isolated = limits.isolated?;
-    let end = if isolated { last_stable_offset } else { high_watermark };
-    let mut answer = PartitionData {
-        partition_index: wanted.partition,
-        high_watermark: wire_offset(high_watermark),
-        last_stable_offset: wire_offset(last_stable_offset),
-        log_start_offset: wire_offset(log.start()),
-        aborted_transactions: isolated.then(Vec::new),
-        ..Default::default()
-    };
+    let (mut answer, end) = without_records(view, wanted, limits.isolated?);
     let log_end = view.log_end();
     if limits.version >= DIVERGENCE_VERSION
         && let Some(diverging) = diverging_epoch(view, wanted, log_end)
