@@ -168,7 +168,7 @@ impl<'a> Reader<'a> {
         let mut bytes = self.bytes(size)?;
         self.position += size as u64;
         if begin >= self.buffer_position && size < self.window.len() {
-            // Whoever holds the run must not keep more memory than it has asked for.
+            // A slice would keep the whole copied window allocated.
             bytes = Bytes::copy_from_slice(&bytes);
         }
         Ok(Some(Run { bytes, first_offset, next_offset: self.offset }))
