@@ -19,6 +19,10 @@ use crate::memory::request_budget::{Budget, BudgetShare};
 /// Bytes asked of the socket when nothing is known about what comes.
 const READ_SIZE: usize = 16 << 10;
 
+/// The same after a large frame. The next one is probably large too, and what is read before its
+/// size is known has to be copied to its own buffer.
+pub(crate) const HEAD_SIZE: usize = 1 << 10;
+
 /// One request's bytes, with the share of the budget that they hold.
 #[derive(Debug)]
 pub(crate) struct InboundFrame {
@@ -154,8 +158,10 @@ impl FrameReader {
                     self.deadline = now + FRAME_READ_TIMEOUT;
                 }
                 let next = if self.arrival.is_some() { size } else { size.min(FREE_FRAME_SIZE) };
-                let missing = next.saturating_sub(have).max(READ_SIZE);
-                reserve(&mut self.buffer, missing).map_err(|_| FrameError::NoMemory { size })?;
+                if self.buffer.capacity() < 4 + next {
+                    let reserved = reserve(&mut self.buffer, (next - have).max(READ_SIZE));
+                    reserved.map_err(|_| FrameError::NoMemory { size })?;
+                }
             }
             if !self.fill().await? {
                 return if self.buffer.is_empty() { Ok(None) } else { Err(FrameError::Truncated) };
@@ -196,6 +202,8 @@ impl FrameReader {
 
     /// Reads what the socket has; false at its end.
     async fn fill(&mut self) -> Result<bool, FrameError> {
+        let is_head = self.sends_large && !self.within_frame;
+        let limit = if is_head { HEAD_SIZE } else { TRANSFER_TURN_SIZE };
         let read = async {
             if let ReadHalf::Left(plain) = &self.socket {
                 plain.readable().await?;
@@ -205,7 +213,7 @@ impl FrameReader {
                 self.buffer.reserve(READ_SIZE);
             }
             // A read that does not fill the buffer has taken all there is: it is not asked again.
-            self.socket.read_buf(&mut (&mut self.buffer).limit(TRANSFER_TURN_SIZE)).await
+            self.socket.read_buf(&mut (&mut self.buffer).limit(limit)).await
         };
         // Memory that others wait for is not for a request that makes no progress.
         let stalls_at = self.arrival.as_ref().map(Arrival::stalls_at);
@@ -366,6 +374,24 @@ mod tests {
         assert_eq!(budget.used(), 0);
         sender.await.expect("join").expect("write");
         assert!(reader.next().await.expect("clean end").is_none());
+    }
+
+    #[tokio::test]
+    async fn a_large_request_after_another_is_read_into_one_buffer() {
+        const SIZE: usize = FREE_FRAME_SIZE + 100;
+        let budget = Arc::new(Budget::new(1 << 20));
+        let (mut client, mut reader, _write) = request_in_part(SIZE, SIZE, &budget).await;
+        let _first = reader.next().await.expect("read").expect("a frame");
+        let request = [&(SIZE as u32).to_be_bytes()[..], &[8; SIZE]].concat();
+        client.write_all(&request[..SIZE]).await.expect("write");
+        assert!(reader.fill().await.expect("read"));
+        assert_eq!(reader.buffer.len(), HEAD_SIZE);
+        while reader.buffer.len() < SIZE {
+            let _ = tokio::time::timeout(Duration::from_millis(1), reader.next()).await;
+        }
+        assert_eq!(reader.buffer.capacity(), request.len(), "not moved for the last bytes");
+        client.write_all(&request[SIZE..]).await.expect("write");
+        assert_eq!(reader.next().await.expect("read").expect("a frame").body, request[4..]);
     }
 
     #[tokio::test]

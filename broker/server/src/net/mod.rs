@@ -10,7 +10,7 @@ mod tls_errors;
 mod unauthenticated;
 
 pub(crate) use address::plain;
-pub(crate) use frame::{FrameError, FrameReader, InboundFrame};
+pub(crate) use frame::{FrameError, FrameReader, HEAD_SIZE, InboundFrame};
 pub(crate) use pace::Pace;
 pub(crate) use resolver::resolve;
 pub(crate) use segments::Segments;

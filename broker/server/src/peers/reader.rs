@@ -22,7 +22,7 @@ use super::registry::PeerRegistry;
 use crate::handles::shard::ShardHandle;
 use crate::limits::{BRIEF_CHECK_SIZE, TRANSFER_TURN_SIZE};
 use crate::memory::peer_budget::{InboundBudget, InboundShare};
-use crate::net::{Detached, Pace, ReadHalf};
+use crate::net::{Detached, HEAD_SIZE, Pace, ReadHalf};
 use synod_node::messages::{ControlMessage, PartitionMessage};
 use synod_node::shard::shard_of;
 
@@ -115,23 +115,28 @@ struct Frames {
     socket: ReadHalf,
     decoder: FrameDecoder,
     buffer: BytesMut,
+    /// The last frame took more than half of a read.
+    was_large: bool,
     pace: Pace,
 }
 
 impl Frames {
     fn new(socket: ReadHalf) -> Frames {
         let (decoder, buffer) = (FrameDecoder::for_messages(), BytesMut::with_capacity(READ_SIZE));
-        Frames { socket, decoder, buffer, pace: Pace::default() }
+        Frames { socket, decoder, buffer, was_large: false, pace: Pace::default() }
     }
 
     /// The next one; `None` where the peer closed between two of them.
     async fn next(&mut self) -> Result<Option<Frame>, FrameError> {
         loop {
             if let Some(frame) = self.decoder.decode(&mut self.buffer)? {
+                self.was_large = frame.payload.len() > READ_SIZE / 2;
                 return Ok(Some(frame));
             }
+            let is_head = self.was_large && self.buffer.is_empty();
+            let limit = if is_head { HEAD_SIZE } else { TRANSFER_TURN_SIZE };
             self.buffer.reserve(1);
-            let mut spare = (&mut self.buffer).limit(TRANSFER_TURN_SIZE);
+            let mut spare = (&mut self.buffer).limit(limit);
             let size = self.socket.read_buf(&mut spare).await?;
             if size == 0 {
                 return self.decoder.decode_eof(&mut self.buffer);
