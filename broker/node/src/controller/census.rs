@@ -14,8 +14,8 @@ pub struct Census {
 }
 
 impl Census {
-    /// Whether a broker is assigned to lead any partition.
-    pub fn is_leader(&mut self, image: &MetadataImage, broker: BrokerId) -> bool {
+    /// Whether a broker is assigned to lead any partition that has another replica.
+    pub fn is_replaceable_leader(&mut self, image: &MetadataImage, broker: BrokerId) -> bool {
         self.update(image).leaders.contains(&broker)
     }
 
@@ -29,7 +29,9 @@ impl Census {
         if self.version != version {
             *self = Census { version, ..Census::default() };
             for (_, partition) in image.partitions() {
-                self.leaders.insert(partition.leader);
+                if *partition.replicas != [partition.leader] {
+                    self.leaders.insert(partition.leader);
+                }
                 self.has_minority |= !image.has_live_majority(partition.established())
                     || !image.has_live_majority(&partition.replicas);
             }

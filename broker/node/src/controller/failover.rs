@@ -55,7 +55,7 @@ pub fn failover(
     // The released stay so for ever, and lead nothing as a rule.
     let looks_at_all = connectivity.tick().is_multiple_of(TIMEOUT_TICKS);
     suspects.retain(|broker, _| looks_at_all || !ahead.is_released(*broker));
-    suspects.retain(|broker, _| census.is_leader(image, *broker));
+    suspects.retain(|broker, _| census.is_replaceable_leader(image, *broker));
     if suspects.is_empty() && resignations.is_empty() {
         return records;
     }

@@ -225,6 +225,8 @@ fn one_replica_alone_waits_for_its_broker() {
     let mut net = Net::of(3).with_partition(&[2]);
     net.kill(2);
     assert!(net.pass(100).is_empty());
+    let is_scanned_for = net.census.is_replaceable_leader(&net.cluster.image, BrokerId(2));
+    assert!(!is_scanned_for, "no tick has to look for a successor");
     net.heal();
     assert!(net.pass(100).is_empty());
     assert_eq!((net.leader(), net.round()), (2, FIRST_ROUND));
