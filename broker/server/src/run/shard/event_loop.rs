@@ -136,10 +136,11 @@ impl EventLoop {
         let mut tick = tokio::time::interval(REPLICA_TICK);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let (mut events, mut messages) = (Vec::new(), Vec::new());
+        let mut only_follows = false;
         loop {
             self.shard.end_turn(self.now())?;
             self.carry_out();
-            if self.sync_here().await? {
+            if self.sync_here(std::mem::take(&mut only_follows)).await? {
                 continue;
             }
             let (mut image, mut ticked, mut timer) = (None, false, false);
@@ -161,6 +162,10 @@ impl EventLoop {
             {
                 messages.push(message);
             }
+            only_follows = match (&events[..], &messages[..]) {
+                ([], [ToShard::Messages { messages, .. }]) => messages.len() == 1,
+                _ => false,
+            };
             for event in events.drain(..) {
                 self.handle_event(event)?;
             }

@@ -61,7 +61,7 @@ impl EventLoop {
     /// Starts the syncs that the turn asked for, or keeps its only one for
     /// [`EventLoop::sync_here`].
     pub(super) fn start_syncs(&mut self) {
-        let mut syncs = std::mem::take(&mut self.shard.outputs().syncs);
+        let syncs = &mut self.shard.outputs().syncs;
         if syncs.is_empty() {
             return;
         }
@@ -71,18 +71,25 @@ impl EventLoop {
         if rare && is_alone && self.syncs.are_quick() && size <= QUICK_SYNC_SIZE {
             self.syncs.lone = syncs.pop();
         }
-        syncs.into_iter().for_each(|sync| self.submit_sync(sync));
+        if !syncs.is_empty() {
+            std::mem::take(syncs).into_iter().for_each(|sync| self.submit_sync(sync));
+        }
     }
 
     /// Does the turn's only sync on this thread, if it is still alone when everything that was to
     /// be sent is sent. Returns whether it did.
     ///
+    /// `only_follows`: the turn took a single message of a peer and nothing else. It then has
+    /// nothing to send before the sync.
+    ///
     /// # Errors
     /// The sync failed: nothing is known of what is durable any more.
-    pub(super) async fn sync_here(&mut self) -> Result<bool, PartitionError> {
+    pub(super) async fn sync_here(&mut self, only_follows: bool) -> Result<bool, PartitionError> {
         let Some(sync) = self.syncs.lone.take() else { return Ok(false) };
-        // Connections and links have their turn meanwhile.
-        tokio::task::yield_now().await;
+        if !only_follows {
+            // Connections and links have their turn meanwhile.
+            tokio::task::yield_now().await;
+        }
         if !(self.inbox.is_empty() && self.events.is_empty()) || self.shard.has_more() {
             self.submit_sync(sync);
             return Ok(false);
