@@ -120,11 +120,10 @@ pub(crate) type LogResult<T> = Result<T, LogError>;
 
 impl LogError {
     /// Resource exhaustion, or a failure of the device.
-    pub(crate) fn io(path: &Path) -> impl FnOnce(io::Error) -> Self + use<> {
-        let path = path.to_owned();
+    pub(crate) fn io(path: &Path) -> impl FnOnce(io::Error) -> Self {
         move |source| match is_resource_exhausted(&source) {
-            true => Self::Shortage { path, source },
-            false => Self::Io { path, source },
+            true => Self::Shortage { path: path.to_owned(), source },
+            false => Self::Io { path: path.to_owned(), source },
         }
     }
 }

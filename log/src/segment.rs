@@ -12,6 +12,8 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 
+use smallvec::SmallVec;
+
 use crate::batch::{Batch, HEADER_SIZE};
 use crate::error::is_resource_exhausted;
 use crate::file_names::{LOG_SUFFIX, file_name, join};
@@ -406,7 +408,7 @@ impl Segment {
             let next = position + some.iter().map(|b| b.size() as u64).sum::<u64>();
             let padding = (next == end && pads).then(|| &ZEROS[..(padded_end - end) as usize]);
             let parts = some.iter().flat_map(Batch::parts).chain(padding.map(IoSlice::new));
-            opened.file.write_at(&parts.collect::<Vec<_>>(), position)?;
+            opened.file.write_at(&parts.collect::<SmallVec<[_; 8]>>(), position)?;
             position = next;
         }
         assert_eq!(position, end, "every batch has its place");

@@ -65,7 +65,9 @@ impl Log {
         cut: &[Arc<Segment>],
         extent: SegmentExtent,
     ) -> LogResult<()> {
-        let io = |segment: &Segment| LogError::io(segment.path());
+        fn io(segment: &Segment) -> impl FnOnce(std::io::Error) -> LogError {
+            LogError::io(segment.path())
+        }
         let Some((last, sealed)) = kept.split_last() else { unreachable!("the first one stays") };
         assert!(cut.first().is_none_or(|s| s.base() >= extent.end), "only what lies behind is cut");
         self.shared.set_segments(kept.to_vec());

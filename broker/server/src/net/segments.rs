@@ -4,6 +4,7 @@ use std::io::{self, IoSlice};
 use std::time::Duration;
 
 use bytes::Bytes;
+use smallvec::SmallVec;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 
 use super::Pace;
@@ -53,8 +54,8 @@ impl<'a> Segments<'a> {
     }
 
     /// What the next write may take.
-    fn slices(&self) -> Vec<IoSlice<'_>> {
-        let mut slices = Vec::with_capacity(WRITE_SLICES.min(self.rest.len()));
+    fn slices(&self) -> SmallVec<[IoSlice<'a>; 4]> {
+        let mut slices = SmallVec::with_capacity(WRITE_SLICES.min(self.rest.len()));
         let (mut skip, mut remaining) = (self.skip, SOCKET_WRITE_SIZE);
         for piece in self.rest.iter().take(WRITE_SLICES) {
             let piece = &piece[std::mem::take(&mut skip)..];

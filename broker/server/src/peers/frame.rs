@@ -32,6 +32,9 @@ pub(super) const PREFIX_SIZE: usize = 14;
 /// Bytes of the length field itself.
 const LENGTH_SIZE: usize = 4;
 
+/// Enough for the head of a frame with one or two Accepts.
+const USUAL_HEAD_SIZE: usize = 192;
+
 /// Memory reserved at a time, however much is announced…
 const RESERVE_SIZE: usize = 1 << 20;
 
@@ -196,7 +199,9 @@ pub(super) fn encode_head(
     payload_size: usize,
     header: impl FnOnce(Vec<u8>) -> Result<Vec<u8>, postcard::Error>,
 ) -> Result<Bytes, EncodeError> {
-    let mut head = header(vec![0; PREFIX_SIZE]).map_err(EncodeError::Header)?;
+    let mut head = Vec::with_capacity(USUAL_HEAD_SIZE);
+    head.resize(PREFIX_SIZE, 0);
+    let mut head = header(head).map_err(EncodeError::Header)?;
     let header_size = head.len() - PREFIX_SIZE;
     if header_size > PEER_HEADER_SIZE || payload_size > PEER_PAYLOAD_SIZE {
         return Err(EncodeError::TooLarge);

@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use smallvec::SmallVec;
 use synod_log::batch::Batch;
 use synod_node::metadata::BrokerId;
 use synod_paxos::NodeId;
@@ -235,7 +236,8 @@ async fn to_shards(
     share: InboundShare,
     shards: &[ShardHandle],
 ) -> Result<(), FrameError> {
-    let mut by_shard: Vec<Vec<PartitionMessage>> = shards.iter().map(|_| Vec::new()).collect();
+    let mut by_shard: SmallVec<[Vec<PartitionMessage>; 8]> =
+        shards.iter().map(|_| Vec::new()).collect();
     if let Some(ControlMessage::Partition(first)) = messages.first() {
         // Between brokers with as many shards, all messages are for the same one.
         by_shard[shard_of(first.key, shards.len())].reserve_exact(messages.len());
