@@ -1,48 +1,80 @@
 #!/usr/bin/env python3
-"""Two builds in turns on three brokers: producing, consuming and latency, as medians.
+"""Two builds in turns on three brokers: producing, consuming and latency.
 
-Each run has a new cluster: two clusters of one build differ by a tenth as long as they live.
+Prints each build's geometric mean, their ratio, and twice the standard error of that ratio. Each
+run has two new clusters: two clusters of one build differ by a tenth as long as they live. Both
+stay up and take short turns, because the machine's speed changes within seconds.
 """
 
 import argparse
-import statistics
+import math
+import signal
 import time
+from collections import defaultdict
+from collections.abc import Iterator
+from contextlib import ExitStack
 from pathlib import Path
+from statistics import geometric_mean, stdev
 
-from growth import cluster_of
+from growth import Cluster, cluster_of
+
+Figures = dict[str, float]
 
 
-def measure(broker: Path, client: Path, directory: Path) -> dict[str, float]:
-    with cluster_of(3, broker, directory, options="") as cluster:
-        cluster.synod = str(client.resolve())
-        cluster.run("topic create many -p 6")
-        cluster.run("topic create one -p 1")
-        time.sleep(0.3)
-        steady = cluster.run("bench latency --topic many --rate 2000 --warmup 0.3 --seconds 1.2")
-        written = cluster.run("bench produce --topic one -n 400000")
-        read = [cluster.run("bench consume --topic one --as-is") for _ in range(3)]
-    return {
-        "produce, MB/s": written["megabytes_per_second"],
-        "consume, MB/s": statistics.median(it["megabytes_per_second"] for it in read),
-        "latency p50, µs": steady["latency_us"]["p50"],
-        "latency p99, µs": steady["latency_us"]["p99"],
-    }
+def latency(cluster: Cluster, name: str, pace: str) -> Figures:
+    report = cluster.run(f"bench latency --topic many {pace} --warmup 0.05 --seconds 0.2")
+    return {f"{name}: {it}, µs": report["latency_us"][it] for it in ("p50", "p99")}
+
+
+def steps(cluster: Cluster) -> Iterator[Figures]:
+    """The other build has its turn after each step."""
+    cluster.run("topic create many -p 6")
+    cluster.run("topic create one -p 1")
+    time.sleep(0.3)
+    latency(cluster, "warm-up", "--rate 2000")
+    yield {}
+    for _ in range(8):
+        yield latency(cluster, "2,000 records/s", "--rate 2000")
+        yield latency(cluster, "one at a time", "--one-by-one")
+    for _ in range(4):
+        written = cluster.run("bench produce --topic one -n 100000")
+        yield {"produce, MB/s": written["megabytes_per_second"]}
+    for _ in range(3):
+        read = cluster.run("bench consume --topic one --as-is")
+        yield {"consume, MB/s": read["megabytes_per_second"]}
+
+
+def measure(builds: list[Path], client: Path, directory: Path) -> list[Figures]:
+    samples: list[dict[str, list[float]]] = [defaultdict(list) for _ in builds]
+    with ExitStack() as stack:
+        clusters = [stack.enter_context(cluster_of(3, it, directory, options="")) for it in builds]
+        for cluster in clusters:
+            cluster.synod = str(client.resolve())
+        for turn in zip(*map(steps, clusters), strict=True):
+            for of_build, figures in zip(samples, turn, strict=True):
+                for name, value in figures.items():
+                    of_build[name].append(value)
+    return [{name: geometric_mean(values) for name, values in it.items()} for it in samples]
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("builds", nargs=2, type=Path, help="the older one is the client of both")
-    parser.add_argument("--runs", type=int, default=30)
+    parser.add_argument("builds", nargs=2, type=Path, help="the first one is the client of both")
+    parser.add_argument("--runs", type=int, default=30, help="at least 2")
     parser.add_argument("--dir", type=Path, default="/dev/shm", help="where the data goes")
     arguments = parser.parse_args()
-    results: list[list[dict[str, float]]] = [[], []]
+    if arguments.runs < 2:
+        parser.error("a standard error needs at least two runs")
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    runs = []
     for run in range(arguments.runs):
-        for side in (run % 2, 1 - run % 2):
-            broker, client = arguments.builds[side], arguments.builds[0]
-            results[side].append(measure(broker, client, arguments.dir))
-    for name in results[0][0]:
-        old, new = (statistics.median(it[name] for it in side) for side in results)
-        print(f"{name:16} {old:7.0f} {new:7.0f} {new / old:6.3f}")
+        order = -1 if run % 2 else 1
+        runs.append(measure(arguments.builds[::order], arguments.builds[0], arguments.dir)[::order])
+    for name in runs[0][0]:
+        old, new = (geometric_mean(run[side][name] for run in runs) for side in (0, 1))
+        spread = stdev(math.log(run[1][name] / run[0][name]) for run in runs)
+        error = 2 * new / old * spread / math.sqrt(len(runs))
+        print(f"{name:26} {old:7.0f} {new:7.0f} {new / old:6.3f} ± {error:.3f}")
 
 
 if __name__ == "__main__":
