@@ -11,7 +11,7 @@ import math
 import signal
 import time
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from pathlib import Path
 from statistics import geometric_mean, stdev
@@ -20,22 +20,27 @@ from growth import Cluster, cluster_of
 
 Figures = dict[str, float]
 
+# The other build has its turn after each step.
+Steps = Callable[[Cluster], Iterator[Figures]]
+
 
 def latency(cluster: Cluster, name: str, pace: str) -> Figures:
     report = cluster.run(f"bench latency --topic many {pace} --warmup 0.05 --seconds 0.2")
     return {f"{name}: {it}, µs": report["latency_us"][it] for it in ("p50", "p99")}
 
 
-def steps(cluster: Cluster) -> Iterator[Figures]:
-    """The other build has its turn after each step."""
+def single_records(cluster: Cluster) -> Iterator[Figures]:
     cluster.run("topic create many -p 6")
-    cluster.run("topic create one -p 1")
     time.sleep(0.3)
     latency(cluster, "warm-up", "--rate 2000")
     yield {}
     for _ in range(8):
         yield latency(cluster, "2,000 records/s", "--rate 2000")
         yield latency(cluster, "one at a time", "--one-by-one")
+
+
+def bulk(cluster: Cluster) -> Iterator[Figures]:
+    cluster.run("topic create one -p 1")
     for _ in range(4):
         written = cluster.run("bench produce --topic one -n 100000")
         yield {"produce, MB/s": written["megabytes_per_second"]}
@@ -44,7 +49,7 @@ def steps(cluster: Cluster) -> Iterator[Figures]:
         yield {"consume, MB/s": read["megabytes_per_second"]}
 
 
-def measure(builds: list[Path], client: Path, directory: Path) -> list[Figures]:
+def measure(steps: Steps, builds: list[Path], client: Path, directory: Path) -> list[Figures]:
     samples: list[dict[str, list[float]]] = [defaultdict(list) for _ in builds]
     with ExitStack() as stack:
         clusters = [stack.enter_context(cluster_of(3, it, directory, options="")) for it in builds]
@@ -57,6 +62,16 @@ def measure(builds: list[Path], client: Path, directory: Path) -> list[Figures]:
     return [{name: geometric_mean(values) for name, values in it.items()} for it in samples]
 
 
+def compare(steps: Steps, builds: list[Path], count: int, directory: Path) -> None:
+    orders = (-1 if run % 2 else 1 for run in range(count))
+    runs = [measure(steps, builds[::order], builds[0], directory)[::order] for order in orders]
+    for name in runs[0][0]:
+        old, new = (geometric_mean(run[side][name] for run in runs) for side in (0, 1))
+        spread = stdev(math.log(run[1][name] / run[0][name]) for run in runs)
+        error = 2 * new / old * spread / math.sqrt(count)
+        print(f"{name:26} {old:7.0f} {new:7.0f} {new / old:6.3f} ± {error:.3f}", flush=True)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("builds", nargs=2, type=Path, help="the first one is the client of both")
@@ -66,15 +81,9 @@ def main() -> None:
     if arguments.runs < 2:
         parser.error("a standard error needs at least two runs")
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    runs = []
-    for run in range(arguments.runs):
-        order = -1 if run % 2 else 1
-        runs.append(measure(arguments.builds[::order], arguments.builds[0], arguments.dir)[::order])
-    for name in runs[0][0]:
-        old, new = (geometric_mean(run[side][name] for run in runs) for side in (0, 1))
-        spread = stdev(math.log(run[1][name] / run[0][name]) for run in runs)
-        error = 2 * new / old * spread / math.sqrt(len(runs))
-        print(f"{name:26} {old:7.0f} {new:7.0f} {new / old:6.3f} ± {error:.3f}")
+    # Latency comes first: the system may stay busy with the memory that a bulk run frees.
+    for steps in (single_records, bulk):
+        compare(steps, arguments.builds, arguments.runs, arguments.dir)
 
 
 if __name__ == "__main__":
