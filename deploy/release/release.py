@@ -53,6 +53,9 @@ def parse_arguments() -> argparse.Namespace:
     )
     parser.add_argument("--profile", default="dist", help="Cargo profile (default: dist)")
     parser.add_argument(
+        "--no-pgo", action="store_true", help="skip profile-guided optimization, which builds twice"
+    )
+    parser.add_argument(
         "--only", nargs="+", choices=ARTIFACTS, default=list(ARTIFACTS), help="default: all"
     )
     parser.add_argument(
@@ -92,7 +95,7 @@ def check_prerequisites(options: argparse.Namespace) -> None:
 
 def obtain_binaries(options: argparse.Namespace, work: Path) -> list[Binary]:
     architectures = [it for it in ARCHITECTURES if it.debian in options.arch]
-    paths = options.binary or build(architectures, options.profile)
+    paths = options.binary or build(architectures, options.profile, pgo=not options.no_pgo)
     binaries = [Binary.copy(path, new_directory(work)) for path in paths]
     for it in binaries:
         name = it.architecture.debian
