@@ -10,6 +10,7 @@ import importlib
 import itertools
 import json
 import os
+import random
 import select
 import signal
 import statistics
@@ -79,6 +80,9 @@ WARM_RUN_SECONDS = 3.0
 
 # The client is warm for a case when its JIT compiler has used less than this share of a core.
 WARM_JIT_CORES = 0.1
+
+# More than the page cache that one run takes.
+RESIDENT_FREE_SIZE = 3 << 30
 
 SLOW_SYNC_LIBRARY = "slow_sync.so"
 
@@ -327,9 +331,8 @@ def warm_client(client: Client, started: list[System], name: str, limit: float) 
 
 def measure(client: Client, started: list[System], name: str, runs: int, seconds: float) -> None:
     for run in range(runs):
-        # Each round starts with another system, so that none always has the same position.
-        first = run % len(started)
-        for system in started[first:] + started[:first]:
+        # A run inherits the device's and the memory's state, so no system always follows the same.
+        for system in random.Random(run).sample(started, len(started)):
             figures = client.run(system, CASES[name], seconds)
             system.runs.setdefault(name, []).append(figures)
             shown = [f"{COLUMNS[key]} {number(figures[key])}" for key in COLUMNS if figures[key]]
@@ -462,6 +465,7 @@ def compare(arguments: argparse.Namespace) -> dict[str, Any]:
         environment = slow_sync_environment(arguments.sync_delay_us, work)
         started = start_systems(stack, arguments, jars, work, environment)
         warm_up = warm_brokers(client, started, arguments.warm)
+        stack.enter_context(machine.resident_free_memory(RESIDENT_FREE_SIZE))
         results, is_client_warm = [], {}
         for name in arguments.cases:
             is_client_warm[name] = warm_client(client, started, name, arguments.warm)

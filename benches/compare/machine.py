@@ -4,9 +4,11 @@ slow minute: other guests take processors, the device stalls."""
 from __future__ import annotations
 
 import dataclasses
+import mmap
 import os
 import pathlib
 import time
+from contextlib import suppress
 
 SECTOR_SIZE = 512
 
@@ -62,3 +64,21 @@ def text(told: dict[str, float]) -> str:
         rate = told["device_megabytes_per_second"]
         parts.append(f"device {rate:.0f} MB/s, busy {told['device_busy']:.0%}")
     return "machine: " + ", ".join(parts)
+
+
+def resident_free_memory(size: int) -> mmap.mmap:
+    """Keeps about `size` bytes of free memory from going back to a virtual machine's host.
+
+    The kernel returns free blocks of 2 MiB, and their next user pays for the host's page faults.
+    So this touches the memory, and frees all of it but one page in each MiB until it is closed.
+    """
+    step = 1 << 20
+    memory = mmap.mmap(-1, size, flags=mmap.MAP_PRIVATE)
+    # A kernel without huge pages rejects the advice.
+    with suppress(OSError):
+        memory.madvise(mmap.MADV_NOHUGEPAGE)
+    for at in range(0, size, mmap.PAGESIZE):
+        memory[at] = 1
+    for at in range(0, size, step):
+        memory.madvise(mmap.MADV_DONTNEED, at + mmap.PAGESIZE, step - mmap.PAGESIZE)
+    return memory
