@@ -14,6 +14,8 @@ pub(super) struct InSync {
     min_count: u32,
     /// One of two replicas goes on alone.
     pub(super) has_absent: bool,
+    /// The size of the replica set that this replica was last assigned to lead.
+    voter_count: u8,
     followers: Vec<Follower>,
     /// What was decided at the tick before: who holds that by now keeps up.
     decided_before: u64,
@@ -31,23 +33,30 @@ struct Follower {
 
 impl InSync {
     pub(super) fn new(min_count: u32) -> InSync {
-        InSync { min_count, has_absent: false, followers: Vec::new(), decided_before: 0 }
+        let followers = Vec::new();
+        InSync { min_count, has_absent: false, voter_count: 1, followers, decided_before: 0 }
     }
 
     pub(super) fn set_min_count(&mut self, min_count: u32) {
         self.min_count = min_count;
     }
 
-    /// How many replicas of a set must hold a batch before its producer hears of it.
-    pub(super) fn needed(&self, voter_count: usize) -> usize {
-        (self.min_count as usize).min(if self.has_absent {
-            voter_count.max(2)
-        } else {
-            voter_count
-        })
+    pub(super) fn set_voter_count(&mut self, count: usize) {
+        self.voter_count = u8::try_from(count).unwrap_or(u8::MAX);
     }
 
-    /// Forgets everything: this replica does not lead.
+    /// How many replicas must hold a batch before its producer hears of it.
+    pub(super) fn needed(&self) -> usize {
+        let most = if self.has_absent { self.voter_count.max(2) } else { self.voter_count };
+        (self.min_count as usize).min(most.into())
+    }
+
+    /// Whether every decided batch is on enough replicas.
+    pub(super) fn is_majority_enough(&self) -> bool {
+        self.needed() <= usize::from(self.voter_count) / 2 + 1
+    }
+
+    /// Forgets the followers: this replica does not lead.
     pub(super) fn clear(&mut self) {
         self.followers.clear();
     }
@@ -157,7 +166,7 @@ mod tests {
 
     #[test]
     fn more_than_there_are_means_all() {
-        let in_sync = InSync::new(3);
-        assert_eq!([1, 2, 3, 5].map(|voters| in_sync.needed(voters)), [1, 2, 3, 3]);
+        let needed = |voter_count| InSync { voter_count, ..InSync::new(3) }.needed();
+        assert_eq!([1, 2, 3, 5].map(needed), [1, 2, 3, 3]);
     }
 }

@@ -42,8 +42,9 @@ impl Partition {
         let mut assignment =
             LeaderAssignment { ballot, peers, stale: false, ticks: 0, waiting_ticks: 0 };
         if self.ended.is_none() {
+            let voter_count = replicas.voters().len();
             match self.replica.handle_leader_assigned(ballot, replicas) {
-                Ok(()) => {}
+                Ok(()) => self.in_sync.set_voter_count(voter_count),
                 Err(LeaderAssignmentError::Stale { .. }) => assignment.stale = true,
                 Err(error @ LeaderAssignmentError::NotMine) => {
                     tracing::error!(

@@ -153,7 +153,7 @@ impl Partition {
             let refusal = self.replica.check_propose(1).err().map(|refusal| self.refusal(refusal));
             return Err(refusal.unwrap_or(AppendError::NotReady));
         }
-        let needed = self.needed_replicas();
+        let needed = self.in_sync.needed();
         if acks != Acks::All || needed <= 1 || self.in_sync_count() >= needed {
             return Ok(());
         }
@@ -295,28 +295,22 @@ impl Partition {
     /// What is decided and held by as many replicas as the topic demands.
     fn acked_end(&self) -> u64 {
         let decided_end = self.replica.decided_end();
-        let Some(set) = self.replica.replica_set() else { return decided_end };
-        let needed = self.needed_replicas();
-        if needed <= set.voters().len() / 2 + 1 {
+        if self.in_sync.is_majority_enough() {
             return decided_end;
         }
+        // Only a leader knows what the other replicas hold.
+        let Some(set) = self.replica.replica_set() else { return 0 };
         let followers = self.replica.followers();
         let followers = followers.iter().filter(|(node, _)| set.is_voter(*node));
         let mut ends: Vec<u64> = followers.filter_map(|(_, status)| status.match_end).collect();
         ends.push(self.replica.durable_end());
         ends.sort_unstable_by(|a, b| b.cmp(a));
-        ends.get(needed - 1).map_or(0, |end| decided_end.min(*end))
-    }
-
-    /// How many replicas must hold a batch before its producer hears of it.
-    fn needed_replicas(&self) -> usize {
-        let set = self.replica.replica_set();
-        self.in_sync.needed(set.map_or(1, |set| set.voters().len()))
+        ends.get(self.in_sync.needed() - 1).map_or(0, |end| decided_end.min(*end))
     }
 
     /// Tells producers that wait for replicas which do not keep up.
     pub(super) fn refuse_missing_replicas(&mut self) {
-        if self.answers.has_undecided() && self.in_sync_count() < self.needed_replicas() {
+        if self.answers.has_undecided() && self.in_sync_count() < self.in_sync.needed() {
             self.answers.held_by_too_few(self.replica.decided_end());
         }
     }

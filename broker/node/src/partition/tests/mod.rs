@@ -2,6 +2,7 @@
 
 pub(crate) mod cluster;
 mod compaction;
+mod leader_change;
 pub(crate) mod lone;
 mod producers;
 mod repair;
