@@ -43,6 +43,9 @@ pub const IN_SYNC_LAG_TICKS: u32 = 100;
 /// Ticks that a request for new partitions waits for the leader that was assigned here.
 pub const TAKE_OVER_TICKS: u32 = 20;
 
+/// Ticks for which a former leader keeps its producers waiting for the next round's decision: 5 s.
+pub const OUTCOME_TICKS: u32 = 50;
+
 /// Producers whose rejected batches a partition remembers. Others may need one more retry.
 pub const REJECTED_PRODUCERS: usize = 128;
 

@@ -22,7 +22,8 @@ pub struct ReplicaConfig {
     pub heartbeat_ticks: u32,
     /// Followers learn what is decided with the next `Accept`, or else at the next tick, instead of
     /// at once: half as many messages where proposals come one by one. Where somebody waits at a
-    /// follower, [`Replica::handle_readers`] makes an exception.
+    /// follower, [`Replica::handle_readers`] makes an exception. That the adopted log is decided
+    /// is always told at once.
     ///
     /// [`Replica::handle_readers`]: crate::Replica::handle_readers
     pub decide_lazily: bool,

@@ -30,11 +30,14 @@ pub(super) struct Answers {
     /// Producers that wait for the leader's own sync (`acks=1`), by offset.
     unsynced: VecDeque<Waiting>,
     deletions: Vec<Deletion>,
+    /// Ticks for which they have waited while the replica did not lead, since the last one came.
+    pub(super) leaderless_ticks: u32,
 }
 
 impl Answers {
     /// Keeps a producer until its batch is as durable as it asks.
     pub(super) fn wait(&mut self, waiting: Waiting, acks: Acks) {
+        self.leaderless_ticks = 0;
         match acks {
             Acks::All => self.undecided.push_back(waiting),
             Acks::Leader => self.unsynced.push_back(waiting),
@@ -84,8 +87,7 @@ impl Answers {
         }
     }
 
-    /// This replica does not lead any more: what it appended may be decided under a later ballot or
-    /// overruled, and nobody can know that yet.
+    /// This replica will not learn in time whether a later ballot decides what it appended.
     pub(super) fn give_up(&mut self, decided_end: u64) {
         self.held_by_too_few(decided_end);
         for waiting in self.undecided.drain(..).chain(self.unsynced.drain(..)) {

@@ -5,7 +5,7 @@ use synod_paxos::{Ballot, LeaderAssignmentError, NodeId, ReplicaSet, Role};
 use super::{Effects, Partition, PartitionError, Resignation};
 use crate::controller::FIRST_ROUND;
 use crate::controller::request::ResignReason;
-use crate::limits::{CHECK_QUORUM_TICKS, TAKE_OVER_TICKS};
+use crate::limits::{CHECK_QUORUM_TICKS, OUTCOME_TICKS, TAKE_OVER_TICKS};
 use crate::metadata::named;
 use crate::planted::{PlantedBug, is_planted};
 
@@ -183,15 +183,18 @@ impl Partition {
 
     /// Notes how far the followers are.
     pub(super) fn watch_followers(&mut self) {
-        if !self.answers.is_empty() && !self.is_ready() && !self.can_become_ready() {
-            // They were kept for a round that does not begin.
-            self.give_up_waiting();
-        }
         if self.is_ready() {
             self.look_at_followers(1);
             self.refuse_missing_replicas();
             if matches!(self.replica.role(), Role::Leader { quorum: false, .. }) {
                 self.answers.release_shares();
+            }
+        } else if !self.answers.is_empty() {
+            self.answers.release_shares();
+            self.answers.leaderless_ticks += 1;
+            if self.answers.leaderless_ticks >= OUTCOME_TICKS {
+                // They were kept for a round that does not begin.
+                self.give_up_waiting();
             }
         }
     }

@@ -52,11 +52,11 @@ impl Partition {
                 );
                 match role {
                     Role::Leader { .. } => {}
-                    // It is about to lead the next round, which decides what remains in its log.
-                    Role::Candidate if !is_planted(PlantedBug::OutOfOrderAfterRejection) => {
-                        self.answers.give_up_deletions();
-                    }
-                    Role::Candidate | Role::Follower => self.give_up_waiting(),
+                    _ if is_planted(PlantedBug::OutOfOrderAfterRejection) => self.give_up_waiting(),
+                    Role::Follower if !self.in_sync.is_majority_enough() => self.give_up_waiting(),
+                    // Producers go on waiting: the next round either decides their batches or
+                    // truncates them. A retry without idempotence could be a duplicate until then.
+                    Role::Candidate | Role::Follower => self.answers.give_up_deletions(),
                 }
             }
             Output::Send { to, message, after: None } => self.send(to, message, effects),

@@ -32,6 +32,8 @@ pub struct ReplicaStatus {
     /// On the leader of a topic with `schedule.target`.
     #[serde(skip_serializing_if = "Option::is_none")]
     schedule: Option<super::ScheduleStatus>,
+    #[serde(skip)]
+    has_waiting_clients: bool,
 }
 
 /// How far a replica's log is compacted.
@@ -51,10 +53,10 @@ impl ReplicaStatus {
     }
 
     /// Whether nobody needs this replica to take over from it: another leads, and this one has
-    /// accepted what that one adopted; or it could not help.
+    /// accepted what that one adopted and has answered its producers; or it could not help.
     pub fn is_superseded(&self) -> bool {
         match self.role {
-            RoleStatus::Follower => self.promised == self.accepted,
+            RoleStatus::Follower => self.promised == self.accepted && !self.has_waiting_clients,
             RoleStatus::Stopped => true,
             RoleStatus::Candidate | RoleStatus::Unready | RoleStatus::Leader => false,
         }
@@ -109,6 +111,7 @@ impl Partition {
             fault: self.fault(),
             compaction: self.compaction_status(),
             schedule: self.view.schedule().as_ref().and_then(|it| it.status.clone()),
+            has_waiting_clients: !self.answers.is_empty(),
         }
     }
 

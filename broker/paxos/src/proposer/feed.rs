@@ -142,7 +142,9 @@ impl Phase2 {
     /// Tells a follower what is decided if no Accept is about to, unless that can wait.
     pub(super) fn tell_decided(&mut self, core: &mut Core, node: NodeId) {
         let Some(progress) = self.followers.get(&node) else { return };
-        if progress.lacks_news(core.log.decided_end()) && !core.decides_lazily() {
+        // The producers of the previous leader wait there until the adopted log is decided.
+        let is_awaited = progress.told_decided_end < self.adopted_end || !core.decides_lazily();
+        if progress.lacks_news(core.log.decided_end()) && is_awaited {
             self.send_decide(core, node, false);
         }
     }

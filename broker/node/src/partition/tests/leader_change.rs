@@ -3,6 +3,7 @@
 use super::cluster::Cluster;
 use super::*;
 use crate::kafka_config::TopicConfig;
+use crate::limits::OUTCOME_TICKS;
 
 /// The batch's offset, or its error. `None` while its producer waits.
 fn outcome(answer: &mpsc::Receiver<Vec<AppendOutcome>>) -> Option<Result<u64, AppendError>> {
@@ -22,4 +23,54 @@ fn replaced_leader_does_not_acknowledge_what_too_few_replicas_hold() {
     cluster.assign_leader(2);
     cluster.quiesce();
     assert_eq!(outcome(&answer), Some(Err(AppendError::NotEnoughReplicasAfterAppend)));
+}
+
+/// No tick passes here, so the new leader has to send its decision without one.
+#[test]
+fn replaced_leader_acknowledges_the_batches_that_the_next_one_decides() {
+    let mut cluster = Cluster::led();
+    let answer = cluster.node(1).append(plain(&["a"]), Acks::All);
+    cluster.assign_leader(2);
+    cluster.deliver_all();
+    while cluster.partition(1).role() != Role::Follower {
+        cluster.node(2).sync();
+        cluster.node(2).write_journal();
+        cluster.deliver_all();
+    }
+    assert_eq!(outcome(&answer), None);
+    cluster.quiesce();
+    assert_eq!(outcome(&answer), Some(Ok(0)));
+    assert!(cluster.partition(1).status().is_superseded());
+}
+
+#[test]
+fn replaced_leader_does_not_acknowledge_another_batch_at_the_same_offset() {
+    let mut cluster = Cluster::led();
+    cluster.cut = vec![NodeId(1)];
+    let answer = cluster.node(1).append(plain(&["overruled"]), Acks::All);
+    cluster.assign_leader(2);
+    cluster.quiesce();
+    let other = cluster.node(2).append(plain(&["chosen"]), Acks::All);
+    cluster.quiesce();
+    assert_eq!(outcome(&other), Some(Ok(0)));
+    cluster.cut.clear();
+    cluster.run(5);
+    assert_eq!(cluster.partition(1).decided_end(), 1);
+    assert_eq!(outcome(&answer), Some(Err(AppendError::Unknown)));
+}
+
+#[test]
+fn replaced_leader_gives_up_if_it_hears_no_more_of_the_next_one() {
+    let mut cluster = Cluster::led();
+    let answer = cluster.node(1).append(plain(&["a"]), Acks::All);
+    cluster.assign_leader(2);
+    cluster.node(2).write_journal();
+    cluster.deliver_all();
+    assert_eq!(cluster.partition(1).role(), Role::Follower);
+    cluster.cut = vec![NodeId(1)];
+    cluster.run(OUTCOME_TICKS - 1);
+    assert_eq!(outcome(&answer), None);
+    assert_eq!(Arc::strong_count(&cluster.node(1).budget), 1, "its memory is free meanwhile");
+    cluster.run(1);
+    assert_eq!(outcome(&answer), Some(Err(AppendError::Unknown)));
 }

@@ -6,7 +6,7 @@ use synod_wire::batch::{BatchBuilder, Compression, NewRecord};
 use super::super::lone::Harness;
 use super::cluster::Cluster;
 use super::*;
-use crate::limits::{LATE_REQUEST_MS, REJECTED_PRODUCERS, REJECTION_MS, TAKE_OVER_TICKS};
+use crate::limits::{LATE_REQUEST_MS, OUTCOME_TICKS, REJECTED_PRODUCERS, REJECTION_MS};
 
 fn item(batch: Batch) -> AppendItem {
     AppendItem::new(KEY, batch)
@@ -176,7 +176,7 @@ fn kept_producer_times_out_if_the_next_round_does_not_begin() {
     cluster.cut = vec![NodeId(1)];
     let answer = cluster.node(1).append(sequenced(0, &["a"]), Acks::All);
     cluster.assign_leader(1);
-    cluster.run(TAKE_OVER_TICKS + 1);
+    cluster.run(OUTCOME_TICKS);
     assert_eq!(answer.try_recv().expect("a response"), [Err(AppendError::Unknown)]);
 }
 
