@@ -228,6 +228,14 @@ impl Partition {
         tries && assignment.ticks < TAKE_OVER_TICKS
     }
 
+    /// Whether this new leader should still wait for a follower to accept its log. The follower may
+    /// be the previous leader, whose producers wait for that.
+    pub fn awaits_adoption(&self, follower: NodeId) -> bool {
+        let followers = self.replica.followers();
+        self.leader_assignment.as_ref().is_some_and(|it| it.ticks < TAKE_OVER_TICKS)
+            && followers.iter().any(|(node, it)| *node == follower && it.match_end.is_none())
+    }
+
     /// Whether other brokers hold what this replica holds, as far as it knows.
     pub fn has_peers(&self) -> bool {
         let others_led = self.replica.promised().node != self.replica.node();

@@ -135,7 +135,9 @@ impl Shard {
             let partition = self.partitions.get(key)?;
             let entry = image.partition(TopicId::of(*key), key.partition)?;
             let round = partition.ballot().round;
-            let is_through = partition.is_ready() && has_copied(partition, entry);
+            let is_through = partition.is_ready()
+                && has_copied(partition, entry)
+                && !awaits_removed(partition, entry, image);
             let is_due = (entry.leader, entry.round) == (me, round)
                 && (is_through || needs_absent(partition, entry));
             let topic = TopicId::of(*key);
@@ -158,6 +160,14 @@ fn has_copied(partition: &Partition, entry: &PartitionImage) -> bool {
     };
     let count = target.iter().filter(|broker| keeps_up(broker)).count();
     2 * count > target.len() && entry.adding().iter().all(keeps_up)
+}
+
+/// Whether a replica that the next step removes has yet to learn what this round decided. It gets
+/// no messages after that step.
+fn awaits_removed(partition: &Partition, entry: &PartitionImage, image: &MetadataImage) -> bool {
+    let Some(ReplicaChange::Joint(before)) = entry.change.as_deref() else { return false };
+    let mut removed = before.iter().filter(|broker| !entry.replicas.contains(broker));
+    removed.any(|broker| image.is_live(*broker) && partition.awaits_adoption(NodeId(broker.0)))
 }
 
 /// Whether the one of two replicas that was to go on alone is corrupt, and the other is back. With

@@ -3,7 +3,7 @@
 use super::cluster::Cluster;
 use super::*;
 use crate::kafka_config::TopicConfig;
-use crate::limits::OUTCOME_TICKS;
+use crate::limits::{OUTCOME_TICKS, TAKE_OVER_TICKS};
 
 /// The batch's offset, or its error. `None` while its producer waits.
 fn outcome(answer: &mpsc::Receiver<Vec<AppendOutcome>>) -> Option<Result<u64, AppendError>> {
@@ -73,4 +73,19 @@ fn replaced_leader_gives_up_if_it_hears_no_more_of_the_next_one() {
     assert_eq!(Arc::strong_count(&cluster.node(1).budget), 1, "its memory is free meanwhile");
     cluster.run(1);
     assert_eq!(outcome(&answer), Some(Err(AppendError::Unknown)));
+}
+
+#[test]
+fn new_leader_awaits_a_slow_follower_for_a_limited_time() {
+    for returns in [false, true] {
+        let mut cluster = Cluster::led();
+        cluster.cut = vec![NodeId(1)];
+        cluster.assign_leader(2);
+        cluster.run(3);
+        let awaited = [1, 3].map(|id| cluster.partition(2).awaits_adoption(NodeId(id)));
+        assert_eq!(awaited, [true, false]);
+        cluster.cut.retain(|_| !returns);
+        cluster.run(if returns { 3 } else { TAKE_OVER_TICKS });
+        assert!(!cluster.partition(2).awaits_adoption(NodeId(1)));
+    }
 }
