@@ -74,6 +74,14 @@ impl Answers {
         answer(&mut self.unsynced, synced_end, Ok);
     }
 
+    /// Makes producers that asked only for the leader's sync wait for the decision.
+    pub(super) fn require_decision(&mut self) {
+        if !self.unsynced.is_empty() {
+            self.undecided.append(&mut self.unsynced);
+            self.undecided.make_contiguous().sort_by_key(|waiting| waiting.end);
+        }
+    }
+
     /// Tells those whose batches are decided, but will not be on enough replicas any time soon.
     pub(super) fn held_by_too_few(&mut self, decided_end: u64) {
         let refusal = AppendError::NotEnoughReplicasAfterAppend;

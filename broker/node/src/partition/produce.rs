@@ -5,7 +5,7 @@ use std::iter;
 use synod_log::LogError;
 use synod_log::batch::Batch;
 use synod_log::producers::{ProducerBatch, ProducerCheck};
-use synod_paxos::{Ballot, Proposal, ProposeError};
+use synod_paxos::{Ballot, Proposal, ProposeError, Role};
 
 use super::answers::Waiting;
 use super::append::{Stored, Verdict};
@@ -285,6 +285,10 @@ impl Partition {
     pub(super) fn answer_clients(&mut self) {
         let start = self.log.start();
         self.answers.deleted(start.min(self.replica.deleted_end()), start);
+        if self.leader_assignment.is_none() || self.replica.role() == Role::Follower {
+            // The next leader may drop what only this replica has synced.
+            self.answers.require_decision();
+        }
         if self.answers.has_undecided() {
             let acked_end = self.acked_end();
             self.answers.acked(acked_end);

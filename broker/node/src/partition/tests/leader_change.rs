@@ -89,3 +89,19 @@ fn new_leader_awaits_a_slow_follower_for_a_limited_time() {
         assert!(!cluster.partition(2).awaits_adoption(NodeId(1)));
     }
 }
+
+#[test]
+fn leader_that_knows_of_its_successor_acknowledges_only_decided_batches() {
+    for (cut, expected) in [(vec![], Ok(0)), (vec![NodeId(1)], Err(AppendError::Unknown))] {
+        let mut cluster = Cluster::led();
+        cluster.cut = cut;
+        cluster.assign_leader(2);
+        let answer = cluster.node(1).append(plain(&["a"]), Acks::Leader);
+        cluster.node(1).sync();
+        assert_eq!(outcome(&answer), None);
+        cluster.quiesce();
+        cluster.cut.clear();
+        cluster.run(5);
+        assert_eq!(outcome(&answer), Some(expected));
+    }
+}
