@@ -224,15 +224,24 @@ impl Partition {
         if assignment.peers.is_empty() {
             return self.log.faulty().is_none();
         }
-        let tries = self.role() != Role::Follower;
-        tries && assignment.ticks < TAKE_OVER_TICKS
+        self.role() != Role::Follower && self.is_assignment_recent()
+    }
+
+    /// Whether producers' batches should wait because this replica is about to lead. If one were
+    /// rejected and the next one appended, a retry without idempotence would reorder them.
+    pub fn is_taking_over(&self) -> bool {
+        !self.is_ready() && self.role() != Role::Follower && self.is_assignment_recent()
+    }
+
+    fn is_assignment_recent(&self) -> bool {
+        self.leader_assignment.as_ref().is_some_and(|it| it.ticks < TAKE_OVER_TICKS)
     }
 
     /// Whether this new leader should still wait for a follower to accept its log. The follower may
     /// be the previous leader, whose producers wait for that.
     pub fn awaits_adoption(&self, follower: NodeId) -> bool {
         let followers = self.replica.followers();
-        self.leader_assignment.as_ref().is_some_and(|it| it.ticks < TAKE_OVER_TICKS)
+        self.is_assignment_recent()
             && followers.iter().any(|(node, it)| *node == follower && it.match_end.is_none())
     }
 

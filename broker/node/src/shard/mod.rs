@@ -336,7 +336,8 @@ impl Shard {
     /// Whether this turn has left something to write: the next one follows at once, with whatever
     /// has arrived.
     pub fn has_more(&self) -> bool {
-        !self.appends.is_empty()
+        let waits = |key| self.partitions.get(key).is_some_and(Partition::is_taking_over);
+        !self.appends.keys().all(waits)
             || !self.effects.unfinished.is_empty()
             || !self.inbox.is_empty()
             || !self.reconciler.unconfigured.is_empty()

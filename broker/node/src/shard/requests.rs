@@ -97,15 +97,20 @@ impl Shard {
         Ok(())
     }
 
-    /// Appends what producers have sent in this turn.
+    /// Appends what producers have sent in this turn, and what earlier turns have left.
     pub(super) fn append(&mut self, now: Now) -> Result<(), PartitionError> {
         for (key, batches) in std::mem::take(&mut self.appends) {
             let Some(partition) = self.partitions.activate(&key) else {
                 batches.into_iter().for_each(|it| it.slot.fill(Err(AppendError::NotHosted)));
                 continue;
             };
-            let time_ms = partition.append_time_ms(now);
-            let rest = partition.append(batches, time_ms, &mut self.effects)?;
+            let rest = match partition.is_taking_over() {
+                true => batches,
+                false => {
+                    let time_ms = partition.append_time_ms(now);
+                    partition.append(batches, time_ms, &mut self.effects)?
+                }
+            };
             if !rest.is_empty() {
                 self.appends.insert(key, rest);
             }

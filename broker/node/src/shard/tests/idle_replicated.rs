@@ -243,3 +243,17 @@ fn leader_is_idle_while_the_preferred_one_is_down_and_returns_its_partition_afte
     brokers.pass(NOMINATION_TICKS + SETTLING_TICKS);
     assert!(brokers.requests.iter().any(|ask| matches!(ask, Ask::ReturnLeadership(_))));
 }
+
+#[test]
+fn batch_that_arrives_between_two_rounds_of_one_leader_waits_for_the_second() {
+    let mut brokers = Brokers::new([1, 2, 3]);
+    let (topic, leader) = (TopicId::of(KEY), BrokerId(1));
+    let mut image = MetadataImage::clone(&brokers.image);
+    let replicas = [1, 2, 3].map(BrokerId).into();
+    let next_round =
+        MetadataRecord::LeaderAssigned { topic, partition: 0, leader, round: 2, replicas };
+    image.apply(image.end(), &next_round).expect("it follows");
+    brokers.shards[0].handle_image(&Arc::new(image)).expect("followed");
+    assert!(!brokers.shards[0].partitions.get(&FIRST).expect("open").is_ready());
+    brokers.append();
+}
