@@ -257,3 +257,28 @@ fn batch_that_arrives_between_two_rounds_of_one_leader_waits_for_the_second() {
     assert!(!brokers.shards[0].partitions.get(&FIRST).expect("open").is_ready());
     brokers.append();
 }
+
+#[test]
+fn reassignment_removes_a_replica_only_after_it_has_adopted_the_joint_log() {
+    let mut brokers = Brokers::new([1, 2, 3]);
+    let mut image = MetadataImage::clone(&brokers.image);
+    let joint = MetadataRecord::ReplicasChanged {
+        topic: TopicId::of(KEY),
+        partition: 0,
+        leader: BrokerId(2),
+        round: 2,
+        replicas: [2, 3].map(BrokerId).into(),
+        change: crate::metadata::ReplicaChange::Joint([1, 2, 3].map(BrokerId).into()),
+        absent: None,
+    };
+    image.apply(image.end(), &joint).expect("it follows");
+    let image = Arc::new(image);
+    brokers.shards.iter_mut().for_each(|it| it.handle_image(&image).expect("followed"));
+    let advances = [vec![NodeId(1)], vec![]].map(|cut| {
+        brokers.cut = cut;
+        brokers.pass(5);
+        assert!(brokers.replica(2).is_ready());
+        brokers.requests.iter().any(|ask| matches!(ask, Ask::AdvanceReplicas(_)))
+    });
+    assert_eq!(advances, [false, true]);
+}
