@@ -6,7 +6,7 @@ mod rights;
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use synod_wire::{ApiKey, RequestHeader, Str};
 use tokio::time::Instant;
@@ -49,6 +49,7 @@ struct Connection {
     muted_until: Mutex<Option<Instant>>,
     grants: Mutex<rights::Grants>,
     had_unhosted_batch: AtomicBool,
+    misdirected_until: Mutex<Option<Instant>>,
 }
 
 impl Context {
@@ -67,6 +68,7 @@ impl Context {
             muted_until: Mutex::default(),
             grants: Mutex::default(),
             had_unhosted_batch: AtomicBool::default(),
+            misdirected_until: Mutex::default(),
         });
         Context { connection, api: ApiKey(-1), rights: &[], metered_as: None }
     }
@@ -118,6 +120,11 @@ impl Context {
     /// Whether that has ever happened on this connection.
     pub(crate) fn had_unhosted_batch(&self) -> bool {
         self.connection.had_unhosted_batch.load(Ordering::Relaxed)
+    }
+
+    /// Until when this client is known to have outdated leaders.
+    pub(crate) fn misdirected_until(&self) -> MutexGuard<'_, Option<Instant>> {
+        self.connection.misdirected_until.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Ends this client's connection.

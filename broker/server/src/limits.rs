@@ -143,6 +143,10 @@ pub(crate) const LEADER_DOUBT: Duration = Duration::from_millis(800);
 /// closes one connection after the other. Answers that name it wait that long for the news.
 pub(crate) const NEWS_DELAY: Duration = Duration::from_millis(10);
 
+/// How long a connection is rejected without [`NEWS_DELAY`] once that has not brought it a leader.
+/// Otherwise the delays of all its partitions and requests would add up.
+pub(crate) const MISDIRECTED_PERIOD: Duration = Duration::from_secs(1);
+
 /// How long connecting to one IP address of a peer may take.
 pub(crate) const DIAL_TIMEOUT: Duration = Duration::from_millis(1000);
 

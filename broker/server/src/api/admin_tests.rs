@@ -56,7 +56,7 @@ pub(super) async fn with_shards<T>(
         shards: Vec::new(),
         carried_out,
         kafka_address: address(9092),
-        presences: tokio::sync::watch::channel(Default::default()).1,
+        presences: watch::channel([(synod_paxos::NodeId(2), Default::default())].into()).1,
         call_links: None,
         contacts: Arc::new(Contacts::among(config.voter_count() as u32).heard()),
     };
@@ -86,7 +86,7 @@ async fn form_cluster(controller: &ControllerHandle, incarnation: IncarnationId)
     register(controller, 1, incarnation, None).await;
 }
 
-async fn register(
+pub(super) async fn register(
     controller: &ControllerHandle,
     broker: u32,
     incarnation: IncarnationId,

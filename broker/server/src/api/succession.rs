@@ -7,14 +7,14 @@
 //! much; so it has them wait as well.
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use synod_log::key::PartitionKey;
 use tokio::time::sleep_until;
 
 use crate::context::Context;
 use crate::handles::partition_changes::News;
-use crate::limits::{LEADER_DOUBT, NEWS_DELAY};
+use crate::limits::{LEADER_DOUBT, MISDIRECTED_PERIOD, NEWS_DELAY};
 use synod_node::metadata::{BrokerId, MetadataImage, TopicId};
 use synod_node::partition::{PartitionView, Registration};
 
@@ -23,9 +23,17 @@ pub(super) async fn carried_out_image(
     context: &Context,
     names: impl Fn(&MetadataImage, BrokerId) -> bool,
 ) -> Arc<MetadataImage> {
+    undoubted_image(context, NEWS_DELAY, names).await
+}
+
+async fn undoubted_image(
+    context: &Context,
+    news_delay: Duration,
+    names: impl Fn(&MetadataImage, BrokerId) -> bool,
+) -> Arc<MetadataImage> {
     let mut images = context.broker().image_reader().clone();
     let mut presences = context.broker().presences().clone();
-    let news_due = Instant::now() + NEWS_DELAY;
+    let news_due = Instant::now() + news_delay;
     loop {
         let (image, now) = (images.image(), Instant::now());
         let doubted = {
@@ -59,8 +67,14 @@ pub(super) async fn taken_over(context: &Context, view: &PartitionView, round: u
         let partition = image.partition(TopicId::from_bytes(topic), partition);
         partition.is_some_and(|partition| partition.leader == broker)
     };
-    let image = carried_out_image(context, is_led_by).await;
+    let now = tokio::time::Instant::now();
+    let is_misdirected = context.misdirected_until().is_some_and(|until| now < until);
+    let news_delay = if is_misdirected { Duration::ZERO } else { NEWS_DELAY };
+    let image = undoubted_image(context, news_delay, is_led_by).await;
     if !is_led_by(&image, context.broker().id()) {
+        if !is_misdirected {
+            *context.misdirected_until() = Some(now + MISDIRECTED_PERIOD);
+        }
         return;
     }
     let news = Arc::<News>::default();
@@ -72,5 +86,34 @@ pub(super) async fn taken_over(context: &Context, view: &PartitionView, round: u
             () = news.notified() => {}
             _ = &mut carried_out => return,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+    use synod_node::config::Config;
+    use synod_node::controller::request::{CreateTopics, NewTopic};
+    use synod_node::metadata::IncarnationId;
+    use synod_node::partition::lone::{Harness, KEY};
+
+    use super::*;
+    use crate::api::admin_tests::{register, with_broker};
+
+    #[tokio::test(start_paused = true)]
+    async fn client_at_the_wrong_broker_waits_once_and_not_for_each_request() {
+        with_broker(Config::default(), async |context| {
+            register(context.controller(), 2, IncarnationId([2; 16]), None).await;
+            let assignments = (0..=KEY.partition.cast_signed()).map(|it| (it, vec![2])).collect();
+            let topic = NewTopic { assignments, ..NewTopic::with_defaults(TopicId::of(KEY), "t") };
+            let request = CreateTopics { topics: vec![topic], validate_only: false };
+            context.controller().create_topics(request).await.unwrap()[0].as_ref().unwrap();
+            let replaced = Harness::ready();
+            let wait = || taken_over(context, replaced.partition.view(), 2);
+
+            wait().await;
+            assert!(wait().now_or_never().is_some(), "it is rejected at once");
+        })
+        .await;
     }
 }
