@@ -10,6 +10,8 @@ pub enum PlantedBug {
     WatermarkLowered,
     /// Messages leave before the writes that they tell of are durable.
     MessagesNotHeld,
+    /// A former leader acknowledges a truncated batch when another is decided at its offsets.
+    TruncatedBatchAcked,
     /// A log is cut while its durability mark still lies beyond the cut.
     MarkNotLowered,
     /// A directory that no decided record speaks of is removed.
@@ -185,9 +187,10 @@ pub enum PlantedBug {
 impl PlantedBug {
     /// All of them.
     #[cfg(any(test, feature = "simulator"))]
-    pub const ALL: [PlantedBug; 42] = [
+    pub const ALL: [PlantedBug; 43] = [
         PlantedBug::WatermarkLowered,
         PlantedBug::MessagesNotHeld,
+        PlantedBug::TruncatedBatchAcked,
         PlantedBug::MarkNotLowered,
         PlantedBug::OrphanDirectoryDeleted,
         PlantedBug::UnknownIncarnationVotes,

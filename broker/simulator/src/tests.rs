@@ -212,6 +212,7 @@ const FIRST_SEEDS: &[(&str, u64)] = &[
     ("accept-over-gap", 1),
     ("dedup-forgotten", 3),
     ("messages-not-held", 0),
+    ("truncated-batch-acked", 50),
     ("unknown-incarnation-votes", 0),
     ("starts-counted", 1),
     ("orphan-directory-deleted", 12),

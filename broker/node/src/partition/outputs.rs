@@ -36,7 +36,9 @@ impl Partition {
             }
             Output::Append { write, batches } => self.take_append(write, &batches),
             Output::Truncate { write, end } => {
-                self.answers.truncated(end);
+                if !is_planted(PlantedBug::TruncatedBatchAcked) {
+                    self.answers.truncated(end);
+                }
                 self.durability.writes.push(write, Write::Cut(Cut::Truncate { end }));
             }
             Output::RestartLog { write, at } => {
