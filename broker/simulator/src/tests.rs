@@ -70,6 +70,8 @@ fn seeds_that_failed_once_do_not_again() {
     // Corruption of deleted records, and a late EndTxn behind a late AddPartitionsToTxn.
     let third_party = |seed| Run { wal: true, third_party: true, ..Run::new(seed, Scale::Small) };
     all_hold([5245, 5957, 7780, 8321].map(third_party));
+    // A producer's next epoch reaches a leader that is cut off and has missed the marker.
+    all_hold([Run { compacts: true, ..third_party(63) }]);
     // A former voter has promised itself a higher ballot of the controller's round, and all new
     // voters have missed the decision that added them.
     all_hold([3081, 4020].map(|seed| Run { queues: true, ..moving(seed) }));

@@ -29,8 +29,9 @@ impl PartitionView {
         header: &BatchHeader,
         has_own_epoch: bool,
     ) -> Result<Option<Verified>, AppendError> {
-        // The last transaction may still be open here when the next one begins with its own epoch.
-        let begins = has_own_epoch && header.base_sequence() == 0;
+        // The last transaction may still be open here when the next one begins with a new epoch,
+        // for example on a leader that has not heard of its successor.
+        let begins = header.base_sequence() == 0;
         let open = header.producer_id().and_then(|id| self.log().open_transaction(id));
         if !begins && open.is_some() {
             return Ok(None);

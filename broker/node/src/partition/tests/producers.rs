@@ -262,3 +262,12 @@ fn non_transactional_batch_is_rejected_while_its_producer_has_a_transaction_open
     end_transaction(&mut harness, true);
     assert_eq!(harness.partition.view().last_stable_offset(), 2);
 }
+
+/// A leader that is cut off misses the marker of the producer's last transaction.
+#[test]
+fn first_batch_of_a_new_epoch_is_verified_although_a_transaction_is_open() {
+    let mut harness = Harness::ready();
+    assert_eq!(transact(&mut harness, 0, 1), Ok(0));
+    let is_verified = |sequence| transactional(&harness, sequence, 1).verified.is_some();
+    assert_eq!([0, 1].map(is_verified), [true, false]);
+}
