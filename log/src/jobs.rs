@@ -321,8 +321,8 @@ fn store_index(segment: &Segment, fence: &Fence, generation: u64) -> LogResult<(
 /// loss, and the producers.
 ///
 /// On a full disk there may be no space to write that down. Then the last of the files stays under
-/// another name, as the sign that it and all before it are gone on purpose, until there is space
-/// again.
+/// another name, as the sign that it and all before it are gone on purpose. If the space that this
+/// frees is not enough either, the job fails, and is repeated.
 fn remove(
     storage: &dyn Storage,
     note: impl Fn() -> LogResult<()>,
@@ -333,17 +333,14 @@ fn remove(
     match note() {
         Ok(()) => remove_segments(storage, paths),
         Err(LogError::Shortage { .. }) => {
-            let doomed = give_up_space(storage, last).map_err(LogError::io(last))?;
+            give_up_space(storage, last).map_err(LogError::io(last))?;
             remove_segments(storage, others)?;
             if let Some(dir) = last.parent() {
                 // Space comes back when the removals are durable.
                 storage.sync_dir(dir).map_err(LogError::io(dir))?;
             }
-            match note() {
-                Ok(()) => remove_segments(storage, &[last.clone(), doomed]),
-                Err(LogError::Shortage { .. }) => Ok(()),
-                Err(error) => Err(error),
-            }
+            note()?;
+            remove_segments(storage, std::slice::from_ref(last))
         }
         Err(error) => Err(error),
     }
@@ -351,24 +348,25 @@ fn remove(
 
 fn remove_segments(storage: &dyn Storage, paths: &[PathBuf]) -> LogResult<()> {
     for path in paths {
-        remove_if_there(storage, path).map_err(LogError::io(path))?;
-        let index = path.with_extension("index");
-        remove_if_there(storage, &index).map_err(LogError::io(&index))?;
+        for path in ["log", "index", DELETED_EXTENSION].map(|it| path.with_extension(it)) {
+            remove_if_there(storage, &path).map_err(LogError::io(&path))?;
+        }
     }
     Ok(())
 }
 
 /// Renames a data file durably and frees its space.
-fn give_up_space(storage: &dyn Storage, path: &Path) -> io::Result<PathBuf> {
+fn give_up_space(storage: &dyn Storage, path: &Path) -> io::Result<()> {
     let doomed = path.with_extension(DELETED_EXTENSION);
     match storage.rename(path, &doomed) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(doomed),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         other => other?,
     }
     if let Some(dir) = path.parent() {
         storage.sync_dir(dir)?;
     }
-    let file = storage.open_file(&doomed, Access::ReadWrite)?;
-    file.release(0..file.size());
-    Ok(doomed)
+    match storage.open_file(&doomed, Access::ReadWrite) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        file => file.map(|file| file.release(0..file.size())),
+    }
 }

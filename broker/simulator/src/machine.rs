@@ -80,6 +80,8 @@ pub(crate) struct Machine {
     pub(crate) clock_ms: i64,
     /// The power goes off at some operation.
     pub(crate) power_off: bool,
+    /// The disk has been full at some time.
+    pub(crate) was_full: bool,
     /// A WAL file that was corrupted, as long as the process does not start with it.
     pub(crate) intact_wal: Option<Whole>,
     /// What the disk held for sure when the last process ended.
@@ -110,6 +112,7 @@ impl Machine {
             slow_disk: (1, 0),
             clock_ms: super::history::FIRST_TIMESTAMP,
             power_off: false,
+            was_full: false,
             intact_wal: None,
             held: BTreeMap::new(),
         }

@@ -83,6 +83,7 @@ impl World {
             Fault::DiskFull { broker, lasts } => {
                 // Not a byte more than there is.
                 self.machines[broker].storage.set_capacity(Some(0));
+                self.machines[broker].was_full = true;
                 self.agenda.add(now + lasts, Event::Undo(Undo::Space(broker)));
             }
             Fault::Corruption { broker, corruption, place, down } => {
@@ -227,6 +228,11 @@ impl World {
             }
             return;
         };
+        for partition in process.shard.replicas().filter(|_| machine.was_full) {
+            if partition.log().is_removing() {
+                self.invariants.producers.note_unstored(partition.key(), partition.log().start());
+            }
+        }
         let mut unanswered = process.into_unanswered();
         for input in inbox {
             if let Input::Produce(produce) = input {

@@ -75,6 +75,8 @@ fn seeds_that_failed_once_do_not_again() {
     // A former voter has promised itself a higher ballot of the controller's round, and all new
     // voters have missed the decision that added them.
     all_hold([3081, 4020].map(|seed| Run { queues: true, ..moving(seed) }));
+    // Records are deleted on a full disk, and the process ends before there is space.
+    all_hold([Run { wal: true, mirrors: true, ..Run::new(9, Scale::Small) }]);
     all_hold(scripted.into_iter().chain(governed).chain(with_wal).chain(transacting));
 }
 

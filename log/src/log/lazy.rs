@@ -59,6 +59,11 @@ impl LazyLog {
         self.log.get().map_or(&[], |log| log.corrupt())
     }
 
+    /// As [`Log::is_removing`], without loading the log.
+    pub fn is_removing(&self) -> bool {
+        self.log.get().is_some_and(|log| log.is_removing())
+    }
+
     /// The log itself.
     pub fn into_inner(mut self) -> Log {
         *self.log.take().unwrap_or_else(|| self.load())

@@ -37,7 +37,9 @@ const EVICTION_SIZE: u64 = 8 << 20;
 pub(crate) struct Maintenance {
     in_flight: Vec<WorkKind>,
     seals: VecDeque<Arc<Segment>>,
-    removals: VecDeque<Vec<PathBuf>>,
+    /// Files of dropped segments, oldest first, and how many of them the job in progress removes.
+    removals: Vec<PathBuf>,
+    removing_count: usize,
     scrub: Option<Arc<Segment>>,
     /// Base offset of the segment that was scrubbed last.
     scrubbed: Option<u64>,
@@ -74,7 +76,8 @@ impl Default for Maintenance {
         Self {
             in_flight: Vec::new(),
             seals: VecDeque::new(),
-            removals: VecDeque::new(),
+            removals: Vec::new(),
+            removing_count: 0,
             scrub: None,
             scrubbed: None,
             step: PREPARE_UNIT as u32,
@@ -107,9 +110,7 @@ impl Maintenance {
     }
 
     pub(crate) fn queue_removal(&mut self, paths: Vec<PathBuf>) {
-        if !paths.is_empty() {
-            self.removals.push_back(paths);
-        }
+        self.removals.extend(paths);
     }
 
     pub(crate) fn want_snapshot(&mut self) {
@@ -205,6 +206,7 @@ impl Log {
                 Ok(())
             }
             Ok(()) if done.kind == WorkKind::Remove => {
+                self.maintenance.removals.drain(..self.maintenance.removing_count);
                 self.trim_transactions();
                 Ok(())
             }
@@ -378,11 +380,19 @@ impl Log {
         })
     }
 
+    /// Whether the removal of dropped segments is unfinished. On a full disk it is tried again
+    /// after each [tick](Log::tick), until the log's start and its earlier producers are stored.
+    pub fn is_removing(&self) -> bool {
+        !self.maintenance.removals.is_empty()
+    }
+
     fn next_removal(&mut self) -> Option<Work> {
-        if !self.maintenance.is_idle(WorkKind::Remove) || self.maintenance.short {
+        let maintenance = &self.maintenance;
+        if !self.is_removing() || !maintenance.is_idle(WorkKind::Remove) || maintenance.short {
             return None;
         }
-        let paths = self.maintenance.removals.pop_front()?;
+        let paths = maintenance.removals.clone();
+        self.maintenance.removing_count = paths.len();
         let segments = self.shared.segments();
         let lies_before = |path: &PathBuf| path.as_path() < segments[0].path();
         assert!(paths.last().is_none_or(lies_before), "no file is removed that the log holds");

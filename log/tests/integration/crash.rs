@@ -306,6 +306,40 @@ fn retention_works_on_a_full_disk() {
     assert_eq!((log.start(), log.end()), (start, 32));
 }
 
+#[test]
+fn producers_of_segments_deleted_on_a_full_disk_are_stored_once_there_is_space() {
+    let memory = prepared(0);
+    let storage: Arc<dyn Storage> = Arc::new(memory.clone());
+    let (mut log, _) = open(&storage, DIR.as_ref(), &config(), 0);
+    log.append(&[BatchSpec::new(0, 1).leader_epoch(1).producer(7, 0, 0).batch()]).expect("space");
+    log.append(&batches(1..30, 1)).expect("space");
+    sync(&mut log);
+    let count = |suffix: &str| {
+        let entries = storage.list(DIR.as_ref()).expect("listed");
+        entries.iter().filter(|it| it.name.ends_with(suffix)).count()
+    };
+    // Whatever is freed, another process takes.
+    memory.set_capacity(Some(0));
+    for start in [11, 21] {
+        let before = count(".log");
+        log.trim(start).expect("trimmed");
+        log.tick(0);
+        run_background(&mut log);
+        assert!(log.is_removing(), "up to {start}");
+        assert_eq!((count(".log"), count(".deleted")), (before - 2, 1), "up to {start}");
+    }
+    memory.set_capacity(None);
+    log.tick(0);
+    run_background(&mut log);
+    assert!(!log.is_removing());
+    assert_eq!(count(".deleted"), 0);
+    drop(log);
+    memory.crash();
+    let (log, _) = open(&storage, DIR.as_ref(), &config(), 30);
+    assert_eq!(log.start(), 21);
+    assert!(log.producers().state(7).is_some());
+}
+
 /// The mark may be a little behind what was acknowledged when the process ends.
 #[test]
 fn what_is_intact_behind_corruption_tells_how_far_the_log_went() {

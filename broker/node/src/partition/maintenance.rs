@@ -58,6 +58,7 @@ impl Partition {
             && self.answers.is_empty()
             && self.held.is_empty()
             && self.durability.writes.is_idle()
+            && !self.log.is_removing()
             && self.log.segment_synced_end() == self.log.end()
             && (self.log.end() == self.log.start() || !self.view.config().compact)
     }

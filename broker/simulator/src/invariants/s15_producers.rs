@@ -20,6 +20,8 @@ type Remembered = (i32, u64);
 #[derive(Debug, Default)]
 pub(crate) struct Producers {
     states: BTreeMap<PartitionKey, BTreeMap<i64, (i16, VecDeque<Remembered>)>>,
+    /// Batches before these offsets may be forgotten.
+    unstored_ends: BTreeMap<PartitionKey, u64>,
 }
 
 impl Producers {
@@ -38,6 +40,13 @@ impl Producers {
         }
     }
 
+    /// A process ended after it had deleted the batches before `end` on a full disk, and before it
+    /// had space for their producers. That is a known gap (`docs/internals/storage.md`).
+    pub(crate) fn note_unstored(&mut self, key: PartitionKey, end: u64) {
+        let unstored_end = self.unstored_ends.entry(key).or_default();
+        *unstored_end = end.max(*unstored_end);
+    }
+
     /// At the end, on a replica that holds everything that was ever decided.
     pub(crate) fn check_end(
         &self,
@@ -53,6 +62,14 @@ impl Producers {
             })
             .collect();
         let expected = self.states.get(&key).cloned().unwrap_or_default();
+        let unstored_end = self.unstored_ends.get(&key).copied().unwrap_or(0);
+        let [found, expected] = [found, expected].map(|mut states| {
+            states.retain(|_, (_, batches)| {
+                batches.retain(|(_, base_offset)| *base_offset >= unstored_end);
+                unstored_end == 0 || !batches.is_empty()
+            });
+            states
+        });
         demand(NAME, found == expected, || {
             format!("{who} remembers of {key}'s producers {found:?}, its log says {expected:?}")
         })
