@@ -57,6 +57,9 @@ public final class JavaLoad {
     /** Records per second of all producers together; 0 is as fast as possible. */
     private final int rate;
 
+    /** Whether the consumers start when the producers have finished, and set the throughput. */
+    private final boolean isBacklog;
+
     private final long duration;
     private final List<Producer> producers = new ArrayList<>();
     private final List<Consumer> consumers = new ArrayList<>();
@@ -107,6 +110,7 @@ public final class JavaLoad {
         partitions = Integer.parseInt(options.get("partitions"));
         size = Integer.parseInt(options.get("size"));
         rate = Integer.parseInt(options.get("rate"));
+        isBacklog = Boolean.parseBoolean(options.get("is_backlog"));
         duration = (long) (Double.parseDouble(options.get("seconds")) * SECOND);
         admin = Admin.create(config);
         short replicas = Short.parseShort(options.get("replicas"));
@@ -141,7 +145,9 @@ public final class JavaLoad {
         long compiledBefore = compiler.getTotalCompilationTime();
         begin = System.nanoTime() + RAMP_UP;
         end = begin + duration;
-        consumers.forEach(Thread::start);
+        if (!isBacklog) {
+            consumers.forEach(Thread::start);
+        }
         producers.forEach(Thread::start);
         var ack = new Histogram();
         long total = 0;
@@ -153,11 +159,19 @@ public final class JavaLoad {
             measured += producer.acknowledgedInInterval;
         }
         produced = total;
+        long producedAt = System.nanoTime();
+        if (isBacklog) {
+            consumers.forEach(Thread::start);
+        }
         var endToEnd = new Histogram();
         for (Consumer consumer : consumers) {
             consumer.join();
             endToEnd.merge(consumer.latency);
         }
+        double recordsPerNanosecond =
+                isBacklog
+                        ? (double) total / (System.nanoTime() - producedAt)
+                        : (double) measured / duration;
         long compiledMs = compiler.getTotalCompilationTime() - compiledBefore;
         return String.format(
                 Locale.ROOT,
@@ -166,7 +180,7 @@ public final class JavaLoad {
                         + " \"end_to_end_p50_ms\": %s, \"end_to_end_p99_ms\": %s,"
                         + " \"client_jit_cores\": %.3f}",
                 total,
-                measured * size / 1e6 * SECOND / duration,
+                recordsPerNanosecond * SECOND * size / 1e6,
                 ack.milliseconds(0.5),
                 ack.milliseconds(0.99),
                 endToEnd.milliseconds(0.5),
@@ -250,7 +264,10 @@ public final class JavaLoad {
 
         final Histogram latency = new Histogram();
 
-        /** Reads the producers' first records, so that the load starts with a waiting consumer. */
+        /** The records of the load that were consumed. The producers' first ones precede it. */
+        private long count = -partitions * producers.size();
+
+        /** Without a backlog it reads those first, so that the load starts with it waiting. */
         Consumer() {
             var all =
                     IntStream.range(0, partitions)
@@ -259,24 +276,23 @@ public final class JavaLoad {
             client.assign(all);
             client.seekToBeginning(all);
             long deadline = System.nanoTime() + TIMEOUT;
-            for (int count = 0; count < partitions * producers.size(); ) {
+            while (!isBacklog && count < 0) {
                 count += client.poll(POLL).count();
-                checkDeadline(deadline, count);
+                checkDeadline(deadline);
             }
         }
 
         @Override
         public void run() {
-            long count = 0;
             while (count < produced) {
                 for (var record : client.poll(POLL)) {
                     count++;
                     long due = ByteBuffer.wrap(record.value()).getLong();
-                    if (due >= begin) {
+                    if (!isBacklog && due >= begin) {
                         latency.add(System.nanoTime() - due);
                     }
                 }
-                checkDeadline(end + TIMEOUT, count);
+                checkDeadline(end + TIMEOUT);
             }
             if (count > produced) {
                 throw new IllegalStateException(
@@ -285,7 +301,7 @@ public final class JavaLoad {
             client.close(CloseOptions.timeout(Duration.ZERO));
         }
 
-        private void checkDeadline(long deadline, long count) {
+        private void checkDeadline(long deadline) {
             if (System.nanoTime() > deadline) {
                 throw new IllegalStateException("a consumer timed out after " + count + " records");
             }

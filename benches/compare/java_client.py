@@ -48,6 +48,8 @@ class Case:
     rate: int = 0
     producers: int = 1
     consumers: int = 0
+    # The consumers start when the producers have finished, and the throughput is theirs.
+    is_backlog: bool = False
 
 
 CASES = {
@@ -58,6 +60,7 @@ CASES = {
     "tail-12": Case(12, rate=10_000, producers=2, consumers=1),
     "tail-100": Case(100, rate=10_000, producers=2, consumers=1),
     "fan-out-12": Case(12, rate=5_000, consumers=4),
+    "backlog-12": Case(12, consumers=1, is_backlog=True),
 }
 
 # The flags that add a variant of each build, and their variants in systems.py.
@@ -468,9 +471,11 @@ def compare(arguments: argparse.Namespace) -> dict[str, Any]:
         stack.enter_context(machine.resident_free_memory(RESIDENT_FREE_SIZE))
         results, is_client_warm = [], {}
         for name in arguments.cases:
-            is_client_warm[name] = warm_client(client, started, name, arguments.warm)
-            measure(client, started, name, arguments.runs, arguments.seconds)
-            runs = {it.name: it.runs[name] for it in started}
+            # A bare process serves no consumers.
+            able = [it for it in started if not (it.is_bare and CASES[name].is_backlog)]
+            is_client_warm[name] = warm_client(client, able, name, arguments.warm)
+            measure(client, able, name, arguments.runs, arguments.seconds)
+            runs = {it.name: it.runs[name] for it in able}
             if arguments.bare and name == "bulk-1":
                 count = range(arguments.runs)
                 runs["bare-window"] = [measure_window(arguments, work, environment) for _ in count]
