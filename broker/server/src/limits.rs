@@ -75,10 +75,14 @@ pub(crate) const QUICK_SYNC_SIZE: usize = 128 << 10;
 const _: () = assert!(SHARD_TURN <= SHARD_INBOX);
 const _: () = assert!(WRITE_SLICES <= 1024);
 
-/// How long a stopping broker waits until its leaderships are moved to others.
+/// How long a stopping broker waits until its leaderships are moved to others: the first, and the
+/// second for each of them, up to the third.
 pub(crate) const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(1);
+pub(crate) const HAND_OVER_TIME_PER_PARTITION: Duration = Duration::from_micros(500);
+pub(crate) const MAX_HAND_OVER_TIMEOUT: Duration = Duration::from_secs(5);
 
-const _: () = assert!(HAND_OVER_TIMEOUT.as_millis() < STOP_TIMEOUT.as_millis());
+// Docker kills a container ten seconds after it has asked it to stop.
+const _: () = assert!(MAX_HAND_OVER_TIMEOUT.as_secs() + STOP_TIMEOUT.as_secs() < 10);
 
 /// Silence after which operators are told that a broker is gone. Longer than what makes others lead
 /// in its place: that costs little if it was wrong.

@@ -457,7 +457,9 @@ impl Partition {
     pub fn stop(self) -> Result<Option<(PartitionKey, u64)>, LogError> {
         let (key, mark, is_cut) =
             (self.key, self.durability.mark.wanted, self.durability.cut.is_some());
-        let end = self.close().into_inner().close()?;
+        let log = self.close();
+        // A log that is not loaded has never held a batch.
+        let end = if log.is_loaded() { log.into_inner().close()? } else { 0 };
         Ok((end > mark && !is_cut).then_some((key, end)))
     }
 }

@@ -6,10 +6,10 @@ use synod_log::key::PartitionKey;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::broker::Broker;
-use crate::limits::HAND_OVER_TIMEOUT;
+use crate::limits::{HAND_OVER_TIME_PER_PARTITION, HAND_OVER_TIMEOUT, MAX_HAND_OVER_TIMEOUT};
 use synod_node::controller::request::ShutDown;
 
-/// Time between two looks at whether the next leaders are there.
+/// Least time between two looks at whether the next leaders are there.
 const LOOK_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Has the controller move this broker's leaderships to others, so that clients find the next
@@ -20,7 +20,7 @@ pub(super) async fn hand_over(broker: &Broker) {
         return;
     }
     let led = led_with_others(broker);
-    let deadline = Instant::now() + HAND_OVER_TIMEOUT;
+    let deadline = Instant::now() + timeout(led.len());
     let request = ShutDown { broker: broker.id(), incarnation: broker.incarnation() };
     match timeout_at(deadline, broker.controller().shut_down(request)).await {
         Ok(Ok(())) => {}
@@ -44,6 +44,11 @@ pub(super) async fn hand_over(broker: &Broker) {
     }
 }
 
+fn timeout(partition_count: usize) -> Duration {
+    let count = u32::try_from(partition_count).unwrap_or(u32::MAX);
+    (HAND_OVER_TIMEOUT + HAND_OVER_TIME_PER_PARTITION * count).min(MAX_HAND_OVER_TIMEOUT)
+}
+
 /// The partitions that this broker leads and others have replicas of.
 fn led_with_others(broker: &Broker) -> Vec<PartitionKey> {
     let mut led = Vec::new();
@@ -61,10 +66,12 @@ fn led_with_others(broker: &Broker) -> Vec<PartitionKey> {
 /// latest records, as a rule.
 async fn wait_for_successors(broker: &Broker, led: &[PartitionKey]) {
     loop {
+        let began = Instant::now();
         let statuses = broker.replica_statuses().await;
         if led.iter().all(|key| statuses.get(key).is_none_or(|status| status.is_superseded())) {
             return;
         }
-        sleep(LOOK_INTERVAL).await;
+        // With many partitions, looking would take the time that the shards need to hand over.
+        sleep(LOOK_INTERVAL.max(2 * began.elapsed())).await;
     }
 }
