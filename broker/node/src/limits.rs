@@ -66,8 +66,8 @@ pub const MAINTENANCE_TICKS: u32 = 20;
 /// Idle partitions that a shard looks at each time.
 pub const IDLE_CHECKS: usize = 500;
 
-/// Partitions to which a shard applies changed default settings in one turn.
-pub const RECONFIGURED_PARTITIONS: usize = 256;
+/// Partitions that a shard ticks, checks, or updates from the metadata in one turn.
+pub const PARTITIONS_PER_TURN: usize = 256;
 
 /// Largest decompressed size of a batch, in bytes: many times what any client batches, and little
 /// enough for several at once.

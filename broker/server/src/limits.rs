@@ -57,6 +57,12 @@ pub(crate) const SHARD_INBOX: usize = 1024;
 /// Requests that a shard takes from its inbox in one turn of its loop.
 pub(crate) const SHARD_TURN: usize = 256;
 
+/// It takes no more once they hold this many messages of other brokers' replicas.
+pub(crate) const SHARD_TURN_MESSAGES: usize = 1024;
+
+/// After turns of this length together, a shard's loop lets the other tasks of its thread run.
+pub(crate) const SHARD_TIME_SLICE: Duration = Duration::from_millis(5);
+
 /// Time for which a task may keep a shard's thread from all others without being counted.
 pub(crate) const LONG_TURN: Duration = Duration::from_millis(1);
 

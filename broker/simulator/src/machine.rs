@@ -210,7 +210,7 @@ impl Machine {
         });
         let mut shard = Shard::new(ShardParts {
             place: Place { broker, incarnation, shard: 0, shard_count: 1 },
-            configs: setting.configs(self.id, random.chance(80)),
+            configs: setting.configs(self.id, &mut random),
             data_dir: data_dir.clone(),
             recovered: Arc::new(journal.partitions()),
             wal: Wal::new(device, &data_dir.wal_path(), 0, random.next(), size),

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use synod_log::LogConfig;
 use synod_log::key::PartitionKey;
+use synod_log::random::Random;
 use synod_paxos::{NodeId, ReplicaConfig};
 
 use super::bug::Bug;
@@ -22,6 +23,7 @@ use synod_node::groups::{Coordinator, OFFSETS_TOPIC, Shown};
 use synod_node::host::Kind;
 use synod_node::kafka_config::{ConfigView, StaticConfigs, TopicConfig};
 use synod_node::kv::{KV_TOPIC, KvService};
+use synod_node::limits::PARTITIONS_PER_TURN;
 use synod_node::memory::Budgets;
 use synod_node::metadata::{BrokerId, MetadataImage, TopicImage};
 use synod_node::metadata_quorum::{METADATA_KEY, MetadataConfig};
@@ -148,7 +150,7 @@ impl Setting {
     }
 
     /// How partitions behave.
-    pub(crate) fn configs(&self, node: NodeId, wal_for_single_appends: bool) -> Configs {
+    pub(crate) fn configs(&self, node: NodeId, random: &mut Random) -> Configs {
         let (others, compacted) = (self.topic_config.clone(), self.compacted_topic.clone());
         let internal = self.internal_topic.clone();
         let fenced = Arc::new(TopicConfig { fence_lock: Some(LOCK.into()), ..(*internal).clone() });
@@ -176,7 +178,9 @@ impl Setting {
             broker: self.config.clone(),
             topic: Box::new(topic),
             replica: self.replica_config(node),
-            wal_for_single_appends,
+            wal_for_single_appends: random.chance(80),
+            // A simulated shard has few partitions.
+            partitions_per_turn: if random.chance(30) { 2 } else { PARTITIONS_PER_TURN },
         }
     }
 

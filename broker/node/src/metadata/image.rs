@@ -84,6 +84,12 @@ pub struct TopicImage {
 }
 
 impl TopicImage {
+    /// Whether the two differ at most in their partitions.
+    pub(crate) fn has_settings_of(&self, other: &TopicImage) -> bool {
+        let TopicImage { id, name, partitions: _, configs, mirror } = self;
+        (id, name, configs, mirror) == (&other.id, &other.name, &other.configs, &other.mirror)
+    }
+
     /// The metadata group's own log as a topic, for what asks for a topic's settings. It sets
     /// everything itself that an operator's defaults could make unfit for it.
     #[must_use]

@@ -24,6 +24,7 @@
 //! An error means that nothing is known any more of what is durable: the process has to end.
 
 mod blank;
+mod checks;
 mod compaction;
 mod copying;
 mod faults;
@@ -131,6 +132,8 @@ pub struct Configs {
     /// Small appends go to the WAL although one of them alone is as quickly synced in its own file:
     /// for simulators, where few come together.
     pub wal_for_single_appends: bool,
+    /// Work for all partitions is done for so many of them in one turn.
+    pub partitions_per_turn: usize,
 }
 
 /// Some of a broker's partitions, and all that is decided about them.
@@ -161,6 +164,7 @@ pub struct Shard {
     /// Journal records that found the disk full.
     unwritten: Unwritten,
     clock: Clock,
+    checks: checks::Checks,
     leadership: LeadershipRequests,
     effects: Effects,
     outputs: Outputs,
@@ -193,6 +197,7 @@ impl Shard {
             sizes: sizes::Sizes::default(),
             unwritten: Unwritten::default(),
             clock: Clock::default(),
+            checks: checks::Checks::default(),
             leadership: LeadershipRequests::default(),
             effects: Effects::default(),
             outputs: Outputs::default(),
@@ -315,7 +320,9 @@ impl Shard {
     /// # Errors
     /// A log failed for good.
     pub fn end_turn(&mut self, now: Now) -> Result<(), PartitionError> {
-        self.reconfigure();
+        self.continue_reconciling()?;
+        self.continue_replica_tick()?;
+        self.continue_check(now)?;
         self.handle_jobs(now)?;
         self.resume()?;
         self.append(now)?;
@@ -333,14 +340,16 @@ impl Shard {
         self.gather(now)
     }
 
-    /// Whether this turn has left something to write: the next one follows at once, with whatever
+    /// Whether this turn has left something to do: the next one follows at once, with whatever
     /// has arrived.
     pub fn has_more(&self) -> bool {
         let waits = |key| self.partitions.get(key).is_some_and(Partition::is_taking_over);
         !self.appends.keys().all(waits)
             || !self.effects.unfinished.is_empty()
             || !self.inbox.is_empty()
-            || !self.reconciler.unconfigured.is_empty()
+            || !self.reconciler.outdated.is_empty()
+            || self.clock.has_more()
+            || self.checks.has_more()
             || self.attachments.has_more()
     }
 

@@ -56,6 +56,10 @@ impl Partitions {
         self.active.get(key).or_else(|| Some(&self.idle.get(key)?.0)).map(|it| &**it)
     }
 
+    pub(super) fn find_active(&mut self, key: &PartitionKey) -> Option<&mut Partition> {
+        self.active.get_mut(key).map(|it| &mut **it)
+    }
+
     /// A replica that is about to change.
     pub(super) fn activate(&mut self, key: &PartitionKey) -> Option<&mut Partition> {
         let entry = match self.active.entry(*key) {
@@ -78,7 +82,7 @@ impl Partitions {
             return Some(change(partition));
         }
         let result = change(self.activate(&key)?);
-        self.set_aside_if(key, |_| true);
+        self.set_aside_if_idle(key);
         Some(result)
     }
 
@@ -107,11 +111,15 @@ impl Partitions {
         self.active.values().map(|it| &**it)
     }
 
+    pub(super) fn active_keys(&self) -> impl ExactSizeIterator<Item = PartitionKey> {
+        self.active.keys().copied()
+    }
+
     pub(super) fn active_mut(&mut self) -> impl Iterator<Item = &mut Partition> {
         self.active.values_mut().map(|it| &mut **it)
     }
 
-    /// The active replicas were ticked, and these brokers were heard from since the tick before.
+    /// The active replicas get a tick, and these brokers were heard from since the one before.
     pub(super) fn note_tick(&mut self, heard: impl Iterator<Item = NodeId>) {
         self.counts.ticks += 1;
         let contacts = &mut self.contacts.0;
@@ -154,6 +162,10 @@ impl Partitions {
         self.set_aside_if(key, |partition| partition.log().end() == 0);
     }
 
+    pub(super) fn set_aside_if_idle(&mut self, key: PartitionKey) {
+        self.set_aside_if(key, |_| true);
+    }
+
     fn set_aside_if(&mut self, key: PartitionKey, condition: impl FnOnce(&Partition) -> bool) {
         if let Entry::Occupied(entry) = self.active.entry(key)
             && condition(entry.get())
@@ -165,13 +177,8 @@ impl Partitions {
         }
     }
 
-    /// Sets the idle replicas aside.
+    /// The idle replicas have been set aside.
     pub(super) fn end_check(&mut self) {
-        for (key, mut partition) in self.active.extract_if(|_, it| self.contacts.may_set_aside(it))
-        {
-            partition.shrink();
-            self.idle.insert(key, (partition, self.counts));
-        }
         // A scan takes time for the whole table, which stays large after a startup.
         if self.active.capacity() > 64 * self.active.len().max(64) {
             self.active.shrink_to_fit();

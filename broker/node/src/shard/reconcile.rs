@@ -16,9 +16,7 @@ use synod_paxos::{Ballot, NodeId, Replica, ReplicaSet};
 
 use super::blank::BlankSearch;
 use super::{Shard, Work};
-use crate::limits::{
-    MOST_OPENED, OPENING_PARTITIONS, RECONFIGURED_PARTITIONS, SHARD_BLOCKING_THREADS,
-};
+use crate::limits::{MOST_OPENED, OPENING_PARTITIONS, SHARD_BLOCKING_THREADS};
 use crate::metadata::membership::nodes;
 use crate::metadata::{
     BrokerId, MetadataImage, PartitionImage, ReplicaChange, TopicId, TopicImage, named,
@@ -52,8 +50,8 @@ pub(super) struct Reconciler {
     pub(super) changing: BTreeSet<PartitionKey>,
     /// Partitions to be led here that are not ready to serve.
     unready: BTreeSet<PartitionKey>,
-    /// Partitions that may still have the default settings of an earlier image.
-    pub(super) unconfigured: Vec<PartitionKey>,
+    /// Open partitions that may still have the settings or the leader of an earlier image.
+    pub(super) outdated: BTreeSet<PartitionKey>,
     /// The image that was reconciled last.
     image: Arc<MetadataImage>,
     /// Partitions that cannot be opened; they are not tried again before a restart.
@@ -87,7 +85,7 @@ impl Reconciler {
             released: BTreeSet::new(),
             changing: BTreeSet::new(),
             unready: BTreeSet::new(),
-            unconfigured: Vec::new(),
+            outdated: BTreeSet::new(),
             image: Arc::default(),
             refused: BTreeSet::new(),
             pasts: BTreeMap::new(),
@@ -167,7 +165,8 @@ impl Reconciler {
 }
 
 impl Shard {
-    /// Follows a newer image of the decided metadata.
+    /// Follows a newer image of the decided metadata. If it changes many open partitions, the next
+    /// turns go on with that, until it is [carried out](Shard::carried_out).
     ///
     /// # Errors
     /// A log failed for good.
@@ -183,14 +182,16 @@ impl Shard {
         if old.default_configs() != image.default_configs()
             || old.broker_configs(me) != image.broker_configs(me)
         {
-            self.reconciler.unconfigured = self.partitions.keys().collect();
+            self.reconciler.outdated = self.partitions.keys().collect();
         }
         let gone = old.topics_changed_since(image).filter(|it| image.topic_by_id(it.id).is_none());
         self.drop_topics(gone.map(|topic| &**topic));
         self.forget_deleted(image);
+        self.reconciler.image = image.clone();
         for topic in image.topics_changed_since(&old) {
-            self.reconcile_topic(image, topic)?;
+            self.reconcile_topic(&old, topic)?;
         }
+        self.continue_reconciling()?;
         self.reconciler.blank.end();
         self.drop_leftovers(image);
         let place = self.place;
@@ -199,59 +200,72 @@ impl Shard {
         if place.shard == 0 {
             self.inbox.calls().handle_image();
         }
-        self.reconciler.image = image.clone();
         Ok(())
     }
 
-    /// Applies changed default settings to the next few partitions.
-    pub(super) fn reconfigure(&mut self) {
-        let Reconciler { unconfigured, image, .. } = &mut self.reconciler;
-        for key in std::iter::from_fn(|| unconfigured.pop()).take(RECONFIGURED_PARTITIONS) {
-            let Some(topic) = image.topic_by_id(TopicId::of(key)) else { continue };
-            let config = (self.configs.topic)(image, topic);
-            self.partitions.visit(key, |partition| {
-                partition.configure(&config, &self.configs.broker);
-                self.attachments.follow(partition.view());
-            });
-        }
-        if unconfigured.is_empty() {
-            unconfigured.shrink_to_fit();
-        }
-    }
-
+    /// Finds the changed partitions of a topic. Those that are open wait for their turn.
     fn reconcile_topic(
         &mut self,
-        image: &MetadataImage,
+        old: &MetadataImage,
         topic: &TopicImage,
     ) -> Result<(), PartitionError> {
-        let config = (self.configs.topic)(image, topic);
-        for (index, partition) in (0u32..).zip(&topic.partitions) {
+        let same = old.topic_by_id(topic.id).filter(|old| old.has_settings_of(topic));
+        for (index, entry) in (0u32..).zip(&topic.partitions) {
             let key = topic.id.partition(index);
-            if !self.place.owns(key) {
+            if !self.place.owns(key) || same.and_then(|old| old.partition(index)) == Some(entry) {
                 continue;
             }
-            let is_hosted = hosts(partition, self.place.broker);
-            if let Some(open) = self.partitions.activate(&key) {
-                if !is_hosted {
-                    // As for one that is closed: see `Reconciler::keeps`.
-                    if open.replica().promised().round <= partition.round {
-                        open.leave();
-                    }
-                    continue;
-                }
-                open.configure(&config, &self.configs.broker);
-                self.attachments.follow(open.view());
-                open.set_marks(marks(partition));
-                self.assign_leader(key, partition)?;
-                self.follow_copying(key, image, partition);
-            } else if is_hosted && self.reconciler.may_open(key) {
-                let config = log_config(&config, &self.configs.broker);
-                self.reconciler.open(key, config, copies(partition, self.place.broker));
-            } else if !self.reconciler.may_open(key)
-                && !self.reconciler.keeps(key, partition, self.place.broker)
-            {
-                self.release(key);
+            if self.partitions.get(&key).is_some() {
+                self.reconciler.outdated.insert(key);
+            } else {
+                self.reconcile_partition(key, topic, entry)?;
             }
+        }
+        Ok(())
+    }
+
+    /// Brings the next few outdated replicas in line with the image.
+    pub(super) fn continue_reconciling(&mut self) -> Result<(), PartitionError> {
+        for _ in 0..self.configs.partitions_per_turn {
+            let Some(key) = self.reconciler.outdated.pop_first() else { break };
+            let image = self.reconciler.image.clone();
+            let Some(topic) = image.topic_by_id(TopicId::of(key)) else { continue };
+            let Some(entry) = topic.partition(key.partition) else { continue };
+            let was_idle = self.partitions.find_active(&key).is_none();
+            self.reconcile_partition(key, topic, entry)?;
+            if was_idle {
+                self.partitions.set_aside_if_idle(key);
+            }
+        }
+        Ok(())
+    }
+
+    fn reconcile_partition(
+        &mut self,
+        key: PartitionKey,
+        topic: &TopicImage,
+        entry: &PartitionImage,
+    ) -> Result<(), PartitionError> {
+        let (image, me) = (self.reconciler.image.clone(), self.place.broker);
+        let is_hosted = hosts(entry, me);
+        if let Some(open) = self.partitions.activate(&key) {
+            if !is_hosted {
+                // As for one that is closed: see `Reconciler::keeps`.
+                if open.replica().promised().round <= entry.round {
+                    open.leave();
+                }
+                return Ok(());
+            }
+            open.configure(&(self.configs.topic)(&image, topic), &self.configs.broker);
+            self.attachments.follow(open.view());
+            open.set_marks(marks(entry));
+            self.assign_leader(key, entry)?;
+            self.follow_copying(key, &image, entry);
+        } else if is_hosted && self.reconciler.may_open(key) {
+            let config = log_config(&(self.configs.topic)(&image, topic), &self.configs.broker);
+            self.reconciler.open(key, config, copies(entry, me));
+        } else if !self.reconciler.may_open(key) && !self.reconciler.keeps(key, entry, me) {
+            self.release(key);
         }
         Ok(())
     }
@@ -515,7 +529,7 @@ impl Shard {
         }
         let is_done = unready.is_empty()
             && self.reconciler.opening.is_empty()
-            && self.reconciler.unconfigured.is_empty();
+            && self.reconciler.outdated.is_empty();
         is_done.then(|| self.reconciler.image.end())
     }
 }

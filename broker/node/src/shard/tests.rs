@@ -120,6 +120,7 @@ fn shard_of_broker(id: u32, attached: Vec<AttachedKind>, recorder: &Arc<Recorder
             }),
             replica: replica_config(NodeId(id)),
             wal_for_single_appends: false,
+            partitions_per_turn: crate::limits::PARTITIONS_PER_TURN,
         },
         wal: Wal::new(device, &data_dir.wal_path(), 0, 1, 0),
         compaction_turn: CompactionTurn::default(),

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use super::*;
-use crate::limits::{IDLE_CHECKS, MAINTENANCE_TICKS, RECONFIGURED_PARTITIONS, REPLICA_TICK};
+use crate::limits::{
+    DATA_TICKS, IDLE_CHECKS, MAINTENANCE_TICKS, PARTITIONS_PER_TURN, REPLICA_TICK,
+};
 use crate::metadata::record::ConfigScope;
 use crate::partition::lone::plain;
 use crate::partition::{Acks, AppendItem, AppendReply, AppendRequest};
@@ -137,8 +139,58 @@ fn unused_replicas_keep_their_logs_unloaded_until_the_first_append() {
 }
 
 #[test]
+fn tick_of_many_active_replicas_takes_several_turns_and_one_that_is_due_meanwhile_is_left_out() {
+    let mut driven = Driven::leading(2 * PARTITIONS_PER_TURN as u32 + 1);
+    driven.append_to_all();
+    let Driven { mut shard, now } = driven;
+    let has_more = [(); 3].map(|()| {
+        for _ in 0..DATA_TICKS {
+            shard.handle_tick(now, &|_, _| false).expect("a healthy disk");
+        }
+        shard.end_turn(now).expect("a healthy disk");
+        shard.has_more()
+    });
+    assert_eq!(has_more, [true, true, false]);
+}
+
+#[test]
+fn check_of_many_active_replicas_sets_them_aside_over_several_turns() {
+    let count = 2 * PARTITIONS_PER_TURN + 1;
+    let mut driven = Driven::leading(count as u32);
+    driven.append_to_all();
+    let keys: Vec<PartitionKey> = driven.shard.replicas().map(Partition::key).collect();
+    driven.pass_seconds(2);
+    let Driven { mut shard, now } = driven;
+    assert!(keys.iter().all(|key| shard.partitions.activate(key).is_some()));
+    shard.begin_check(now).expect("a healthy disk");
+    let mut active = count;
+    while shard.has_more() {
+        shard.end_turn(now).expect("a healthy disk");
+        let before = std::mem::replace(&mut active, shard.partitions.active().count());
+        assert!(before - active <= PARTITIONS_PER_TURN, "from {before} to {active}");
+    }
+    assert_eq!(active, 0);
+    assert!(shard.outputs().faults.is_some(), "the check has reported");
+}
+
+#[test]
+fn new_round_of_one_partition_leaves_the_others_of_its_topic_alone() {
+    let mut driven = Driven::leading(PARTITIONS_PER_TURN as u32 + 1);
+    let mut image = MetadataImage::clone(driven.shard.reconciler.image());
+    let (topic, partition, leader) = (TopicId::of(KEY), KEY.partition, BrokerId(1));
+    let replicas = vec![leader];
+    let record = MetadataRecord::LeaderAssigned { topic, partition, leader, round: 5, replicas };
+    image.apply(image.end(), &record).expect("it follows");
+    driven.shard.handle_image(&Arc::new(image)).expect("followed");
+    assert!(driven.shard.reconciler.outdated.is_empty(), "none has to wait for another turn");
+    driven.settle();
+    let view = driven.shard.partitions.get(&KEY).expect("it is open").view();
+    assert_eq!(view.leading_round(), Some(5));
+}
+
+#[test]
 fn changed_defaults_reach_all_replicas_over_several_turns() {
-    let count = 2 * RECONFIGURED_PARTITIONS + 1;
+    let count = 3 * PARTITIONS_PER_TURN + 1;
     let Driven { mut shard, now } = Driven::leading(count as u32);
     let mut image = MetadataImage::clone(shard.reconciler.image());
     let (name, value) = ("log.segment.bytes".into(), "2000000".into());
@@ -151,7 +203,8 @@ fn changed_defaults_reach_all_replicas_over_several_turns() {
         let changed = shard.replicas().filter(|it| it.view().config().segment_size == 2_000_000);
         (changed.count(), shard.has_more(), shard.carried_out())
     });
-    let step = RECONFIGURED_PARTITIONS;
-    assert_eq!(turns, [(step, true, None), (2 * step, true, None), (count, false, Some(end))]);
+    let step = PARTITIONS_PER_TURN;
+    // The first step is taken with the image.
+    assert_eq!(turns, [(2 * step, true, None), (3 * step, true, None), (count, false, Some(end))]);
     assert!(shard.replicas().all(|it| !it.is_log_loaded()), "they stay idle");
 }

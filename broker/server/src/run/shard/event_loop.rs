@@ -22,10 +22,11 @@ use crate::broker::Broker;
 use crate::clock::unix_time_ms;
 use crate::handles::image::ImageReader;
 use crate::handles::shard::ToShard;
-use crate::limits::{REPLICA_TICK, SHARD_TURN};
+use crate::limits::{REPLICA_TICK, SHARD_TIME_SLICE, SHARD_TURN, SHARD_TURN_MESSAGES};
 use crate::peers::{Contacts, Links};
 use crate::run::storage::Storage;
 use synod_node::kafka_config::TopicConfigCache;
+use synod_node::limits::PARTITIONS_PER_TURN;
 use synod_node::metadata_quorum::Control;
 use synod_node::partition::{PartitionError, replica_config};
 use synod_node::shard::{Configs, Done, Place, Shard, ShardParts, Work};
@@ -92,6 +93,7 @@ impl EventLoop {
             topic: Box::new(move |image, topic| cache.get(topic, &topics.config_view(image))),
             replica: replica_config(NodeId(broker.id().0)),
             wal_for_single_appends: false,
+            partitions_per_turn: PARTITIONS_PER_TURN,
         };
         let shard = Shard::new(ShardParts {
             place,
@@ -137,17 +139,25 @@ impl EventLoop {
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let (mut events, mut messages) = (Vec::new(), Vec::new());
         let mut only_follows = false;
+        let (mut turn_began, mut busy) = (Instant::now(), Duration::ZERO);
         loop {
             self.shard.end_turn(self.now())?;
             self.carry_out();
             if self.sync_here(std::mem::take(&mut only_follows)).await? {
                 continue;
             }
+            // While other threads keep this loop busy, nothing below waits. Connections and links,
+            // and so the heartbeats, run only if it does.
+            busy += turn_began.elapsed();
+            if busy >= SHARD_TIME_SLICE {
+                busy = Duration::ZERO;
+                yield_now().await;
+            }
             let (mut image, mut ticked, mut timer) = (None, false, false);
             let has_capacity = self.shard.control().is_some_and(|control| control.has_capacity());
             tokio::select! {
                 () = self.events.ready() => {}
-                _ = self.inbox.recv_many(&mut messages, SHARD_TURN) => {}
+                _ = self.inbox.recv_many(&mut messages, 1) => {}
                 () = poll_fn(|cx| self.broker.calls().poll_inbox(self.index, cx.waker())) => {}
                 changed = self.image.changed() => image = changed,
                 () = ControlQueues::ready(&mut self.control, has_capacity) => {}
@@ -155,13 +165,10 @@ impl EventLoop {
                 () = until(self.started, self.shard.next_timer_ms()) => timer = true,
                 () = yield_now(), if self.shard.has_more() => {}
             }
+            turn_began = Instant::now();
             // Whatever else has arrived meanwhile shares this turn, its writes and its syncs.
             self.events.take(&mut events);
-            while messages.len() < SHARD_TURN
-                && let Ok(message) = self.inbox.try_recv()
-            {
-                messages.push(message);
-            }
+            self.fill_turn(&mut messages);
             only_follows = match (&events[..], &messages[..]) {
                 ([], [ToShard::Messages { messages, .. }]) => messages.len() == 1,
                 _ => false,
@@ -201,6 +208,22 @@ impl EventLoop {
             } else if timer {
                 self.shard.handle_timer(now);
             }
+        }
+    }
+
+    /// Takes as much from the inbox as one turn may have.
+    fn fill_turn(&mut self, taken: &mut Vec<ToShard>) {
+        let count = |it: &ToShard| match it {
+            ToShard::Messages { messages, .. } => messages.len(),
+            ToShard::Request(_) | ToShard::Stop { .. } => 0,
+        };
+        let mut message_count: usize = taken.iter().map(count).sum();
+        while taken.len() < SHARD_TURN
+            && message_count < SHARD_TURN_MESSAGES
+            && let Ok(next) = self.inbox.try_recv()
+        {
+            message_count += count(&next);
+            taken.push(next);
         }
     }
 
