@@ -47,6 +47,9 @@ TRAILING_SECONDS = 0.25
 # After this time, leaders are idle again although one of their followers is down.
 DOWN_SECONDS = 20
 
+# In this time, a restarted broker gets its leaderships back.
+RETURN_SECONDS = 15
+
 ROWS = {
     "fill_seconds": "creating all topics, s",
     "idle_cpu_percent": "idle CPU, % of a core",
@@ -65,6 +68,7 @@ ROWS = {
     "delete_batch_wait_ms": "longest produce while deleting {batch}, ms",
     "create_acl_wait_ms": "longest produce while creating an ACL, ms",
     "change_default_wait_ms": "longest produce while changing a default, ms",
+    "restart_wait_ms": "longest produce while another restarts, ms",
     "startup_seconds": "startup until partitions respond, s",
     "startup_cpu_seconds": "CPU of that startup, s",
     "after_startup_cpu_seconds": "CPU in the next {settle:g} s, s",
@@ -258,16 +262,18 @@ class Benchmark:
         used = self.cpu_seconds() - before
         return max(0, used - idle_cores * (time.monotonic() - began)) * 1000
 
-    def longest_produce_ms(self, work: Callable[[], None]) -> float:
-        """The longest produce request of another client during the work."""
+    def longest_produce_ms(self, work: Callable[[], None], *, retries: bool = False) -> float:
+        """The longest produce request of another client during the work, with its `retries`."""
         done = threading.Event()
 
         def probe(client: Connection) -> float:
             longest = 0.0
             while not done.wait(0.001):
                 began = time.monotonic()
-                if code := client.produce():
-                    raise RuntimeError(f"the other client's produce failed with error code {code}")
+                while code := client.produce():
+                    if not retries or time.monotonic() > began + TIMEOUT_SECONDS:
+                        raise RuntimeError(f"the other client's produce failed with error {code}")
+                    time.sleep(0.01)
                 longest = max(longest, time.monotonic() - began)
             return longest * 1000
 
@@ -325,6 +331,15 @@ class Benchmark:
         time.sleep(self.arguments.settle)
         self.figures["after_startup_cpu_seconds"] = self.cpu_seconds() - cpu
 
+    def restart_last_broker(self) -> None:
+        self.progress("restarting a broker")
+        last = self.arguments.brokers
+        self.cluster.running[last].terminate()
+        self.cluster.running[last].wait(TIMEOUT_SECONDS)
+        self.cluster.start(last)
+        self.cluster.wait_ready(last)
+        time.sleep(RETURN_SECONDS)
+
     def kill_broker(self) -> None:
         self.progress("killing a broker")
         self.cluster.running.pop(self.arguments.brokers).kill()
@@ -347,6 +362,8 @@ class Benchmark:
         apply(self.admin.create_acls, numbered("acl", len(self.topics)), FILL_SIZE)
         self.changes({"create_acl": self.admin.create_acls}, count, 1, self.idle_cores())
         if self.arguments.brokers >= 3:
+            wait_ms = self.longest_produce_ms(self.restart_last_broker, retries=True)
+            self.figures["restart_wait_ms"] = wait_ms
             self.kill_broker()
         return self.figures
 
@@ -386,7 +403,7 @@ def parse_arguments() -> argparse.Namespace:
         metavar="N,...",
         help="measure with these numbers of topics and ACLs (1000,100000)",
     )
-    add("--brokers", type=positive, default=1, help="run so many brokers; only 1 is restarted (1)")
+    add("--brokers", type=positive, default=1, help="run so many brokers (1)")
     add("--changes", type=positive, default=100, help="average over this many changes (100)")
     add("--batch", type=positive, default=1000, help="change this many topics at once (1000)")
     add("--seconds", type=float, default=5, help="measure idle CPU time for this long (5)")
