@@ -61,7 +61,7 @@ impl Service for Coordinator {
         self.seen_mono_ms = now.mono_ms;
         self.context.now = now;
         self.advance(now);
-        self.retention.begin(now, self.state().newest_ms());
+        self.begin_retention(now);
         for (id, _) in self.state().clone().groups().filter(|(_, facts)| facts.has_members()) {
             self.load_classic(id);
             self.watch_all(id);

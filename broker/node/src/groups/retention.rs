@@ -42,12 +42,6 @@ enum Age {
 }
 
 impl Retention {
-    pub(super) fn begin(&mut self, now: Now, newest_ms: i64) {
-        // A log that tells of no time has nothing old.
-        self.newest_ms = if newest_ms > 0 { newest_ms } else { now.wall_ms };
-        self.began_mono_ms = now.mono_ms;
-    }
-
     /// The time by which ages are reckoned.
     fn now_ms(&self, now: Now) -> i64 {
         let passed_ms = now.mono_ms.saturating_sub(self.began_mono_ms);
@@ -57,6 +51,21 @@ impl Retention {
 }
 
 impl Coordinator {
+    /// The first pass is for the groups that exist now. A later one may be empty only for a moment.
+    pub(super) fn begin_retention(&mut self, now: Now) {
+        let newest_ms = self.state().newest_ms();
+        // A log that tells of no time has nothing old.
+        self.retention.newest_ms = if newest_ms > 0 { newest_ms } else { now.wall_ms };
+        self.retention.began_mono_ms = now.mono_ms;
+        self.begin_retention_pass(now);
+    }
+
+    fn begin_retention_pass(&mut self, now: Now) {
+        let interval_ms = ms(self.context.config.offsets_retention_check_interval);
+        self.retention.next_mono_ms = now.mono_ms.saturating_add(interval_ms);
+        self.retention.queue = self.state().groups().map(|(id, _)| id.clone()).collect();
+    }
+
     /// Looks at the offsets of a few groups, from time to time.
     pub(super) fn expire_offsets(&mut self) {
         let now = self.context.now;
@@ -64,9 +73,7 @@ impl Coordinator {
             if now.mono_ms < self.retention.next_mono_ms {
                 return;
             }
-            let interval_ms = ms(self.context.config.offsets_retention_check_interval);
-            self.retention.next_mono_ms = now.mono_ms.saturating_add(interval_ms);
-            self.retention.queue = self.state().groups().map(|(id, _)| id.clone()).collect();
+            self.begin_retention_pass(now);
         }
         let keep = self.retention.queue.len().saturating_sub(RETENTION_GROUPS);
         let looked_at: Vec<(Str, Age)> =

@@ -195,6 +195,18 @@ fn old_offsets_of_unused_groups_are_forgotten() {
 }
 
 #[test]
+fn a_group_that_is_newer_than_its_coordinator_outlasts_the_first_retention_pass() {
+    let mut lab = Lab::prompt();
+    let (member, _joined) = lab.send_new_join();
+    lab.send_leave(&member).now().expect("left");
+    lab.pass(1_000);
+    assert_eq!(lab.phase(), "Empty");
+    lab.take_over();
+    lab.pass(1_000);
+    assert_eq!(lab.phase(), "Dead", "it has no offsets");
+}
+
+#[test]
 fn offsets_in_use_are_kept_and_those_of_left_topics_are_not() {
     let mut lab = Lab::with(keeping_for_an_hour());
     let members = lab.stable(1);
