@@ -19,6 +19,11 @@ impl Census {
         self.update(image).leaders.contains(&broker)
     }
 
+    /// The same as of the last scan, without a new one. True before the first.
+    pub(super) fn was_replaceable_leader(&self, broker: BrokerId) -> bool {
+        self.version.is_none() || self.leaders.contains(&broker)
+    }
+
     /// Whether any partition lacks a live majority, of its old or of its new replicas.
     pub fn has_minority(&mut self, image: &MetadataImage) -> bool {
         self.update(image).has_minority

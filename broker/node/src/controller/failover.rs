@@ -54,7 +54,9 @@ pub fn failover(
     let mut suspects = suspects(&ahead, connectivity);
     // The released stay so for ever, and lead nothing as a rule.
     let looks_at_all = connectivity.tick().is_multiple_of(TIMEOUT_TICKS);
-    suspects.retain(|broker, _| looks_at_all || !ahead.is_released(*broker));
+    suspects.retain(|broker, _| {
+        looks_at_all || !ahead.is_released(*broker) || census.was_replaceable_leader(*broker)
+    });
     suspects.retain(|broker, _| census.is_replaceable_leader(image, *broker));
     if suspects.is_empty() && resignations.is_empty() {
         return records;

@@ -11,6 +11,7 @@ use crate::controller::{
 };
 use crate::failure_detection::connectivity::{Connectivity, Report, Sighting};
 use crate::failure_detection::link_history::CALM_TICKS;
+use crate::metadata::Membership;
 
 /// A cluster, the links between its brokers, and what its controller does about them.
 pub(super) struct Net {
@@ -204,6 +205,19 @@ fn a_dead_brokers_leaderships_are_spread_and_it_returns_without_them() {
     assert!(net.pass(40).is_empty());
     assert!(net.cluster.image.is_live(BrokerId(2)));
     assert_eq!(net.leads(), after, "coming back alone moves nothing");
+}
+
+#[test]
+fn a_leader_that_was_removed_before_its_failover_is_replaced_at_the_next_tick() {
+    let mut net = Net::of(4).with_partition(&[4, 1, 2]);
+    let founders = (1..=4).map(|id| (id, format!("directory {id}"), format!("address {id}")));
+    let mut membership = Membership::of(founders).next();
+    membership.voters.retain(|voter| *voter != BrokerId(4));
+    membership.release(BrokerId(4));
+    net.kill(4);
+    net.cluster.take(vec![MetadataRecord::MembershipChanged { membership: membership.into() }]);
+    assert_eq!(net.pass(1).len(), 1);
+    assert_ne!(net.leader(), 4);
 }
 
 #[test]
