@@ -81,10 +81,13 @@ pub(crate) const QUICK_SYNC_SIZE: usize = 128 << 10;
 const _: () = assert!(SHARD_TURN <= SHARD_INBOX);
 const _: () = assert!(WRITE_SLICES <= 1024);
 
-/// How long a stopping broker waits until its leaderships are moved to others: the first, and the
-/// second for each of them, up to the third.
+/// How long a stopping broker waits until its leaderships are moved to others.
 pub(crate) const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Added to [`HAND_OVER_TIMEOUT`] for each partition that the broker leads.
 pub(crate) const HAND_OVER_TIME_PER_PARTITION: Duration = Duration::from_micros(500);
+
+/// The limit of that sum.
 pub(crate) const MAX_HAND_OVER_TIMEOUT: Duration = Duration::from_secs(5);
 
 // Docker kills a container ten seconds after it has asked it to stop.
