@@ -103,6 +103,7 @@ impl RecordIter {
     }
 
     /// The next record, as [`Iterator::next`] would give it, without taking part in its memory.
+    #[inline]
     pub fn next_ref(&mut self) -> Option<Result<RecordRef<'_>, BatchError>> {
         self.scan.next(&self.data, |key, _| std::str::from_utf8(key).map(drop))
     }
@@ -242,7 +243,7 @@ impl Scan {
 }
 
 /// A nullable byte string; the outer `None` means malformed.
-#[inline]
+#[inline(always)]
 fn take_bytes<'a>(body: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
     let size = varint::take_i32(body)?;
     if size == -1 {
@@ -253,6 +254,7 @@ fn take_bytes<'a>(body: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
     Some(Some(taken))
 }
 
+#[inline(always)]
 fn take_headers<'a>(
     body: &mut &'a [u8],
     mut header: impl FnMut(&'a [u8], Option<&'a [u8]>) -> Result<(), Utf8Error>,
