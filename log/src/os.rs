@@ -1,5 +1,6 @@
 //! The real [`Storage`]: a file system of the operating system.
 
+mod direct;
 mod remains;
 
 use std::fs;
@@ -15,7 +16,9 @@ use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
 use rustix::fs::{Advice, AtFlags, FallocateFlags, FileType, Mode, OFlags, RawDir, RawDirEntry};
+use rustix::io::Errno;
 
+use self::direct::Direct;
 use crate::descriptors;
 use crate::error::{LockError, is_resource_exhausted};
 use crate::mmap;
@@ -155,7 +158,7 @@ fn describe(dir: &OwnedFd, entry: &RawDirEntry<'_>) -> io::Result<Option<Entry>>
                 FileType::Directory => (EntryKind::Directory, 0),
                 _ => (EntryKind::Other, 0),
             },
-            Err(rustix::io::Errno::NOENT) => return Ok(None),
+            Err(Errno::NOENT) => return Ok(None),
             Err(error) => return Err(error.into()),
         },
     };
@@ -194,6 +197,7 @@ struct OsFile {
     /// It is open for a moment only. That is not worth a mapping, and what it could not read may
     /// have been forgotten with an earlier handle.
     is_brief: AtomicBool,
+    direct: Direct,
 }
 
 impl OsFile {
@@ -210,6 +214,7 @@ impl OsFile {
             failed: AtomicBool::new(false),
             is_corrupt: AtomicBool::new(false),
             is_brief: AtomicBool::new(false),
+            direct: Direct::default(),
         })
     }
 
@@ -295,8 +300,7 @@ impl File for OsFile {
     }
 
     fn overwrites_in_place(&self) -> bool {
-        let known = [libc::EXT4_SUPER_MAGIC, libc::XFS_SUPER_MAGIC, libc::TMPFS_MAGIC];
-        rustix::fs::fstatfs(&self.file).is_ok_and(|it| known.contains(&it.f_type))
+        overwrites_in_place(&self.file)
     }
 
     fn size(&self) -> u64 {
@@ -317,19 +321,30 @@ impl File for OsFile {
         })
     }
 
+    fn write_direct(&self, bytes: &[u8], position: u64) -> io::Result<()> {
+        self.refuse_if_failed()?;
+        let is_inside = position.saturating_add(bytes.len() as u64) <= self.size();
+        if is_inside && self.note(self.direct.try_write(&self.file, bytes, position))? {
+            return Ok(());
+        }
+        self.write_at(&[IoSlice::new(bytes)], position)
+    }
+
+    fn allocate(&self, range: Range<u64>) -> io::Result<()> {
+        let (flags, size) = (FallocateFlags::empty(), range.end.saturating_sub(range.start));
+        let allocate = move || rustix::fs::fallocate(&self.file, flags, range.start, size);
+        self.write_up_to(range.end, || match rustix::io::retry_on_intr(allocate) {
+            // The file system does not support it, or a sandbox forbids it.
+            Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::PERM) => write_zeros(&self.file, range),
+            result => Ok(result?),
+        })
+    }
+
     fn zero(&self, range: Range<u64>) -> io::Result<()> {
         if range.start > range.end {
             return Err(invalid("a range that ends before it starts"));
         }
-        self.write_up_to(range.end, || {
-            let mut position = range.start;
-            while position < range.end {
-                let size = (range.end - position).min(ZEROS.len() as u64);
-                self.file.write_all_at(&ZEROS[..size as usize], position)?;
-                position += size;
-            }
-            Ok(())
-        })
+        self.write_up_to(range.end, || write_zeros(&self.file, range))
     }
 
     fn sync(&self) -> io::Result<()> {
@@ -415,6 +430,20 @@ impl File for OsFile {
     }
 }
 
+fn overwrites_in_place(file: &fs::File) -> bool {
+    let known = [libc::EXT4_SUPER_MAGIC, libc::XFS_SUPER_MAGIC, libc::TMPFS_MAGIC];
+    rustix::fs::fstatfs(file).is_ok_and(|it| known.contains(&it.f_type))
+}
+
+fn write_zeros(file: &fs::File, mut range: Range<u64>) -> io::Result<()> {
+    while !range.is_empty() {
+        let size = (range.end - range.start).min(ZEROS.len() as u64);
+        file.write_all_at(&ZEROS[..size as usize], range.start)?;
+        range.start += size;
+    }
+    Ok(())
+}
+
 /// Writes at most [`PARTS_PER_WRITE`] parts completely, in one call wherever the system lets it.
 fn write_all_parts(file: &fs::File, parts: &[IoSlice<'_>], mut position: u64) -> io::Result<()> {
     let total: usize = parts.iter().map(|part| part.len()).sum();
@@ -431,7 +460,7 @@ fn write_all_parts(file: &fs::File, parts: &[IoSlice<'_>], mut position: u64) ->
                 written += size;
                 position += size as u64;
             }
-            Err(rustix::io::Errno::INTR) => {}
+            Err(Errno::INTR) => {}
             Err(error) => return Err(error.into()),
         }
     }

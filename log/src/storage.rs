@@ -192,6 +192,15 @@ pub trait File: fmt::Debug + Send + Sync {
     /// owner writes or zeros them before they are read. All other errors are final.
     fn write_at(&self, parts: &[IoSlice<'_>], position: u64) -> io::Result<()>;
 
+    /// As [`File::write_at`], for bytes that are synced at once and not read back. If their
+    /// address, size and position are multiples of 4 KiB, they may bypass the page cache.
+    ///
+    /// # Errors
+    /// As [`File::write_at`].
+    fn write_direct(&self, bytes: &[u8], position: u64) -> io::Result<()> {
+        self.write_at(&[IoSlice::new(bytes)], position)
+    }
+
     /// Overwrites the range with zeros, really written, and extends the file when the range passes
     /// its end. Used to prepare space ahead of need, and to wipe what a truncation cut. Not durable
     /// before [`File::sync`].
@@ -199,6 +208,15 @@ pub trait File: fmt::Debug + Send + Sync {
     /// # Errors
     /// As [`File::write_at`]; on a full disk the space taken beyond the old end is given back.
     fn zero(&self, range: Range<u64>) -> io::Result<()>;
+
+    /// Reserves space for a range that holds only zeros or lies beyond the file's end, and extends
+    /// the file to it. Unlike [`File::zero`], it need not write anything.
+    ///
+    /// # Errors
+    /// As [`File::zero`].
+    fn allocate(&self, range: Range<u64>) -> io::Result<()> {
+        self.zero(range)
+    }
 
     /// Makes every write that returned before this call durable, with the length (`fdatasync`).
     ///

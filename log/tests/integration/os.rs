@@ -2,11 +2,13 @@
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 
 use std::io::{self, IoSlice};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::process::Command;
 
 use synod_log::error::LockError;
 use synod_log::os::OsStorage;
+use synod_log::random::Random;
 use synod_log::storage::{
     Access, EntryKind, Storage, find_nonzero, read_file, remove_tree, replace_file,
 };
@@ -89,6 +91,39 @@ fn vectored_writes_of_any_number_of_parts_arrive_whole() {
     assert_eq!(file.size(), 10 + content.len() as u64);
     assert_eq!(file.read(10..file.size()).unwrap()[..], content[..]);
     assert_eq!(file.read(0..10).unwrap()[..], [0; 10]);
+}
+
+#[test]
+fn direct_and_cached_writes_can_be_mixed() {
+    const SIZE: usize = 256 << 10;
+    let dir = tempfile::tempdir().unwrap();
+    let file = OsStorage.create_file(&dir.path().join("file")).unwrap();
+    file.allocate(0..SIZE as u64).unwrap();
+    let (mut random, mut expected) = (Random::new(1), vec![0; SIZE]);
+    let mapped = file.read(0..SIZE as u64).unwrap();
+    let mut memory = vec![0; SIZE];
+    let aligned = memory.as_ptr().align_offset(4096);
+    for round in 0..=255 {
+        let mut blocks = |most| 4096 * random.index(most) + random.pick(&[0, 0, 0, 0, 1, 512]);
+        let (address, size, position) = (aligned + blocks(2), blocks(16), blocks(40));
+        let bytes = &mut memory[address..address + size];
+        bytes.fill(round);
+        file.write_direct(bytes, position as u64).unwrap();
+        expected[position..position + size].fill(round);
+        assert!(mapped == expected, "{size} bytes at {position} in round {round}");
+    }
+}
+
+#[test]
+fn allocated_space_reads_as_zeros_and_is_reserved() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("file");
+    let file = OsStorage.create_file(&path).unwrap();
+    write(&*file, 0, b"12345");
+    file.allocate(5..1 << 20).unwrap();
+    assert_eq!(file.read(0..7).unwrap()[..], *b"12345\0\0");
+    assert_eq!((file.size(), find_nonzero(&*file, 5..1 << 20).unwrap()), (1 << 20, None));
+    assert!(path.metadata().unwrap().blocks() * 512 >= 1 << 20);
 }
 
 #[test]

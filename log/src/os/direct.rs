@@ -1,0 +1,52 @@
+//! Writes that bypass the page cache (`O_DIRECT`), where the system allows them.
+
+use std::fs;
+use std::io;
+use std::os::fd::AsRawFd as _;
+use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
+use std::sync::OnceLock;
+
+use crate::descriptors;
+use crate::storage::Stay;
+
+/// What the address, size and position of a direct write must be multiples of.
+const ALIGNMENT: usize = 4096;
+
+/// A second descriptor of a file, opened by the first direct write. On the file's own descriptor
+/// the flag would also apply to the unaligned writes of other threads.
+#[derive(Debug, Default)]
+pub(super) struct Direct(OnceLock<Option<fs::File>>);
+
+impl Direct {
+    /// False if the bytes have to be written through the page cache instead.
+    pub(super) fn try_write(
+        &self,
+        file: &fs::File,
+        bytes: &[u8],
+        position: u64,
+    ) -> io::Result<bool> {
+        let numbers = [bytes.as_ptr().addr() as u64, bytes.len() as u64, position];
+        if !numbers.iter().all(|it| it.is_multiple_of(ALIGNMENT as u64)) {
+            return Ok(false);
+        }
+        let Some(direct) = self.0.get_or_init(|| reopen(file)) else { return Ok(false) };
+        match direct.write_all_at(bytes, position) {
+            // The device needs a larger alignment.
+            Err(error) if error.kind() == io::ErrorKind::InvalidInput => Ok(false),
+            written => written.map(|()| true),
+        }
+    }
+}
+
+/// Other file systems emulate direct writes, or are slower with them.
+fn reopen(file: &fs::File) -> Option<fs::File> {
+    if !super::overwrites_in_place(file) {
+        return None;
+    }
+    let path = format!("/proc/self/fd/{}", file.as_raw_fd());
+    let direct = fs::OpenOptions::new().write(true).custom_flags(libc::O_DIRECT).open(path);
+    direct
+        .inspect_err(|error| tracing::debug!(%error, "direct I/O is unavailable for the WAL"))
+        .ok()
+        .filter(|direct| descriptors::may_keep_file(direct, Stay::ForWrites))
+}
