@@ -9,6 +9,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use smallvec::SmallVec;
 
 use crate::batch::Batch;
@@ -53,6 +54,8 @@ pub(crate) struct SmallAppend {
     pub(crate) base: u64,
     pub(crate) batches: Vec<Batch>,
     pub(crate) size: usize,
+    /// Where they end in their segment.
+    pub(crate) end_position: u64,
     /// Nobody else has a copy of them.
     pub(crate) is_sole: bool,
     /// Their frame is written twice, however large it is.
@@ -65,8 +68,17 @@ pub(crate) struct SmallAppend {
 pub struct SyncDone {
     pub(crate) id: u64,
     /// A [WAL](crate::wal) holds it; the segments are not synced.
-    pub(crate) via_wal: bool,
+    pub(crate) in_wal: Option<InWal>,
     pub(crate) result: LogResult<()>,
+}
+
+/// Batches that a WAL has made durable.
+#[derive(Debug)]
+pub(crate) struct InWal {
+    pub(crate) segment: Arc<Segment>,
+    pub(crate) end_position: u64,
+    /// Their bytes in the frame, unless too many frames are in memory.
+    pub(crate) copy: Option<Bytes>,
 }
 
 impl SyncJob {
@@ -82,7 +94,7 @@ impl SyncJob {
 
     /// Syncs. A failure is final and is never tried again.
     pub fn run(self) -> SyncDone {
-        SyncDone { id: self.id, via_wal: false, result: self.files.run() }
+        SyncDone { id: self.id, in_wal: None, result: self.files.run() }
     }
 
     /// Whether a [WAL](crate::wal) may do it instead.
@@ -114,8 +126,12 @@ impl SyncJob {
     }
 
     /// What a WAL has done.
-    pub(crate) fn done_by_wal(self) -> SyncDone {
-        SyncDone { id: self.id, via_wal: true, result: Ok(()) }
+    pub(crate) fn done_by_wal(mut self, copy: Option<Bytes>) -> SyncDone {
+        let (Some(segment), Some(small)) = (self.files.segments.pop(), self.small) else {
+            unreachable!("a WAL takes only small appends to one segment")
+        };
+        let in_wal = Some(InWal { segment, end_position: small.end_position, copy });
+        SyncDone { id: self.id, in_wal, result: Ok(()) }
     }
 }
 

@@ -167,7 +167,7 @@ impl<'a> Reader<'a> {
         self.position = begin;
         let mut bytes = self.bytes(size)?;
         self.position += size as u64;
-        if begin >= self.buffer_position && size < self.window.len() {
+        if begin >= self.buffer_position && size < self.window.len() / 2 {
             // A slice would keep the whole copied window allocated.
             bytes = Bytes::copy_from_slice(&bytes);
         }

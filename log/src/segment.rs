@@ -4,6 +4,7 @@
 //! how far it may read from [`Segment::size`], which moves only after the bytes can be read.
 
 mod buffer;
+mod buffered_file;
 pub(crate) mod seal;
 
 use std::io::{self, IoSlice};
@@ -21,9 +22,9 @@ use crate::index::Index;
 use crate::log_error::LogResult;
 use crate::mutex::lock;
 use crate::planted::{PlantedBug, is_planted};
-use crate::storage::{Access, File, Stay, Storage, ZEROS};
+use crate::storage::{Access, File, Stay, Storage};
 
-pub(crate) use buffer::BufferedFile;
+pub(crate) use buffered_file::BufferedFile;
 use seal::Checked;
 
 /// Space is prepared in multiples of this many bytes.
@@ -32,8 +33,8 @@ pub(crate) const PREPARE_UNIT: u64 = 4096;
 /// How much a background job zeroes between two chances for the writer to take over.
 const PREPARE_CHUNK_SIZE: u64 = 128 << 10;
 
-/// A padded write ends at a multiple of at most this many bytes.
-const MAX_PADDING_UNIT: u64 = 64 << 10;
+/// Old bytes behind the end are cleared this many at a time, since each time takes a sync.
+const WIPE_SIZE: u64 = 256 << 10;
 
 /// Most parts of one vectored write: two per batch, below the systems' limit of 1024.
 const WRITE_BATCH_COUNT: usize = 500;
@@ -100,6 +101,13 @@ struct OpenFile {
 pub(crate) struct Opened {
     file: Arc<BufferedFile>,
     stays: bool,
+}
+
+impl Opened {
+    /// Whether batches may be written later: the file stays open, and will need no new space.
+    pub(crate) fn can_buffer(&self) -> bool {
+        self.stays && self.file.overwrites_in_place()
+    }
 }
 
 /// What is known of a segment found on disk.
@@ -221,6 +229,11 @@ impl Segment {
         Ok(self.open(Access::ReadOnly)?.file)
     }
 
+    /// The file if it stays open. No other has buffered batches.
+    pub(crate) fn kept_file(&self) -> Option<Arc<BufferedFile>> {
+        lock(&self.file).kept.clone()
+    }
+
     fn open(&self, access: Access) -> io::Result<Opened> {
         let mut open = lock(&self.file);
         let file = match open.used.as_ref().and_then(Weak::upgrade) {
@@ -320,10 +333,7 @@ impl Segment {
         // Where nothing is stale, zeros would only have the device write everything twice.
         let stale_end = self.stale_end.load(Ordering::Acquire);
         if from < stale_end {
-            // The padding of an earlier process needs one sync, and not one for each append.
-            let is_padding = stale_end - from <= MAX_PADDING_UNIT;
-            let target = if is_padding { target.max(stale_end) } else { target };
-            let target = target.next_multiple_of(PREPARE_UNIT);
+            let target = target.max(stale_end.min(from + WIPE_SIZE)).next_multiple_of(PREPARE_UNIT);
             opened.file.zero(from..target)?;
             self.sync_file(&*opened.file)?;
             self.prepared_end.store(target, Ordering::Release);
@@ -365,17 +375,11 @@ impl Segment {
     /// Writes batches behind the last one, in the space that was [reserved](Self::reserve). Nothing
     /// counts before [`publish`](Self::publish). Of the first batch's records, `ahead` bytes are
     /// [there already](Self::write_ahead).
-    ///
-    /// With `uses_wal`, a write that grows the file continues with zeros, which leave space for a
-    /// few more like it. The kernel then allocates its page cache in large aligned pieces, which
-    /// halves the CPU time of writing and syncing. Most of the zeros are overwritten before the
-    /// next sync. Small batches that fit that space are [buffered](BufferedFile).
     pub(crate) fn write(
         &self,
         opened: &Opened,
         mut batches: &[Batch],
         ahead: usize,
-        uses_wal: bool,
     ) -> io::Result<()> {
         let mut position = self.size();
         let end = position + batches.iter().map(|batch| batch.size() as u64).sum::<u64>();
@@ -385,11 +389,6 @@ impl Segment {
             (self.prepared_end(), self.stale_end.load(Ordering::Acquire));
         let is_prepared = end + HEADER_SIZE as u64 <= prepared_end;
         assert!(is_prepared || stale_end <= prepared_end, "no old batch can continue a new one");
-        // Neither the buffer's write nor a replay of the WAL will have to grow the file.
-        let may_buffer = uses_wal && is_prepared && ahead == 0 && opened.stays;
-        if may_buffer && opened.file.try_buffer(batches, position) {
-            return Ok(());
-        }
         if ahead > 0
             && let Some((first, rest)) = batches.split_first()
         {
@@ -401,18 +400,34 @@ impl Segment {
             position += first.size() as u64;
             batches = rest;
         }
-        let unit = (4 * (end - position)).next_power_of_two().clamp(PREPARE_UNIT, MAX_PADDING_UNIT);
-        let pads = uses_wal && end > prepared_end && !batches.is_empty();
-        let padded_end = if pads { end.next_multiple_of(unit) } else { end };
         for some in batches.chunks(WRITE_BATCH_COUNT) {
-            let next = position + some.iter().map(|b| b.size() as u64).sum::<u64>();
-            let padding = (next == end && pads).then(|| &ZEROS[..(padded_end - end) as usize]);
-            let parts = some.iter().flat_map(Batch::parts).chain(padding.map(IoSlice::new));
-            opened.file.write_at(&parts.collect::<SmallVec<[_; 8]>>(), position)?;
-            position = next;
+            let parts: SmallVec<[_; 8]> = some.iter().flat_map(Batch::parts).collect();
+            opened.file.write_at(&parts, position)?;
+            position += some.iter().map(|b| b.size() as u64).sum::<u64>();
         }
         assert_eq!(position, end, "every batch has its place");
-        self.prepared_end.fetch_max(padded_end, Ordering::AcqRel);
+        self.prepared_end.fetch_max(end, Ordering::AcqRel);
+        Ok(())
+    }
+
+    /// As [`write`](Self::write), but only [buffers](BufferedFile) the batches. Their space is
+    /// allocated now, up to a multiple of `step`, so that neither the buffer's write nor a replay
+    /// of the WAL can find the disk full.
+    pub(crate) fn buffer(&self, opened: &Opened, batches: &[Batch], step: u64) -> io::Result<()> {
+        assert!(opened.can_buffer(), "a buffer lasts until it is written");
+        let size = batches.iter().map(|batch| batch.size() as u64).sum::<u64>();
+        let needed_end = self.size() + size + HEADER_SIZE as u64;
+        if needed_end > self.prepared_end() {
+            let _preparing = lock(&self.preparing);
+            let range = self.prepared_end()..needed_end.next_multiple_of(step);
+            let stale_end = self.stale_end.load(Ordering::Acquire);
+            if range.start < needed_end {
+                assert!(stale_end <= range.start, "no old batch can continue a new one");
+                opened.file.allocate(range.clone())?;
+                self.prepared_end.store(range.end, Ordering::Release);
+            }
+        }
+        opened.file.buffer(batches, self.size());
         Ok(())
     }
 
@@ -511,8 +526,7 @@ impl Segment {
     /// leaves the synced size as it is, since the segment may be truncated meanwhile.
     pub(crate) fn sync_through(&self, descriptor: &dyn File) -> io::Result<()> {
         self.overlapped_size.fetch_max(self.size(), Ordering::Relaxed);
-        let kept = lock(&self.file).kept.clone();
-        kept.map_or(Ok(()), |file| file.flush())?;
+        self.kept_file().map_or(Ok(()), |file| file.flush())?;
         let result = descriptor.sync();
         self.note_sync(|| result)
     }

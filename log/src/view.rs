@@ -175,8 +175,8 @@ impl Slice {
     }
 }
 
-/// A reader's handle on a log: cheap to clone, and usable from any thread. It waits for the writer
-/// only while that writes a buffer of small batches to its file.
+/// A reader's handle on a log: cheap to clone, and usable from any thread. It never waits for a
+/// write.
 ///
 /// A view knows nothing of what is decided: every read takes the end that the caller may see, and
 /// never looks beyond it. What it returns stays valid when the segment is deleted. It stays the

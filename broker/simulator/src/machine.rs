@@ -213,7 +213,8 @@ impl Machine {
             configs: setting.configs(self.id, &mut random),
             data_dir: data_dir.clone(),
             recovered: Arc::new(journal.partitions()),
-            wal: Wal::new(device, &data_dir.wal_path(), 0, random.next(), size),
+            wal: Wal::new(device, &data_dir.wal_path(), 0, random.next(), size)
+                .with_memory_limit(random.pick(&[0, 16 << 10, 1 << 20])),
             compaction_turn: CompactionTurn::default(),
             copy_budgets: Default::default(),
             producer_budget: synod_node::memory::Budgets::default().producers,

@@ -47,8 +47,14 @@ impl Log {
         for (part, file) in parts.iter().zip(&files) {
             let batches = &batches[part.batches.clone()];
             let ahead = std::mem::take(&mut staged_size);
-            // Without the WAL, the next sync would write the padding to the device.
-            let written = part.segment.write(file, batches, ahead, self.maintenance.used_wal);
+            // A log that syncs its own files would have to write the buffer at once.
+            let uses_wal =
+                self.maintenance.used_wal && part.size <= self.config.carry_max_size.into();
+            let written = if uses_wal && ahead == 0 && file.can_buffer() {
+                part.segment.buffer(file, batches, self.maintenance.allocation_step())
+            } else {
+                part.segment.write(file, batches, ahead)
+            };
             if let Err(error) = written {
                 self.unstage();
                 return Err(self.undo_write(&parts, &files[0], error));
@@ -183,7 +189,7 @@ impl Log {
             let (file, late) = part.segment.reserve(part.size).map_err(|error| {
                 self.refused_after_roll(segments(parts), error, part.segment.path())
             })?;
-            self.maintenance.note_reserve(late);
+            self.maintenance.note_reserve(late, &self.config);
             files.push(file);
         }
         Ok(files)

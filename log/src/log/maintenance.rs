@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use crate::config::LogConfig;
 use crate::jobs::{BackgroundDone, BackgroundJob, Work, WorkKind};
 use crate::log::Log;
 use crate::log::syncing::Covered;
@@ -139,8 +140,23 @@ impl Maintenance {
     }
 
     /// An append reserved space; `late` if the background had not prepared it in time.
-    pub(crate) fn note_reserve(&mut self, late: bool) {
+    pub(crate) fn note_reserve(&mut self, late: bool, config: &LogConfig) {
         self.prepared_since_tick |= late;
+        if late && self.used_wal {
+            self.double_step(config);
+        }
+    }
+
+    /// Behind the WAL, space is allocated up to multiples of this. That writes no zeros, so a busy
+    /// log reaches further ahead.
+    pub(crate) fn allocation_step(&self) -> u64 {
+        let step = u64::from(self.step).next_multiple_of(PREPARE_UNIT);
+        if step < BULK_SYNC_SIZE { step } else { 4 * step }
+    }
+
+    fn double_step(&mut self, config: &LogConfig) {
+        let most = config.prepare_max_size.min(config.segment_size.get());
+        self.step = self.step.saturating_mul(2).min(most).max(PREPARE_UNIT as u32);
     }
 
     /// Segments that a truncation removed or reopened are not sealed.
@@ -434,11 +450,7 @@ impl Log {
             return None;
         }
         maintenance.prepared_since_tick = true;
-        maintenance.step = maintenance
-            .step
-            .saturating_mul(2)
-            .min(self.config.prepare_max_size)
-            .max(PREPARE_UNIT as u32);
+        maintenance.double_step(&self.config);
         let target = (size + u64::from(maintenance.step)).next_multiple_of(PREPARE_UNIT).min(limit);
         let work = Work::Prepare { segment: self.active.clone(), target };
         Some(work)

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::jobs::{FileSync, SyncDone, SyncJob};
+use crate::jobs::{FileSync, InWal, SyncDone, SyncJob};
 use crate::log::Log;
 use crate::log::unsynced::Unsynced;
 use crate::log_error::{LogError, LogResult};
@@ -87,7 +87,7 @@ impl Log {
             && !self.sync_before_append
             && !self.active.is_open_until_synced();
         let size = unsynced.size();
-        let small = unsynced.into_small(self.durable_end).filter(|_| is_simple);
+        let small = unsynced.into_small(self.durable_end, self.active.size()).filter(|_| is_simple);
         self.syncs.push(SyncInFlight { id, end, covered, is_cancelled: false, via_wal: None });
         SyncJob { id, end, size, files, small }
     }
@@ -138,8 +138,14 @@ impl Log {
         let at = self.syncs.iter().position(|it| it.id == done.id && it.via_wal.is_none());
         assert!(at.is_some(), "only a job that is out comes back");
         let Some(at) = at else { return Err(LogError::Poisoned) };
-        match &done.result {
-            Ok(()) => self.syncs[at].via_wal = Some(done.via_wal),
+        let via_wal = done.in_wal.is_some();
+        let result = match done.in_wal {
+            // After a truncation, other batches may have these positions.
+            Some(in_wal) if !self.syncs[at].is_cancelled => release_requests(in_wal),
+            _ => done.result,
+        };
+        match &result {
+            Ok(()) => self.syncs[at].via_wal = Some(via_wal),
             Err(error) => {
                 // Resource exhaustion is found before anything is synced: the next job covers the
                 // same.
@@ -156,7 +162,7 @@ impl Log {
             self.note_synced(&sync, via_wal);
             self.check();
         }
-        done.result?;
+        result?;
         self.refuse_if_poisoned()?;
         Ok(self.durable_end)
     }
@@ -199,5 +205,16 @@ impl Log {
         synced?;
         assert_eq!(self.segment_synced_end, self.end(), "all is synced to the segments");
         Ok(())
+    }
+}
+
+/// Buffered batches keep their whole requests in memory, which no limit counts after the response.
+/// So the buffer takes the WAL's copy of them instead, or else is written.
+fn release_requests(InWal { segment, end_position, copy }: InWal) -> LogResult<()> {
+    let Some(file) = segment.kept_file() else { return Ok(()) };
+    match file.replace(copy, end_position).map_err(LogError::io(segment.path())) {
+        // The batches are durable all the same, and the next sync tries again.
+        Err(LogError::Shortage { .. }) => Ok(()),
+        result => segment.ignore_if_dropped(result),
     }
 }

@@ -99,7 +99,7 @@ fn a_late_segment_sync_is_ignored_after_a_failed_truncation() {
     }
     sync(&mut log);
     append(&mut log);
-    let done = log.poll_sync().expect("there is news").done_by_wal();
+    let done = log.poll_sync().expect("there is news").done_by_wal(None);
     log.handle_synced(done).expect("a healthy disk");
     log.want_segment_sync();
     let late = maintain_until(&mut log, WorkKind::SegmentSync);

@@ -44,9 +44,10 @@ impl Unsynced {
     }
 
     /// What may go to the WAL, if that is all that lies behind the durable end.
-    pub(crate) fn into_small(self, durable_end: u64) -> Option<SmallAppend> {
+    pub(crate) fn into_small(self, durable_end: u64, end_position: u64) -> Option<SmallAppend> {
         let Unsynced { base, size, batches } = self;
         let batches = batches.filter(|batches| base == durable_end && !batches.is_empty())?;
-        Some(SmallAppend { base, batches, size, is_sole: false, needs_two_copies: false })
+        let (is_sole, needs_two_copies) = (false, false);
+        Some(SmallAppend { base, batches, size, end_position, is_sole, needs_two_copies })
     }
 }

@@ -1,198 +1,139 @@
-//! A segment's file with a buffer for small appends.
-//!
-//! A system call for each small batch costs more than all else that a log does with it. Where the
-//! WAL makes them durable, such batches wait in memory until the file has to grow or is synced.
-//! Reads see them there, and never write: a reader may outlive its log, whose file then belongs to
-//! another.
+//! The batches at the end of a segment that are not written to its file yet.
 
-use std::io::{self, IoSlice};
+use std::collections::VecDeque;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, OnceLock};
 
 use bytes::Bytes;
 
 use crate::batch::Batch;
-use crate::error::is_resource_exhausted;
-use crate::mutex::lock;
-use crate::planted::{PlantedBug, is_planted};
-use crate::storage::{File, Stay};
+use crate::pieces::pieces;
 
-/// Larger appends are not worth a copy.
-const MAX_APPEND_SIZE: usize = 8 << 10;
-
-/// Most bytes in a buffer. All of them are in the WAL or on their way there, which bounds the sum
-/// of a shard's buffers too.
-const MAX_BUFFER_SIZE: usize = 32 << 10;
-
-/// What is in the buffer when the last handle is dropped is lost, like any write without a sync.
-#[derive(Debug)]
-pub(crate) struct BufferedFile {
-    file: Arc<dyn File>,
-    overwrites_in_place: OnceLock<bool>,
-    buffer: Mutex<Buffer>,
-}
-
-/// Whole batches that belong at `position`, inside the file.
+/// Whole batches, back to back. None of them is copied to get here.
 #[derive(Debug, Default)]
-struct Buffer {
-    position: u64,
-    bytes: Vec<u8>,
-    /// A write of them failed, which is final.
-    has_failed: bool,
+pub(super) struct Buffer {
+    /// Slices of WAL frames, each with its position in the segment.
+    durable: VecDeque<(u64, Bytes)>,
+    /// What follows these: slices of requests, which the WAL does not have yet.
+    recent: VecDeque<Batch>,
+    recent_range: Range<u64>,
 }
 
 impl Buffer {
-    fn end(&self) -> u64 {
-        self.position + self.bytes.len() as u64
+    /// Where the batches belong in the segment.
+    pub(super) fn range(&self) -> Range<u64> {
+        self.durable.front().map_or(self.recent_range.start, |it| it.0)..self.recent_range.end
     }
 
-    /// The part of a range that is in the buffer, if there is one.
-    fn overlap(&self, range: &Range<u64>) -> Option<Range<u64>> {
-        Some(range.start.max(self.position)..range.end.min(self.end())).filter(|it| !it.is_empty())
+    pub(super) fn push(&mut self, batches: &[Batch], position: u64) {
+        if self.range().is_empty() {
+            self.recent_range = position..position;
+        }
+        assert_eq!(self.recent_range.end, position, "batches are appended in order");
+        self.recent_range.end += batches.iter().map(|it| it.size() as u64).sum::<u64>();
+        self.recent.extend(batches.iter().cloned());
     }
 
-    /// The bytes of a range that is in the buffer.
-    fn get(&self, range: Range<u64>) -> &[u8] {
-        &self.bytes[(range.start - self.position) as usize..(range.end - self.position) as usize]
-    }
-
-    /// Writes the bytes, and `following` behind them. On a full disk they stay in the buffer.
-    fn write(&mut self, file: &dyn File, following: &[IoSlice<'_>]) -> io::Result<()> {
-        if self.bytes.is_empty() {
-            return Ok(());
+    /// Takes a copy of the batches that end at `end` in place of those that are still here. False
+    /// if earlier ones were neither replaced nor written.
+    pub(super) fn replace(&mut self, copy: Bytes, end: u64) -> bool {
+        let start = self.recent_range.start;
+        if start + (copy.len() as u64) < end {
+            return self.recent.is_empty();
         }
-        if self.has_failed {
-            return Err(io::Error::other("an earlier write of the file failed"));
-        }
-        let parts = [&[IoSlice::new(&self.bytes)], following].concat();
-        let written = file.write_at(&parts, self.position);
-        written.inspect_err(|error| self.has_failed = !is_resource_exhausted(error))?;
-        self.bytes.clear();
-        Ok(())
-    }
-}
-
-impl BufferedFile {
-    pub(crate) fn new(file: Arc<dyn File>) -> BufferedFile {
-        BufferedFile { file, overwrites_in_place: OnceLock::new(), buffer: Mutex::default() }
-    }
-
-    /// Takes batches that belong at `position`, in space that the file has already. False if the
-    /// caller has to write them, also wherever a later write could find the disk full.
-    pub(crate) fn try_buffer(&self, batches: &[Batch], position: u64) -> bool {
-        let size: usize = batches.iter().map(Batch::size).sum();
-        if size > MAX_APPEND_SIZE
-            || !self.overwrites_in_place.get_or_init(|| self.file.overwrites_in_place())
-        {
-            return false;
-        }
-        let mut buffer = lock(&self.buffer);
-        if buffer.bytes.len() + size > MAX_BUFFER_SIZE {
-            return false;
-        }
-        if buffer.bytes.is_empty() {
-            buffer.position = position;
-        }
-        assert_eq!(buffer.end(), position, "batches are appended in order");
-        buffer.bytes.reserve(size);
-        for part in batches.iter().flat_map(Batch::parts) {
-            buffer.bytes.extend_from_slice(&part);
+        let size = self.drop_recent_before(end);
+        if size > 0 {
+            self.durable.push_back((start, copy.slice(copy.len() - size..)));
         }
         true
     }
 
-    /// Where the buffered batches begin. Reads from there on are copies.
-    pub(crate) fn buffer_position(&self) -> Option<u64> {
-        let buffer = lock(&self.buffer);
-        (!buffer.bytes.is_empty()).then_some(buffer.position)
+    /// Forgets what was written, which ends with a batch.
+    pub(super) fn drop_before(&mut self, end: u64) {
+        self.drop_recent_before(end);
+        while self.durable.front().is_some_and(|it| it.0 < end)
+            && let Some((position, bytes)) = self.durable.pop_front()
+        {
+            if end < position + bytes.len() as u64 {
+                self.durable.push_front((end, bytes.slice((end - position) as usize..)));
+            }
+        }
+        if self.range().is_empty() {
+            *self = Buffer::default();
+        }
     }
 
-    /// Writes the buffer and frees its memory.
-    pub(crate) fn flush(&self) -> io::Result<()> {
-        let mut buffer = lock(&self.buffer);
-        buffer.write(&*self.file, &[])?;
-        buffer.bytes = Vec::new();
-        Ok(())
+    /// Returns how many bytes that were.
+    fn drop_recent_before(&mut self, end: u64) -> usize {
+        let start = self.recent_range.start;
+        while self.recent_range.start < end
+            && let Some(batch) = self.recent.pop_front()
+        {
+            self.recent_range.start += batch.size() as u64;
+        }
+        (self.recent_range.start - start) as usize
+    }
+
+    /// What it has of a range, with the position where that begins.
+    pub(super) fn parts(&self, range: &Range<u64>) -> Option<(u64, Vec<Bytes>)> {
+        let held = self.range();
+        let range = range.start.max(held.start)..range.end.min(held.end);
+        if range.is_empty() {
+            return None;
+        }
+        let first = self.durable.partition_point(|it| it.0 + it.1.len() as u64 <= range.start);
+        let mut position = self.durable.get(first).map_or(self.recent_range.start, |it| it.0);
+        let durable = self.durable.range(first..).map(|it| it.1.clone());
+        let recent = (range.end > self.recent_range.start).then(|| pieces(self.recent.iter()));
+        let mut parts = Vec::new();
+        for part in durable.chain(recent.into_iter().flatten()) {
+            let inside = |at: u64| at.saturating_sub(position).min(part.len() as u64) as usize;
+            parts.push(part.slice(inside(range.start)..inside(range.end)));
+            position += part.len() as u64;
+            if position >= range.end {
+                break;
+            }
+        }
+        Some((range.start, parts))
     }
 }
 
-impl File for BufferedFile {
-    fn keep(&self, stay: Stay) -> bool {
-        self.file.keep(stay)
-    }
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::batch::HEADER_SIZE;
+    use crate::random::Random;
 
-    fn size(&self) -> u64 {
-        self.file.size()
-    }
-
-    fn write_at(&self, parts: &[IoSlice<'_>], position: u64) -> io::Result<()> {
-        let mut buffer = lock(&self.buffer);
-        if !buffer.bytes.is_empty() && buffer.end() == position {
-            return buffer.write(&*self.file, parts);
+    /// Writes end late and copies come late, as they do from other threads.
+    #[test]
+    fn it_holds_exactly_what_was_not_written() {
+        for seed in 0..200 {
+            let (mut random, mut buffer) = (Random::new(seed), Buffer::default());
+            let (mut file, mut written, mut writing, mut copied) = (Vec::new(), 0, 0, 0);
+            for offset in 0..60 {
+                let batch = Batch::gap(&(offset..offset + 1), 0);
+                buffer.push(std::slice::from_ref(&batch), file.len() as u64);
+                file.extend(batch.to_bytes());
+                let end = file.len();
+                if random.chance(40) {
+                    let to = end.min(copied + HEADER_SIZE * random.index(6));
+                    let copy = Bytes::copy_from_slice(&file[copied..to]);
+                    assert!(buffer.replace(copy, to as u64), "seed {seed}");
+                    copied = to;
+                }
+                if random.chance(15) {
+                    buffer.drop_before(writing as u64);
+                    (written, writing) = (writing, end);
+                }
+                let (from, size) = (random.index(end), random.index(end) + 1);
+                let expected = from.max(written)..end.min(from + size);
+                let expected = file.get(expected).filter(|it| !it.is_empty());
+                let found = buffer.parts(&(from as u64..(from + size) as u64));
+                assert_eq!(
+                    found.map(|(start, parts)| (start as usize, parts.concat())),
+                    expected.map(|bytes| (from.max(written), bytes.to_vec())),
+                    "seed {seed}"
+                );
+            }
         }
-        buffer.write(&*self.file, &[])?;
-        drop(buffer);
-        self.file.write_at(parts, position)
-    }
-
-    fn zero(&self, range: Range<u64>) -> io::Result<()> {
-        self.flush()?;
-        self.file.zero(range)
-    }
-
-    /// Unlike other syncs this one may find the disk full, before it has begun.
-    fn sync(&self) -> io::Result<()> {
-        if !is_planted(PlantedBug::BufferNotSynced) {
-            self.flush()?;
-        }
-        self.file.sync()
-    }
-
-    fn read(&self, range: Range<u64>) -> io::Result<Bytes> {
-        let buffer = lock(&self.buffer);
-        let Some(overlap) = buffer.overlap(&range) else {
-            drop(buffer);
-            return self.file.read(range);
-        };
-        if overlap == range {
-            return Ok(Bytes::copy_from_slice(buffer.get(range)));
-        }
-        drop(buffer);
-        let mut copy = vec![0; self.file.read(range.clone())?.len()];
-        self.read_at(&mut copy, range.start)?;
-        Ok(copy.into())
-    }
-
-    fn read_at(&self, target: &mut [u8], position: u64) -> io::Result<()> {
-        let range = position..position.saturating_add(target.len() as u64);
-        // First the buffer: what is not in there by now is in the file.
-        let buffer = lock(&self.buffer);
-        let buffered = buffer.overlap(&range).map(|it| (it.start, buffer.get(it).to_vec()));
-        drop(buffer);
-        self.file.read_at(target, position)?;
-        if let Some((start, bytes)) = buffered {
-            target[(start - position) as usize..][..bytes.len()].copy_from_slice(&bytes);
-        }
-        Ok(())
-    }
-
-    fn is_resident(&self, range: Range<u64>) -> bool {
-        self.file.is_resident(range)
-    }
-
-    fn load(&self, range: Range<u64>) -> io::Result<()> {
-        self.file.load(range)
-    }
-
-    fn prefetch(&self, range: Range<u64>) {
-        self.file.prefetch(range);
-    }
-
-    fn evict(&self, range: Range<u64>) {
-        self.file.evict(range);
-    }
-
-    fn release(&self, range: Range<u64>) {
-        self.file.release(range);
     }
 }

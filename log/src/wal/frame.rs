@@ -33,14 +33,11 @@
 //! by zeros [up to the end of its block](padded_end). No field says so: a reader skips them like
 //! any other bytes between two frames.
 
-use std::ops::Range;
-
-use bytes::Bytes;
+use std::ops::{Deref, Range};
 
 use super::parity::{self, BLOCK_SIZE};
 use crate::journal::{take, take_key, take_u32, take_u64};
 use crate::key::PartitionKey;
-use crate::storage::ZEROS;
 
 /// The format that this build writes, and the newest that it reads.
 pub(super) const FORMAT: u32 = 2;
@@ -327,7 +324,7 @@ impl<'a> Frame<'a> {
         if crc != seal.checksum([&bytes[8..]]) {
             return None;
         }
-        let from = PREFIX_SIZE + summary.lines.len() * LINE_SIZE;
+        let from = batches_start(summary.lines.len());
         Some(Self { batches: &bytes[from..from + summary.size], summary, crc })
     }
 
@@ -367,54 +364,59 @@ pub(super) fn padded_end(range: Range<u64>, lines: &[Line]) -> u64 {
     if size >= BLOCK_SIZE && fits { end } else { range.end }
 }
 
-/// All copies of a frame at position `at` of the file, as parts of a vectored write, and the
-/// frame's checksum. `batches` are in the order of the lines, and are not copied.
+/// Where the batches begin in a frame.
+pub(super) const fn batches_start(line_count: usize) -> usize {
+    PREFIX_SIZE + line_count * LINE_SIZE
+}
+
+/// Appends all copies of a frame for position `at` of the file, and returns the frame's checksum.
+/// `batches` are in the order of the lines.
 pub(super) fn encode_frame(
+    out: &mut Vec<u8>,
     at: u64,
     seal: Seal,
     link: Link,
     lines: &[Line],
-    batches: impl Iterator<Item = Bytes>,
-) -> (Vec<Bytes>, u32) {
+    batches: impl Iterator<Item = impl Deref<Target = [u8]>>,
+) -> u32 {
     let size: usize = lines.iter().map(Line::size).sum();
     assert!(size <= MAX_BATCHES_SIZE && lines.len() <= MAX_ENTRY_COUNT, "a frame has a limit");
     assert!((1..=2).contains(&link.copies), "a frame is written once or twice");
-    let mut directory = Vec::with_capacity(lines.len() * LINE_SIZE);
-    lines.iter().for_each(|line| line.encode(&mut directory));
-    let mut summary = Vec::with_capacity(SUMMARY_SIZE);
-    summary.extend_from_slice(&(size as u32).to_le_bytes());
-    summary.extend_from_slice(&link.previous.to_le_bytes());
-    summary.extend_from_slice(&link.sequence.to_le_bytes());
-    summary.extend_from_slice(&link.floor.to_le_bytes());
-    summary.extend_from_slice(&(link.copies as u32).to_le_bytes());
-    summary.extend_from_slice(&(lines.len() as u32).to_le_bytes());
-    assert_eq!(summary.len(), SUMMARY_CHECKED, "the checksum covers the summary");
-    let crc = seal.checksum([&summary, &directory]);
-    summary.extend_from_slice(&crc.to_le_bytes());
+    let start = out.len();
+    let summary = start + 8..start + PREFIX_SIZE;
+    let directory = summary.end..start + batches_start(lines.len());
+    // Both checksums are filled in once their bytes are there.
+    out.extend_from_slice(MARKER);
+    out.extend_from_slice(&[0; 4]);
+    out.extend_from_slice(&(size as u32).to_le_bytes());
+    out.extend_from_slice(&link.previous.to_le_bytes());
+    out.extend_from_slice(&link.sequence.to_le_bytes());
+    out.extend_from_slice(&link.floor.to_le_bytes());
+    out.extend_from_slice(&(link.copies as u32).to_le_bytes());
+    out.extend_from_slice(&(lines.len() as u32).to_le_bytes());
+    let checked = summary.start..out.len();
+    assert_eq!(checked.len(), SUMMARY_CHECKED, "the checksum covers the summary");
+    out.extend_from_slice(&[0; 4]);
+    lines.iter().for_each(|line| line.encode(out));
+    let crc = seal.checksum([&out[checked.clone()], &out[directory.clone()]]);
+    out[checked.end..summary.end].copy_from_slice(&crc.to_le_bytes());
 
-    // The head is inserted once the checksum is known.
-    let mut parts = Vec::with_capacity(2 * lines.len() + 4);
-    parts.extend(batches);
-    parts.push([&directory, &TAIL_MARKER[..], &summary].concat().into());
-    let checked = [&summary[..], &directory].into_iter().chain(parts.iter().map(|it| &it[..]));
-    let crc = seal.checksum(checked);
-    parts.insert(0, [&MARKER[..], &crc.to_le_bytes(), &summary, &directory].concat().into());
-    let frame_size = frame_size(lines.len(), size);
-    assert_eq!(size_of_parts(&parts), frame_size as u64, "the directory is right");
+    batches.for_each(|part| out.extend_from_slice(&part));
+    out.extend_from_within(directory);
+    out.extend_from_slice(TAIL_MARKER);
+    out.extend_from_within(summary.clone());
+    let crc = seal.checksum([&out[summary.start..]]);
+    out[start + MARKER.len()..summary.start].copy_from_slice(&crc.to_le_bytes());
+    let frame = start..out.len();
+    assert_eq!(frame.len(), frame_size(lines.len(), size), "the directory is right");
 
     if link.copies == 2 {
-        let (end, count) = (at as usize + frame_size, parts.len());
-        parts.push(Bytes::from_static(&ZEROS[..second_copy(end) - end]));
-        parts.extend_from_within(..count);
+        out.resize(start + second_copy(at as usize + frame.len()) - at as usize, 0);
+        out.extend_from_within(frame);
     }
     let most = most_size(lines.len(), size, link.copies);
-    assert!(size_of_parts(&parts) <= most, "a frame takes no more than was reckoned");
-    (parts, crc)
-}
-
-/// Bytes of a vectored write.
-pub(super) fn size_of_parts(parts: &[Bytes]) -> u64 {
-    parts.iter().map(|part| part.len() as u64).sum()
+    assert!((out.len() - start) as u64 <= most, "a frame takes no more than was reckoned");
+    crc
 }
 
 /// Where a frame stands among the others.

@@ -1,10 +1,10 @@
 //! Small appends of many logs in one file, so that one sync makes all of them durable.
 //!
 //! A device syncs one file about as fast as another, and a thousand files a thousand times as
-//! slowly. So where many partitions get a little each, their batches are written twice: to their
-//! segments as ever, where readers find them and nobody syncs them yet, and together as one frame
-//! to their shard's shared write-ahead log (WAL), which is synced. By that they are durable; the
-//! segments follow with the next sync that goes to them, or in the background.
+//! slowly. So where many partitions get a little each, their batches are written twice: together
+//! as one frame to their shard's shared write-ahead log (WAL), which makes them durable, and later
+//! to their segments, with the next sync that goes to those or in the background. Until then,
+//! readers find them in the segments' buffers, which share the frame's memory.
 //!
 //! A WAL has two files of a fixed size and fills them in turn. A file is used again when everything
 //! in it is synced to the segments, and the journal's marks say so. Until then a start [replays]
@@ -23,6 +23,7 @@
 
 mod error;
 mod frame;
+mod frame_memory;
 #[cfg(feature = "planted-bugs")]
 pub mod inspect;
 mod parity;
@@ -37,4 +38,4 @@ mod tests;
 pub use self::error::WalError;
 pub use self::replay::{MAX_FILE_SIZE, ReplayReport, discard, replay};
 pub use self::round::{WalDone, WalPreparation, WalPrepared, WalRound};
-pub use self::store::{MIN_FILE_SIZE, Wal, WalOutcome};
+pub use self::store::{MAX_MEMORY_SIZE, MIN_FILE_SIZE, Wal, WalOutcome};

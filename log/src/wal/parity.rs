@@ -9,11 +9,12 @@
 /// or a device loses at once.
 pub(super) const BLOCK_SIZE: usize = 4096;
 
-/// The parity of a frame that consists of these parts.
-pub(super) fn of(parts: &[impl AsRef<[u8]>]) -> Vec<u8> {
-    let size: usize = parts.iter().map(|part| part.as_ref().len()).sum();
+/// The parity of a frame.
+pub(super) fn of(frame: &[u8]) -> [u8; BLOCK_SIZE] {
+    let mut parity = xor_of_blocks(frame);
     // The parity begins where the frame ends.
-    xor_of_blocks(parts, size.next_multiple_of(BLOCK_SIZE) - size)
+    parity.rotate_left(frame.len() % BLOCK_SIZE);
+    parity
 }
 
 /// Repairs a frame that is followed by its parity, and begins at `position` of its file.
@@ -22,7 +23,7 @@ pub(super) fn repair(
     position: usize,
     is_intact: impl Fn(&[u8]) -> bool,
 ) -> Option<Vec<u8>> {
-    let change = xor_of_blocks(&[bytes], 0);
+    let change = xor_of_blocks(bytes);
     let mut frame = bytes[..bytes.len() - BLOCK_SIZE].to_vec();
     let mut start = 0;
     while start < frame.len() {
@@ -43,18 +44,18 @@ pub(super) fn repair(
 /// Whether the bytes are a frame and its parity.
 #[cfg(feature = "planted-bugs")]
 pub(super) fn is_intact(bytes: &[u8]) -> bool {
-    xor_of_blocks(&[bytes], 0) == [0; BLOCK_SIZE]
+    xor_of_blocks(bytes) == [0; BLOCK_SIZE]
 }
 
-/// The XOR of the blocks of consecutive parts, the first of which begins at `at` of a block.
-fn xor_of_blocks(parts: &[impl AsRef<[u8]>], mut at: usize) -> Vec<u8> {
-    let mut sum = vec![0; BLOCK_SIZE];
-    for part in parts {
-        let (first, rest) = part.as_ref().split_at(part.as_ref().len().min(BLOCK_SIZE - at));
-        for piece in [first].into_iter().chain(rest.chunks(BLOCK_SIZE)) {
-            sum[at..].iter_mut().zip(piece).for_each(|(sum, byte)| *sum ^= byte);
-            at = (at + piece.len()) % BLOCK_SIZE;
-        }
+fn xor_of_blocks(bytes: &[u8]) -> [u8; BLOCK_SIZE] {
+    let mut sum = [0; BLOCK_SIZE];
+    // Four blocks at a time, so that the sum is loaded and stored less often.
+    let (groups, _) = bytes.as_chunks::<BLOCK_SIZE>().0.as_chunks::<4>();
+    for [a, b, c, d] in groups {
+        (0..BLOCK_SIZE).for_each(|at| sum[at] ^= a[at] ^ b[at] ^ c[at] ^ d[at]);
+    }
+    for block in bytes[size_of_val(groups)..].chunks(BLOCK_SIZE) {
+        sum.iter_mut().zip(block).for_each(|(sum, byte)| *sum ^= byte);
     }
     sum
 }

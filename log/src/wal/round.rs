@@ -7,8 +7,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::parity::BLOCK_SIZE;
 use crate::log_error::{LogError, LogResult};
-use crate::storage::{File, Storage};
+use crate::storage::{File, Storage, ZEROS};
+
+/// From this size on, a frame takes less CPU time if it bypasses the page cache.
+const MIN_DIRECT_SIZE: usize = 32 << 10;
 
 /// One frame, whose write and sync make everything in it durable. Blocks; the result goes back to
 /// [`Wal::handle_done`](super::Wal::handle_done).
@@ -17,8 +21,9 @@ use crate::storage::{File, Storage};
 pub struct WalRound {
     pub(super) file: Arc<dyn File>,
     pub(super) path: PathBuf,
-    pub(super) parts: Vec<Bytes>,
+    pub(super) bytes: Bytes,
     pub(super) position: u64,
+    pub(super) prepared_end: u64,
 }
 
 /// What became of a [`WalRound`].
@@ -31,10 +36,21 @@ pub struct WalDone {
 impl WalRound {
     /// Writes and syncs. A failure is final and is never tried again.
     pub fn run(self) -> WalDone {
-        let parts: Vec<_> = self.parts.iter().map(|part| IoSlice::new(part)).collect();
-        let written = self.file.write_at(&parts, self.position);
-        let result = written.and_then(|()| self.file.sync());
+        let result = self.write().and_then(|()| self.file.sync());
         WalDone { result: result.map_err(LogError::io(&self.path)) }
+    }
+
+    fn write(&self) -> io::Result<()> {
+        if self.bytes.len() >= MIN_DIRECT_SIZE {
+            return self.file.write_direct(&self.bytes, self.position);
+        }
+        // An earlier direct write has dropped the cached pages, and the system would read a block
+        // that is only written in part. So the first write to a block fills it.
+        let (end, block) = (self.position + self.bytes.len() as u64, BLOCK_SIZE as u64);
+        let begins_block = self.position.next_multiple_of(block) < end;
+        let filled_end = if begins_block { end.next_multiple_of(block) } else { end };
+        let zeros = &ZEROS[..(filled_end.min(self.prepared_end) - end) as usize];
+        self.file.write_at(&[IoSlice::new(&self.bytes), IoSlice::new(zeros)], self.position)
     }
 }
 

@@ -1,6 +1,7 @@
 //! One shard's WAL: what waits to be appended, which file it goes to, and when a file is free
 //! again.
 
+mod encoding;
 mod freeing;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -9,11 +10,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::frame::{
-    FRAMES_START, Header, Kind, Line, Link, MAX_BATCHES_SIZE, MAX_ENTRY_COUNT, Seal, encode_frame,
-    most_size, padded_end, size_of_parts,
-};
-use super::parity::{self, BLOCK_SIZE};
+use super::frame::{FRAMES_START, Kind, Line, MAX_BATCHES_SIZE, MAX_ENTRY_COUNT, most_size};
+use super::frame_memory::FrameMemory;
 use super::replay::MAX_FILE_SIZE;
 use super::round::{WalDone, WalPreparation, WalPrepared, WalRound};
 use super::segment_syncs::SegmentSyncs;
@@ -21,9 +19,8 @@ use crate::batch::Batch;
 use crate::jobs::{SyncDone, SyncJob};
 use crate::key::PartitionKey;
 use crate::log_error::{LogError, LogResult};
-use crate::pieces::pieces;
 use crate::planted::{PlantedBug, is_planted};
-use crate::storage::{File, Storage, ZEROS};
+use crate::storage::{File, Storage};
 
 /// Space is prepared in steps of at most this many bytes.
 const PREPARE_STEP: u64 = 1 << 20;
@@ -33,6 +30,9 @@ const MAX_INVALIDATION_RESERVE: u64 = 64 << 10;
 
 /// The smallest size that a WAL works with, in bytes per file.
 pub const MIN_FILE_SIZE: u64 = 16 << 10;
+
+/// The default of [`Wal::with_memory_limit`]: two files of the default size.
+pub const MAX_MEMORY_SIZE: usize = 64 << 20;
 
 const _: () =
     assert!(MIN_FILE_SIZE / 8 >= most_size(1, 0, 2), "what is kept for invalidations takes one");
@@ -85,6 +85,8 @@ struct InFlight {
     items: Vec<Item>,
     /// Where its frame goes.
     place: Place,
+    /// The frame from its first batch on.
+    batches: Bytes,
 }
 
 /// Where the next frame goes.
@@ -124,6 +126,7 @@ pub struct Wal {
     in_flight: Option<InFlight>,
     refused: Vec<(PartitionKey, SyncJob)>,
     segment_syncs: SegmentSyncs,
+    memory: FrameMemory,
     /// The slot that is being prepared.
     preparing: Option<usize>,
     /// Number of the first frame that is needed, as of the last tick.
@@ -182,6 +185,7 @@ impl Wal {
             in_flight: None,
             refused: Vec::new(),
             segment_syncs: SegmentSyncs::default(),
+            memory: FrameMemory::new(MAX_MEMORY_SIZE),
             preparing: None,
             floor: 0,
             last_filled: 0,
@@ -193,6 +197,13 @@ impl Wal {
             tick_size: 0,
             last_tick_size: 0,
         }
+    }
+
+    /// Limits the bytes of frames that logs keep in memory for their next segment sync. Beyond
+    /// that, they write their batches as soon as these are durable.
+    #[must_use]
+    pub fn with_memory_limit(self, size: usize) -> Self {
+        Self { memory: FrameMemory::new(size), ..self }
     }
 
     /// Whether the WAL is turned on.
@@ -288,7 +299,7 @@ impl Wal {
     pub fn handle_done(&mut self, done: WalDone) -> LogResult<Vec<WalOutcome>> {
         let round = self.in_flight.take();
         assert!(round.is_some(), "only the round that is out comes back");
-        let Some(InFlight { items, place }) = round else { return Ok(Vec::new()) };
+        let Some(InFlight { items, place, mut batches }) = round else { return Ok(Vec::new()) };
         assert_eq!(self.place.sequence, place.sequence + 1, "one round is out at a time");
         match done.result {
             // Some file systems never overwrite in place. The next frame goes where this one would
@@ -305,12 +316,13 @@ impl Wal {
             }
             result => result?,
         }
-        let mut outcomes = Vec::new();
+        let (mut outcomes, shares) = (Vec::with_capacity(items.len()), !self.memory.is_exceeded());
         for item in items {
             outcomes.push(match item {
                 Item::Append(key, job) => {
                     self.sync_segments_if_due(key);
-                    WalOutcome::Synced(key, job.done_by_wal())
+                    let copy = batches.split_to(job.wal_size());
+                    WalOutcome::Synced(key, job.done_by_wal(shares.then_some(copy)))
                 }
                 Item::Invalidation(key) => {
                     self.forget(key);
@@ -430,66 +442,6 @@ impl Wal {
             items.extend(self.waiting.pop_front());
         }
         (items, lines, size)
-    }
-
-    /// How many copies a frame gets, and whether it gets parity. Without either, corruption of the
-    /// last frame looks like a torn write, which is harmless only if other brokers have its
-    /// batches.
-    fn protection(items: &[Item], batches_size: usize) -> (usize, bool) {
-        let needs_two_copies = |item: &Item| match item {
-            Item::Append(_, job) => job.small.as_ref().is_some_and(|it| it.needs_two_copies),
-            Item::Invalidation(_) => true,
-        };
-        if items.is_empty() || items.iter().any(needs_two_copies) {
-            return (2, false);
-        }
-        let has_sole =
-            items.iter().any(|it| matches!(it, Item::Append(_, job) if job.is_sole_copy()));
-        // Parity is the smaller from here on, and no block holds both summaries of the frame.
-        if has_sole && batches_size < BLOCK_SIZE { (2, false) } else { (1, has_sole) }
-    }
-
-    fn encode(&mut self, items: Vec<Item>, lines: &[Line], batches_size: usize) -> WalRound {
-        assert_eq!(items.len(), lines.len(), "every item has its line");
-        let (copies, has_parity) = Self::protection(&items, batches_size);
-        let slot = &mut self.slots[self.current];
-        slot.generation = slot.generation.max(1);
-        let seal = Seal { salt: self.salt, generation: slot.generation };
-        let place = self.place;
-        let Place { position, previous, sequence } = place;
-        let link = Link { previous, sequence, floor: self.floor, copies };
-        let batches = pieces(items.iter().flat_map(Item::batches)).into_iter();
-        let (mut parts, crc) = encode_frame(position, seal, link, lines, batches);
-        if has_parity {
-            parts.push(parity::of(&parts).into());
-        }
-        let frame = position..position + size_of_parts(&parts);
-        let end = padded_end(frame.clone(), lines);
-        parts.push(Bytes::from_static(&ZEROS[..(end - frame.end) as usize]));
-        if position == FRAMES_START {
-            parts.insert(0, Header { seal, sequence, previous }.encode().into());
-        }
-        let position = end - size_of_parts(&parts);
-        self.place = Place { position: end, previous: crc, sequence: sequence + 1 };
-        assert!(self.place.position <= slot.prepared_end, "a frame lies in prepared space");
-        for line in lines {
-            if let Kind::Batches { end, size, .. } = line.kind {
-                let first = Held { end, since: sequence, tick: self.ticks, size: 0 };
-                let held = slot.needed.entry(line.key).or_insert(first);
-                *held = Held { since: held.since, size: held.size + u64::from(size), ..first };
-            }
-        }
-        self.tick_size += batches_size as u64;
-        self.told_floor = self.floor;
-        self.unconfirmed_since = (copies == 1).then_some(self.ticks);
-        if !lines.is_empty() {
-            self.last_filled = sequence;
-        }
-        self.in_flight = Some(InFlight { items, place });
-        let path = file_path(&self.dir, self.shard, self.current);
-        let file = slot.file.clone();
-        let Some(file) = file else { unreachable!("a prepared slot has a file") };
-        WalRound { file, path, parts, position }
     }
 
     /// Space to prepare, if there soon is need of it and none is being prepared.

@@ -62,8 +62,7 @@ impl Writer {
 
     fn write_lines(&mut self, copies: usize, lines: &[Line], batches: Vec<Bytes>) {
         let (at, link) = (self.bytes.len() as u64, Link { copies, ..self.link });
-        let (parts, crc) = encode_frame(at, self.seal, link, lines, batches.into_iter());
-        self.bytes.extend(parts.concat());
+        let crc = encode_frame(&mut self.bytes, at, self.seal, link, lines, batches.into_iter());
         self.link = Link { previous: crc, sequence: self.link.sequence + 1, ..self.link };
     }
 

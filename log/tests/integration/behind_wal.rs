@@ -1,4 +1,4 @@
-//! How a log writes its segment while the WAL does its syncs: with padding, and through a buffer.
+//! How a log writes its segment while the WAL does its syncs: through a buffer.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -7,12 +7,13 @@ use bytes::Bytes;
 use synod_log::memory::{Fault, MemoryStorage};
 use synod_log::storage::Storage;
 use synod_log::wal::{Wal, WalOutcome};
-use synod_log::{Log, LogConfig, LogError, PartitionKey};
+use synod_log::{Batch, Log, LogConfig, LogError, PartitionKey};
 
 use crate::support::{BatchSpec, open, read_all, split};
 
 const DIR: &str = "/log";
 const SEGMENT: &str = "/log/00000000000000000000.log";
+const KEY: PartitionKey = PartitionKey { topic: [7; 16], partition: 0 };
 
 struct Fixture {
     disk: MemoryStorage,
@@ -39,11 +40,11 @@ impl Fixture {
         Fixture { disk, log, wal, batches: Vec::new() }
     }
 
-    /// A log whose batches from offset 3 on are in the buffer.
+    /// A log whose batches from offset 2 on are in the buffer.
     fn with_buffered_batches() -> Fixture {
         let mut fixture = Fixture::new();
         (0..6).for_each(|_| _ = fixture.commit(1000));
-        assert_eq!(fixture.written_count(), 3);
+        assert_eq!(fixture.written_count(), 2);
         fixture
     }
 
@@ -59,8 +60,17 @@ impl Fixture {
     /// As `append`, and makes the batch durable.
     fn commit(&mut self, size: usize) -> u64 {
         let count = self.append(size);
+        self.sync();
+        count
+    }
+
+    fn sync(&mut self) {
+        self.wal.add(KEY, self.log.poll_sync().expect("a sync"));
+        self.run_round();
+    }
+
+    fn run_round(&mut self) {
         let Fixture { log, wal, .. } = self;
-        wal.add(PartitionKey { topic: [7; 16], partition: 0 }, log.poll_sync().expect("a sync"));
         let outcomes = wal.poll_round().map(|round| wal.handle_done(round.run()).expect("synced"));
         for outcome in outcomes.into_iter().flatten() {
             let WalOutcome::Synced(_, done) = outcome else { panic!("{outcome:?}") };
@@ -72,7 +82,6 @@ impl Fixture {
             let preparation = wal.poll_preparation().expect("wanted");
             wal.handle_prepared(preparation.run()).expect("prepared");
         }
-        count
     }
 
     fn content(&self) -> Vec<u8> {
@@ -92,29 +101,96 @@ impl Fixture {
 }
 
 #[test]
-fn appends_behind_the_wal_grow_their_segment_in_aligned_pieces() {
+fn a_segment_behind_the_wal_grows_in_steps_that_follow_its_load() {
     let (mut fixture, mut sizes) = (Fixture::new(), Vec::new());
-    for count in 1..=10 {
+    for _ in 0..150 {
         fixture.commit(15_000);
-        assert_eq!(fixture.written_count(), count);
-        sizes.push(fixture.content().len());
+        sizes.push(fixture.content().len() >> 10);
     }
     sizes.dedup();
-    assert_eq!(sizes, [15_061, 30_122, 64 << 10, 128 << 10, 192 << 10]);
+    assert_eq!(sizes, [14, 29, 48, 64, 96, 256, 512, 1024, 2048, 3072]);
 
-    // After a restart nobody knows that the padding is zeros. The first append clears all of it.
+    (0..10).for_each(|second| fixture.log.tick(second * 1000));
+    while fixture.content().len() == 3072 << 10 {
+        fixture.commit(15_000);
+    }
+    assert!(fixture.content().len() <= (3072 + 24) << 10, "a quiet log starts again");
+}
+
+#[test]
+fn allocated_space_is_cleared_in_large_steps_after_a_restart() {
+    let mut fixture = Fixture::new();
+    (0..40).for_each(|_| _ = fixture.commit(15_000));
     let mark = fixture.log.close().expect("closed");
+    // Nobody knows any more that it holds only zeros.
     fixture.log = reopen(&fixture.disk, mark);
-    fixture.append(15_000);
-    assert_eq!([fixture.append(15_000), fixture.append(15_000)], [1, 1], "only the batch's write");
+    assert!(fixture.append(15_000) > 1);
+    assert!((0..15).all(|_| fixture.append(15_000) == 1), "only the batch's write");
+}
+
+#[test]
+fn a_request_is_released_as_soon_as_its_batch_is_durable() {
+    for limit in [0, 1 << 20] {
+        let mut fixture = Fixture::with_buffered_batches();
+        fixture.wal = fixture.wal.with_memory_limit(limit);
+        let request = Arc::<[u8]>::from(&BatchSpec::new(6, 1).batch().to_bytes()[..]);
+        let (batch, _) = Batch::parse(Bytes::from_owner(request.clone())).expect("a batch");
+        fixture.batches.push(batch.to_bytes());
+        fixture.log.append(&[batch]).expect("appended");
+        assert_eq!(Arc::strong_count(&request), 2, "it is not copied");
+        fixture.sync();
+        assert_eq!(Arc::strong_count(&request), 1);
+        assert_eq!(fixture.written_count(), if limit == 0 { 7 } else { 2 });
+        assert_eq!(read_all(&fixture.log.view(), 0, 7), fixture.batches);
+    }
+}
+
+#[test]
+fn buffers_are_written_when_their_frames_exceed_the_memory_limit() {
+    let mut fixture = Fixture::new();
+    fixture.wal = fixture.wal.with_memory_limit(100_000);
+    let buffered = (0..60).map(|_| {
+        fixture.commit(15_000);
+        fixture.batches.len() - fixture.written_count()
+    });
+    let buffered: Vec<_> = buffered.collect();
+    // A frame takes 28 kB with its alignment and padding.
+    assert_eq!(buffered[2..58], [1, 2, 3, 0].repeat(14));
+}
+
+#[test]
+fn a_copy_from_the_wal_does_not_replace_batches_that_followed_a_truncation() {
+    let mut fixture = Fixture::with_buffered_batches();
+    fixture.append(1000);
+    fixture.wal.add(KEY, fixture.log.poll_sync().expect("a sync"));
+    fixture.log.truncate(6).expect("truncated");
+    let other = BatchSpec::new(6, 1).body(vec![1; 1000]).batch();
+    fixture.batches[6] = other.to_bytes();
+    fixture.log.append(&[other]).expect("appended");
+    fixture.run_round();
+    fixture.log.sync_segments().expect("synced");
+    assert_eq!(fixture.written_count(), 7);
+}
+
+#[test]
+fn a_write_that_found_the_disk_full_is_repeated_with_the_next_batch() {
+    let mut fixture = Fixture::with_buffered_batches();
+    fixture.wal = fixture.wal.with_memory_limit(0);
+    fixture.append(100);
+    fixture.disk.aim(Path::new(SEGMENT), Fault::DiskFull).expect("a file");
+    fixture.sync();
+    assert_eq!((fixture.log.durable_end(), fixture.written_count()), (7, 2));
+    fixture.wal = fixture.wal.with_memory_limit(1 << 20);
+    fixture.commit(100);
+    assert_eq!(fixture.written_count(), 8);
 }
 
 #[test]
 fn small_appends_share_a_write_and_are_read_like_any_others() {
     let mut fixture = Fixture::with_buffered_batches();
-    let mut write_count = 0;
+    let mut operation_count = 0;
     for _ in 0..32 {
-        write_count += fixture.commit(1000);
+        operation_count += fixture.commit(1000);
         let (view, end) = (fixture.log.view(), fixture.log.end());
         for (from, count) in (0..end).flat_map(|from| [1, 2, 5, 99].map(|count| (from, count))) {
             let slice =
@@ -124,8 +200,8 @@ fn small_appends_share_a_write_and_are_read_like_any_others() {
         }
         assert!(fixture.log.is_intact(&(0..end)));
     }
-    assert_eq!(write_count, 4, "one for each 8 KiB");
-    assert!(fixture.written_count() < fixture.batches.len());
+    assert_eq!(operation_count, 3, "the file grows to 16, 32 and 256 KiB");
+    assert_eq!(fixture.written_count(), 2);
     let mark = fixture.log.sync_segments().expect("synced");
     fixture.disk.crash();
     assert_eq!(read_all(&reopen(&fixture.disk, mark).view(), 0, mark), fixture.batches);
@@ -148,7 +224,7 @@ fn an_overlapping_sync_covers_the_buffer() {
 
 #[test]
 fn buffered_batches_that_are_truncated_do_not_come_back() {
-    for end in 2..6 {
+    for end in 1..6 {
         let mut fixture = Fixture::with_buffered_batches();
         fixture.log.truncate(end).expect("truncated");
         fixture.batches.truncate(end as usize);
@@ -166,12 +242,12 @@ fn a_reader_that_outlives_its_log_writes_nothing() {
     fixture.log = reopen(&fixture.disk, 0);
     let old = fixture.batches.clone();
     assert_eq!(read_all(&view, 0, 6), old);
-    assert_eq!(fixture.log.end(), 3, "the WAL was not replayed");
-    fixture.batches.truncate(3);
+    assert_eq!(fixture.log.end(), 2, "the WAL was not replayed");
+    fixture.batches.truncate(2);
     fixture.append(10);
     assert_eq!(read_all(&view, 0, 6), old);
     drop(view);
-    assert_eq!(fixture.written_count(), 4);
+    assert_eq!(fixture.written_count(), 3);
 }
 
 #[test]

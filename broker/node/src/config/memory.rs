@@ -1,5 +1,7 @@
 //! Memory limits, and the defaults that follow from the memory of the broker.
 
+use synod_log::wal::MAX_MEMORY_SIZE;
+
 use super::{ByteSize, Config, MIB};
 
 /// The memory that defaults assume when the real amount is unknown.
@@ -55,6 +57,12 @@ impl Default for MemoryConfig {
 }
 
 impl Config {
+    /// Most bytes of WAL frames that one shard keeps in memory.
+    pub fn wal_memory_size(&self) -> usize {
+        let total = self.memory.total.unwrap_or(ASSUMED_TOTAL);
+        (total.bytes() / 16 / self.shards.max(1)).min(MAX_MEMORY_SIZE)
+    }
+
     /// Fits the settings that are not set to `memory.total`.
     pub(super) fn fit_memory(&mut self, is_set: impl Fn(&str) -> bool) {
         let Some(total) = self.memory.total else { return };

@@ -34,5 +34,6 @@ impl Storage {
         let (device, dir) = (self.data_dir.storage().clone(), self.data_dir.wal_path());
         let size = if self.uses_wal { config.storage.carrier_size.0 } else { 0 };
         Wal::new(device, &dir, shard, self.wal_salt, size)
+            .with_memory_limit(config.wal_memory_size())
     }
 }

@@ -116,9 +116,7 @@ fn frames_with_parity(sizes: &[usize]) -> Writer {
     for (base, size) in (0..).zip(sizes) {
         let from = writer.bytes.len();
         writer.write(1, &[(0, base, *size)]);
-        // Parts of any size give the same parity.
-        let parts: Vec<_> = writer.bytes[from..].chunks(size / 3).collect();
-        writer.bytes.extend(parity::of(&parts));
+        writer.bytes.extend(parity::of(&writer.bytes[from..]));
     }
     writer
 }
@@ -194,4 +192,16 @@ fn segments_are_synced_long_before_the_file_is_full() {
         lab.write(job);
     }
     assert_eq!(lab.wal.poll_segment_sync(), Some((key(0), lab.log.end())));
+}
+
+#[test]
+fn large_frames_are_aligned_for_a_direct_write() {
+    let mut lab = Lab::with_file_size(1 << 20);
+    for count in MANY + 20..MANY + 30 {
+        let job = lab.append(count);
+        let round = lab.round(job);
+        let numbers = [round.bytes.as_ptr().addr(), round.bytes.len(), round.position as usize];
+        assert_eq!(numbers.map(|it| it % BLOCK_SIZE), [0; 3], "{count} batches");
+        lab.finish(round.run());
+    }
 }
