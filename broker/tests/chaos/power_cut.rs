@@ -29,7 +29,9 @@ async fn run(broker_count: u32, has_slow_syncs: bool) {
     let mut workload = cluster.workload(&partitions);
     for target in 0..5 {
         let guarantee = if target < 4 { Guarantee::Exact } else { Guarantee::AtLeastOnce };
-        let load = Load { targets: vec![target], value_size: 300, in_flight: 50, pace: None };
+        // The first partition's batches are large enough for direct writes of the WAL.
+        let value_size = if target == 0 { 1500 } else { 300 };
+        let load = Load { targets: vec![target], value_size, in_flight: 50, pace: None };
         let config = ProducerConfig::default().delivery_timeout(WAIT_TIMEOUT);
         workload.add_sender(guarantee, config, load).await.expect("a sender");
     }
