@@ -418,16 +418,27 @@ impl Segment {
         let size = batches.iter().map(|batch| batch.size() as u64).sum::<u64>();
         let needed_end = self.size() + size + HEADER_SIZE as u64;
         if needed_end > self.prepared_end() {
-            let _preparing = lock(&self.preparing);
-            let range = self.prepared_end()..needed_end.next_multiple_of(step);
-            let stale_end = self.stale_end.load(Ordering::Acquire);
-            if range.start < needed_end {
-                assert!(stale_end <= range.start, "no old batch can continue a new one");
-                opened.file.allocate(range.clone())?;
-                self.prepared_end.store(range.end, Ordering::Release);
-            }
+            match self.allocate(opened, needed_end.next_multiple_of(step)) {
+                // The last free space may be needed to delete a topic.
+                Err(error) if is_resource_exhausted(&error) => {
+                    self.allocate(opened, needed_end.next_multiple_of(PREPARE_UNIT))
+                }
+                allocated => allocated,
+            }?;
         }
         opened.file.buffer(batches, self.size());
+        Ok(())
+    }
+
+    fn allocate(&self, opened: &Opened, end: u64) -> io::Result<()> {
+        let _preparing = lock(&self.preparing);
+        let from = self.prepared_end();
+        if from < end {
+            let stale_end = self.stale_end.load(Ordering::Acquire);
+            assert!(stale_end <= from, "no old batch can continue a new one");
+            opened.file.allocate(from..end)?;
+            self.prepared_end.store(end, Ordering::Release);
+        }
         Ok(())
     }
 

@@ -276,6 +276,20 @@ fn a_full_disk_rejects_the_append_that_would_grow_the_file_and_keeps_the_buffer(
 }
 
 #[test]
+fn a_busy_log_can_use_the_last_free_space() {
+    let mut fixture = Fixture::new();
+    while fixture.log.end() < 1_040_000 / 15_061 {
+        fixture.commit(15_000);
+    }
+    assert_eq!(fixture.content().len(), 1 << 20);
+    fixture.disk.set_capacity(Some(1 << 30));
+    let used_size = (1 << 30) - fixture.disk.free_size(Path::new(DIR)).expect("a size");
+    fixture.disk.set_capacity(Some(used_size + (8 << 10)));
+    fixture.append(15_000);
+    assert_eq!(fixture.content().len(), (1 << 20) + (8 << 10));
+}
+
+#[test]
 fn only_what_was_written_since_the_last_sync_is_assumed_to_be_in_memory() {
     let mut fixture = Fixture::new();
     (0..20).for_each(|_| _ = fixture.commit(1000));
