@@ -48,6 +48,7 @@ pub enum WalOutcome {
 
 /// What waits, or is in flight.
 #[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "nearly all items are appends")]
 enum Item {
     Append(PartitionKey, SyncJob),
     Invalidation(PartitionKey),
