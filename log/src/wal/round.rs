@@ -2,7 +2,7 @@
 
 use std::io::{self, IoSlice};
 use std::ops::Range;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -20,7 +20,7 @@ const MIN_DIRECT_SIZE: usize = 32 << 10;
 #[must_use]
 pub struct WalRound {
     pub(super) file: Arc<dyn File>,
-    pub(super) path: PathBuf,
+    pub(super) path: Arc<Path>,
     pub(super) bytes: Bytes,
     pub(super) position: u64,
     pub(super) prepared_end: u64,
@@ -60,7 +60,7 @@ impl WalRound {
 #[must_use]
 pub struct WalPreparation {
     pub(super) storage: Arc<dyn Storage>,
-    pub(super) path: PathBuf,
+    pub(super) path: Arc<Path>,
     pub(super) file: Option<Arc<dyn File>>,
     pub(super) range: Range<u64>,
 }

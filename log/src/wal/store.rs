@@ -116,8 +116,8 @@ struct Place {
 #[derive(Debug)]
 pub struct Wal {
     storage: Arc<dyn Storage>,
-    dir: PathBuf,
-    shard: usize,
+    /// Of the two slots' files.
+    paths: [Arc<Path>; 2],
     salt: u64,
     file_size: u64,
     slots: [Slot; 2],
@@ -175,8 +175,7 @@ impl Wal {
         assert!(file_size <= MAX_FILE_SIZE, "a start reads whole files");
         Self {
             storage,
-            dir: dir.to_owned(),
-            shard,
+            paths: [0, 1].map(|slot| file_path(dir, shard, slot).into()),
             salt,
             file_size,
             slots: Default::default(),
@@ -425,7 +424,9 @@ impl Wal {
 
     /// What waits, in order, as much as fits one frame and the free space.
     fn take_items(&mut self, space: u64) -> (Vec<Item>, Vec<Line>, usize) {
-        let (mut items, mut lines, mut size) = (Vec::new(), Vec::new(), 0);
+        let count = self.waiting.len().min(MAX_ENTRY_COUNT);
+        let (mut items, mut lines) = (Vec::with_capacity(count), Vec::with_capacity(count));
+        let mut size = 0;
         while let Some(item) = self.waiting.front() {
             let (key, kind) = match item {
                 Item::Invalidation(key) => (*key, Kind::Invalidation),
@@ -468,7 +469,7 @@ impl Wal {
         self.preparing = Some(at);
         Some(WalPreparation {
             storage: self.storage.clone(),
-            path: file_path(&self.dir, self.shard, at),
+            path: self.paths[at].clone(),
             file: slot.file.clone(),
             range: slot.prepared_end..end,
         })

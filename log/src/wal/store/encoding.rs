@@ -1,6 +1,6 @@
 //! Turning what waits into the bytes of a round.
 
-use super::{Held, InFlight, Item, Place, Wal, file_path};
+use super::{Held, InFlight, Item, Place, Wal};
 use crate::batch::Batch;
 use crate::wal::frame::{
     FRAMES_START, Header, Kind, Line, Link, Seal, batches_start, encode_frame, most_size,
@@ -43,7 +43,7 @@ impl Wal {
         bytes.resize(start + (end - from) as usize, 0);
         let bytes = self.memory.count(bytes);
 
-        let path = file_path(&self.dir, self.shard, self.current);
+        let path = self.paths[self.current].clone();
         let Some(file) = slot.file.clone() else { unreachable!("a prepared slot has a file") };
         let prepared_end = slot.prepared_end;
         self.place = Place { position: end, previous: crc, sequence: sequence + 1 };
