@@ -85,7 +85,7 @@ fn position(hosted: &Hosted, index: u32) -> Result<usize, usize> {
 
 /// How many partitions of a topic each shard of one half gets before the other half is used. One
 /// WAL frame holds about what a Java producer has in flight to that many.
-const PARTITIONS_PER_SHARD: usize = 16;
+pub const PARTITIONS_PER_SHARD: usize = 16;
 
 /// The shard that owns a partition. A request takes a sync on every shard that it reaches, so a
 /// small topic uses only half of the shards. Each topic begins at a shard of its own.

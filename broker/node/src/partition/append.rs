@@ -288,7 +288,8 @@ impl AppendSlot {
             && let Some(AppendReply::Outcomes(reply)) = pending.reply.take()
         {
             let outcomes = std::mem::take(&mut pending.outcomes);
-            reply.send(outcomes.into_iter().flatten().collect());
+            // Unlike `flatten`, this reuses the allocation.
+            reply.send(outcomes.into_iter().map_while(|outcome| outcome).collect());
         }
     }
 }

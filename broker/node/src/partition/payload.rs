@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 
 use bytes::Bytes;
+use smallvec::SmallVec;
 use synod_log::batch::{Batch, BatchError, BatchHeader};
 use synod_log::pieces::pieces;
 use synod_log::{LogError, LogView};
@@ -43,17 +44,20 @@ pub(super) fn proposal(batch: &Batch) -> Option<paxos::Proposal> {
     })
 }
 
+/// Batches that are in the log and not proposed yet. A turn rarely has many for one partition.
+pub(super) type Written = SmallVec<[Batch; 2]>;
+
 /// Batches that the core is being told of: what it says of them at once need not be read back from
 /// the log, nor checked again.
 #[derive(Debug, Default)]
 pub(super) struct InHand {
-    batches: Vec<Batch>,
+    batches: Written,
     /// The payload made last: most often all followers get the same.
     made: Option<(Range<usize>, Vec<Bytes>)>,
 }
 
 impl InHand {
-    pub(super) fn take(&mut self, batches: Vec<Batch>) {
+    pub(super) fn take(&mut self, batches: Written) {
         *self = InHand { batches, made: None };
     }
 

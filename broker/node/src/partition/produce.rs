@@ -2,6 +2,7 @@
 
 use std::iter;
 
+use smallvec::SmallVec;
 use synod_log::LogError;
 use synod_log::batch::Batch;
 use synod_log::producers::{ProducerBatch, ProducerCheck};
@@ -9,6 +10,7 @@ use synod_paxos::{Ballot, Proposal, ProposeError, Role};
 
 use super::answers::Waiting;
 use super::append::{Stored, Verdict};
+use super::payload::Written;
 use super::{
     Acks, AppendError, AppendItem, Appended, Effects, Partition, PartitionError, Produced, payload,
 };
@@ -31,7 +33,7 @@ impl Partition {
         now_ms: i64,
         effects: &mut Effects,
     ) -> Result<Vec<Produced>, PartitionError> {
-        let mut written = Vec::new();
+        let mut written = Written::new();
         let mut size = 0;
         let mut run = run.into_iter();
         let mut rest = Vec::new();
@@ -72,7 +74,7 @@ impl Partition {
         &mut self,
         produced: Produced,
         now_ms: i64,
-        written: &mut Vec<Batch>,
+        written: &mut Written,
     ) -> Result<(), PartitionError> {
         let Produced { item, acks, slot } = produced;
         let (header, connection) = (*item.batch.header(), item.connection);
@@ -124,7 +126,7 @@ impl Partition {
         &mut self,
         item: AppendItem,
         now_ms: i64,
-        written: &mut Vec<Batch>,
+        written: &mut Written,
     ) -> Result<Result<Stored, AppendError>, PartitionError> {
         if !self.admit_scheduled(item.batch.header()) {
             return Ok(Err(AppendError::TooManySchedules));
@@ -170,7 +172,7 @@ impl Partition {
         batch: Batch,
         effects: &mut Effects,
     ) -> Result<Result<(u64, u64), AppendError>, PartitionError> {
-        let mut written = Vec::new();
+        let mut written = Written::new();
         let outcome = self.write_ahead(batch, &mut written)?;
         self.propose_written(written, effects)?;
         Ok(outcome)
@@ -182,7 +184,7 @@ impl Partition {
     fn write_ahead(
         &mut self,
         mut batch: Batch,
-        written: &mut Vec<Batch>,
+        written: &mut Written,
     ) -> Result<Result<(u64, u64), AppendError>, PartitionError> {
         let header = batch.header();
         if u32::try_from(header.offset_count()).is_err() || u32::try_from(batch.size()).is_err() {
@@ -219,12 +221,13 @@ impl Partition {
     /// tell of them.
     fn propose_written(
         &mut self,
-        written: Vec<Batch>,
+        written: Written,
         effects: &mut Effects,
     ) -> Result<(), PartitionError> {
         let Some(first) = written.first() else { return Ok(()) };
         let (base, end) = (first.base_offset(), self.log.end());
-        let proposals: Vec<Proposal> = written.iter().filter_map(payload::proposal).collect();
+        let proposals: SmallVec<[Proposal; 4]> =
+            written.iter().filter_map(payload::proposal).collect();
         self.transit.in_hand.take(written);
         self.transit.written_ahead = Some(end);
         let range = self

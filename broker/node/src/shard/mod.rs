@@ -57,7 +57,7 @@ use crate::attached::{AttachedKind, Attachments};
 use crate::calls::{Calls, Inbox, Port};
 use crate::config::Config;
 use crate::directory::Directory;
-pub use crate::directory::shard_of;
+pub use crate::directory::{PARTITIONS_PER_SHARD, shard_of};
 use crate::host::{Hosts, Kind};
 use crate::kafka_config::TopicConfig;
 use crate::memory::Budget;

@@ -37,7 +37,7 @@ use synod_node::partition::{
     Acks, AppendError, AppendItem, AppendOutcome, AppendReply, AppendRequest, PartitionView,
 };
 use synod_node::security::QuotaKey;
-use synod_node::shard::ShardRequest;
+use synod_node::shard::{PARTITIONS_PER_SHARD, ShardRequest};
 use transactional::{check_transactions, is_plain};
 
 pub(super) const KEY: i16 = ProduceRequest::KEY.0;
@@ -61,10 +61,18 @@ const TOPIC_IDS_FROM: i16 = 13;
 pub(super) const MIN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What goes to one shard, and where its outcomes belong in the response.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Dispatch {
     items: Vec<AppendItem>,
     places: Vec<Place>,
+}
+
+impl Dispatch {
+    /// With space for a shard's usual share of a topic's batches.
+    fn for_batches(count: usize) -> Dispatch {
+        let capacity = count.min(PARTITIONS_PER_SHARD);
+        Dispatch { items: Vec::with_capacity(capacity), places: Vec::with_capacity(capacity) }
+    }
 }
 
 /// Where an outcome belongs in the response.
@@ -165,7 +173,8 @@ async fn prepare(
         };
         let allowed = may_transact.and(name.as_ref().map_err(|code| *code));
         let allowed = allowed.and_then(|name| call.context.check(Topic, name).map(|()| name));
-        let mut partitions = Vec::with_capacity(topic.partition_data.len());
+        let count = topic.partition_data.len();
+        let mut partitions = Vec::with_capacity(count);
         for (place, partition) in topic.partition_data.into_iter().enumerate() {
             let index = partition.index;
             let header = partition.records.as_deref().and_then(|it| BatchHeader::parse(it).ok());
@@ -176,7 +185,9 @@ async fn prepare(
             };
             partitions.push(match checked {
                 Ok((view, item)) => {
-                    let dispatch = dispatches.entry(view.shard()).or_default();
+                    let dispatch = dispatches
+                        .entry(view.shard())
+                        .or_insert_with(|| Dispatch::for_batches(count));
                     dispatch.items.push(item);
                     let log_start_offset = wire_offset(view.log().start());
                     dispatch.places.push(Place {
