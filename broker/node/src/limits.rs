@@ -9,6 +9,9 @@ pub const FETCH_SESSIONS: usize = 1000;
 /// time: what Kafka's Java client has in flight to one partition.
 pub const WAL_APPEND_MAX_SIZE: u32 = 80 << 10;
 
+/// For how many batches a shard keeps its list allocated between turns.
+pub(crate) const KEPT_APPENDS: usize = 1024;
+
 /// From this size on, a turn's only sync waits for the WAL's next round if one is in flight. Such
 /// batches come from a busy producer, so the device's time counts for more than their latency.
 pub const WAL_WAIT_MIN_SIZE: usize = 8 << 10;

@@ -152,8 +152,8 @@ pub struct Shard {
     inbox: Inbox,
     confirmations: Vec<services::Confirmation>,
     reconciler: Reconciler,
-    /// Batches of this turn, by partition.
-    appends: BTreeMap<PartitionKey, Vec<Produced>>,
+    /// Batches of this turn. Those of one partition are in the order of their arrival.
+    appends: Vec<Produced>,
     wal: Wal,
     has_slow_syncs: bool,
     /// The partition that may have several syncs in flight.
@@ -188,7 +188,7 @@ impl Shard {
             inbox,
             confirmations: Vec::new(),
             reconciler: Reconciler::new(parts.recovered, parts.leftovers),
-            appends: BTreeMap::new(),
+            appends: Vec::new(),
             wal: parts.wal,
             has_slow_syncs: false,
             overlapped: None,
@@ -344,7 +344,7 @@ impl Shard {
     /// has arrived.
     pub fn has_more(&self) -> bool {
         let waits = |key| self.partitions.get(key).is_some_and(Partition::is_taking_over);
-        !self.appends.keys().all(waits)
+        !self.appends.iter().map(|it| &it.item.key).all(waits)
             || !self.effects.unfinished.is_empty()
             || !self.inbox.is_empty()
             || !self.reconciler.outdated.is_empty()

@@ -1,10 +1,13 @@
 //! What a shard is asked from elsewhere.
 
+use std::iter;
+
 use synod_log::ProducerState;
 use synod_log::key::PartitionKey;
 use synod_paxos::NodeId;
 
 use super::Shard;
+use crate::limits::KEPT_APPENDS;
 use crate::messages::{ControlMessage, PartitionMessage};
 use crate::metadata::{BrokerId, named};
 use crate::metadata_quorum::METADATA_KEY;
@@ -82,9 +85,8 @@ impl Shard {
         let AppendRequest { items, acks, reply, share } = request;
         self.copier.is_busy = true;
         let slots = PendingAppend::slots(items.len(), reply, share);
-        for (item, slot) in items.into_iter().zip(slots) {
-            self.appends.entry(item.key).or_default().push(Produced { item, acks, slot });
-        }
+        let produced = iter::zip(items, slots).map(|(item, slot)| Produced { item, acks, slot });
+        self.appends.extend(produced);
     }
 
     /// Goes on with large writes of earlier turns.
@@ -99,22 +101,23 @@ impl Shard {
 
     /// Appends what producers have sent in this turn, and what earlier turns have left.
     pub(super) fn append(&mut self, now: Now) -> Result<(), PartitionError> {
-        for (key, batches) in std::mem::take(&mut self.appends) {
-            let Some(partition) = self.partitions.activate(&key) else {
-                batches.into_iter().for_each(|it| it.slot.fill(Err(AppendError::NotHosted)));
-                continue;
-            };
-            let rest = match partition.is_taking_over() {
-                true => batches,
-                false => {
+        // The sort is stable, so each partition's batches stay in order.
+        self.appends.sort_by_key(|it| it.item.key);
+        let (mut appends, mut rest) = (self.appends.drain(..).peekable(), Vec::new());
+        while let Some(key) = appends.peek().map(|it| it.item.key) {
+            let batches = iter::from_fn(|| appends.next_if(|it| it.item.key == key));
+            match self.partitions.activate(&key) {
+                None => batches.for_each(|it| it.slot.fill(Err(AppendError::NotHosted))),
+                Some(partition) if partition.is_taking_over() => rest.extend(batches),
+                Some(partition) => {
                     let time_ms = partition.append_time_ms(now);
-                    partition.append(batches, time_ms, &mut self.effects)?
+                    rest.extend(partition.append(batches, time_ms, &mut self.effects)?);
                 }
-            };
-            if !rest.is_empty() {
-                self.appends.insert(key, rest);
             }
         }
+        drop(appends);
+        self.appends.shrink_to(KEPT_APPENDS);
+        self.appends.append(&mut rest);
         Ok(())
     }
 

@@ -6,6 +6,7 @@ use synod_log::journal::{Ballot, JournalQueue, LAZY_DELAY, PersistedPromise};
 use synod_log::{LogConfig, MemoryStorage, data_dir::ClusterClaim, storage::Storage};
 use synod_paxos::NodeId;
 
+mod appends;
 mod attached;
 mod idle;
 mod idle_replicated;
