@@ -174,7 +174,6 @@ impl Consumer {
         if self.buffered_size >= self.config.max_buffered_size {
             return wake_at;
         }
-        wake_at = [wake_at, self.suspect(now)].into_iter().flatten().min();
         let metadata = self.cluster.metadata();
         let mut by_source: BTreeMap<i32, Vec<Asked>> = BTreeMap::new();
         for (partition, position) in &mut self.partitions {
@@ -212,8 +211,10 @@ impl Consumer {
             asked.rotate_left(first);
             self.start_fetch(source, asked, now);
         }
+        // After sending, so that the new fetches get a timer too.
+        let suspect_at = self.suspect(now);
         let refresh_at = self.refresh(now);
-        [wake_at, refresh_at].into_iter().flatten().min()
+        [wake_at, suspect_at, refresh_at].into_iter().flatten().min()
     }
 
     fn start_fetch(&mut self, leader: i32, asked: Vec<Asked>, now: Instant) {

@@ -101,11 +101,11 @@ impl Link {
         now: Instant,
     ) -> Suspicion {
         let silence = match (&self.connection, self.connecting_since) {
-            (_, Some(since)) => Some(now.saturating_duration_since(since)),
-            (Some(connection), None) if !self.flights.is_empty() => connection.silence(),
-            _ => None,
+            (_, Some(since)) => now.saturating_duration_since(since),
+            // The connection's task may not have seen the request yet.
+            (Some(open), None) if !self.flights.is_empty() => open.silence().unwrap_or_default(),
+            _ => return Suspicion::No(None),
         };
-        let Some(silence) = silence else { return Suspicion::No(None) };
         if silence < after {
             return Suspicion::No(Some(now + (after - silence)));
         }

@@ -124,14 +124,14 @@ impl Sender {
             self.abandon(&error);
         }
         let mut wake_at = None;
-        self.suspect(now, &mut wake_at);
         let due = self.survey(now, &mut wake_at);
-        if !due.is_empty() && !self.identify(now, &mut wake_at) {
-            return wake_at;
+        if !due.is_empty() && self.identify(now, &mut wake_at) {
+            for (broker, keys) in due {
+                self.send_to(broker, keys, now, &mut wake_at).await;
+            }
         }
-        for (broker, keys) in due {
-            self.send_to(broker, keys, now, &mut wake_at).await;
-        }
+        // After sending, so that the new requests get a timer too.
+        self.suspect(now, &mut wake_at);
         self.refresh(now, &mut wake_at);
         wake_at
     }

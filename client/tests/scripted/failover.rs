@@ -155,6 +155,37 @@ async fn what_a_stopped_leader_was_sent_goes_to_the_next_one_before_any_time_out
     check(&world, 9, 0);
 }
 
+/// No other record or response wakes the producer. Its request either finds an open connection, or
+/// has to open one.
+#[tokio::test]
+async fn only_record_for_a_stopped_leader_goes_to_the_next_one() {
+    for sent_before in [1, 0] {
+        let world = World::start(3, 3, 0).await;
+        let producer = Producer::new(world.cluster().await, ProducerConfig::default()).unwrap();
+        for delivery in produce(&producer, 1 - sent_before..3).await {
+            in_time(delivery).await.unwrap();
+        }
+        world.stop(1);
+        world.state().lose(1);
+        let delivery = produce(&producer, 3..4).await.remove(0);
+        assert_eq!(in_time(delivery).await.unwrap().offset, Some(sent_before as i64));
+    }
+}
+
+/// No other response wakes the consumer.
+#[tokio::test]
+async fn only_fetch_from_a_stopped_leader_goes_to_the_next_one() {
+    let world = World::start(3, 1, 0).await;
+    let producer = Producer::new(world.cluster().await, ProducerConfig::default()).unwrap();
+    in_time(produce(&producer, 0..1).await.remove(0)).await.unwrap();
+    let settings = ConsumerConfig::default().max_fetch_wait(Duration::ZERO);
+    let mut consumer = Consumer::new(world.cluster().await, settings).unwrap();
+    in_time(consumer.assign_topic("t", Start::Offset(0))).await.unwrap();
+    world.stop(1);
+    world.state().lose(1);
+    assert_eq!(in_time(consumer.next()).await.unwrap().value, Some(value(0)));
+}
+
 #[tokio::test]
 async fn a_killed_leader_costs_one_look_at_the_metadata() {
     let mut world = World::start(3, 3, 0).await;
