@@ -239,7 +239,7 @@ fn judge(harm: Harm, leads: [Lead; 4], gap: Duration, healed: Duration) {
         }
         Fate::Either => {}
     }
-    assert!(gap <= promised(REPLACEMENT_LIMIT), "{harm:?}: silent for {gap:?}");
+    assert!(gap <= promised(REPLACEMENT_LIMIT), "{harm:?}: silent for {gap:?}: {leads:?}");
     assert!(healed <= promised(REPLACEMENT_LIMIT), "{harm:?}: silent for {healed:?} after healing");
     assert!(after.round - before.round <= ROUND_LIMIT, "{harm:?}: {leads:?}");
     if !harm.flaps() {
@@ -287,5 +287,10 @@ async fn a_leader_among_five_that_is_not_the_controller() {
 #[ignore = "slow"]
 async fn a_process_that_stands_still() {
     endure(3, false, &[Role::Leader, Role::Follower, Role::Controller].map(Harm::Paused)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
+async fn a_paused_leader_that_is_the_controller() {
     endure(3, true, &[Harm::Paused(Role::Leader)]).await;
 }
