@@ -7,7 +7,7 @@ use super::agenda::{MS, Micros, SECOND};
 use super::clients::key_of;
 use super::compaction::{COMPACTED_ID, COMPACTED_KEY, COMPACTED_TOPIC, RETENTION, is_compacted};
 use super::groups::{OFFSETS_ID, OFFSETS_PARTITIONS, is_of_groups};
-use super::kv::{KV_TOPICS, STORE_KEY};
+use super::kv::{FENCED_TOPIC, KV_TOPICS, LOCK, STORE_KEY};
 use super::mirror::is_mirrored;
 use super::options::Options;
 use super::process::Input;
@@ -79,7 +79,9 @@ impl World {
         let missing =
             KV_TOPICS.iter().find(|it| self.options.kv && !self.controller.has_topic(it.1));
         if let Some((key, name)) = missing {
-            return self.ask(create((key.topic, name, 1, self.options.replica_count)));
+            let configs = if *name == FENCED_TOPIC { &[("fence.lock", LOCK)][..] } else { &[] };
+            return self
+                .ask(create_with((key.topic, name, 1, self.options.replica_count), configs));
         }
         if self.options.compacts && !self.controller.has_topic(COMPACTED_TOPIC) {
             let topic = (COMPACTED_ID, COMPACTED_TOPIC, 1, self.options.replica_count);

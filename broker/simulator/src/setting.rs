@@ -21,7 +21,7 @@ use synod_node::config::{Config, GroupConfig};
 use synod_node::controller::ControllerContext;
 use synod_node::groups::{Coordinator, OFFSETS_TOPIC, Shown};
 use synod_node::host::Kind;
-use synod_node::kafka_config::{ConfigView, StaticConfigs, TopicConfig};
+use synod_node::kafka_config::{ConfigView, SharedConfigs, StaticConfigs, TopicConfig};
 use synod_node::kv::{KV_TOPIC, KvService};
 use synod_node::limits::PARTITIONS_PER_TURN;
 use synod_node::memory::Budgets;
@@ -176,7 +176,7 @@ impl Setting {
         };
         Configs {
             broker: self.config.clone(),
-            topic: Box::new(topic),
+            topic: SharedConfigs::new(topic),
             replica: self.replica_config(node),
             wal_for_single_appends: random.chance(80),
             // A simulated shard has few partitions.

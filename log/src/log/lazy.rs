@@ -64,6 +64,15 @@ impl LazyLog {
         self.log.get().is_some_and(|log| log.is_removing())
     }
 
+    /// As [`Log::set_config`], without loading the log.
+    pub fn set_config(&mut self, config: LogConfig) {
+        match (self.log.get_mut(), &mut self.unloaded) {
+            (Some(log), _) => log.set_config(config),
+            (None, Some(unloaded)) => unloaded.config = config,
+            (None, None) => unreachable!("a log is loaded or unloaded"),
+        }
+    }
+
     /// The log itself.
     pub fn into_inner(mut self) -> Log {
         *self.log.take().unwrap_or_else(|| self.load())

@@ -100,7 +100,8 @@ impl AttachedKind {
     }
 
     /// Runs on every open replica of the topics that want it, through all changes of the leader.
-    /// Retention keeps everything until its first step.
+    /// Retention keeps everything until its first step. `is_wanted` is not asked again when a
+    /// default changes, so it must look at settings that only a topic itself can have.
     pub fn on_topics<S: Attached>(
         is_wanted: fn(&TopicConfig) -> bool,
         start: impl Fn(Port, &Context<'_>) -> S + Send + 'static,

@@ -10,8 +10,8 @@ mod dynamic_config_table;
 pub mod group_config_table;
 mod group_settings;
 mod offset_reset;
+mod shared_configs;
 pub mod topic_config;
-mod topic_config_cache;
 pub mod topic_config_table;
 
 pub use config_view::{ConfigView, StaticConfigs};
@@ -19,5 +19,5 @@ pub use group_settings::{
     DeadLetters, GroupSettings, MemberSettings, MigrationPolicy, ShareSettings,
 };
 pub use offset_reset::OffsetReset;
+pub use shared_configs::{SharedConfig, SharedConfigs};
 pub use topic_config::{CompactionConfig, TimestampType, TopicConfig};
-pub use topic_config_cache::TopicConfigCache;

@@ -70,7 +70,7 @@ pub fn open_metadata(
     journal: &mut dyn FnMut(JournalRecord) -> Result<(), JournalError>,
 ) -> Result<OpenedMetadata, OpenError> {
     let (log, durable) = recover(data_dir, METADATA_KEY, config.log.clone(), past, journal)?;
-    let view =
-        PartitionView::new(METADATA_KEY, 0, log.view(), config.topic.clone(), Arc::default());
+    let topic = Arc::new(config.topic.clone().into());
+    let view = PartitionView::new(METADATA_KEY, 0, log.view(), topic, Arc::default());
     Ok(OpenedMetadata { log, durable, view: Arc::new(view) })
 }

@@ -67,7 +67,13 @@ impl Harness {
         round: u32,
     ) -> Harness {
         let config = Arc::new(topic_config());
-        let view = Arc::new(PartitionView::new(KEY, 0, log.view(), config, Arc::default()));
+        let view = Arc::new(PartitionView::new(
+            KEY,
+            0,
+            log.view(),
+            Arc::new(config.into()),
+            Arc::default(),
+        ));
         let replica = Replica::new(ReplicaConfig::new(NODE), durable);
         let partition = Partition::new(KEY, log, replica, view, Marks::BeforeAnswers);
         let mut harness =

@@ -9,7 +9,7 @@ use synod_paxos::{NodeId, ReplicaConfig};
 
 use super::{Effects, EndReason, Marks, OnDemand, Partition, PartitionError};
 use crate::config::Config;
-use crate::kafka_config::TopicConfig;
+use crate::kafka_config::{SharedConfig, TopicConfig};
 use crate::limits::{
     CHECK_QUORUM_TICKS, DATA_TICKS, PROBE_TICKS, REPLICA_TICK, RESEND_TICKS, WAL_APPEND_MAX_SIZE,
 };
@@ -34,11 +34,17 @@ impl Partition {
         self.log.corrupt().iter().any(|offsets| offsets.start < kept_end)
     }
 
-    /// Applies the topic's settings.
-    pub fn configure(&mut self, config: &Arc<TopicConfig>, broker: &Config) {
-        self.log.set_config(log_config(config, broker));
+    /// Uses these settings from now on.
+    pub fn configure(&mut self, config: Arc<SharedConfig>, broker: &Config) {
+        self.view.set_config(config);
+        self.apply_config(broker);
+    }
+
+    /// Passes the topic's current settings on to the parts that keep a copy.
+    pub fn apply_config(&mut self, broker: &Config) {
+        let config = self.view.config();
+        self.log.set_config(log_config(&config, broker));
         self.in_sync.set_min_count(config.min_in_sync_replicas);
-        self.view.set_config(config.clone());
     }
 
     /// Takes another rule for when writes count as durable. What counted before goes on to.

@@ -15,7 +15,7 @@ use super::fence::Fence;
 use super::rejections::Rejections;
 use super::schedule::Schedule;
 use super::waiters::Waiters;
-use crate::kafka_config::TopicConfig;
+use crate::kafka_config::{SharedConfig, TopicConfig};
 use crate::metadata::TopicId;
 use crate::topic_metrics::TopicMetrics;
 
@@ -31,7 +31,7 @@ pub struct PartitionView {
     key: PartitionKey,
     shard: u16,
     log: LogView,
-    config: ArcSwap<TopicConfig>,
+    config: ArcSwap<SharedConfig>,
     metrics: Arc<TopicMetrics>,
     high_watermark: AtomicU64,
     stable_end: AtomicU64,
@@ -63,7 +63,7 @@ impl PartitionView {
         key: PartitionKey,
         shard: usize,
         log: LogView,
-        config: Arc<TopicConfig>,
+        config: Arc<SharedConfig>,
         metrics: Arc<TopicMetrics>,
     ) -> PartitionView {
         let (high_watermark, stable_end) = (AtomicU64::new(log.start()), AtomicU64::new(0));
@@ -143,11 +143,14 @@ impl PartitionView {
 
     /// The topic's settings in force.
     pub fn config(&self) -> arc_swap::Guard<Arc<TopicConfig>> {
-        self.config.load()
+        self.config.load().load()
     }
 
-    pub(super) fn set_config(&self, config: Arc<TopicConfig>) {
-        self.config.store(config);
+    pub(super) fn set_config(&self, config: Arc<SharedConfig>) {
+        // A store has to visit all threads.
+        if !Arc::ptr_eq(&self.config.load(), &config) {
+            self.config.store(config);
+        }
     }
 
     pub fn metrics(&self) -> &TopicMetrics {

@@ -44,7 +44,6 @@ mod wal;
 mod work;
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::sync::Arc;
 
 use synod_log::data_dir::DataDir;
@@ -59,9 +58,9 @@ use crate::config::Config;
 use crate::directory::Directory;
 pub use crate::directory::{PARTITIONS_PER_SHARD, shard_of};
 use crate::host::{Hosts, Kind};
-use crate::kafka_config::TopicConfig;
+use crate::kafka_config::SharedConfigs;
 use crate::memory::Budget;
-use crate::metadata::{BrokerId, IncarnationId, MetadataImage, TopicImage, named};
+use crate::metadata::{BrokerId, IncarnationId, named};
 use crate::metadata_quorum::{Control, METADATA_KEY};
 use crate::partition::{Effects, Partition, PartitionError, Produced};
 use crate::state_log::Now;
@@ -121,13 +120,11 @@ impl Place {
     }
 }
 
-/// The settings in force for a topic.
-pub type TopicConfigs = dyn FnMut(&MetadataImage, &TopicImage) -> Arc<TopicConfig> + Send;
-
 /// How partitions behave.
+#[derive(Debug)]
 pub struct Configs {
     pub broker: Arc<Config>,
-    pub topic: Box<TopicConfigs>,
+    pub topic: SharedConfigs,
     pub replica: ReplicaConfig,
     /// Small appends go to the WAL although one of them alone is as quickly synced in its own file:
     /// for simulators, where few come together.
@@ -176,11 +173,11 @@ impl Shard {
         let port = Port::new(parts.calls, parts.place.shard);
         Shard {
             place: parts.place,
+            partitions: Partitions::new(parts.configs.broker.clone()),
             configs: parts.configs,
             data_dir: parts.data_dir,
             directory: parts.directory,
             metrics: parts.metrics,
-            partitions: Partitions::default(),
             producer_budget: parts.producer_budget,
             control: parts.control,
             hosts: Hosts::new(parts.kinds, port.clone()),
@@ -347,7 +344,7 @@ impl Shard {
         !self.appends.iter().map(|it| &it.item.key).all(waits)
             || !self.effects.unfinished.is_empty()
             || !self.inbox.is_empty()
-            || !self.reconciler.outdated.is_empty()
+            || self.is_reconciling()
             || self.clock.has_more()
             || self.checks.has_more()
             || self.attachments.has_more()
@@ -394,11 +391,5 @@ impl Shard {
             }
         }
         (marks, is_clean)
-    }
-}
-
-impl fmt::Debug for Configs {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Configs").field("broker", &self.broker).finish_non_exhaustive()
     }
 }

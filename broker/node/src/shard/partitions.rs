@@ -9,16 +9,19 @@ use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::ops::Bound::{Excluded, Unbounded};
+use std::sync::Arc;
 
 use synod_log::key::PartitionKey;
 use synod_paxos::NodeId;
 
+use crate::config::Config;
 use crate::host::PartitionTable;
 use crate::limits::IDLE_SILENCE_TICKS;
 use crate::partition::Partition;
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Partitions {
+    config: Arc<Config>,
     /// Iterated in the same order by each run that does the same.
     active: HashMap<PartitionKey, Box<Partition>, BuildHasherDefault<DefaultHasher>>,
     idle: BTreeMap<PartitionKey, (Box<Partition>, Counts)>,
@@ -52,6 +55,11 @@ struct Counts {
 }
 
 impl Partitions {
+    pub(super) fn new(config: Arc<Config>) -> Partitions {
+        let (active, idle, counts, contacts) = Default::default();
+        Partitions { config, active, idle, checked: None, counts, contacts }
+    }
+
     pub(super) fn get(&self, key: &PartitionKey) -> Option<&Partition> {
         self.active.get(key).or_else(|| Some(&self.idle.get(key)?.0)).map(|it| &**it)
     }
@@ -69,6 +77,7 @@ impl Partitions {
         let (mut partition, then) = self.idle.remove(key)?;
         let missed_retention = self.counts.retentions > then.retentions;
         partition.catch_up(self.counts.ticks - then.ticks, missed_retention);
+        partition.apply_config(&self.config);
         Some(entry.insert(partition))
     }
 
@@ -97,10 +106,6 @@ impl Partitions {
 
     pub(super) fn all(&self) -> impl Iterator<Item = &Partition> {
         self.active().chain(self.idle.values().map(|(partition, _)| &**partition))
-    }
-
-    pub(super) fn keys(&self) -> impl Iterator<Item = PartitionKey> {
-        self.idle.keys().chain(self.active.keys()).copied()
     }
 
     pub(super) fn into_all(self) -> impl Iterator<Item = Partition> {

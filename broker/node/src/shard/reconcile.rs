@@ -182,7 +182,7 @@ impl Shard {
         if old.default_configs() != image.default_configs()
             || old.broker_configs(me) != image.broker_configs(me)
         {
-            self.reconciler.outdated = self.partitions.keys().collect();
+            self.configs.topic.handle_new_defaults();
         }
         let gone = old.topics_changed_since(image).filter(|it| image.topic_by_id(it.id).is_none());
         self.drop_topics(gone.map(|topic| &**topic));
@@ -207,7 +207,7 @@ impl Shard {
     fn reconcile_topic(
         &mut self,
         old: &MetadataImage,
-        topic: &TopicImage,
+        topic: &Arc<TopicImage>,
     ) -> Result<(), PartitionError> {
         let same = old.topic_by_id(topic.id).filter(|old| old.has_settings_of(topic));
         for (index, entry) in (0u32..).zip(&topic.partitions) {
@@ -224,8 +224,16 @@ impl Shard {
         Ok(())
     }
 
-    /// Brings the next few outdated replicas in line with the image.
+    pub(super) fn is_reconciling(&self) -> bool {
+        !self.reconciler.outdated.is_empty() || !self.configs.topic.is_current()
+    }
+
+    /// Brings the next few outdated settings and replicas in line with the image. Idle replicas
+    /// apply new defaults when they become active.
     pub(super) fn continue_reconciling(&mut self) -> Result<(), PartitionError> {
+        if self.configs.topic.update(&self.reconciler.image, self.configs.partitions_per_turn) {
+            self.reconciler.outdated.extend(self.partitions.active_keys());
+        }
         for _ in 0..self.configs.partitions_per_turn {
             let Some(key) = self.reconciler.outdated.pop_first() else { break };
             let image = self.reconciler.image.clone();
@@ -243,7 +251,7 @@ impl Shard {
     fn reconcile_partition(
         &mut self,
         key: PartitionKey,
-        topic: &TopicImage,
+        topic: &Arc<TopicImage>,
         entry: &PartitionImage,
     ) -> Result<(), PartitionError> {
         let (image, me) = (self.reconciler.image.clone(), self.place.broker);
@@ -256,14 +264,13 @@ impl Shard {
                 }
                 return Ok(());
             }
-            open.configure(&(self.configs.topic)(&image, topic), &self.configs.broker);
+            open.configure(self.configs.topic.get(&image, topic), &self.configs.broker);
             self.attachments.follow(open.view());
             open.set_marks(marks(entry));
             self.assign_leader(key, entry)?;
             self.follow_copying(key, &image, entry);
         } else if is_hosted && self.reconciler.may_open(key) {
-            let config = log_config(&(self.configs.topic)(&image, topic), &self.configs.broker);
-            self.reconciler.open(key, config, copies(entry, me));
+            self.open(key, topic, entry);
         } else if !self.reconciler.may_open(key) && !self.reconciler.keeps(key, entry, me) {
             self.release(key);
         }
@@ -282,7 +289,12 @@ impl Shard {
         let Some(topic) = image.topic_by_id(TopicId::of(key)) else { return };
         let entry = topic.partition(key.partition);
         let Some(entry) = entry.filter(|_| self.is_kept(key)) else { return };
-        let config = log_config(&(self.configs.topic)(&image, topic), &self.configs.broker);
+        self.open(key, topic, entry);
+    }
+
+    fn open(&mut self, key: PartitionKey, topic: &Arc<TopicImage>, entry: &PartitionImage) {
+        let shared = self.configs.topic.get(&self.reconciler.image, topic);
+        let config = log_config(&shared.load(), &self.configs.broker);
         self.reconciler.open(key, config, copies(entry, self.place.broker));
     }
 
@@ -345,7 +357,7 @@ impl Shard {
                 return Ok(None);
             }
         };
-        let config = (self.configs.topic)(&image, topic);
+        let config = self.configs.topic.get(&image, topic);
         let metrics = self.metrics.topic(topic.name.clone());
         let shard = self.place.shard;
         let view = PartitionView::new(key, shard, log.view(), config.clone(), metrics);
@@ -363,7 +375,7 @@ impl Shard {
         let replica = Replica::new(self.configs.replica.clone(), durable);
         let marks = topic.partition(key.partition).map_or(Marks::BeforeAnswers, marks);
         let mut partition = Partition::new(key, log, replica, view.clone(), marks);
-        partition.configure(&config, &self.configs.broker);
+        partition.configure(config, &self.configs.broker);
         partition.limit_producers(&self.producer_budget);
         partition.set_may_be_in_wal(self.wal.holds(key));
         self.attachments.follow(&view);
@@ -527,9 +539,8 @@ impl Shard {
         while unready.first().is_some_and(|key| !partitions.get(key).is_some_and(is_coming)) {
             unready.pop_first();
         }
-        let is_done = unready.is_empty()
-            && self.reconciler.opening.is_empty()
-            && self.reconciler.outdated.is_empty();
+        let is_done =
+            unready.is_empty() && self.reconciler.opening.is_empty() && !self.is_reconciling();
         is_done.then(|| self.reconciler.image.end())
     }
 }

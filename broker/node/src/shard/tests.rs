@@ -17,8 +17,8 @@ use crate::config::GroupConfig;
 use crate::groups::request::{Join, Protocol};
 use crate::groups::{Coordinator, GroupRequest, OFFSETS_TOPIC, Shown};
 use crate::host::tests::image;
-use crate::kafka_config::{ConfigView, StaticConfigs};
-use crate::metadata::{MetadataRecord, TopicId};
+use crate::kafka_config::TopicConfig;
+use crate::metadata::{MetadataImage, MetadataRecord, TopicId};
 use crate::partition::open::{Copies, OpenError, Opened, Past};
 use crate::partition::replica_config;
 use crate::partition::tests::KEY;
@@ -114,11 +114,7 @@ fn shard_of_broker(id: u32, attached: Vec<AttachedKind>, recorder: &Arc<Recorder
         },
         configs: Configs {
             broker: Arc::default(),
-            topic: Box::new(|image, topic| {
-                let statics = StaticConfigs::new(&Config::default()).expect("defaults");
-                let view = ConfigView { image, statics: &statics, broker: BrokerId(1) };
-                Arc::new(TopicConfig::new(topic, &view))
-            }),
+            topic: SharedConfigs::with_defaults(),
             replica: replica_config(NodeId(id)),
             wal_for_single_appends: false,
             partitions_per_turn: crate::limits::PARTITIONS_PER_TURN,

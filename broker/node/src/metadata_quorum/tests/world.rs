@@ -85,7 +85,13 @@ impl Disk {
     fn open(&self, corrupt: &[Range<u64>]) -> OpenedMetadata {
         let (log, durable) = self.recover(corrupt);
         let config = Arc::new(topic_config());
-        let view = PartitionView::new(METADATA_KEY, 0, log.view(), config, Arc::default());
+        let view = PartitionView::new(
+            METADATA_KEY,
+            0,
+            log.view(),
+            Arc::new(config.into()),
+            Arc::default(),
+        );
         OpenedMetadata { log, durable, view: Arc::new(view) }
     }
 

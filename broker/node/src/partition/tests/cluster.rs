@@ -61,7 +61,13 @@ impl Node {
             opened => opened.expect("opens"),
         };
         let config = Arc::new(topic_config());
-        let view = Arc::new(PartitionView::new(KEY, 0, log.view(), config, Arc::default()));
+        let view = Arc::new(PartitionView::new(
+            KEY,
+            0,
+            log.view(),
+            Arc::new(config.into()),
+            Arc::default(),
+        ));
         let replica = Replica::new(replica_config(self.id), durable);
         self.partition = Some(Partition::new(KEY, log, replica, view, Marks::Lazy));
         self.past = None;

@@ -15,7 +15,7 @@ fn written_at(times: &[i64], change: impl FnOnce(&mut TopicConfig)) -> Harness {
         TopicConfig { compact: true, delete: false, segment_size: 100, ..topic_config() };
     change(&mut config);
     let mut harness = Harness::ready();
-    harness.partition.configure(&Arc::new(config), &Config::default());
+    harness.partition.configure(shared(config), &Config::default());
     for &timestamp in times {
         let mut builder = BatchBuilder::new();
         let record = NewRecord { timestamp, key: Some(b"k"), value: Some(b"v"), headers: &[] };

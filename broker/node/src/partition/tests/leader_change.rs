@@ -14,7 +14,7 @@ fn outcome(answer: &mpsc::Receiver<Vec<AppendOutcome>>) -> Option<Result<u64, Ap
 fn replaced_leader_does_not_acknowledge_what_too_few_replicas_hold() {
     let mut cluster = Cluster::led();
     let config = TopicConfig { min_in_sync_replicas: 3, ..topic_config() };
-    cluster.partition(1).configure(&Arc::new(config), &Config::default());
+    cluster.partition(1).configure(shared(config), &Config::default());
     cluster.run(2);
     cluster.cut = vec![NodeId(3)];
     let answer = cluster.node(1).append(plain(&["a"]), Acks::All);

@@ -185,11 +185,11 @@ fn a_clock_that_jumps_by_years_makes_nobody_forget_a_producer() {
 fn a_batch_cannot_pass_a_fence_that_was_just_set() {
     let (mut harness, mut fenced) = (Harness::ready(), topic_config());
     fenced.fence_lock = Some("l".into());
-    harness.partition.configure(&Arc::new(fenced), &Config::default());
+    harness.partition.configure(shared(fenced), &Config::default());
     let refused = harness.append(plain(&["late"]), Acks::All);
     harness.quiesce();
     assert_eq!(refused.try_recv().expect("answered"), [Err(AppendError::NotReady)]);
-    harness.partition.configure(&Arc::new(topic_config()), &Config::default());
+    harness.partition.configure(shared(topic_config()), &Config::default());
     let mut taken = harness.append(plain(&["free"]), Acks::All);
     harness.quiesce();
     assert_eq!(base_of(&mut taken), Some(0), "nothing was written before");

@@ -24,6 +24,7 @@ use super::lone::{batch, topic_config};
 use super::*;
 use crate::config::Config;
 use crate::controller::request::ResignReason;
+use crate::kafka_config::{SharedConfig, TopicConfig};
 
 fn sequenced(base_sequence: i32, records: &[&str]) -> Batch {
     batch(records, ProducerStamp { producer_id: 9, producer_epoch: 0, base_sequence })
@@ -41,4 +42,8 @@ fn delete(partition: &mut Partition, before: Option<u64>, effects: &mut Effects)
 fn base_of(answer: &mut mpsc::Receiver<Vec<AppendOutcome>>) -> Option<u64> {
     let outcomes = answer.try_recv().ok()?;
     Some(outcomes[0].expect("appended").base_offset)
+}
+
+fn shared(config: TopicConfig) -> Arc<SharedConfig> {
+    Arc::new(SharedConfig::from_pointee(config))
 }

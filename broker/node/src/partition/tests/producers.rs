@@ -81,7 +81,7 @@ fn gap_is_final_once_the_rejected_batch_has_failed_or_is_in_the_log() {
 fn forgotten_batch_of_a_compacted_topic_is_a_duplicate_once_it_is_decided() {
     let mut harness = Harness::ready();
     let config = crate::kafka_config::TopicConfig { compact: true, ..topic_config() };
-    harness.partition.view().set_config(Arc::new(config));
+    harness.partition.view().set_config(shared(config));
     (0..6).for_each(|sequence| drop(harness.append(sequenced(sequence, &["x"]), Acks::All)));
     let errors = [Err(AppendError::NotReady), Err(AppendError::DuplicateSequence)];
     assert_eq!([0, 0].map(|it| write(&mut harness, it)), errors);

@@ -342,7 +342,7 @@ fn a_lost_directory_is_filled_again_by_the_others() {
 fn too_few_followers_refuse_before_and_after_the_append() {
     let mut cluster = Cluster::led();
     let config = TopicConfig { min_in_sync_replicas: 3, ..topic_config() };
-    cluster.partition(1).configure(&Arc::new(config), &Config::default());
+    cluster.partition(1).configure(shared(config), &Config::default());
     cluster.run(2);
     let mut all = cluster.node(1).append(plain(&["a"]), Acks::All);
     cluster.run(2);

@@ -20,7 +20,8 @@ fn groups_beyond_the_budget_are_rejected_and_unused_ones_free_their_memory() {
     let configs = ConfigView { image: &image, statics: &statics, broker: BrokerId(1) };
     let config = Arc::new(TopicConfig::new(&TopicImage::metadata_log(), &configs));
     let log = World::new(|_| {}).log;
-    let view = Arc::new(PartitionView::new(KEY, 0, log.view(), config, Arc::default()));
+    let view =
+        Arc::new(PartitionView::new(KEY, 0, log.view(), Arc::new(config.into()), Arc::default()));
     let mut context = Context { view: &view, image: &image, round: Some(1), now: Now::default() };
     let memory = MemoryConfig { queues: ByteSize(16 << 20), ..MemoryConfig::default() };
     let budget = Budgets::new(&memory).queues;

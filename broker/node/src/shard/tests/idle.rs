@@ -188,23 +188,53 @@ fn new_round_of_one_partition_leaves_the_others_of_its_topic_alone() {
     assert_eq!(view.leading_round(), Some(5));
 }
 
-#[test]
-fn changed_defaults_reach_all_replicas_over_several_turns() {
-    let count = 3 * PARTITIONS_PER_TURN + 1;
-    let Driven { mut shard, now } = Driven::leading(count as u32);
+/// Has the shard follow a changed default of all brokers. Returns the end of that image.
+fn set_default(shard: &mut Shard, name: &str, value: &str) -> u64 {
     let mut image = MetadataImage::clone(shard.reconciler.image());
-    let (name, value) = ("log.segment.bytes".into(), "2000000".into());
-    let record = MetadataRecord::ConfigSet { resource: ConfigScope::AllBrokers, name, value };
+    let (resource, name, value) = (ConfigScope::AllBrokers, name.into(), value.into());
+    let record = MetadataRecord::ConfigSet { resource, name, value };
     image.apply(image.end(), &record).expect("it follows");
     let end = image.end();
     shard.handle_image(&Arc::new(image)).expect("followed");
+    end
+}
+
+#[test]
+fn changed_default_reaches_idle_replicas_without_a_visit() {
+    let mut driven = Driven::leading(3 * PARTITIONS_PER_TURN as u32);
+    let shard = &mut driven.shard;
+    let end = set_default(shard, "log.segment.bytes", "1");
+    assert_eq!((shard.has_more(), shard.carried_out()), (false, Some(end)));
+    assert!(shard.replicas().all(|it| it.view().config().segment_size == 1 && !it.is_log_loaded()));
+
+    driven.append_to_all();
+    driven.append_to_all();
+    assert!(driven.shard.replicas().all(|it| it.view().log().segment_count() == 2));
+}
+
+#[test]
+fn changed_default_reaches_active_replicas_over_several_turns() {
+    let mut driven = Driven::leading(3 * PARTITIONS_PER_TURN as u32 + 1);
+    driven.append_to_all();
+    let end = set_default(&mut driven.shard, "log.segment.bytes", "1");
     let turns = [(); 3].map(|()| {
-        shard.end_turn(now).expect("a healthy disk");
-        let changed = shard.replicas().filter(|it| it.view().config().segment_size == 2_000_000);
-        (changed.count(), shard.has_more(), shard.carried_out())
+        driven.shard.end_turn(driven.now).expect("a healthy disk");
+        driven.shard.carried_out()
     });
-    let step = PARTITIONS_PER_TURN;
     // The first step is taken with the image.
-    assert_eq!(turns, [(2 * step, true, None), (3 * step, true, None), (count, false, Some(end))]);
-    assert!(shard.replicas().all(|it| !it.is_log_loaded()), "they stay idle");
+    assert_eq!(turns, [None, None, Some(end)]);
+
+    driven.append_to_all();
+    assert!(driven.shard.replicas().all(|it| it.view().log().segment_count() == 2));
+}
+
+#[test]
+fn idle_replicas_with_records_stay_active_once_the_default_is_to_compact() {
+    let mut driven = Driven::leading(3);
+    driven.append_to_all();
+    driven.pass_seconds(2);
+    assert_eq!(driven.shard.partitions.active().count(), 0);
+    set_default(&mut driven.shard, "log.cleanup.policy", "compact");
+    driven.pass_seconds(2);
+    assert_eq!(driven.shard.partitions.active().count(), 3);
 }

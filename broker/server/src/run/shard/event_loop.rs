@@ -25,7 +25,7 @@ use crate::handles::shard::ToShard;
 use crate::limits::{REPLICA_TICK, SHARD_TIME_SLICE, SHARD_TURN, SHARD_TURN_MESSAGES};
 use crate::peers::{Contacts, Links};
 use crate::run::storage::Storage;
-use synod_node::kafka_config::TopicConfigCache;
+use synod_node::kafka_config::{SharedConfigs, TopicConfig};
 use synod_node::limits::PARTITIONS_PER_TURN;
 use synod_node::metadata_quorum::Control;
 use synod_node::partition::{PartitionError, replica_config};
@@ -87,10 +87,12 @@ impl EventLoop {
             shard: index,
             shard_count: broker.shard_count(),
         };
-        let (topics, mut cache) = (broker.clone(), TopicConfigCache::default());
+        let topics = broker.clone();
         let configs = Configs {
             broker: broker.config().clone(),
-            topic: Box::new(move |image, topic| cache.get(topic, &topics.config_view(image))),
+            topic: SharedConfigs::new(move |image, topic| {
+                Arc::new(TopicConfig::new(topic, &topics.config_view(image)))
+            }),
             replica: replica_config(NodeId(broker.id().0)),
             wal_for_single_appends: false,
             partitions_per_turn: PARTITIONS_PER_TURN,
