@@ -14,7 +14,7 @@ pub(super) struct Durability {
     pub(super) marks: Marks,
     pub(super) mark: Mark,
     /// The cut that waits.
-    pub(super) cut: Option<WaitingCut>,
+    pub(super) cut: Option<Box<WaitingCut>>,
     /// A WAL may hold something of the log.
     pub(super) may_be_in_wal: bool,
     /// What the journal holds for sure.

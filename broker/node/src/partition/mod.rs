@@ -156,6 +156,8 @@ pub struct Partition {
     preferred_leader: Option<NodeId>,
 }
 
+const _: () = assert!(size_of::<Partition>() <= 896, "the next size class of mimalloc is 1 KiB");
+
 impl Partition {
     /// Joins a recovered log and its replica.
     pub fn new(

@@ -134,7 +134,7 @@ impl Partition {
         effects: &mut Effects,
     ) -> Result<(), PartitionError> {
         self.durability.mark.durable = durable_end;
-        match &mut self.durability.cut {
+        match self.durability.cut.as_deref_mut() {
             Some(WaitingCut { waits_for, .. }) if durable_end == self.durability.mark.wanted => {
                 match waits_for {
                     Wait::Mark => self.end_wait(),
@@ -156,7 +156,7 @@ impl Partition {
     /// As [`Partition::handle_synced`].
     pub fn handle_invalidated(&mut self, effects: &mut Effects) -> Result<(), PartitionError> {
         self.durability.may_be_in_wal = false;
-        if self.durability.cut.is_some_and(|waiting| waiting.waits_for == Wait::Invalidation) {
+        if self.durability.cut.as_ref().is_some_and(|it| it.waits_for == Wait::Invalidation) {
             self.end_wait()?;
         }
         self.step(effects)
@@ -164,7 +164,7 @@ impl Partition {
 
     fn end_wait(&mut self) -> Result<(), PartitionError> {
         match self.durability.cut.take() {
-            Some(WaitingCut { cut, .. }) if self.ended.is_none() => self.cut_log(cut),
+            Some(waiting) if self.ended.is_none() => self.cut_log(waiting.cut),
             _ => Ok(()),
         }
     }
@@ -254,7 +254,7 @@ impl Partition {
                 if end < self.durability.mark.wanted && !is_planted(PlantedBug::MarkNotLowered) =>
             {
                 self.set_mark(end, effects);
-                self.durability.cut = Some(WaitingCut { cut, waits_for: Wait::Mark });
+                self.durability.cut = Some(Box::new(WaitingCut { cut, waits_for: Wait::Mark }));
                 Ok(())
             }
             // A restart does not lower the mark: until the truncation that follows it where it is
@@ -289,7 +289,7 @@ impl Partition {
                 Wait::MarkThenInvalidation
             }
         };
-        self.durability.cut = Some(WaitingCut { cut, waits_for });
+        self.durability.cut = Some(Box::new(WaitingCut { cut, waits_for }));
         Ok(())
     }
 
