@@ -1,7 +1,9 @@
 //! `synod cluster config`.
 
+use crate::support::batch::Batch;
 use crate::support::broker::Broker;
 use crate::support::cli::{json, printed, refused, run};
+use crate::support::wire::{Connection, create_topic, produce_request};
 
 fn words(command: &str) -> Vec<&str> {
     ["cluster", "config"].into_iter().chain(command.split(' ')).collect()
@@ -34,6 +36,27 @@ fn each_value_is_shown_with_the_source_that_takes_precedence() {
     assert!(all.contains("message.max.bytes"));
     let ignored = run(&broker, &words("set num.io.threads=3"));
     assert!(String::from_utf8_lossy(&ignored.stderr).contains("num.io.threads has no effect"));
+}
+
+#[test]
+fn a_new_default_applies_at_once_to_the_topics_that_do_not_override_it() {
+    let broker = Broker::start();
+    let mut connection = Connection::open(broker.kafka());
+    create_topic(&mut connection, "a", 1, &[]);
+    create_topic(&mut connection, "b", 1, &[]);
+    create_topic(&mut connection, "own", 1, &[("max.message.bytes", "5000")]);
+    let mut after = |command: &str| {
+        printed(&broker, &command.split(' ').collect::<Vec<_>>());
+        ["a", "b", "own"].map(|topic| {
+            let request = produce_request(topic, 0, -1, Batch::of(&[[7; 2000]]).encode());
+            connection.call(9, &request).responses[0].partition_responses[0].error_code
+        })
+    };
+    let too_large = 10;
+    assert_eq!(after("cluster config set message.max.bytes=1000"), [too_large, too_large, 0]);
+    assert_eq!(after("topic alter b --set max.message.bytes=5000"), [too_large, 0, 0]);
+    assert_eq!(after("topic alter own --unset max.message.bytes"), [too_large, 0, too_large]);
+    assert_eq!(after("cluster config unset message.max.bytes"), [0, 0, 0]);
 }
 
 #[test]
