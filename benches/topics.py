@@ -350,12 +350,12 @@ class Benchmark:
         count, idle = self.arguments.changes, self.fill()
         self.progress("creating and deleting topics")
         self.figures["idle_wait_ms"] = self.longest_produce_ms(lambda: time.sleep(1))
+        self.changes({"change_default": self.admin.change_default}, count, 1, idle)
         create, delete = self.admin.create_topics, self.admin.delete_topics
         self.changes({"create_topic": create, "delete_topic": delete}, count, 1, idle)
         self.changes(
             {"create_batch": create, "delete_batch": delete}, 1, self.arguments.batch, idle
         )
-        self.changes({"change_default": self.admin.change_default}, 1, 1, idle)
         if self.arguments.brokers == 1:
             self.restart()
         self.progress("creating ACLs")
