@@ -8,8 +8,8 @@ use std::collections::VecDeque;
 use std::fmt;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
-use std::thread::{self, JoinHandle};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread::{self, JoinHandle, Thread};
 use std::time::{Duration, Instant};
 
 /// The work of a job panicked: a bug. What it was doing is unfinished, as after a failed write.
@@ -38,7 +38,6 @@ pub struct SyncPool {
 
 struct Shared {
     queues: Mutex<Queues>,
-    work: Condvar,
     background_limit: usize,
 }
 
@@ -47,6 +46,8 @@ struct Queues {
     syncs: VecDeque<Job>,
     background: VecDeque<Job>,
     background_running: usize,
+    /// Threads that wait for a job. The last one gets it, since its caches are the warmest.
+    idle: Vec<Thread>,
     closing: bool,
 }
 
@@ -65,7 +66,6 @@ impl SyncPool {
         let thread_count = thread_count.max(1);
         let shared = Arc::new(Shared {
             queues: Mutex::default(),
-            work: Condvar::new(),
             background_limit: (thread_count - 1).max(1),
         });
         let mut pool = Self { shared, threads: Vec::with_capacity(thread_count) };
@@ -83,8 +83,9 @@ impl SyncPool {
         work: impl FnOnce() -> T + Send + 'static,
         done: impl FnOnce(JobReport<T>) + Send + 'static,
     ) {
-        self.shared.lock().syncs.push_back(job(work, done));
-        self.shared.work.notify_one();
+        let (job, mut queues) = (job(work, done), self.shared.lock());
+        queues.syncs.push_back(job);
+        wake_one(queues);
     }
 
     /// Queues work that may take long and that nobody waits for, behind all syncs.
@@ -93,15 +94,16 @@ impl SyncPool {
         work: impl FnOnce() -> T + Send + 'static,
         done: impl FnOnce(JobReport<T>) + Send + 'static,
     ) {
-        self.shared.lock().background.push_back(job(work, done));
-        self.shared.work.notify_one();
+        let (job, mut queues) = (job(work, done), self.shared.lock());
+        queues.background.push_back(job);
+        wake_one(queues);
     }
 }
 
 impl Drop for SyncPool {
     fn drop(&mut self) {
         self.shared.lock().closing = true;
-        self.shared.work.notify_all();
+        self.threads.iter().for_each(|it| it.thread().unpark());
         let this = thread::current().id();
         for thread in self.threads.drain(..) {
             // The pool may go with the last job, on one of its own threads.
@@ -110,6 +112,12 @@ impl Drop for SyncPool {
             }
         }
     }
+}
+
+fn wake_one(mut queues: MutexGuard<'_, Queues>) {
+    let thread = queues.idle.pop();
+    drop(queues);
+    thread.inspect(Thread::unpark);
 }
 
 fn job<T: 'static>(
@@ -141,7 +149,7 @@ impl Shared {
                 queues.background_running -= 1;
                 // Others may have left background work alone because of this one.
                 if !queues.background.is_empty() {
-                    self.work.notify_one();
+                    wake_one(queues);
                 }
             }
         }
@@ -164,7 +172,13 @@ impl Shared {
             if queues.closing {
                 return None;
             }
-            queues = self.work.wait(queues).unwrap_or_else(PoisonError::into_inner);
+            let this = thread::current();
+            queues.idle.push(this.clone());
+            drop(queues);
+            thread::park();
+            queues = self.lock();
+            // It is still listed if something else has woken it.
+            queues.idle.retain(|it| it.id() != this.id());
         }
     }
 }
@@ -211,6 +225,21 @@ mod tests {
         pool.submit(|| (), |_| panic!("on purpose"));
         pool.submit(|| (), move |report| sender.send(report.result).expect("receiver"));
         assert_eq!(receiver.recv(), Ok(Ok(())));
+    }
+
+    #[test]
+    fn the_thread_that_became_idle_last_gets_the_next_job() {
+        let pool = SyncPool::spawn(4).expect("threads");
+        let threads = [(); 5].map(|()| {
+            while pool.shared.lock().idle.len() < 4 {
+                thread::yield_now();
+            }
+            let (sender, receiver) = mpsc::channel();
+            let done = move |report: JobReport<_>| sender.send(report.result).expect("receiver");
+            pool.submit(|| thread::current().id(), done);
+            receiver.recv().expect("a report")
+        });
+        assert_eq!(threads, [threads[0]; 5]);
     }
 
     #[test]
