@@ -20,6 +20,8 @@ use crate::snapshots::{self, NewSnapshot};
 const SNAPSHOT_INTERVAL_SIZE: u64 = 4 << 20;
 /// … or after this many times the size of the last snapshot, if that is more.
 const SNAPSHOT_COST_FACTOR: u64 = 32;
+/// The interval for further snapshots before the next tick. Each one creates and deletes a file.
+const BUSY_SNAPSHOT_INTERVAL_SIZE: u64 = 16 << 20;
 /// About how large a snapshot is per producer, bytes.
 const SNAPSHOT_PRODUCER_SIZE: u64 = 160;
 
@@ -62,6 +64,7 @@ pub(crate) struct Maintenance {
     pub(crate) sync_waits: bool,
     appended_since_snapshot: u64,
     snapshot_wanted: bool,
+    snapshot_since_tick: bool,
     /// See [`Log::set_has_readers`].
     has_readers: bool,
     /// The last sync was done by the WAL.
@@ -92,6 +95,7 @@ impl Default for Maintenance {
             sync_waits: false,
             appended_since_snapshot: 0,
             snapshot_wanted: false,
+            snapshot_since_tick: false,
             has_readers: true,
             used_wal: false,
             segment_sync_wanted: false,
@@ -294,6 +298,7 @@ impl Log {
         }
         self.maintenance.short = false;
         self.maintenance.sync_waits = false;
+        self.maintenance.snapshot_since_tick = false;
         if self.segment_synced_end == self.end() {
             self.active.close_if_scarce();
         }
@@ -493,10 +498,16 @@ impl Log {
 
     fn next_snapshot(&mut self) -> Option<Work> {
         let maintenance = &self.maintenance;
-        let size = self.producers.len() as u64 * SNAPSHOT_PRODUCER_SIZE
-            + self.shared.transactions().encoded_size() as u64;
-        let cost = size * SNAPSHOT_COST_FACTOR;
-        let due = maintenance.appended_since_snapshot >= SNAPSHOT_INTERVAL_SIZE.max(cost);
+        let interval = match maintenance.snapshot_since_tick {
+            true => BUSY_SNAPSHOT_INTERVAL_SIZE,
+            false => SNAPSHOT_INTERVAL_SIZE,
+        };
+        let size = || {
+            self.producers.len() as u64 * SNAPSHOT_PRODUCER_SIZE
+                + self.shared.transactions().encoded_size() as u64
+        };
+        let appended = maintenance.appended_since_snapshot;
+        let due = appended >= interval && appended >= size() * SNAPSHOT_COST_FACTOR;
         if !(due || maintenance.snapshot_wanted)
             || maintenance.short
             || !maintenance.is_idle(WorkKind::Snapshot)
@@ -505,6 +516,7 @@ impl Log {
         }
         self.maintenance.appended_since_snapshot = 0;
         self.maintenance.snapshot_wanted = false;
+        self.maintenance.snapshot_since_tick = true;
         let new = self.encode_snapshot();
         Some(Work::Snapshot { snapshots: self.snapshots.clone(), new })
     }

@@ -440,6 +440,27 @@ fn nothing_is_prepared_for_a_log_whose_syncs_are_large() {
     assert_ne!(append(40, 1 << 10), 0, "small syncs are spared the file's growth");
 }
 
+#[test]
+fn snapshots_come_after_4_mib_once_in_a_tick_and_then_after_16_mib() {
+    let memory = MemoryStorage::new(1);
+    memory.create_dir(DIR.as_ref()).expect("created");
+    let storage: Arc<dyn Storage> = Arc::new(memory.clone());
+    let large = LogConfig { segment_size: (64 << 20).try_into().expect("not zero"), ..config() };
+    let mut log = Log::create(storage, DIR.as_ref(), large).expect("created");
+    let mut ends = Vec::new();
+    for end in 1..=28 {
+        log.append(&[BatchSpec::new(end - 1, 1).body(vec![7; 1 << 20]).batch()]).expect("appended");
+        sync(&mut log);
+        if end == 22 {
+            log.tick(1000);
+        }
+        run_background(&mut log);
+        let path = Path::new(DIR).join(format!("{end:020}.snapshot"));
+        ends.extend(memory.exists(&path).expect("listed").then_some(end));
+    }
+    assert_eq!(ends, [4, 20, 24]);
+}
+
 /// Recovery wipes only near the cut; what lies further behind is wiped when the log comes near.
 #[test]
 fn old_batches_far_behind_a_cut_never_continue_new_ones() {
