@@ -159,7 +159,10 @@ impl FrameReader {
                 }
                 let next = if self.arrival.is_some() { size } else { size.min(FREE_FRAME_SIZE) };
                 if self.buffer.capacity() < 4 + next {
-                    let reserved = reserve(&mut self.buffer, (next - have).max(READ_SIZE));
+                    // With space to spare, the last read shows that the socket has nothing more,
+                    // or brings the head of the next request.
+                    let more = (next - have + HEAD_SIZE).max(READ_SIZE);
+                    let reserved = reserve(&mut self.buffer, more);
                     reserved.map_err(|_| FrameError::NoMemory { size })?;
                 }
             }
@@ -378,7 +381,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_large_request_after_another_is_read_into_one_buffer() {
-        const SIZE: usize = FREE_FRAME_SIZE + 100;
+        const SIZE: usize = FREE_FRAME_SIZE + HEAD_SIZE;
         let budget = Arc::new(Budget::new(1 << 20));
         let (mut client, mut reader, _write) = request_in_part(SIZE, SIZE, &budget).await;
         let _first = reader.next().await.expect("read").expect("a frame");
@@ -389,7 +392,8 @@ mod tests {
         while reader.buffer.len() < SIZE {
             let _ = tokio::time::timeout(Duration::from_millis(1), reader.next()).await;
         }
-        assert_eq!(reader.buffer.capacity(), request.len(), "not moved for the last bytes");
+        let capacity = request.len() + HEAD_SIZE;
+        assert_eq!(reader.buffer.capacity(), capacity, "not moved for the last bytes");
         client.write_all(&request[SIZE..]).await.expect("write");
         assert_eq!(reader.next().await.expect("read").expect("a frame").body, request[4..]);
     }
