@@ -50,6 +50,7 @@ struct Connection {
     grants: Mutex<rights::Grants>,
     had_unhosted_batch: AtomicBool,
     misdirected_until: Mutex<Option<Instant>>,
+    produced_shard: Mutex<Option<usize>>,
 }
 
 impl Context {
@@ -69,6 +70,7 @@ impl Context {
             grants: Mutex::default(),
             had_unhosted_batch: AtomicBool::default(),
             misdirected_until: Mutex::default(),
+            produced_shard: Mutex::default(),
         });
         Context { connection, api: ApiKey(-1), rights: &[], metered_as: None }
     }
@@ -125,6 +127,11 @@ impl Context {
     /// Until when this client is known to have outdated leaders.
     pub(crate) fn misdirected_until(&self) -> MutexGuard<'_, Option<Instant>> {
         self.connection.misdirected_until.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The shard of the last produce request, if that had small batches for only one.
+    pub(crate) fn produced_shard(&self) -> MutexGuard<'_, Option<usize>> {
+        self.connection.produced_shard.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Ends this client's connection.

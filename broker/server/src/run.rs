@@ -37,7 +37,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::{mpsc, watch};
 
 use crate::broker::{Broker, BrokerParts};
-use crate::clients::{ConnectionSlots, accept_loop};
+use crate::clients::{ConnectionSlots, ConnectionThreads, ThreadUsage, accept_loop};
 use crate::handles::controller::ControllerHandle;
 use crate::handles::image::ImagePublisher;
 use crate::handles::shard::ShardHandle;
@@ -252,6 +252,7 @@ fn serve_peers(
 struct Server {
     broker: Arc<Broker>,
     shards: Vec<ShardThread>,
+    usage: Arc<[ThreadUsage]>,
     storage: Storage,
     http: HttpServer,
     health: Health,
@@ -301,32 +302,39 @@ impl Server {
         let mut control_parts = Some(ControlParts { group, config: metadata, queues });
         let mut leftovers = leftovers(&storage)?;
         let mut shards = Vec::with_capacity(config.shards);
+        let usage: Arc<[_]> = (0..config.shards).map(|_| ThreadUsage::default()).collect();
         for (index, (inbox, carried_out)) in inboxes.into_iter().zip(carried_out).enumerate() {
             let is_of_shard = |key: &mut PartitionKey| shard_of(*key, config.shards) == index;
             let leftovers: Vec<_> = leftovers.extract_if(.., is_of_shard).collect();
             let (broker, image, storage) = (broker.clone(), image.clone(), storage.clone());
             let (control, peers) = (control_parts.take(), peers.clone());
-            let shard = ShardThread::start(index, broker.clone(), storage.clone(), move || {
-                let (links, contacts) = (peers.shard_links(index), peers.contacts());
-                EventLoopParts {
-                    index,
-                    broker,
-                    storage,
-                    leftovers,
-                    inbox,
-                    image,
-                    carried_out,
-                    links,
-                    contacts,
-                    control,
-                }
-            });
+            let shard = ShardThread::start(
+                index,
+                broker.clone(),
+                storage.clone(),
+                usage.clone(),
+                move || {
+                    let (links, contacts) = (peers.shard_links(index), peers.contacts());
+                    EventLoopParts {
+                        index,
+                        broker,
+                        storage,
+                        leftovers,
+                        inbox,
+                        image,
+                        carried_out,
+                        links,
+                        contacts,
+                        control,
+                    }
+                },
+            );
             shards.push(shard.map_err(ServeError::Thread)?);
         }
         let lags = serve_peers(&broker, &peers, &shards, control, links);
         metrics.set_source(Arc::new(Observer::new(broker.clone(), lags)));
         let peer_address = listeners.peer_address;
-        Ok(Server { broker, shards, storage, http, health, peers, peer_address })
+        Ok(Server { broker, shards, usage, storage, http, health, peers, peer_address })
     }
 
     /// Waits until this start is registered and all its partitions are in service.
@@ -390,10 +398,11 @@ impl Server {
         let slots = ConnectionSlots::new(total, from_address);
         slots.set_address_limits(self.broker.address_limits());
         spawn(follow_limits(self.broker.clone(), slots.clone()));
+        let queues = self.shards.iter().map(ShardThread::connections).collect();
+        let threads = ConnectionThreads { queues, usage: self.usage.clone() };
         for bound in kafka {
             let (listener, broker) = (bound.listener.clone(), self.broker.clone());
-            let shards = self.shards.iter().map(ShardThread::connections).collect();
-            spawn(accept_loop(bound.socket()?, listener, slots.clone(), shards, broker));
+            spawn(accept_loop(bound.socket()?, listener, slots.clone(), threads.clone(), broker));
         }
         Ok(slots)
     }

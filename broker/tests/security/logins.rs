@@ -14,10 +14,10 @@ use crate::support::broker::Broker;
 use crate::support::cli;
 use crate::support::wire::{Connection, new_topic_request, text};
 
-const SASL: &str = "SASL_PLAINTEXT";
+pub(super) const SASL: &str = "SASL_PLAINTEXT";
 
 /// With the super user `admin` and the user `bob`.
-fn start(site: &Site, settings: &str) -> Broker {
+pub(super) fn start(site: &Site, settings: &str) -> Broker {
     site.run("for it in admin bob; do synod user create $it --data-dir data < password; done");
     let listeners = format!("listeners={SASL}://127.0.0.1:0,SASL_SSL://127.0.0.1:0");
     site.start(&format!("{listeners} acl.enabled=true super.users=User:admin {settings}"))
@@ -27,7 +27,11 @@ fn handshake(connection: &mut Connection) -> i16 {
     connection.call(1, &SaslHandshakeRequest::default().with_mechanism(text("PLAIN"))).error_code
 }
 
-fn log_in(connection: &mut Connection, user: &str, password: &str) -> SaslAuthenticateResponse {
+pub(super) fn log_in(
+    connection: &mut Connection,
+    user: &str,
+    password: &str,
+) -> SaslAuthenticateResponse {
     assert_eq!(handshake(connection), 0);
     let token = format!("\0{user}\0{password}");
     connection.call(2, &SaslAuthenticateRequest::default().with_auth_bytes(token.into()))

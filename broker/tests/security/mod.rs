@@ -7,6 +7,8 @@ mod cli;
 mod client_certificates;
 mod logins;
 mod manual;
+#[cfg(debug_assertions)]
+mod moves;
 mod peers;
 mod ports;
 mod quotas;

@@ -28,6 +28,7 @@ use crate::clock::unix_time_ms;
 use crate::context::Rights;
 use crate::fetch_sessions::TopicKey;
 use crate::handles::response::answer;
+use crate::limits::WAL_APPEND_MAX_SIZE;
 use crate::memory::request_budget::BudgetShare;
 use fenced::Claims;
 use rejected::note_rejection;
@@ -114,6 +115,7 @@ pub(super) async fn start(
     let id = transactional_id.as_ref();
     check_transactions(&call, id, &mut dispatches, &mut response).await;
     dispatches.retain(|_, dispatch| !dispatch.items.is_empty());
+    *call.context.produced_shard() = only_shard(&dispatches);
     let Some(acks) = acks else {
         return Ok(std::future::ready(call.answer::<ProduceRequest>(response)).boxed_local());
     };
@@ -152,6 +154,13 @@ pub(super) async fn start(
         call.answer::<ProduceRequest>(response)
     }
     .boxed_local())
+}
+
+/// The shard that gets all batches, if they are small. Large ones are worth two threads.
+fn only_shard(dispatches: &BTreeMap<usize, Dispatch>) -> Option<usize> {
+    let (shard, dispatch) = dispatches.first_key_value().filter(|_| dispatches.len() == 1)?;
+    let is_small = |item: &AppendItem| item.batch.size() <= WAL_APPEND_MAX_SIZE as usize;
+    dispatch.items.iter().all(is_small).then_some(*shard)
 }
 
 /// Checks every batch. Refusals are in the response already; what passed waits in the dispatches.

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use synod_log::descriptors::may_keep_connection;
 use tokio::net::TcpListener;
-use tokio::sync::mpsc;
 
+use super::threads::{ConnectionThreads, Incoming};
 use crate::broker::Broker;
 use crate::net::plain;
 use crate::security::Listener;
@@ -22,6 +22,9 @@ pub(crate) struct Accepted {
     pub(crate) peer: SocketAddr,
     pub(crate) listener: Arc<Listener>,
     pub(crate) slot: ConnectionSlot,
+    pub(crate) threads: ConnectionThreads,
+    /// The shard that it goes to.
+    pub(crate) home: usize,
 }
 
 /// Counts connections, in all and by address, and bounds both.
@@ -99,7 +102,7 @@ pub(crate) async fn accept_loop(
     port: TcpListener,
     listener: Arc<Listener>,
     slots: ConnectionSlots,
-    shards: Vec<mpsc::Sender<Accepted>>,
+    threads: ConnectionThreads,
     broker: Arc<Broker>,
 ) {
     let (metrics, mut stopping) = (broker.metrics(), broker.stopping());
@@ -121,12 +124,9 @@ pub(crate) async fn accept_loop(
                     continue;
                 };
                 let Ok(socket) = prepare(socket) else { continue };
-                let shard = &shards[turn % shards.len()];
-                if shard
-                    .send(Accepted { socket, peer, listener: listener.clone(), slot })
-                    .await
-                    .is_err()
-                {
+                let (home, listener) = (turn % threads.queues.len(), listener.clone());
+                let new = Accepted { socket, peer, listener, slot, threads: threads.clone(), home };
+                if threads.queues[home].send(Incoming::Accepted(new)).await.is_err() {
                     return;
                 }
             }

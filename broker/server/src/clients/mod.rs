@@ -5,6 +5,10 @@ mod error;
 mod listener;
 mod login;
 pub(crate) mod order;
+mod placement;
+mod threads;
 
 pub(crate) use connection::serve;
-pub(crate) use listener::{Accepted, ConnectionSlots, accept_loop};
+pub(crate) use listener::{ConnectionSlots, accept_loop};
+pub(crate) use placement::ThreadUsage;
+pub(crate) use threads::{ConnectionThreads, Incoming};

@@ -99,6 +99,12 @@ impl Metrics {
             "Client connections accepted.",
             ours.accepted.value(),
         );
+        out.single(
+            "synod_connection_moves_total",
+            Kind::Counter,
+            "Moves of producers' connections to the thread of their partitions' shard, and back.",
+            ours.moved.value(),
+        );
         out.family(
             "synod_connections_closed_total",
             Kind::Counter,

@@ -77,6 +77,8 @@ pub struct ConnectionMetrics {
     pub open: Gauge,
     /// Connections accepted since the start.
     pub accepted: Counter,
+    /// Moves of connections between the threads of shards.
+    pub moved: Counter,
     /// Connections closed at once because a limit was reached.
     pub refused: Counter,
     /// Connections closed because they were idle too long.

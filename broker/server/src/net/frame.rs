@@ -119,6 +119,17 @@ impl FrameReader {
         }
     }
 
+    /// The socket, and what was read from it beyond the last request.
+    pub(crate) fn into_parts(self) -> (ReadHalf, BytesMut) {
+        (self.socket, self.buffer)
+    }
+
+    /// Makes a new reader begin with what [an earlier one](FrameReader::into_parts) had read.
+    pub(crate) fn resume(&mut self, buffer: BytesMut) {
+        (self.within_frame, self.buffer) = (!buffer.is_empty(), buffer);
+        self.renew_deadline();
+    }
+
     /// Lets requests be so large from now on.
     pub(crate) fn set_frame_limit(&mut self, limit: usize) {
         self.frame_limit = limit;

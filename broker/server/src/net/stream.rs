@@ -80,6 +80,16 @@ impl Stream {
         }
     }
 
+    /// The reverse of [`Stream::into_split`].
+    pub(crate) fn reunite(read: ReadHalf, write: WriteHalf) -> Stream {
+        const SAME: &str = "both halves are of one stream";
+        Stream(match (read, write) {
+            (Left(read), Left(write)) => Left(read.reunite(write).expect(SAME)),
+            (Right(read), Right(write)) => Right(read.unsplit(write)),
+            _ => unreachable!("{SAME}"),
+        })
+    }
+
     pub(crate) fn detach(self) -> io::Result<Detached> {
         let (tcp, tls) = match self.0 {
             Left(tcp) => (tcp, None),

@@ -14,7 +14,7 @@ use tokio_util::task::TaskTracker;
 
 use super::event_loop::{EventLoop, EventLoopParts};
 use crate::broker::Broker;
-use crate::clients::{self, Accepted};
+use crate::clients::{self, Incoming, ThreadUsage};
 use crate::limits::{LONG_TURN, SHARD_BLOCKING_THREADS};
 use crate::peers::Introduced;
 use crate::run::storage::Storage;
@@ -34,7 +34,7 @@ const INTRODUCED_QUEUE: usize = 128;
 /// A running shard.
 #[derive(Debug)]
 pub(in crate::run) struct ShardThread {
-    connections: mpsc::Sender<Accepted>,
+    connections: mpsc::Sender<Incoming>,
     peers: mpsc::Sender<Introduced>,
     tracker: TaskTracker,
     thread: JoinHandle<()>,
@@ -49,6 +49,7 @@ impl ShardThread {
         index: usize,
         broker: Arc<Broker>,
         storage: Storage,
+        usage: Arc<[ThreadUsage]>,
         parts: impl FnOnce() -> EventLoopParts + Send + 'static,
     ) -> io::Result<ShardThread> {
         let (connections, accepted) = mpsc::channel(ACCEPTED_QUEUE);
@@ -61,10 +62,11 @@ impl ShardThread {
             std::thread::Builder::new().name(format!("shard-{index}")).spawn(move || {
                 let Ok(runtime) = given.recv() else { return };
                 let (local, id) = (LocalSet::new(), broker.id());
-                local.spawn_local(read_peers(introduced, broker.clone()));
-                local.spawn_local(serve_connections(accepted, broker.clone(), serving));
+                let timer = TaskTimer { broker: broker.clone(), usage, index };
+                local.spawn_local(read_peers(introduced, timer.clone()));
+                local.spawn_local(serve_connections(accepted, timer.clone(), serving));
                 let shard = async move { EventLoop::new(parts()).run().await };
-                let shard = local.spawn_local(timed(broker.clone(), shard));
+                let shard = local.spawn_local(timer.run(shard));
                 match runtime.block_on(local.run_until(shard)) {
                     Ok(Ok(())) => {}
                     Ok(Err(PartitionError::Refused(it))) if it == AdminError::released(id) => {
@@ -82,7 +84,7 @@ impl ShardThread {
     }
 
     /// Where new connections for this shard go.
-    pub(in crate::run) fn connections(&self) -> mpsc::Sender<Accepted> {
+    pub(in crate::run) fn connections(&self) -> mpsc::Sender<Incoming> {
         self.connections.clone()
     }
 
@@ -107,41 +109,52 @@ impl ShardThread {
 }
 
 async fn serve_connections(
-    mut accepted: mpsc::Receiver<Accepted>,
-    broker: Arc<Broker>,
+    mut accepted: mpsc::Receiver<Incoming>,
+    timer: TaskTimer,
     tracker: TaskTracker,
 ) {
     let mut arrived = Vec::new();
     while accepted.recv_many(&mut arrived, ACCEPTED_TURN).await > 0 {
         for accepted in arrived.drain(..) {
-            let serve = Box::pin(clients::serve(accepted, broker.clone()));
-            tracker.spawn_local(timed(broker.clone(), serve));
+            let serve = Box::pin(clients::serve(accepted, timer.broker.clone()));
+            tracker.spawn_local(timer.clone().run(serve));
         }
         tokio::task::yield_now().await;
     }
 }
 
 /// Reads what other brokers send, beside the shard that most of it is for.
-async fn read_peers(mut introduced: mpsc::Receiver<Introduced>, broker: Arc<Broker>) {
+async fn read_peers(mut introduced: mpsc::Receiver<Introduced>, timer: TaskTimer) {
     while let Some(introduced) = introduced.recv().await {
-        let reader = introduced.read_for(broker.shards().to_vec());
-        tokio::task::spawn_local(timed(broker.clone(), reader));
+        let reader = introduced.read_for(timer.broker.shards().to_vec());
+        tokio::task::spawn_local(timer.clone().run(reader));
     }
 }
 
-/// Runs a task of a shard's thread and notes its long turns: all others wait meanwhile.
-async fn timed<T>(broker: Arc<Broker>, task: impl Future<Output = T>) -> T {
-    let mut task = pin!(task);
-    poll_fn(|cx| {
-        let began = Instant::now();
-        let polled = task.as_mut().poll(cx);
-        let took = began.elapsed();
-        if took >= LONG_TURN {
-            broker.metrics().long_turns.record(took);
-        }
-        polled
-    })
-    .await
+/// Measures the tasks of one shard's thread.
+#[derive(Clone)]
+struct TaskTimer {
+    broker: Arc<Broker>,
+    usage: Arc<[ThreadUsage]>,
+    index: usize,
+}
+
+impl TaskTimer {
+    /// Runs a task, and notes its time and its long turns: all others wait meanwhile.
+    async fn run<T>(self, task: impl Future<Output = T>) -> T {
+        let mut task = pin!(task);
+        poll_fn(|cx| {
+            let began = Instant::now();
+            let polled = task.as_mut().poll(cx);
+            let took = began.elapsed();
+            self.usage[self.index].add_busy(took);
+            if took >= LONG_TURN {
+                self.broker.metrics().long_turns.record(took);
+            }
+            polled
+        })
+        .await
+    }
 }
 
 /// Ends the process at once. A failed write or sync, or a bug in a shard, leaves unknown what is
