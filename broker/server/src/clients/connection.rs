@@ -2,27 +2,19 @@
 
 use std::io;
 use std::pin::pin;
-use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use futures_util::future::{FutureExt, LocalBoxFuture};
 use futures_util::stream::{FuturesOrdered, StreamExt};
-use synod_node::security::{Entity, QuotaKey};
-use synod_wire::security::Protocol;
 use synod_wire::{ApiKey, LENGTH_SIZE};
 use tokio::net::TcpStream;
-use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::error::ConnectionError;
-use super::listener::Accepted;
 use super::login::{Login, Session, note_login};
 use super::order::RequestOrder;
-use super::placement::{Placement, Thresholds};
-use super::threads::{ConnectionThreads, Incoming};
+use super::placement::Placement;
 use crate::api::{self, Answer, ApiError};
-use crate::broker::Broker;
 use crate::context::Context;
 use crate::limits::{LOGIN_FRAME_SIZE, PIPELINE_DEPTH, WRITE_BATCH_SIZE};
 use crate::net::{
@@ -34,12 +26,12 @@ use crate::security::{Failure, Listener};
 type Pipeline = FuturesOrdered<LocalBoxFuture<'static, Result<Answer, ApiError>>>;
 
 /// How a connection's time on one thread ended: by a move, or else for good.
-type Served = Result<Option<Box<Moving>>, ConnectionError>;
+pub(super) type Served = Result<Option<Box<Moving>>, ConnectionError>;
 
 /// A connection between two threads. None of its requests is in flight.
 #[derive(Debug)]
-struct Moving {
-    to: usize,
+pub(super) struct Moving {
+    pub(super) to: usize,
     stream: Detached,
     /// What was read beyond the last request.
     unparsed: BytesMut,
@@ -47,95 +39,7 @@ struct Moving {
     placement: Placement,
 }
 
-/// A connection for a thread that is not its home.
-#[derive(Debug)]
-pub(crate) struct Guest {
-    moving: Box<Moving>,
-    context: Context,
-    listener: Arc<Listener>,
-    reply: oneshot::Sender<Served>,
-}
-
-/// Longest that a new connection waits for its address's quota; then it is closed.
-const CONNECTION_WAIT: Duration = Duration::from_secs(1);
-
-/// Serves one connection until the client closes it, breaks the protocol, or the broker stops.
-pub(crate) async fn serve(incoming: Incoming, broker: Arc<Broker>) {
-    match incoming {
-        Incoming::Accepted(accepted) => serve_at_home(accepted, broker).await,
-        Incoming::Guest(guest) => {
-            let Guest { moving, context, listener, reply } = *guest;
-            let served = async { Connection::attach(moving, &context, &listener)?.run().await };
-            // Its home may be gone if the broker stops.
-            let _ = reply.send(served.await);
-        }
-    }
-}
-
-/// This task lives as long as the connection, also while that runs on another thread.
-async fn serve_at_home(accepted: Accepted, broker: Arc<Broker>) {
-    let Accepted { socket, peer, listener, slot: _slot, threads, home } = accepted;
-    let _counted = broker.metrics().connection_opened();
-    let Ok(local) = socket.local_addr() else { return };
-    let context = Context::new(broker.clone(), Some(listener.clone()), local, peer);
-    let _listed = broker.open_connections().register(context.entry().clone());
-    let served = async {
-        wait_for_quota(&context).await?;
-        let placement = Placement::new(Thresholds::IN_FORCE, threads.usage.clone(), home);
-        let socket = TcpStream::from_std(socket)?;
-        let open = Box::pin(Connection::open(socket, &context, &listener, placement));
-        let mut connection = match listener.config.protocol {
-            Protocol::Plaintext => open.await?,
-            _ => broker.unauthenticated().meet(peer.ip(), open).await??,
-        };
-        while let Some(moving) = connection.run().await? {
-            let Some(back) = visit(&threads, moving, &context, &listener).await? else { break };
-            connection = Connection::attach(back, &context, &listener)?;
-        }
-        Ok::<(), ConnectionError>(())
-    };
-    match served.await {
-        Ok(()) => tracing::debug!(%peer, "client connection closed"),
-        Err(error) => error.report(&context),
-    }
-    api::share::close_sessions(&context).await;
-}
-
-/// Has another thread serve the connection, until it ends or returns.
-async fn visit(
-    threads: &ConnectionThreads,
-    moving: Box<Moving>,
-    context: &Context,
-    listener: &Arc<Listener>,
-) -> Served {
-    let (queue, (reply, served)) = (&threads.queues[moving.to], oneshot::channel());
-    let guest = Guest { moving, context: context.clone(), listener: listener.clone(), reply };
-    // If that thread has ended, the broker is stopping.
-    let _ = queue.send(Incoming::Guest(Box::new(guest))).await;
-    served.await.unwrap_or(Ok(None))
-}
-
-async fn wait_for_quota(context: &Context) -> Result<(), ConnectionError> {
-    let broker = context.broker();
-    let of_address = context.image().security().quotas.of_address(context.peer().ip());
-    let of_all = broker.connection_rate().map(|quota| (quota, Entity::default()));
-    let take = |count| {
-        let take = |quota| broker.throttles().take(QuotaKey::ConnectionCreationRate, quota, count);
-        of_address.iter().chain(&of_all).map(take).max().unwrap_or_default()
-    };
-    let wait = take(1.0);
-    let is_refused = wait > CONNECTION_WAIT;
-    if is_refused {
-        take(-1.0);
-    }
-    if !wait.is_zero() {
-        broker.metrics().security.throttled.add(1);
-        tokio::time::sleep(wait.min(CONNECTION_WAIT)).await;
-    }
-    if is_refused { Err(ConnectionError::OverQuota) } else { Ok(()) }
-}
-
-struct Connection<'a> {
+pub(super) struct Connection<'a> {
     context: &'a Context,
     listener: &'a Listener,
     reader: FrameReader,
@@ -154,7 +58,7 @@ struct Connection<'a> {
 
 impl<'a> Connection<'a> {
     /// Finds out who the client is, as its listener's protocol says.
-    async fn open(
+    pub(super) async fn open(
         socket: TcpStream,
         context: &'a Context,
         listener: &'a Listener,
@@ -212,7 +116,7 @@ impl<'a> Connection<'a> {
         Ok(Box::new(Moving { to, stream, unparsed, session, placement }))
     }
 
-    fn attach(
+    pub(super) fn attach(
         moving: Box<Moving>,
         context: &'a Context,
         listener: &'a Listener,
@@ -241,7 +145,7 @@ impl<'a> Connection<'a> {
         Ok(())
     }
 
-    async fn run(mut self) -> Served {
+    pub(super) async fn run(mut self) -> Served {
         let mut stopping = self.context.broker().stopping();
         let mut stopped = pin!(stopping.wait_for(|stopping| *stopping).map(drop));
         // Why nothing more is read. The requests before it are answered first.

@@ -10,7 +10,7 @@ use std::time::Duration;
 use synod_log::descriptors::may_keep_connection;
 use tokio::net::TcpListener;
 
-use super::threads::{ConnectionThreads, Incoming};
+use super::serving::{ConnectionThreads, Incoming};
 use crate::broker::Broker;
 use crate::net::plain;
 use crate::security::Listener;

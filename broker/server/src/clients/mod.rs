@@ -6,9 +6,8 @@ mod listener;
 mod login;
 pub(crate) mod order;
 mod placement;
-mod threads;
+mod serving;
 
-pub(crate) use connection::serve;
 pub(crate) use listener::{ConnectionSlots, accept_loop};
 pub(crate) use placement::ThreadUsage;
-pub(crate) use threads::{ConnectionThreads, Incoming};
+pub(crate) use serving::{ConnectionThreads, Incoming, serve};
