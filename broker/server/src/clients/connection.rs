@@ -25,9 +25,6 @@ use crate::security::{Failure, Listener};
 /// Answers that are not ready yet, in the order in which they must leave.
 type Pipeline = FuturesOrdered<LocalBoxFuture<'static, Result<Answer, ApiError>>>;
 
-/// How a connection's time on one thread ended: by a move, or else for good.
-pub(super) type Served = Result<Option<Box<Moving>>, ConnectionError>;
-
 /// A connection between two threads. None of its requests is in flight.
 #[derive(Debug)]
 pub(super) struct Moving {
@@ -108,7 +105,7 @@ impl<'a> Connection<'a> {
         }
     }
 
-    fn detach(self, to: usize) -> io::Result<Box<Moving>> {
+    pub(super) fn detach(self, to: usize) -> io::Result<Box<Moving>> {
         let Connection { context, reader, writer, session, placement, .. } = self;
         context.broker().metrics().connections.moved.add(1);
         let (read, unparsed) = reader.into_parts();
@@ -145,14 +142,15 @@ impl<'a> Connection<'a> {
         Ok(())
     }
 
-    pub(super) async fn run(mut self) -> Served {
+    /// Serves requests until the connection ends, or is ready to move to the returned shard.
+    pub(super) async fn run(&mut self) -> Result<Option<usize>, ConnectionError> {
         let mut stopping = self.context.broker().stopping();
         let mut stopped = pin!(stopping.wait_for(|stopping| *stopping).map(drop));
         // Why nothing more is read. The requests before it are answered first.
         let mut end = None;
         while end.is_none() || !self.pipeline.is_empty() {
-            if let Some(to) = self.destination.filter(|_| self.pipeline.is_empty()) {
-                return Ok(Some(self.detach(to)?));
+            if self.destination.is_some() && self.pipeline.is_empty() {
+                return Ok(self.destination);
             }
             // What holds memory that others may need is read to its end.
             let muted = self.context.muted_until().filter(|_| !self.reader.holds_budget());

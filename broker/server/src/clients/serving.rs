@@ -8,7 +8,7 @@ use synod_wire::security::Protocol;
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
 
-use super::connection::{Connection, Moving, Served};
+use super::connection::{Connection, Moving};
 use super::error::ConnectionError;
 use super::listener::Accepted;
 use super::placement::{Placement, ThreadUsage, Thresholds};
@@ -16,6 +16,9 @@ use crate::api;
 use crate::broker::Broker;
 use crate::context::Context;
 use crate::security::Listener;
+
+/// How a connection's time on another thread ended: by a move, or else for good.
+type Served = Result<Option<Box<Moving>>, ConnectionError>;
 
 /// A connection on its way to the thread that is to serve it.
 #[derive(Debug)]
@@ -49,7 +52,11 @@ pub(crate) async fn serve(incoming: Incoming, broker: Arc<Broker>) {
         Incoming::Accepted(accepted) => serve_at_home(accepted, broker).await,
         Incoming::Guest(guest) => {
             let Guest { moving, context, listener, reply } = *guest;
-            let served = async { Connection::attach(moving, &context, &listener)?.run().await };
+            let served = async {
+                let mut connection = Connection::attach(moving, &context, &listener)?;
+                let to = connection.run().await?;
+                Ok(to.map(|to| connection.detach(to)).transpose()?)
+            };
             // Its home may be gone if the broker stops.
             let _ = reply.send(served.await);
         }
@@ -72,7 +79,8 @@ async fn serve_at_home(accepted: Accepted, broker: Arc<Broker>) {
             Protocol::Plaintext => open.await?,
             _ => broker.unauthenticated().meet(peer.ip(), open).await??,
         };
-        while let Some(moving) = connection.run().await? {
+        while let Some(to) = connection.run().await? {
+            let moving = connection.detach(to)?;
             let Some(back) = visit(&threads, moving, &context, &listener).await? else { break };
             connection = Connection::attach(back, &context, &listener)?;
         }
