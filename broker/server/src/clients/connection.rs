@@ -205,7 +205,8 @@ impl<'a> Connection<'a> {
             return Box::pin(self.renew(frame.body)).await;
         }
         let size = frame.body.len();
-        let answer = api::start(self.context, frame).await?;
+        // Boxed, or its 2.5 KB would be part of each idle connection.
+        let answer = Box::pin(api::start(self.context, frame)).await?;
         self.pipeline.push_back(answer.inspect(|_| drop(running)).boxed_local());
         self.produce_count = if api == ApiKey::PRODUCE { self.produce_count + 1 } else { 0 };
         // A move must not wait for a long poll, which may itself wait for a later request.
