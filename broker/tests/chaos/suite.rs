@@ -97,25 +97,21 @@ async fn run(broker_count: u32, salt: u64) {
     }
     let admin = cluster.admin().await;
     let deadline = Instant::now() + duration;
-    let changing = tokio::spawn(change_defaults(cluster.admin().await, broker_count));
-    while Instant::now() < deadline {
+    for mib in (1..=4).cycle().take_while(|_| Instant::now() < deadline) {
+        tokio::spawn(change_defaults(admin.clone(), broker_count, mib << 20));
         let fault = Fault::draw(broker_count, &mut random);
         harm(&mut cluster, admin.cluster(), fault, &mut random, longest(duration)).await;
         sleep(Duration::from_millis(random.below(3000))).await;
     }
     heal(&mut cluster).await;
-    changing.abort();
     cluster.judge(workload).await;
 }
 
-/// Gives the topics of one broker after the other a new segment size, whatever state it is in.
-async fn change_defaults(admin: Admin, broker_count: u32) {
-    for (turn, broker) in (1..=broker_count as i32).cycle().enumerate() {
-        let size = (1 + turn % 4) << 20;
-        let change = [ConfigChange::Set("log.segment.bytes".into(), size.to_string())];
-        let broker = ConfigResource::Broker(broker);
+/// Gives the topics of each broker in turn a new segment size, whatever state it is in.
+async fn change_defaults(admin: Admin, broker_count: u32, size: u64) {
+    let change = [ConfigChange::Set("log.segment.bytes".into(), size.to_string())];
+    for broker in (1..=broker_count as i32).map(ConfigResource::Broker) {
         let _ = timeout(LOOK_TIMEOUT, admin.alter_config(&broker, &change, false)).await;
-        sleep(LOOK_TIMEOUT).await;
     }
 }
 
