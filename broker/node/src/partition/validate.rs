@@ -1,5 +1,6 @@
 //! What a producer's batch must be before it may enter a log.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -233,11 +234,14 @@ fn check_counts(batch: &Batch) -> Result<(), Refusal> {
     Ok(())
 }
 
-fn is_timely(timestamp: i64, config: &TopicConfig, now: i64) -> bool {
+/// The timestamps that a producer may set now. Negative ones mean that it has set none.
+fn allowed_timestamps(config: &TopicConfig, now: i64) -> RangeInclusive<i64> {
+    if config.timestamp_type == TimestampType::LogAppendTime {
+        return i64::MIN..=i64::MAX;
+    }
     let ms = |age: Duration| i64::try_from(age.as_millis()).unwrap_or(i64::MAX);
     let earliest = now.saturating_sub(ms(config.timestamp_before_max));
-    let latest = now.saturating_add(ms(config.timestamp_after_max));
-    timestamp < 0 || (earliest..=latest).contains(&timestamp)
+    earliest..=now.saturating_add(ms(config.timestamp_after_max))
 }
 
 /// Looks at each record: its form, its key where the topic is compacted, its timestamp. Returns the
@@ -248,7 +252,7 @@ fn check_records(
     (topic, partition): (&str, i32),
     now: i64,
 ) -> Result<i64, Refusal> {
-    let own_time = config.timestamp_type == TimestampType::CreateTime;
+    let allowed = allowed_timestamps(config, now);
     let mut max_timestamp = i64::MIN;
     let mut keyless = Vec::new();
     let mut untimely = Vec::new();
@@ -262,8 +266,8 @@ fn check_records(
                 format!("a record of the compacted topic partition {place_name} needs a key");
             keyless.push((place, message));
         }
-        if own_time && !is_timely(record.timestamp, config, now) && untimely.len() < NAMED_RECORDS {
-            let time = record.timestamp;
+        let time = record.timestamp;
+        if !allowed.contains(&time) && time >= 0 && untimely.len() < NAMED_RECORDS {
             untimely
                 .push((place, format!("timestamp {time} is too far from the broker's time {now}")));
         }

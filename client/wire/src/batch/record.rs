@@ -103,7 +103,7 @@ impl RecordIter {
     }
 
     /// The next record, as [`Iterator::next`] would give it, without taking part in its memory.
-    #[inline]
+    #[inline(always)]
     pub fn next_ref(&mut self) -> Option<Result<RecordRef<'_>, BatchError>> {
         self.scan.next(&self.data, |key, _| std::str::from_utf8(key).map(drop))
     }
@@ -180,6 +180,7 @@ impl Scan {
     }
 
     /// Checks the next record of `data` and moves behind it. Tells `header` of each of its headers.
+    #[inline(always)]
     fn next<'a>(
         &mut self,
         data: &'a [u8],
@@ -205,6 +206,7 @@ impl Scan {
         }
     }
 
+    #[inline(always)]
     fn read<'a>(
         &mut self,
         data: &'a [u8],

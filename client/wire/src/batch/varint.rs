@@ -1,5 +1,7 @@
 //! Zigzag varints as records use them, over plain slices.
 
+use std::ops::RangeInclusive;
+
 /// Appends `value`.
 pub(super) fn put(out: &mut impl bytes::BufMut, value: i64) {
     let mut rest = zigzag(value);
@@ -23,45 +25,49 @@ pub(super) fn size(value: i64) -> usize {
 /// more processor time at 100 bytes a record.
 #[inline(always)]
 pub(super) fn take_i64(input: &mut &[u8]) -> Option<i64> {
+    take(input, 10, i64::MIN..=i64::MAX)
+}
+
+/// A 32-bit varint at the start of `input`; `None` if cut short, over five bytes, or out of range.
+#[inline(always)]
+pub(super) fn take_i32(input: &mut &[u8]) -> Option<i32> {
+    take(input, 5, i32::MIN.into()..=i32::MAX.into()).map(|value| value as i32)
+}
+
+#[inline(always)]
+fn take(input: &mut &[u8], max_size: usize, range: RangeInclusive<i64>) -> Option<i64> {
     // Most are of one byte or two.
     let (value, rest) = match *input {
         [byte @ 0..0x80, rest @ ..] => (u64::from(*byte), rest),
         [first, second @ 0..0x80, rest @ ..] => {
             (u64::from(first & 0x7f) | u64::from(*second) << 7, rest)
         }
-        _ => return take_long(input),
+        // Passing `input` itself would keep every caller's slice out of the registers.
+        bytes => {
+            let (value, size) = read_long(bytes)?;
+            (size <= max_size && range.contains(&unzigzag(value)))
+                .then(|| (value, &bytes[size..]))?
+        }
     };
     *input = rest;
     Some(unzigzag(value))
 }
 
+/// The value, still in zigzag form, and its size.
 #[cold]
-fn take_long(input: &mut &[u8]) -> Option<i64> {
+fn read_long(bytes: &[u8]) -> Option<(u64, usize)> {
     let mut value = 0u64;
-    for (index, &byte) in input.iter().take(10).enumerate() {
+    for (index, &byte) in bytes.iter().take(10).enumerate() {
         // The tenth byte has space for one bit only.
         if index == 9 && byte > 1 {
             return None;
         }
         value |= u64::from(byte & 0x7f) << (7 * index);
         if byte & 0x80 == 0 {
-            *input = &input[index + 1..];
-            return Some(unzigzag(value));
+            return Some((value, index + 1));
         }
     }
     None
-}
-
-/// A 32-bit varint at the start of `input`; `None` if cut short, over five bytes, or out of range.
-#[inline(always)]
-pub(super) fn take_i32(input: &mut &[u8]) -> Option<i32> {
-    let mut rest = *input;
-    let value = take_i64(&mut rest)?;
-    if input.len() - rest.len() > 5 {
-        return None;
-    }
-    *input = rest;
-    i32::try_from(value).ok()
 }
 
 fn zigzag(value: i64) -> u64 {
