@@ -10,6 +10,7 @@ use std::sync::Arc;
 use synod_etcd::messages::RangeResponse;
 
 use super::{AppendError, Partition};
+use crate::kafka_config::TopicConfig;
 use crate::planted::{PlantedBug, is_planted};
 
 /// A token of a lock, in one round of a partition.
@@ -62,8 +63,12 @@ pub fn token_of(client_id: &str) -> Option<i64> {
 }
 
 impl Partition {
-    pub(super) fn pass_fence(&self, claim: Option<&Claim>) -> Result<(), AppendError> {
-        if self.view.config().fence_lock.as_ref() != claim.map(|claim| &claim.fence.lock) {
+    pub(super) fn pass_fence(
+        &self,
+        claim: Option<&Claim>,
+        config: &TopicConfig,
+    ) -> Result<(), AppendError> {
+        if config.fence_lock.as_ref() != claim.map(|claim| &claim.fence.lock) {
             // The setting has changed since the batch arrived. The producer comes again.
             return Err(AppendError::NotReady);
         }

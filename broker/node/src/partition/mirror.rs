@@ -4,12 +4,17 @@ use synod_wire::mirror::MirrorState;
 
 use super::append::{Stored, Verdict};
 use super::{AppendError, AppendItem, Partition};
+use crate::kafka_config::TopicConfig;
 use crate::planted::{PlantedBug, is_planted};
 
 impl Partition {
     /// The verdict on a mirror's batch, or on a client's while the topic is a mirror.
-    pub(super) fn judge_mirrored(&self, item: &AppendItem) -> Option<Result<Verdict, AppendError>> {
-        let (state, end) = (self.view.config().mirror, self.log.end());
+    pub(super) fn judge_mirrored(
+        &self,
+        item: &AppendItem,
+        config: &TopicConfig,
+    ) -> Option<Result<Verdict, AppendError>> {
+        let (state, end) = (config.mirror, self.log.end());
         if let Some(round) = item.mirrored_in {
             let continues = self.view.leading_round() == Some(round)
                 && item.batch.base_offset() == end

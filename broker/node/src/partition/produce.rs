@@ -14,6 +14,7 @@ use super::payload::Written;
 use super::{
     Acks, AppendError, AppendItem, Appended, Effects, Partition, PartitionError, Produced, payload,
 };
+use crate::kafka_config::TopicConfig;
 use crate::limits::REPLICA_MESSAGE_SIZE;
 use crate::metadata::named;
 use crate::planted::{PlantedBug, is_planted};
@@ -78,8 +79,9 @@ impl Partition {
     ) -> Result<(), PartitionError> {
         let Produced { item, acks, slot } = produced;
         let (header, connection) = (*item.batch.header(), item.connection);
-        let outcome = match self.admit(&item, acks) {
-            Ok(Verdict::Append) => self.write_item(item, now_ms, written)?,
+        let config = self.view.config();
+        let outcome = match self.admit(&item, acks, &config) {
+            Ok(Verdict::Append) => self.write_item(item, &config, now_ms, written)?,
             Ok(Verdict::Repeated(stored)) => Ok(stored),
             Err(error) => Err(error),
         };
@@ -101,9 +103,14 @@ impl Partition {
     }
 
     /// Runs all checks that come before the append.
-    fn admit(&mut self, item: &AppendItem, acks: Acks) -> Result<Verdict, AppendError> {
+    fn admit(
+        &mut self,
+        item: &AppendItem,
+        acks: Acks,
+        config: &TopicConfig,
+    ) -> Result<Verdict, AppendError> {
         self.check_leads(acks)?;
-        if let Some(verdict) = self.judge_mirrored(item) {
+        if let Some(verdict) = self.judge_mirrored(item, config) {
             return verdict;
         }
         let header = item.batch.header();
@@ -114,7 +121,7 @@ impl Partition {
             return Ok(repeated);
         }
         if !header.is_control() {
-            self.pass_fence(item.claim.as_deref())?;
+            self.pass_fence(item.claim.as_deref(), config)?;
         }
         match header.is_transactional() {
             true => self.judge(&item.batch, item.verified),
@@ -125,10 +132,11 @@ impl Partition {
     fn write_item(
         &mut self,
         item: AppendItem,
+        config: &TopicConfig,
         now_ms: i64,
         written: &mut Written,
     ) -> Result<Result<Stored, AppendError>, PartitionError> {
-        if !self.admit_scheduled(item.batch.header()) {
+        if !self.admit_scheduled(item.batch.header(), config) {
             return Ok(Err(AppendError::TooManySchedules));
         }
         if !self.admit_producer(item.batch.header()) {

@@ -6,6 +6,7 @@ use serde::Serialize;
 use synod_log::batch::BatchHeader;
 
 use super::Partition;
+use crate::kafka_config::TopicConfig;
 use crate::memory::Charge;
 use crate::metadata::named;
 use crate::state_log::Now;
@@ -45,12 +46,11 @@ impl Partition {
     }
 
     /// Whether there is memory to schedule a batch's records. Markers always pass.
-    pub(super) fn admit_scheduled(&self, header: &BatchHeader) -> bool {
+    pub(super) fn admit_scheduled(&self, header: &BatchHeader, config: &TopicConfig) -> bool {
         let growth = u64::from(header.record_count().unsigned_abs()) * RECORD_SIZE;
         let admits = |Schedule { charge, .. }: &Schedule| {
             header.is_control() || charge.budget().admits(named(self.key), charge.size(), growth)
         };
-        self.view.config().schedule_target.is_none()
-            || self.view.schedule().as_deref().is_none_or(admits)
+        config.schedule_target.is_none() || self.view.schedule().as_deref().is_none_or(admits)
     }
 }

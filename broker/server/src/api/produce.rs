@@ -32,6 +32,7 @@ use crate::limits::WAL_APPEND_MAX_SIZE;
 use crate::memory::request_budget::BudgetShare;
 use fenced::Claims;
 use rejected::note_rejection;
+use synod_node::kafka_config::TopicConfig;
 use synod_node::metadata::is_internal;
 use synod_node::partition::validate::{Effort, Refusal, parse, validate};
 use synod_node::partition::{
@@ -180,7 +181,7 @@ async fn prepare(
             true => lookup.name(&TopicKey::Id(topic.topic_id)).map(Str::from),
             false => Ok(topic.name),
         };
-        let allowed = may_transact.and(name.as_ref().map_err(|code| *code));
+        let allowed = may_transact.and(name.as_deref().map_err(|code| *code));
         let allowed = allowed.and_then(|name| call.context.check(Topic, name).map(|()| name));
         let count = topic.partition_data.len();
         let mut partitions = Vec::with_capacity(count);
@@ -228,7 +229,7 @@ async fn check(
     call: &Call,
     lookup: &Lookup<'_>,
     claims: &mut Claims,
-    topic: &Str,
+    topic: &str,
     partition: PartitionProduceData,
 ) -> Result<(Arc<PartitionView>, AppendItem), (Refusal, i64)> {
     let view = lookup.hosted(topic, partition.index).map_err(|code| (code.into(), -1))?;
@@ -240,7 +241,8 @@ async fn check(
         view.note_missed_rejections();
     }
     view.metrics().produce_requests.add(1);
-    let checked = look_at(partition, &view, topic, call.header.api_version).await;
+    let config = Arc::clone(&view.config());
+    let checked = look_at(partition, &config, topic, call.header.api_version).await;
     let (batch, log_append_time) = checked.map_err(|refusal| {
         let tells = refusal.tells_start;
         (refusal, if tells { wire_offset(view.log().start()) } else { -1 })
@@ -249,7 +251,7 @@ async fn check(
         let message = Some("the producer id is reserved for scheduled delivery".to_owned());
         return Err((Refusal { message, ..ErrorCode::INVALID_RECORD.into() }, -1));
     }
-    let claim = claims.make(call, &view).await.map_err(|refusal| (refusal, -1))?;
+    let claim = claims.make(call, &view, &config).await.map_err(|refusal| (refusal, -1))?;
     let (key, connection) = (view.key(), call.context.number());
     let item = AppendItem { log_append_time, claim, connection, ..AppendItem::new(key, batch) };
     Ok((view, item))
@@ -258,19 +260,18 @@ async fn check(
 /// Validates a partition's batch, on a thread where nobody waits if that takes long.
 async fn look_at(
     partition: PartitionProduceData,
-    view: &PartitionView,
-    topic: &Str,
+    config: &Arc<TopicConfig>,
+    topic: &str,
     version: i16,
 ) -> Result<(Batch, bool), Refusal> {
     let index = partition.index;
     let mut received = parse(partition.records.unwrap_or_default())?;
     let now = unix_time_ms();
-    let brief =
-        validate(&mut received, &view.config(), version, (topic, index), Effort::Brief, now)?;
+    let brief = validate(&mut received, config, version, (topic, index), Effort::Brief, now)?;
     if let Some(valid) = brief {
         return Ok(valid);
     }
-    let (config, topic) = (Arc::clone(&view.config()), topic.clone());
+    let (config, topic) = (config.clone(), topic.to_owned());
     let work =
         move || validate(&mut received, &config, version, (&topic, index), Effort::Full, now);
     let full = tokio::task::spawn_blocking(work).await.unwrap_or(Ok(None))?;

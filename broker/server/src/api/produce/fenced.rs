@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use synod_etcd::messages::RangeResponse;
+use synod_node::kafka_config::TopicConfig;
 use synod_node::kv::lock;
 use synod_node::partition::PartitionView;
 use synod_node::partition::fence::{Claim, Fence, token_of};
@@ -26,8 +27,9 @@ impl Claims {
         &mut self,
         call: &Call,
         view: &PartitionView,
+        config: &TopicConfig,
     ) -> Result<Option<Box<Claim>>, Refusal> {
-        let Some(lock) = view.config().fence_lock.clone() else { return Ok(None) };
+        let Some(lock) = config.fence_lock.clone() else { return Ok(None) };
         let refuse = |code: ErrorCode, text| Refusal { message: Some(text), ..code.into() };
         let token = call.header.client_id.as_deref().and_then(token_of).ok_or_else(|| {
             let text =
