@@ -118,6 +118,20 @@ fn a_segment_behind_the_wal_grows_in_steps_that_follow_its_load() {
 }
 
 #[test]
+fn segment_syncs_grow_with_the_load_before_the_first_tick() {
+    let mut fixture = Fixture::new();
+    fixture.wal = Wal::new(Arc::new(fixture.disk.clone()), Path::new("/carrier"), 0, 1, 32 << 20);
+    let mut ends = Vec::new();
+    for _ in 0..210 {
+        fixture.commit(80_000);
+        ends.extend(fixture.wal.poll_segment_sync().map(|(_, end)| end));
+        fixture.wal.handle_segments_synced(KEY);
+    }
+    let counts: Vec<_> = ends.windows(2).map(|pair| pair[1] - pair[0]).collect();
+    assert!(counts[0] == 4 && counts[counts.len() - 1] >= 6, "{counts:?}");
+}
+
+#[test]
 fn allocated_space_is_cleared_in_large_steps_after_a_restart() {
     let mut fixture = Fixture::new();
     (0..40).for_each(|_| _ = fixture.commit(15_000));

@@ -44,7 +44,8 @@ impl Wal {
     /// Requests a sync of a partition's segments as soon as it has enough to write.
     pub(super) fn sync_segments_if_due(&mut self, key: PartitionKey) {
         let (least, most) = SEGMENT_SYNC_SIZES.into_inner();
-        let size = (self.last_tick_size / SEGMENT_SYNCS_PER_TICK).clamp(least, most);
+        let load = self.last_tick_size.max(self.tick_size);
+        let size = (load / SEGMENT_SYNCS_PER_TICK).clamp(least, most);
         if let Some(held) = self.slots[self.current].needed.get_mut(&key)
             && held.size >= size.min(self.file_size / 4)
         {
