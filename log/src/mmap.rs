@@ -1,16 +1,19 @@
-//! Read-only shared mappings of files, who has any, and one setting of the allocator: the only
-//! `unsafe` code of the workspace.
+//! Read-only shared mappings of files, who has any, huge pages, and one setting of the allocator:
+//! the only `unsafe` code of the workspace.
 #![expect(unsafe_code, reason = "mapping a file is unsafe by nature; all of it is in this module")]
 
 use std::fs;
 use std::io;
+use std::ops::Range;
 use std::os::fd::AsRawFd as _;
+use std::slice;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, LazyLock, Mutex};
 
 use bytes::Bytes;
-use memmap2::{MmapOptions, MmapRaw};
+use memmap2::{Advice, MmapOptions, MmapRaw};
 use rustix::io::Errno;
+use rustix::thread::{disable_transparent_huge_pages, transparent_huge_pages_are_disabled};
 
 /// Pages that one call of [`is_resident`] looks at; a longer range is judged by its beginning.
 const RESIDENCY_PAGE_COUNT: usize = 1024;
@@ -96,7 +99,7 @@ impl AsRef<[u8]> for Prefix {
         // an older slice of it may be alive. Nothing here or in the callers makes memory safety
         // depend on the content: slices are copied to a socket or parsed with bounds checks, and
         // each batch carries a checksum.
-        unsafe { std::slice::from_raw_parts(self.mapping.map.as_ptr(), self.size) }
+        unsafe { slice::from_raw_parts(self.mapping.map.as_ptr(), self.size) }
     }
 }
 
@@ -117,6 +120,80 @@ impl Place<'_> {
 impl Drop for Place<'_> {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// Memory that is filled from front to back, while the parts that are filled are already shared.
+/// It is one transparent huge page if the system provides one.
+#[derive(Debug)]
+pub(crate) struct HugePage {
+    map: Arc<MmapRaw>,
+    /// What no [`Part`] refers to.
+    free: Range<usize>,
+}
+
+/// Bytes of a [`HugePage`] that do not change any more.
+struct Part {
+    map: Arc<MmapRaw>,
+    range: Range<usize>,
+}
+
+impl HugePage {
+    pub(crate) const SIZE: usize = 2 << 20;
+
+    pub(crate) fn new() -> io::Result<HugePage> {
+        static ALLOWING: Mutex<()> = Mutex::new(());
+        // Only an aligned part of this is used, and the rest takes no memory.
+        let mut map = MmapOptions::new().len(2 * Self::SIZE).map_anon()?;
+        let start = map.as_ptr().addr().wrapping_neg() % Self::SIZE;
+        // If any of these calls fails, the memory has ordinary pages.
+        let _ = map.advise_range(Advice::HugePage, start, Self::SIZE);
+        // The allocator turns huge pages off for the whole process. That counts at the first write.
+        let _allowing = ALLOWING.lock();
+        let were_off = transparent_huge_pages_are_disabled() == Ok(true);
+        let _ = disable_transparent_huge_pages(false);
+        map[start] = 1;
+        let _ = disable_transparent_huge_pages(were_off);
+        Ok(HugePage { map: Arc::new(map.into()), free: start..start + Self::SIZE })
+    }
+
+    pub(crate) fn free_size(&self) -> usize {
+        self.free.len()
+    }
+
+    /// Makes the whole page free, unless a part of it is still in use.
+    pub(crate) fn try_clear(&mut self) -> bool {
+        let is_unused = Arc::get_mut(&mut self.map).is_some();
+        if is_unused {
+            self.free.start = self.free.end - Self::SIZE;
+        }
+        is_unused
+    }
+
+    /// Gives `write` the free bytes, which hold anything, and returns as many as it says it wrote.
+    /// The next part begins at a multiple of `alignment`.
+    pub(crate) fn fill(
+        &mut self,
+        alignment: usize,
+        write: impl FnOnce(&mut [u8]) -> usize,
+    ) -> Bytes {
+        let Range { start, end } = self.free;
+        // SAFETY: the range lies inside the mapping, which is private, writable and initialized.
+        // No `Part` overlaps it, and `&mut self` excludes other calls while the slice lives.
+        let free =
+            unsafe { slice::from_raw_parts_mut(self.map.as_mut_ptr().add(start), end - start) };
+        let size = write(free);
+        assert!(size <= end - start, "only free bytes are written");
+        self.free.start = end.min(start + size.next_multiple_of(alignment));
+        Bytes::from_owner(Part { map: self.map.clone(), range: start..start + size })
+    }
+}
+
+impl AsRef<[u8]> for Part {
+    fn as_ref(&self) -> &[u8] {
+        // SAFETY: the range lies inside the mapping, which lives as long as `self`. Its page writes
+        // to the range again only after it has seen that no `Part` is left.
+        unsafe { slice::from_raw_parts(self.map.as_ptr().add(self.range.start), self.range.len()) }
     }
 }
 

@@ -35,6 +35,8 @@
 
 use std::ops::{Deref, Range};
 
+use bytes::BufMut as _;
+
 use super::parity::{self, BLOCK_SIZE};
 use crate::journal::{take, take_key, take_u32, take_u64};
 use crate::key::PartitionKey;
@@ -140,10 +142,15 @@ fn read_header(copy: &[u8]) -> Option<Header> {
 }
 
 impl Seal {
-    fn checksum(&self, parts: impl IntoIterator<Item = impl AsRef<[u8]>>) -> u32 {
+    fn hasher(&self) -> crc32fast::Hasher {
         let mut hasher = crc32fast::Hasher::new();
         hasher.update(&self.salt.to_le_bytes());
         hasher.update(&self.generation.to_le_bytes());
+        hasher
+    }
+
+    fn checksum(&self, parts: impl IntoIterator<Item = impl AsRef<[u8]>>) -> u32 {
+        let mut hasher = self.hasher();
         for part in parts {
             hasher.update(part.as_ref());
         }
@@ -175,18 +182,18 @@ impl Line {
         }
     }
 
-    fn encode(&self, out: &mut Vec<u8>) {
+    fn encode(&self, mut out: &mut [u8]) {
         let (kind, base, end, size) = match self.kind {
             Kind::Batches { base, end, size } => (1, base, end, size),
             Kind::Invalidation => (2, 0, 0, 0),
         };
         assert!(kind == 2 || base < end, "batches have offsets");
-        out.extend_from_slice(&self.key.topic);
-        out.extend_from_slice(&self.key.partition.to_le_bytes());
-        out.push(kind);
-        out.extend_from_slice(&base.to_le_bytes());
-        out.extend_from_slice(&end.to_le_bytes());
-        out.extend_from_slice(&size.to_le_bytes());
+        out.put_slice(&self.key.topic);
+        out.put_u32_le(self.key.partition);
+        out.put_u8(kind);
+        out.put_u64_le(base);
+        out.put_u64_le(end);
+        out.put_u32_le(size);
     }
 
     fn decode(bytes: &mut &[u8]) -> Option<Line> {
@@ -369,54 +376,54 @@ pub(super) const fn batches_start(line_count: usize) -> usize {
     PREFIX_SIZE + line_count * LINE_SIZE
 }
 
-/// Appends all copies of a frame for position `at` of the file, and returns the frame's checksum.
-/// `batches` are in the order of the lines.
+/// Writes all copies of a frame for position `at` of the file to the start of `out`, and returns
+/// their size and the frame's checksum. `batches` are in the order of the lines.
 pub(super) fn encode_frame(
-    out: &mut Vec<u8>,
+    out: &mut [u8],
     at: u64,
     seal: Seal,
     link: Link,
     lines: &[Line],
     batches: impl Iterator<Item = impl Deref<Target = [u8]>>,
-) -> u32 {
+) -> (usize, u32) {
     let size: usize = lines.iter().map(Line::size).sum();
     assert!(size <= MAX_BATCHES_SIZE && lines.len() <= MAX_ENTRY_COUNT, "a frame has a limit");
     assert!((1..=2).contains(&link.copies), "a frame is written once or twice");
-    let start = out.len();
-    let summary = start + 8..start + PREFIX_SIZE;
-    let directory = summary.end..start + batches_start(lines.len());
-    // Both checksums are filled in once their bytes are there.
-    out.extend_from_slice(MARKER);
-    out.extend_from_slice(&[0; 4]);
-    out.extend_from_slice(&(size as u32).to_le_bytes());
-    out.extend_from_slice(&link.previous.to_le_bytes());
-    out.extend_from_slice(&link.sequence.to_le_bytes());
-    out.extend_from_slice(&link.floor.to_le_bytes());
-    out.extend_from_slice(&(link.copies as u32).to_le_bytes());
-    out.extend_from_slice(&(lines.len() as u32).to_le_bytes());
-    let checked = summary.start..out.len();
-    assert_eq!(checked.len(), SUMMARY_CHECKED, "the checksum covers the summary");
-    out.extend_from_slice(&[0; 4]);
-    lines.iter().for_each(|line| line.encode(out));
-    let crc = seal.checksum([&out[checked.clone()], &out[directory.clone()]]);
-    out[checked.end..summary.end].copy_from_slice(&crc.to_le_bytes());
+    let frame_size = frame_size(lines.len(), size);
+    let (mut head, rest) = out[..frame_size].split_at_mut(PREFIX_SIZE - SUMMARY_SIZE);
+    let (summary, rest) = rest.split_at_mut(SUMMARY_SIZE);
+    let (directory, mut rest) = rest.split_at_mut(lines.len() * LINE_SIZE);
+    lines.iter().zip(directory.chunks_mut(LINE_SIZE)).for_each(|(line, out)| line.encode(out));
+    let (checked, mut summary_crc) = summary.split_at_mut(SUMMARY_CHECKED);
+    let mut fields = &mut *checked;
+    fields.put_u32_le(size as u32);
+    fields.put_u32_le(link.previous);
+    fields.put_u64_le(link.sequence);
+    fields.put_u64_le(link.floor);
+    fields.put_u32_le(link.copies as u32);
+    fields.put_u32_le(lines.len() as u32);
+    summary_crc.put_u32_le(seal.checksum([checked, directory]));
 
-    batches.for_each(|part| out.extend_from_slice(&part));
-    out.extend_from_within(directory);
-    out.extend_from_slice(TAIL_MARKER);
-    out.extend_from_within(summary.clone());
-    let crc = seal.checksum([&out[summary.start..]]);
-    out[start + MARKER.len()..summary.start].copy_from_slice(&crc.to_le_bytes());
-    let frame = start..out.len();
-    assert_eq!(frame.len(), frame_size(lines.len(), size), "the directory is right");
-
-    if link.copies == 2 {
-        out.resize(start + second_copy(at as usize + frame.len()) - at as usize, 0);
-        out.extend_from_within(frame);
+    let mut hasher = seal.hasher();
+    hasher.update(summary);
+    hasher.update(directory);
+    let mut append = |bytes: &[u8]| {
+        rest.put_slice(bytes);
+        hasher.update(bytes);
+    };
+    batches.for_each(|part| append(&part));
+    [&*directory, TAIL_MARKER, summary].into_iter().for_each(append);
+    assert!(rest.is_empty(), "the directory is right");
+    let crc = hasher.finalize();
+    head.put_slice(MARKER);
+    head.put_u32_le(crc);
+    if link.copies == 1 {
+        return (frame_size, crc);
     }
-    let most = most_size(lines.len(), size, link.copies);
-    assert!((out.len() - start) as u64 <= most, "a frame takes no more than was reckoned");
-    crc
+    let second = second_copy(at as usize + frame_size) - at as usize;
+    out[frame_size..second].fill(0);
+    out.copy_within(..frame_size, second);
+    (second + frame_size, crc)
 }
 
 /// Where a frame stands among the others.

@@ -12,7 +12,7 @@ use crate::log_error::{LogError, LogResult};
 use crate::storage::{File, Storage, ZEROS};
 
 /// From this size on, a frame takes less CPU time if it bypasses the page cache.
-const MIN_DIRECT_SIZE: usize = 32 << 10;
+pub(super) const MIN_DIRECT_SIZE: usize = 32 << 10;
 
 /// One frame, whose write and sync make everything in it durable. Blocks; the result goes back to
 /// [`Wal::handle_done`](super::Wal::handle_done).

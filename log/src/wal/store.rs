@@ -316,7 +316,7 @@ impl Wal {
             }
             result => result?,
         }
-        let (mut outcomes, shares) = (Vec::with_capacity(items.len()), !self.memory.is_exceeded());
+        let (mut outcomes, shares) = (Vec::with_capacity(items.len()), self.memory.may_keep_last());
         for item in items {
             outcomes.push(match item {
                 Item::Append(key, job) => {

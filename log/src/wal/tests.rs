@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use super::error::WalError;
 use super::frame::{
-    FRAMES_START, Frame, Header, Kind, Line, Link, SECTOR_SIZE, Seal, encode_frame,
+    FRAMES_START, Frame, Header, Kind, Line, Link, SECTOR_SIZE, Seal, encode_frame, most_size,
 };
 use super::recover::{Content, Pieces, recover};
 use super::round::WalDone;
@@ -62,7 +62,10 @@ impl Writer {
 
     fn write_lines(&mut self, copies: usize, lines: &[Line], batches: Vec<Bytes>) {
         let (at, link) = (self.bytes.len() as u64, Link { copies, ..self.link });
-        let crc = encode_frame(&mut self.bytes, at, self.seal, link, lines, batches.into_iter());
+        let most = most_size(lines.len(), batches.iter().map(Bytes::len).sum(), copies);
+        let mut out = vec![0xff; most as usize];
+        let (size, crc) = encode_frame(&mut out, at, self.seal, link, lines, batches.into_iter());
+        self.bytes.extend(&out[..size]);
         self.link = Link { previous: crc, sequence: self.link.sequence + 1, ..self.link };
     }
 

@@ -168,8 +168,8 @@ fn buffers_are_written_when_their_frames_exceed_the_memory_limit() {
         fixture.batches.len() - fixture.written_count()
     });
     let buffered: Vec<_> = buffered.collect();
-    // A frame takes 28 kB with its alignment and padding.
-    assert_eq!(buffered[2..58], [1, 2, 3, 0].repeat(14));
+    // A frame takes 24 kB with its parity and padding.
+    assert_eq!(buffered[2..57], [1, 2, 3, 4, 0].repeat(11));
 }
 
 #[test]

@@ -26,22 +26,32 @@ impl Wal {
         let link = Link { previous, sequence, floor: self.floor, copies };
 
         let from = if position == FRAMES_START { 0 } else { position };
-        let size = position - from + most_size(lines.len(), batches_size, copies);
-        let mut bytes = allocate(size as usize, batches_size);
-        let start = bytes.len();
-        if from == 0 {
-            bytes.extend(Header { seal, sequence, previous }.encode());
+        let frame_start = (position - from) as usize;
+        let mut most = frame_start + most_size(lines.len(), batches_size, copies) as usize;
+        if batches_size >= BLOCK_SIZE {
+            // For parity and padding.
+            most += 2 * BLOCK_SIZE;
         }
-        let frame_start = bytes.len();
-        let batches = items.iter().flat_map(Item::batches).flat_map(Batch::parts);
-        let crc = encode_frame(&mut bytes, position, seal, link, lines, batches);
-        if has_parity {
-            bytes.extend_from_slice(&parity::of(&bytes[frame_start..]));
-        }
-        let end = padded_end(position..from + (bytes.len() - start) as u64, lines);
+        let mut crc = 0;
+        let bytes = self.memory.fill(most, |out| {
+            if from == 0 {
+                out[..frame_start].copy_from_slice(&Header { seal, sequence, previous }.encode());
+            }
+            let out = &mut out[frame_start..];
+            let batches = items.iter().flat_map(Item::batches).flat_map(Batch::parts);
+            let mut size;
+            (size, crc) = encode_frame(out, position, seal, link, lines, batches);
+            if has_parity {
+                let (frame, rest) = out.split_at_mut(size);
+                rest[..BLOCK_SIZE].copy_from_slice(&parity::of(frame));
+                size += BLOCK_SIZE;
+            }
+            let padded = (padded_end(position..position + size as u64, lines) - position) as usize;
+            out[size..padded].fill(0);
+            frame_start + padded
+        });
+        let end = from + bytes.len() as u64;
         assert!(end <= slot.prepared_end, "a frame lies in prepared space");
-        bytes.resize(start + (end - from) as usize, 0);
-        let bytes = self.memory.count(bytes);
 
         let path = self.paths[self.current].clone();
         let Some(file) = slot.file.clone() else { unreachable!("a prepared slot has a file") };
@@ -50,7 +60,7 @@ impl Wal {
         self.note_frame(link, lines, batches_size);
         let batches = bytes.slice(frame_start + batches_start(lines.len())..);
         self.in_flight = Some(InFlight { items, place, batches });
-        WalRound { file, path, bytes: bytes.slice(start..), position: from, prepared_end }
+        WalRound { file, path, bytes, position: from, prepared_end }
     }
 
     fn note_frame(&mut self, link: Link, lines: &[Line], batches_size: usize) {
@@ -84,15 +94,4 @@ fn protection(items: &[Item], batches_size: usize) -> (usize, bool) {
     let has_sole = items.iter().any(|it| matches!(it, Item::Append(_, job) if job.is_sole_copy()));
     // Parity is the smaller from here on, and no block holds both summaries of the frame.
     if has_sole && batches_size < BLOCK_SIZE { (2, false) } else { (1, has_sole) }
-}
-
-/// A buffer for a frame of at most `size` bytes. For a large one it also has space for parity and
-/// padding, and is filled up to an aligned address, where a direct write can begin.
-fn allocate(size: usize, batches_size: usize) -> Vec<u8> {
-    if batches_size < BLOCK_SIZE {
-        return Vec::with_capacity(size);
-    }
-    let mut bytes = Vec::<u8>::with_capacity(size + 3 * BLOCK_SIZE);
-    bytes.resize(bytes.as_ptr().addr().wrapping_neg() % BLOCK_SIZE, 0);
-    bytes
 }

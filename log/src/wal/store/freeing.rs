@@ -22,6 +22,7 @@ impl Wal {
         self.ticks += 1;
         self.last_tick_size = std::mem::take(&mut self.tick_size);
         self.disk_full = false;
+        self.memory.tick();
         let needed = self.slots.iter().flat_map(|slot| slot.needed.values());
         let floor = needed.map(|held| held.since).min().unwrap_or(self.place.sequence);
         assert!(floor >= self.floor, "what no longer counts does not count again");

@@ -1,8 +1,11 @@
 //! Frames with the only copy of their batches.
 
 use super::*;
+use crate::mmap::HugePage;
+use crate::random::Random;
 use crate::wal::WalRound;
 use crate::wal::parity::{self, BLOCK_SIZE};
+use crate::wal::round::MIN_DIRECT_SIZE;
 
 struct Lab {
     disk: MemoryStorage,
@@ -18,7 +21,7 @@ impl Lab {
 
     fn with_file_size(size: u64) -> Lab {
         let disk = MemoryStorage::new(0);
-        let config = LogConfig { carry_max_size: 8 << 10, ..LogConfig::default() };
+        let config = LogConfig { carry_max_size: 80 << 10, ..LogConfig::default() };
         disk.create_dir(Path::new("/log")).expect("a healthy disk");
         let log = Log::create(Arc::new(disk.clone()), Path::new("/log"), config).expect("a log");
         let wal = Wal::new(Arc::new(disk.clone()), Path::new("/wal"), 0, 1, size);
@@ -197,11 +200,41 @@ fn segments_are_synced_long_before_the_file_is_full() {
 #[test]
 fn large_frames_are_aligned_for_a_direct_write() {
     let mut lab = Lab::with_file_size(1 << 20);
-    for count in MANY + 20..MANY + 30 {
+    let direct = MIN_DIRECT_SIZE / corpus_batch().len();
+    for count in (MANY + 20..MANY + 30).chain((direct - 90..direct + 10).step_by(9)) {
         let job = lab.append(count);
         let round = lab.round(job);
-        let numbers = [round.bytes.as_ptr().addr(), round.bytes.len(), round.position as usize];
-        assert_eq!(numbers.map(|it| it % BLOCK_SIZE), [0; 3], "{count} batches");
+        let numbers = [round.bytes.len(), round.position as usize];
+        assert_eq!(numbers.map(|it| it % BLOCK_SIZE), [0; 2], "{count} batches");
+        let is_aligned = round.bytes.as_ptr().addr().is_multiple_of(BLOCK_SIZE);
+        assert!(is_aligned || round.bytes.len() < MIN_DIRECT_SIZE, "{count} batches");
         lab.finish(round.run());
     }
+}
+
+/// Unlike a frame's own allocation, a huge page still holds earlier frames when it is reused.
+#[test]
+fn frames_in_reused_pages_equal_those_in_zeroed_memory() {
+    let frames = |memory_limit| {
+        let (mut lab, mut random) = (Lab::with_file_size(16 << 20), Random::new(1));
+        lab.wal = lab.wal.with_memory_limit(memory_limit);
+        let mut frames = Vec::new();
+        for _ in 0..150 {
+            if let Some(preparation) = lab.wal.poll_preparation() {
+                lab.wal.handle_prepared(preparation.run()).expect("prepared");
+            }
+            let job = lab.append(1 + random.index((64 << 10) / corpus_batch().len()));
+            let round = lab.round(if random.chance(30) { job.with_two_copies() } else { job });
+            frames.push(round.bytes.to_vec());
+            lab.finish(round.run());
+            if random.chance(10) {
+                lab.log.sync_segments().expect("synced");
+            }
+        }
+        lab.log.sync_segments().expect("synced");
+        (frames, lab.disk.content(Path::new("/log/00000000000000000000.log")).expect("a segment"))
+    };
+    let expected = frames(0);
+    assert!(expected.0.concat().len() > 3 * HugePage::SIZE, "the two pages are reused");
+    assert!(frames(2 * HugePage::SIZE) == expected);
 }
