@@ -45,7 +45,7 @@ async fn a_producer_takes_the_sink_for_a_broker() {
 
 #[tokio::test]
 async fn a_majority_of_replicas_has_a_record_in_its_file_before_the_response() {
-    for (layout, file) in [("partitions", "2"), ("wal", "shared"), ("shared", "shared")] {
+    for (layout, file) in [("partitions", "2"), ("wal", "wal"), ("shared", "shared")] {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let path = dir.path().to_str().expect("UTF-8");
         let sink = Sink::start(&["--store", layout, "--replicas", "3", "--dir", path]);

@@ -15,6 +15,7 @@ mod sink;
 mod space;
 mod store;
 mod tls;
+mod wal;
 
 use std::io::{self, Write};
 use std::path::PathBuf;

@@ -17,13 +17,7 @@ use clap::ValueEnum;
 
 use crate::link;
 use crate::majority::Majority;
-use crate::space::Written;
-
-/// Size of the WAL, which is overwritten in a loop.
-const WAL_SIZE: u64 = 32 << 20;
-
-/// Each write to the WAL is padded to a multiple of this, so that no block is written twice.
-const BLOCK_SIZE: u64 = 4096;
+use crate::wal::Wal;
 
 /// Bytes after which a partition's file is synced behind the WAL.
 const BACKGROUND_SYNC_SIZE: u64 = 1 << 20;
@@ -77,6 +71,7 @@ struct Replica {
     layout: Layout,
     dir: PathBuf,
     shared: File,
+    wal: Option<Wal>,
     partitions: BTreeMap<i32, Partition>,
     background: SyncSender<Arc<File>>,
     change_count: u64,
@@ -141,15 +136,15 @@ impl Responses {
 impl Replica {
     fn create(layout: Layout, dir: PathBuf) -> io::Result<Replica> {
         fs::create_dir_all(&dir)?;
-        let path = dir.join("shared");
-        Written::round(&path, if layout == Layout::Wal { WAL_SIZE } else { 0 })?;
-        let shared = File::options().write(true).open(path)?;
+        let shared = File::create(dir.join("shared"))?;
+        let wal = (layout == Layout::Wal).then(|| Wal::create(&dir.join("wal"))).transpose()?;
         let (background, files) = mpsc::sync_channel::<Arc<File>>(QUEUE_LENGTH);
         spawn(move || files.iter().try_for_each(|file| file.sync_data()));
         Ok(Replica {
             layout,
             dir,
             shared,
+            wal,
             partitions: BTreeMap::new(),
             background,
             change_count: 0,
@@ -197,18 +192,12 @@ impl Replica {
         if batches.is_empty() {
             return Ok(());
         }
-        if self.layout != Layout::Partitions {
-            let size: u64 = batches.iter().map(|(_, batch)| batch.len() as u64).sum();
-            let mut padding = 0;
-            if self.layout == Layout::Wal {
-                if self.shared.stream_position()? + size > WAL_SIZE {
-                    self.shared.rewind()?;
-                }
-                let end = self.shared.stream_position()? + size;
-                padding = (end.next_multiple_of(BLOCK_SIZE) - end) as usize;
-            }
-            let batches = batches.iter().map(|(_, batch)| *batch);
-            write_all(&self.shared, batches.chain([&ZEROS[..padding]]))?;
+        let all = batches.iter().map(|(_, batch)| *batch);
+        if let Some(wal) = &mut self.wal {
+            return wal.commit(all);
+        }
+        if self.layout == Layout::Shared {
+            write_all(&self.shared, all)?;
             return self.shared.sync_data();
         }
         let files = self.write_to_partitions(batches)?;

@@ -1,0 +1,62 @@
+//! A WAL that is overwritten in a loop, in the quickest way that is known here: with direct writes
+//! from huge pages.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::path::Path;
+
+use memmap2::{Advice, MmapMut};
+use rustix::fs::OFlags;
+
+use crate::space::Written;
+
+const SIZE: usize = 32 << 20;
+
+/// Each write is padded to a multiple of this, so that no block is written twice.
+const BLOCK_SIZE: usize = 4096;
+
+const HUGE_PAGE_SIZE: usize = 2 << 20;
+
+pub(crate) struct Wal {
+    file: File,
+    position: usize,
+    /// Only its first pages are ever touched.
+    memory: MmapMut,
+}
+
+impl Wal {
+    pub(crate) fn create(path: &Path) -> io::Result<Wal> {
+        Written::round(path, SIZE as u64)?;
+        let open = |flags: OFlags| {
+            File::options().write(true).custom_flags(flags.bits().cast_signed()).open(path)
+        };
+        let file = open(OFlags::DIRECT).or_else(|_| open(OFlags::empty()))?;
+        let memory = MmapMut::map_anon(HUGE_PAGE_SIZE + SIZE)?;
+        // Without huge pages it is only slower.
+        let _ = memory.advise(Advice::HugePage);
+        Ok(Wal { file, position: 0, memory })
+    }
+
+    /// Writes and syncs.
+    pub(crate) fn commit<'a>(&mut self, batches: impl Iterator<Item = &'a [u8]>) -> io::Result<()> {
+        let start = self.memory.as_ptr().addr().wrapping_neg() % HUGE_PAGE_SIZE;
+        let mut size = 0;
+        for piece in batches.flat_map(|batch| batch.chunks(SIZE)) {
+            if size + piece.len() > SIZE {
+                self.write(start, std::mem::take(&mut size))?;
+            }
+            self.memory[start + size..][..piece.len()].copy_from_slice(piece);
+            size += piece.len();
+        }
+        self.write(start, size)?;
+        self.file.sync_data()
+    }
+
+    fn write(&mut self, start: usize, size: usize) -> io::Result<()> {
+        let size = size.next_multiple_of(BLOCK_SIZE);
+        let position = if self.position + size > SIZE { 0 } else { self.position };
+        self.position = position + size;
+        self.file.write_all_at(&self.memory[start..start + size], position as u64)
+    }
+}
