@@ -430,6 +430,8 @@ pub(super) fn encode_frame(
     let second = second_copy(at as usize + frame_size) - at as usize;
     out[frame_size..second].fill(0);
     out.copy_within(..frame_size, second);
+    let most = most_size(lines.len(), size, link.copies);
+    assert!((second + frame_size) as u64 <= most, "a frame takes no more than was reckoned");
     (second + frame_size, crc)
 }
 
