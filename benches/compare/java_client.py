@@ -90,7 +90,7 @@ RESIDENT_FREE_SIZE = 3 << 30
 SLOW_SYNC_LIBRARY = "slow_sync.so"
 
 # Longest wait for the brokers to remove a deleted topic's files.
-DELETE_SECONDS = 3.0
+DELETE_SECONDS = 10.0
 
 COLUMNS = {
     "megabytes_per_second": "MB/s",
@@ -206,7 +206,9 @@ class Client:
                 figures["device_bytes_per_byte"] = (after.device[0] - before.device[0]) / payload
         self.call(system, "delete")
         deadline = time.monotonic() + DELETE_SECONDS
-        while sync and count_directories(cluster) > directories and time.monotonic() < deadline:
+        while sync and time.monotonic() < deadline:
+            if count_directories(cluster) <= directories and not has_deleted_files(cluster):
+                break
             time.sleep(0.05)
         return figures
 
@@ -214,6 +216,16 @@ class Client:
 def count_directories(cluster: Cluster) -> int:
     """Both systems have one directory per partition, so the count shows when a topic is gone."""
     return sum(1 for _ in os.walk(cluster.directory))
+
+
+def has_deleted_files(cluster: Cluster) -> bool:
+    """Synod frees their space in the background, which would slow down the next run's syncs."""
+    for process in cluster.processes:
+        for descriptor in Path(f"/proc/{process.pid}/fd").iterdir():
+            with suppress(FileNotFoundError):
+                if os.readlink(descriptor).endswith(".log (deleted)"):
+                    return True
+    return False
 
 
 def start_cluster(stack: ExitStack, kind: Any, *arguments: object) -> Cluster:
