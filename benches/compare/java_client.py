@@ -85,7 +85,7 @@ WARM_RUN_SECONDS = 3.0
 WARM_JIT_CORES = 0.1
 
 # More than the page cache that one run takes.
-RESIDENT_FREE_SIZE = 3 << 30
+RESIDENT_FREE_SIZE = 4 << 30
 
 SLOW_SYNC_LIBRARY = "slow_sync.so"
 

@@ -4,11 +4,14 @@ slow minute: other guests take processors, the device stalls."""
 from __future__ import annotations
 
 import dataclasses
+import fcntl
 import mmap
 import os
 import pathlib
 import time
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from itertools import repeat
 
 SECTOR_SIZE = 512
 
@@ -66,19 +69,24 @@ def text(told: dict[str, float]) -> str:
     return "machine: " + ", ".join(parts)
 
 
-def resident_free_memory(size: int) -> mmap.mmap:
+@contextmanager
+def resident_free_memory(size: int) -> Iterator[None]:
     """Keeps about `size` bytes of free memory from going back to a virtual machine's host.
 
     The kernel returns free blocks of 2 MiB, and their next user pays for the host's page faults.
-    So this touches the memory, and frees all of it but one page in each MiB until it is closed.
+    So this touches the memory, and frees all of it but one page in each block. Pipes hold those
+    pages, because the kernel's memory compaction would move mapped ones and free their blocks.
     """
-    step = 1 << 20
-    memory = mmap.mmap(-1, size, flags=mmap.MAP_PRIVATE)
-    # A kernel without huge pages rejects the advice.
-    with suppress(OSError):
-        memory.madvise(mmap.MADV_NOHUGEPAGE)
-    for at in range(0, size, mmap.PAGESIZE):
-        memory[at] = 1
-    for at in range(0, size, step):
-        memory.madvise(mmap.MADV_DONTNEED, at + mmap.PAGESIZE, step - mmap.PAGESIZE)
-    return memory
+    block_size, pipe_size = 2 << 20, 1 << 20
+    with ExitStack() as pipes:
+        with open(os.memfd_create("resident"), "wb") as file:
+            file.writelines(repeat(bytes(block_size), size // block_size))
+            file.flush()
+            for block in range(size // block_size):
+                if block % (pipe_size // mmap.PAGESIZE) == 0:
+                    read, write = os.pipe()
+                    pipes.callback(os.close, read)
+                    pipes.callback(os.close, write)
+                    fcntl.fcntl(write, fcntl.F_SETPIPE_SZ, pipe_size)
+                os.splice(file.fileno(), write, mmap.PAGESIZE, block * block_size)
+        yield
