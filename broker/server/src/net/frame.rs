@@ -220,7 +220,7 @@ impl FrameReader {
         let limit = if is_head { HEAD_SIZE } else { TRANSFER_TURN_SIZE };
         let read = async {
             if let ReadHalf::Left(plain) = &self.socket {
-                plain.readable().await?;
+                self.pace.wait(plain.readable()).await?;
             }
             // Memory is reserved only when bytes wait, so that idle connections hold no buffer.
             if self.buffer.capacity() == self.buffer.len() {

@@ -1,5 +1,8 @@
 //! Large transfers take turns with all else on their thread.
 
+use std::future::poll_fn;
+use std::pin::pin;
+
 use tokio::task::yield_now;
 
 use crate::limits::TRANSFER_TURN_SIZE;
@@ -12,6 +15,19 @@ pub(crate) struct Pace {
 }
 
 impl Pace {
+    /// Awaits `ready`. If that has to wait, others have had their turn.
+    pub(crate) async fn wait<T>(&mut self, ready: impl Future<Output = T>) -> T {
+        let mut ready = pin!(ready);
+        poll_fn(|context| {
+            let polled = ready.as_mut().poll(context);
+            if polled.is_pending() {
+                self.moved = 0;
+            }
+            polled
+        })
+        .await
+    }
+
     /// Notes that so many bytes were read or written; lets others have their turn if it is due.
     pub(crate) async fn moved(&mut self, size: usize) {
         self.moved += size;
@@ -19,5 +35,26 @@ impl Pace {
             self.moved = 0;
             yield_now().await;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::{pending, ready};
+
+    use futures_util::FutureExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn only_a_transfer_that_never_waits_has_to_yield() {
+        let mut pace = Pace::default();
+        let yields = |pace: &mut Pace| pace.moved(TRANSFER_TURN_SIZE / 2).now_or_never().is_none();
+        for _ in 0..3 {
+            assert!(pace.wait(pending::<()>()).now_or_never().is_none());
+            assert!(!yields(&mut pace));
+        }
+        pace.wait(ready(())).await;
+        assert!(yields(&mut pace));
     }
 }

@@ -138,7 +138,7 @@ impl Frames {
             let limit = if is_head { HEAD_SIZE } else { TRANSFER_TURN_SIZE };
             self.buffer.reserve(1);
             let mut spare = (&mut self.buffer).limit(limit);
-            let size = self.socket.read_buf(&mut spare).await?;
+            let size = self.pace.wait(self.socket.read_buf(&mut spare)).await?;
             if size == 0 {
                 return self.decoder.decode_eof(&mut self.buffer);
             }
