@@ -140,17 +140,18 @@ fn function_name(line: &str) -> Option<&str> {
 }
 
 #[test]
-fn unsafe_lives_in_one_file() {
+fn unsafe_lives_in_two_files() {
+    const ALLOWED: [&str; 2] = ["log/src/mmap.rs", "log/src/wal/gather/avx2.rs"];
     let mut violations = Vec::new();
     for File { path, text } in rust_files() {
-        if path == "log/src/mmap.rs" || path == "broker/tests/tidy.rs" {
+        if ALLOWED.contains(&path.as_str()) || path == "broker/tests/tidy.rs" {
             continue;
         }
         for (index, line) in text.lines().enumerate() {
             let code = line.split("//").next().unwrap_or_default();
             let forms = ["unsafe {", "unsafe fn", "unsafe impl", "unsafe extern"];
             if forms.iter().any(|form| code.contains(form)) {
-                violations.push(format!("{path}:{}: unsafe outside log/src/mmap.rs", index + 1));
+                violations.push(format!("{path}:{}: unsafe outside {ALLOWED:?}", index + 1));
             }
         }
     }

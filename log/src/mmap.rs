@@ -1,5 +1,5 @@
 //! Read-only shared mappings of files, who has any, huge pages, and one setting of the allocator:
-//! the only `unsafe` code of the workspace.
+//! the workspace's only `unsafe` calls to the system.
 #![expect(unsafe_code, reason = "mapping a file is unsafe by nature; all of it is in this module")]
 
 use std::fs;

@@ -37,6 +37,7 @@ use std::ops::{Deref, Range};
 
 use bytes::BufMut as _;
 
+use super::gather::Unfinished;
 use super::parity::{self, BLOCK_SIZE};
 use crate::journal::{take, take_key, take_u32, take_u64};
 use crate::key::PartitionKey;
@@ -61,11 +62,6 @@ const PREFIX_SIZE: usize = 8 + SUMMARY_SIZE;
 const SUMMARY_SIZE: usize = 36;
 const SUMMARY_CHECKED: usize = 32;
 const LINE_SIZE: usize = 41;
-
-/// A frame is copied and checksummed in pieces of this size. The processor then computes the
-/// checksum while the copy's stores wait for memory, which saves a quarter of the time. Pieces of
-/// 768 bytes or more save little or nothing.
-const COPY_SIZE: usize = 512;
 
 const _: () = assert!(HEADER_CHECKED + size_of::<u32>() <= SECTOR_SIZE, "a copy has its checksum");
 const _: () = assert!(SUMMARY_CHECKED + size_of::<u32>() == SUMMARY_SIZE, "and so has a summary");
@@ -147,15 +143,10 @@ fn read_header(copy: &[u8]) -> Option<Header> {
 }
 
 impl Seal {
-    fn hasher(&self) -> crc32fast::Hasher {
+    fn checksum(&self, parts: impl IntoIterator<Item = impl AsRef<[u8]>>) -> u32 {
         let mut hasher = crc32fast::Hasher::new();
         hasher.update(&self.salt.to_le_bytes());
         hasher.update(&self.generation.to_le_bytes());
-        hasher
-    }
-
-    fn checksum(&self, parts: impl IntoIterator<Item = impl AsRef<[u8]>>) -> u32 {
-        let mut hasher = self.hasher();
         for part in parts {
             hasher.update(part.as_ref());
         }
@@ -381,23 +372,25 @@ pub(super) const fn batches_start(line_count: usize) -> usize {
     PREFIX_SIZE + line_count * LINE_SIZE
 }
 
-/// Writes all copies of a frame for position `at` of the file to the start of `out`, and returns
-/// their size and the frame's checksum. `batches` are in the order of the lines.
+/// Writes a frame for position `at` of the file to the start of `out`, with its second copy or its
+/// parity. Returns their size and the frame's checksum. `batches` are in the order of the lines.
 pub(super) fn encode_frame(
     out: &mut [u8],
     at: u64,
     seal: Seal,
     link: Link,
+    has_parity: bool,
     lines: &[Line],
     batches: impl Iterator<Item = impl Deref<Target = [u8]>>,
 ) -> (usize, u32) {
     let size: usize = lines.iter().map(Line::size).sum();
     assert!(size <= MAX_BATCHES_SIZE && lines.len() <= MAX_ENTRY_COUNT, "a frame has a limit");
     assert!((1..=2).contains(&link.copies), "a frame is written once or twice");
+    assert!(!has_parity || link.copies == 1, "parity replaces the second copy");
     let frame_size = frame_size(lines.len(), size);
-    let (mut head, rest) = out[..frame_size].split_at_mut(PREFIX_SIZE - SUMMARY_SIZE);
+    let (head, rest) = out[..frame_size].split_at_mut(PREFIX_SIZE - SUMMARY_SIZE);
     let (summary, rest) = rest.split_at_mut(SUMMARY_SIZE);
-    let (directory, mut rest) = rest.split_at_mut(lines.len() * LINE_SIZE);
+    let (directory, rest) = rest.split_at_mut(lines.len() * LINE_SIZE);
     lines.iter().zip(directory.chunks_mut(LINE_SIZE)).for_each(|(line, out)| line.encode(out));
     let (checked, mut summary_crc) = summary.split_at_mut(SUMMARY_CHECKED);
     let mut fields = &mut *checked;
@@ -409,21 +402,24 @@ pub(super) fn encode_frame(
     fields.put_u32_le(lines.len() as u32);
     summary_crc.put_u32_le(seal.checksum([checked, directory]));
 
-    let mut hasher = seal.hasher();
-    hasher.update(summary);
-    hasher.update(directory);
-    let mut append = |bytes: &[u8]| {
-        for piece in bytes.chunks(COPY_SIZE) {
-            rest.put_slice(piece);
-            hasher.update(piece);
-        }
-    };
-    batches.for_each(|part| append(&part));
-    [&*directory, TAIL_MARKER, summary].into_iter().for_each(append);
-    assert!(rest.is_empty(), "the directory is right");
-    let crc = hasher.finalize();
+    let mut tail = &mut rest[size..];
+    [&*directory, TAIL_MARKER, summary].into_iter().for_each(|part| tail.put_slice(part));
+
+    // The checksum covers the seal in place of the head, which is as long as the seal's last field.
+    let (prefix, stand_in) = (seal.salt.to_le_bytes(), seal.generation.to_le_bytes());
+    head.copy_from_slice(&stand_in);
+    let (bytes, start) = (&mut out[..frame_size], batches_start(lines.len()));
+    let mut sum = has_parity.then_some([0; BLOCK_SIZE]);
+    let unfinished = Unfinished { prefix, bytes, missing: start..start + size };
+    let crc = unfinished.gather(batches, sum.as_mut());
+    let mut head = &mut out[..stand_in.len()];
     head.put_slice(MARKER);
     head.put_u32_le(crc);
+    if let Some(sum) = &mut sum {
+        (0..stand_in.len()).for_each(|at| sum[at] ^= stand_in[at] ^ out[at]);
+        parity::write(&mut out[frame_size..], sum, frame_size);
+        return (frame_size + BLOCK_SIZE, crc);
+    }
     if link.copies == 1 {
         return (frame_size, crc);
     }

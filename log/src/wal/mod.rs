@@ -24,6 +24,7 @@
 mod error;
 mod frame;
 mod frame_memory;
+mod gather;
 #[cfg(feature = "planted-bugs")]
 pub mod inspect;
 mod parity;

@@ -5,16 +5,18 @@
 //! zero, and after one block has changed, it is that change. The frame's checksum shows which block
 //! it was.
 
+use bytes::BufMut as _;
+
 /// Size of the parity, and of the aligned blocks of the file that it can repair: what a file system
 /// or a device loses at once.
 pub(super) const BLOCK_SIZE: usize = 4096;
 
-/// The parity of a frame.
-pub(super) fn of(frame: &[u8]) -> [u8; BLOCK_SIZE] {
-    let mut parity = xor_of_blocks(frame);
+/// Writes the parity of a frame to the start of `out`, given the XOR of the frame's blocks.
+pub(super) fn write(mut out: &mut [u8], sum: &[u8; BLOCK_SIZE], frame_size: usize) {
     // The parity begins where the frame ends.
-    parity.rotate_left(frame.len() % BLOCK_SIZE);
-    parity
+    let (second, first) = sum.split_at(frame_size % BLOCK_SIZE);
+    out.put_slice(first);
+    out.put_slice(second);
 }
 
 /// Repairs a frame that is followed by its parity, and begins at `position` of its file.
@@ -47,7 +49,7 @@ pub(super) fn is_intact(bytes: &[u8]) -> bool {
     xor_of_blocks(bytes) == [0; BLOCK_SIZE]
 }
 
-fn xor_of_blocks(bytes: &[u8]) -> [u8; BLOCK_SIZE] {
+pub(super) fn xor_of_blocks(bytes: &[u8]) -> [u8; BLOCK_SIZE] {
     let mut sum = [0; BLOCK_SIZE];
     // Four blocks at a time, so that the sum is loaded and stored less often.
     let (groups, _) = bytes.as_chunks::<BLOCK_SIZE>().0.as_chunks::<4>();

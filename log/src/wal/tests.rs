@@ -12,6 +12,7 @@ use super::error::WalError;
 use super::frame::{
     FRAMES_START, Frame, Header, Kind, Line, Link, SECTOR_SIZE, Seal, encode_frame, most_size,
 };
+use super::parity::BLOCK_SIZE;
 use super::recover::{Content, Pieces, recover};
 use super::round::WalDone;
 use super::store::{MIN_FILE_SIZE, Wal, WalOutcome};
@@ -33,12 +34,14 @@ struct Writer {
     bytes: Vec<u8>,
     seal: Seal,
     link: Link,
+    has_parity: bool,
 }
 
 impl Writer {
     fn new(seal: Seal, sequence: u64, previous: u32) -> Self {
         let bytes = Header { seal, sequence, previous }.encode();
-        Self { bytes, seal, link: Link { previous, sequence, floor: 0, copies: 1 } }
+        let link = Link { previous, sequence, floor: 0, copies: 1 };
+        Self { bytes, seal, link, has_parity: false }
     }
 
     /// A frame of one batch of `size` bytes per partition.
@@ -63,8 +66,9 @@ impl Writer {
     fn write_lines(&mut self, copies: usize, lines: &[Line], batches: Vec<Bytes>) {
         let (at, link) = (self.bytes.len() as u64, Link { copies, ..self.link });
         let most = most_size(lines.len(), batches.iter().map(Bytes::len).sum(), copies);
-        let mut out = vec![0xff; most as usize];
-        let (size, crc) = encode_frame(&mut out, at, self.seal, link, lines, batches.into_iter());
+        let (mut out, batches) = (vec![0xff; most as usize + BLOCK_SIZE], batches.into_iter());
+        let (size, crc) =
+            encode_frame(&mut out, at, self.seal, link, self.has_parity, lines, batches);
         self.bytes.extend(&out[..size]);
         self.link = Link { previous: crc, sequence: self.link.sequence + 1, ..self.link };
     }

@@ -6,7 +6,7 @@ use crate::wal::frame::{
     FRAMES_START, Header, Kind, Line, Link, Seal, batches_start, encode_frame, most_size,
     padded_end,
 };
-use crate::wal::parity::{self, BLOCK_SIZE};
+use crate::wal::parity::BLOCK_SIZE;
 use crate::wal::round::WalRound;
 
 impl Wal {
@@ -39,13 +39,8 @@ impl Wal {
             }
             let out = &mut out[frame_start..];
             let batches = items.iter().flat_map(Item::batches).flat_map(Batch::parts);
-            let mut size;
-            (size, crc) = encode_frame(out, position, seal, link, lines, batches);
-            if has_parity {
-                let (frame, rest) = out.split_at_mut(size);
-                rest[..BLOCK_SIZE].copy_from_slice(&parity::of(frame));
-                size += BLOCK_SIZE;
-            }
+            let size;
+            (size, crc) = encode_frame(out, position, seal, link, has_parity, lines, batches);
             let padded = (padded_end(position..position + size as u64, lines) - position) as usize;
             out[size..padded].fill(0);
             frame_start + padded

@@ -4,7 +4,6 @@ use super::*;
 use crate::mmap::HugePage;
 use crate::random::Random;
 use crate::wal::WalRound;
-use crate::wal::parity::{self, BLOCK_SIZE};
 use crate::wal::round::MIN_DIRECT_SIZE;
 
 struct Lab {
@@ -116,10 +115,9 @@ fn frames_with_parity(sizes: &[usize]) -> Writer {
     writer.write(1, &[(1, 0, BLOCK_SIZE)]);
     writer.write(1, &[(1, 1, 3 * BLOCK_SIZE - writer.bytes.len() - 1000)]);
     writer.link.floor = writer.link.sequence;
+    writer.has_parity = true;
     for (base, size) in (0..).zip(sizes) {
-        let from = writer.bytes.len();
         writer.write(1, &[(0, base, *size)]);
-        writer.bytes.extend(parity::of(&writer.bytes[from..]));
     }
     writer
 }
