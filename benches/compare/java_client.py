@@ -70,7 +70,7 @@ SYNOD_VARIANTS = {"without-wal": "nowal", "one-shard": "oneshard"}
 KAFKA_VARIANTS = {"default": "", "synced": "synced"}
 
 # The values of --bare: `synod-ceiling sink` without storage, or with one of its layouts.
-BARE_LAYOUTS = ("none", "shared", "partitions", "wal")
+BARE_LAYOUTS = ("none", "shared", "partitions", "wal", "wal-parity", "wal-leaders")
 
 # What the client has in flight to one partition.
 WINDOW_SIZE = 80 << 10
@@ -247,7 +247,8 @@ def start_cluster(stack: ExitStack, kind: Any, *arguments: object) -> Cluster:
 def start_bare(stack: ExitStack, arguments: argparse.Namespace, layout: str, work: Path) -> Cluster:
     sink: Any = start_cluster(stack, systems.System, f"bare-{layout}", work)
     sink.brokers = arguments.brokers
-    store = ["--store", layout, "--dir", sink.directory, "--replicas", str(sink.brokers)]
+    store = ["--dir", sink.directory, "--replicas", str(sink.brokers), "--store"]
+    store += ["wal", "--leaders", str(sink.brokers)] if layout == "wal-leaders" else [layout]
     sink.spawn("sink", [arguments.ceiling, "sink", *([] if layout == "none" else store)])
     sink.wait_for("address", lambda: "\n" in sink.text("sink"))
     sink.bootstrap = sink.text("sink").split()[-1]

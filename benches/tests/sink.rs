@@ -62,6 +62,36 @@ async fn a_majority_of_replicas_has_a_record_in_its_file_before_the_response() {
     }
 }
 
+#[tokio::test]
+async fn the_partitions_are_spread_over_the_leaders() {
+    let sink = Sink::start(&["--leaders", "2"]);
+    let cluster = Cluster::connect(ClientConfig::new([&*sink.address])).await.expect("connected");
+    let producer = Producer::new(cluster.clone(), ProducerConfig::default()).expect("valid");
+    for (partition, leader) in [(0, 1), (1, 2), (2, 1)] {
+        let record = ProducerRecord::new("any").partition(partition).value("not stored");
+        producer.send(record).await.expect("taken").await.expect("acknowledged");
+        assert_eq!(cluster.metadata().leader("any", partition), Some(leader));
+    }
+}
+
+#[tokio::test]
+async fn parity_takes_one_more_block_in_each_write_to_the_wal() {
+    for (layout, blocks) in [("wal", [0, 1]), ("wal-parity", [0, 2])] {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let sink = Sink::start(&["--store", layout, "--dir", dir.path().to_str().expect("UTF-8")]);
+        let cluster =
+            Cluster::connect(ClientConfig::new([&*sink.address])).await.expect("connected");
+        let producer = Producer::new(cluster, ProducerConfig::default()).expect("valid settings");
+        for _ in blocks {
+            let record = ProducerRecord::new("any").partition(0).value("stored");
+            producer.send(record).await.expect("taken").await.expect("acknowledged");
+        }
+        let wal = std::fs::read(dir.path().join("replica-0/wal")).expect("it exists");
+        let has_record = |at: &usize| wal[at * 4096..][..200].windows(6).any(|it| it == b"stored");
+        assert_eq!((0..4).filter(has_record).collect::<Vec<_>>(), blocks, "{layout}");
+    }
+}
+
 #[test]
 fn backlog_reports_both_layouts_and_leaves_no_file() {
     let dir = tempfile::tempdir().expect("a temporary directory");

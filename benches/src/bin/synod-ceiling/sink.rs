@@ -72,11 +72,16 @@ pub(crate) struct SinkArgs {
     #[arg(long, value_name = "N", default_value_t = 1,
         value_parser = clap::value_parser!(u8).range(1..=7))]
     replicas: u8,
+    /// Number of broker ids that lead the partitions; a producer sends separate requests to each
+    #[arg(long, value_name = "N", default_value_t = 1,
+        value_parser = clap::value_parser!(i32).range(1..=7))]
+    leaders: i32,
 }
 
 /// What all connections share.
 struct Sink {
     address: SocketAddr,
+    leaders: i32,
     partitions: AtomicI32,
     /// Next offset of each partition.
     ends: Mutex<HashMap<(Str, i32), i64>>,
@@ -90,8 +95,8 @@ pub(crate) fn run(args: &SinkArgs) -> io::Result<()> {
     let listener = TcpListener::bind(args.listen)?;
     let address = listener.local_addr()?;
     writeln!(io::stdout(), "listening on {address}")?;
-    let partitions = args.partitions.into();
-    let sink = Arc::new(Sink { address, partitions, ends: Mutex::default(), store });
+    let (leaders, partitions) = (args.leaders, args.partitions.into());
+    let sink = Arc::new(Sink { address, leaders, partitions, ends: Mutex::default(), store });
     for socket in listener.incoming() {
         let (socket, sink) = (Arc::new(socket?), sink.clone());
         thread::spawn(move || {
@@ -251,12 +256,13 @@ impl Sink {
     }
 
     fn metadata(&self, request: MetadataRequest) -> MetadataResponse {
+        let leader = |partition_index: i32| 1 + partition_index % self.leaders;
         let partition = |partition_index| MetadataResponsePartition {
             partition_index,
-            leader_id: 1,
+            leader_id: leader(partition_index),
             leader_epoch: 1,
-            replica_nodes: vec![1],
-            isr_nodes: vec![1],
+            replica_nodes: vec![leader(partition_index)],
+            isr_nodes: vec![leader(partition_index)],
             ..Default::default()
         };
         let topics =
@@ -265,14 +271,14 @@ impl Sink {
                 partitions: (0..self.partitions.load(Relaxed)).map(partition).collect(),
                 ..Default::default()
             });
-        let broker = MetadataResponseBroker {
-            node_id: 1,
+        let broker = |node_id| MetadataResponseBroker {
+            node_id,
             host: self.address.ip().to_string().into(),
             port: self.address.port().into(),
             rack: None,
         };
         MetadataResponse {
-            brokers: vec![broker],
+            brokers: (1..=self.leaders).map(broker).collect(),
             cluster_id: Some("sink".into()),
             controller_id: 1,
             topics: topics.collect(),

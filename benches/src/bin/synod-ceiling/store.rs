@@ -39,6 +39,8 @@ pub(crate) enum Layout {
     Partitions,
     /// A WAL that is synced before the response, and a file for each partition that is synced later
     Wal,
+    /// The same, with one more block in each write to the WAL: the least that can repair a block
+    WalParity,
     /// One growing file for all partitions, and nothing else
     Shared,
 }
@@ -137,7 +139,11 @@ impl Replica {
     fn create(layout: Layout, dir: PathBuf) -> io::Result<Replica> {
         fs::create_dir_all(&dir)?;
         let shared = File::create(dir.join("shared"))?;
-        let wal = (layout == Layout::Wal).then(|| Wal::create(&dir.join("wal"))).transpose()?;
+        let wal = match layout {
+            Layout::Partitions | Layout::Shared => None,
+            Layout::Wal => Some(Wal::create(&dir.join("wal"), false)?),
+            Layout::WalParity => Some(Wal::create(&dir.join("wal"), true)?),
+        };
         let (background, files) = mpsc::sync_channel::<Arc<File>>(QUEUE_LENGTH);
         spawn(move || files.iter().try_for_each(|file| file.sync_data()));
         Ok(Replica {
@@ -182,7 +188,7 @@ impl Replica {
         self.commit(&batches)?;
         self.change_count += group.len() as u64;
         report(self.change_count)?;
-        if self.layout == Layout::Wal {
+        if self.wal.is_some() {
             self.write_to_partitions(&batches)?;
         }
         Ok(())
@@ -214,7 +220,7 @@ impl Replica {
 
     /// Returns the files that were written to.
     fn write_to_partitions(&mut self, batches: &[(i32, &[u8])]) -> io::Result<Vec<Arc<File>>> {
-        let (mut files, has_wal) = (Vec::new(), self.layout == Layout::Wal);
+        let (mut files, has_wal) = (Vec::new(), self.wal.is_some());
         for index in batches.iter().map(|(it, _)| *it).collect::<BTreeSet<_>>() {
             let partition = match self.partitions.entry(index) {
                 Entry::Occupied(open) => open.into_mut(),

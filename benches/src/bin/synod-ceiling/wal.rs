@@ -21,12 +21,14 @@ const HUGE_PAGE_SIZE: usize = 2 << 20;
 pub(crate) struct Wal {
     file: File,
     position: usize,
+    /// Bytes behind each write. They stand in for parity, which is not computed.
+    parity_size: usize,
     /// Only its first pages are ever touched.
     memory: MmapMut,
 }
 
 impl Wal {
-    pub(crate) fn create(path: &Path) -> io::Result<Wal> {
+    pub(crate) fn create(path: &Path, has_parity: bool) -> io::Result<Wal> {
         Written::round(path, SIZE as u64)?;
         let open = |flags: OFlags| {
             File::options().write(true).custom_flags(flags.bits().cast_signed()).open(path)
@@ -35,7 +37,7 @@ impl Wal {
         let memory = MmapMut::map_anon(HUGE_PAGE_SIZE + SIZE)?;
         // Without huge pages it is only slower.
         let _ = memory.advise(Advice::HugePage);
-        Ok(Wal { file, position: 0, memory })
+        Ok(Wal { file, position: 0, parity_size: if has_parity { BLOCK_SIZE } else { 0 }, memory })
     }
 
     /// Writes and syncs.
@@ -54,7 +56,7 @@ impl Wal {
     }
 
     fn write(&mut self, start: usize, size: usize) -> io::Result<()> {
-        let size = size.next_multiple_of(BLOCK_SIZE);
+        let size = (size + self.parity_size).next_multiple_of(BLOCK_SIZE).min(SIZE);
         let position = if self.position + size > SIZE { 0 } else { self.position };
         self.position = position + size;
         self.file.write_all_at(&self.memory[start..start + size], position as u64)
