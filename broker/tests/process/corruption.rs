@@ -153,3 +153,18 @@ fn the_only_replica_serves_while_its_reassignment_is_stuck_and_moves_after_a_rep
     assert!(run(&first, &["cluster", "moves", "--wait=60"]).status.success());
     assert_eq!(read(&first, "orders", "beginning"), "first\nthird\nfourth\nfifth\n");
 }
+
+#[test]
+fn cancelling_a_stuck_reassignment_skips_the_partitions_that_have_finished() {
+    let mut first = stopped_broker();
+    corrupt(&directory_of(first.data_dir(), "orders-0"), "second", 0xff);
+    first.restart();
+    printed(&first, &["topic", "add-partitions", "orders", "--to", "2"]);
+    let _second = Broker::start_with(&["--join", first.peer(), "--set=auto_rebalance=false"]);
+    printed(&first, &["topic", "move", "orders", "-p", "1", "--to", "2", "--wait=60"]);
+    printed(&first, &["topic", "move", "orders", "--to", "2"]);
+    let cancelled = printed(&first, &["topic", "move", "orders", "--cancel", "--wait=60"]);
+    assert_eq!(cancelled, "partition 0 of topic orders keeps its previous replicas\n");
+    let again = run(&first, &["topic", "move", "orders", "--cancel"]);
+    assert!(String::from_utf8_lossy(&again.stderr).contains("NO_REASSIGNMENT_IN_PROGRESS"));
+}

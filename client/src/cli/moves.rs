@@ -75,21 +75,27 @@ struct Moved {
 
 pub(super) async fn change(args: MoveArgs) -> Result<(), Failure> {
     let admin = args.admin.admin().await?;
-    let subject = match &args.partition[..] {
-        [] => format!("topic {}", args.topic),
-        [only] => format!("partition {only} of topic {}", args.topic),
-        several => format!("each of the partitions {} of topic {}", ids(several), args.topic),
-    };
     let mut partitions = args.partition;
-    if partitions.is_empty() {
+    let mut is_whole_topic = partitions.is_empty();
+    if is_whole_topic {
         let topic = topic_names::find(admin.cluster(), &args.topic).await?;
         partitions.extend(topic.partitions.iter().map(|partition| partition.index));
     }
     let replicas = (!args.cancel).then_some(args.to);
     let target = |index: &i32| (TopicPartition::new(&*args.topic, *index), replicas.clone());
     let targets = partitions.iter().map(target).collect();
-    let started = reassign::start(&admin, &targets).await;
-    topic_names::suggesting(admin.cluster(), &args.topic, started).await?;
+    let changed = match args.cancel {
+        true => reassign::cancel(&admin, &targets).await,
+        false => reassign::start(&admin, &targets).await.map(|()| targets),
+    };
+    let targets = topic_names::suggesting(admin.cluster(), &args.topic, changed).await?;
+    is_whole_topic &= targets.len() == partitions.len();
+    partitions.retain(|index| targets.contains_key(&TopicPartition::new(&*args.topic, *index)));
+    let subject = match &partitions[..] {
+        _ if is_whole_topic => format!("topic {}", args.topic),
+        [only] => format!("partition {only} of topic {}", args.topic),
+        several => format!("each of the partitions {} of topic {}", ids(several), args.topic),
+    };
     if let Some(limit) = args.wait {
         reassign::wait(&admin, &targets, limit, !args.admin.json).await?;
     }

@@ -1,4 +1,4 @@
-//! Starts reassignments of given partitions, and waits for them.
+//! Starts and cancels reassignments of given partitions, and waits for them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,17 +18,14 @@ use crate::cluster::TopicPartition;
 /// Longest wait for one broker's metadata.
 const RESPONSE_TIME: Duration = Duration::from_secs(2);
 
-/// The new replicas of each partition; `None` cancels its reassignment.
+/// The new replicas of each partition; `None` if its reassignment is cancelled.
 pub(super) type Targets = BTreeMap<TopicPartition, Option<Vec<i32>>>;
 
 /// Has the controller start the reassignments. Repeating one has no effect, so the request is
-/// retried through a failover, unlike a cancellation.
+/// retried through a failover.
 pub(super) async fn start(admin: &Admin, targets: &Targets) -> Result<(), Error> {
     let partitions: Vec<_> = targets.keys().cloned().collect();
-    let is_repeatable = |error: &Error| {
-        targets.values().all(Option::is_some)
-            && error.code() != Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
-    };
+    let is_repeatable = |error: &Error| error.code() != Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     let attempt = || async {
         let results = admin.reassign_each(&partitions, |it| targets[it].clone()).await;
         match results.and_then(|results| results.into_values().collect::<Result<(), _>>()) {
@@ -37,6 +34,18 @@ pub(super) async fn start(admin: &Admin, targets: &Targets) -> Result<(), Error>
         }
     };
     admin.cluster().retry(attempt).await?
+}
+
+/// Cancels the reassignments of those partitions that have one, and returns these partitions. It is
+/// an error if none has one.
+pub(super) async fn cancel(admin: &Admin, targets: &Targets) -> Result<Targets, Error> {
+    let partitions: Vec<_> = targets.keys().cloned().collect();
+    let mut results = admin.reassign_each(&partitions, |_| None).await?;
+    if results.values().any(Result::is_ok) {
+        let idle = Some(ErrorCode::NO_REASSIGNMENT_IN_PROGRESS);
+        results.retain(|_, result| !result.as_ref().is_err_and(|error| error.code() == idle));
+    }
+    results.into_iter().map(|(partition, result)| result.map(|()| (partition, None))).collect()
 }
 
 /// Waits until the reassignments have ended and the brokers report the new replicas as in sync.
