@@ -69,8 +69,17 @@ SYNOD_VARIANTS = {"without-wal": "nowal", "one-shard": "oneshard"}
 # The values of --kafka, and their variants in systems.py.
 KAFKA_VARIANTS = {"default": "", "synced": "synced"}
 
-# The values of --bare: `synod-ceiling sink` without storage, or with one of its layouts.
-BARE_LAYOUTS = ("none", "shared", "partitions", "wal", "wal-parity", "wal-leaders")
+# The values of --bare, and their options for `synod-ceiling sink`.
+BARE_LAYOUTS = {
+    "none": "",
+    "shared": "--store shared",
+    "partitions": "--store partitions",
+    "partitions-overlap": "--store partitions --overlap 4",
+    "wal": "--store wal",
+    "wal-overlap": "--store wal --overlap 4",
+    "wal-parity": "--store wal-parity",
+    "wal-leaders": "--store wal --leaders {brokers}",
+}
 
 # What the client has in flight to one partition.
 WINDOW_SIZE = 80 << 10
@@ -247,9 +256,9 @@ def start_cluster(stack: ExitStack, kind: Any, *arguments: object) -> Cluster:
 def start_bare(stack: ExitStack, arguments: argparse.Namespace, layout: str, work: Path) -> Cluster:
     sink: Any = start_cluster(stack, systems.System, f"bare-{layout}", work)
     sink.brokers = arguments.brokers
-    store = ["--dir", sink.directory, "--replicas", str(sink.brokers), "--store"]
-    store += ["wal", "--leaders", str(sink.brokers)] if layout == "wal-leaders" else [layout]
-    sink.spawn("sink", [arguments.ceiling, "sink", *([] if layout == "none" else store)])
+    if options := BARE_LAYOUTS[layout].format(brokers=sink.brokers).split():
+        options += ["--dir", sink.directory, "--replicas", str(sink.brokers)]
+    sink.spawn("sink", [arguments.ceiling, "sink", *options])
     sink.wait_for("address", lambda: "\n" in sink.text("sink"))
     sink.bootstrap = sink.text("sink").split()[-1]
     return cast(Cluster, sink)

@@ -45,10 +45,20 @@ async fn a_producer_takes_the_sink_for_a_broker() {
 
 #[tokio::test]
 async fn a_majority_of_replicas_has_a_record_in_its_file_before_the_response() {
-    for (layout, file) in [("partitions", "2"), ("wal", "wal"), ("shared", "shared")] {
+    let layouts = [("partitions", "2"), ("wal", "wal"), ("shared", "shared")];
+    for ((layout, file), overlap) in layouts.into_iter().flat_map(|it| [(it, "1"), (it, "4")]) {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let path = dir.path().to_str().expect("UTF-8");
-        let sink = Sink::start(&["--store", layout, "--replicas", "3", "--dir", path]);
+        let sink = Sink::start(&[
+            "--store",
+            layout,
+            "--replicas",
+            "3",
+            "--overlap",
+            overlap,
+            "--dir",
+            path,
+        ]);
         let cluster =
             Cluster::connect(ClientConfig::new([&*sink.address])).await.expect("connected");
         let producer = Producer::new(cluster, ProducerConfig::default()).expect("valid settings");
@@ -58,7 +68,7 @@ async fn a_majority_of_replicas_has_a_record_in_its_file_before_the_response() {
             let bytes = std::fs::read(format!("{path}/replica-{replica}/{file}"));
             bytes.unwrap_or_default().windows(6).take(200).any(|it| it == b"stored")
         };
-        assert!((0..3).filter(has_record).count() >= 2, "{layout}");
+        assert!((0..3).filter(has_record).count() >= 2, "{layout}, overlap {overlap}");
     }
 }
 

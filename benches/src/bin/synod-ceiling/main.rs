@@ -14,6 +14,7 @@ mod replica;
 mod sink;
 mod space;
 mod store;
+mod syncs;
 mod tls;
 mod wal;
 

@@ -76,6 +76,10 @@ pub(crate) struct SinkArgs {
     #[arg(long, value_name = "N", default_value_t = 1,
         value_parser = clap::value_parser!(i32).range(1..=7))]
     leaders: i32,
+    /// Number of syncs of one file that --store may have in flight
+    #[arg(long, value_name = "N", default_value_t = 1,
+        value_parser = clap::value_parser!(u8).range(1..=16))]
+    overlap: u8,
 }
 
 /// What all connections share.
@@ -90,7 +94,9 @@ struct Sink {
 
 /// Serves until the process is ended.
 pub(crate) fn run(args: &SinkArgs) -> io::Result<()> {
-    let start = |(layout, dir): (_, &PathBuf)| Store::start(layout, dir, args.replicas.into());
+    let start = |(layout, dir): (_, &PathBuf)| {
+        Store::start(layout, dir, args.replicas.into(), args.overlap)
+    };
     let store = args.store.zip(args.dir.as_ref()).map(start).transpose()?;
     let listener = TcpListener::bind(args.listen)?;
     let address = listener.local_addr()?;

@@ -17,6 +17,7 @@ use clap::ValueEnum;
 
 use crate::link;
 use crate::majority::Majority;
+use crate::syncs::Syncs;
 use crate::wal::Wal;
 
 /// Bytes after which a partition's file is synced behind the WAL.
@@ -25,9 +26,6 @@ const BACKGROUND_SYNC_SIZE: u64 = 1 << 20;
 /// Writes behind the WAL are padded to a multiple of at most this, which saves the kernel time.
 const MAX_PADDING_UNIT: u64 = 64 << 10;
 static ZEROS: [u8; MAX_PADDING_UNIT as usize] = [0; _];
-
-/// Most threads that sync the files of one replica.
-const SYNC_THREADS: usize = 8;
 
 /// Requests by which the leader's replica may fall behind.
 const QUEUE_LENGTH: usize = 64;
@@ -72,7 +70,7 @@ struct Responses {
 struct Replica {
     layout: Layout,
     dir: PathBuf,
-    shared: File,
+    shared: Arc<File>,
     wal: Option<Wal>,
     partitions: BTreeMap<i32, Partition>,
     background: SyncSender<Arc<File>>,
@@ -88,15 +86,22 @@ struct Partition {
 }
 
 impl Store {
-    pub(crate) fn start(layout: Layout, dir: &Path, count: usize) -> io::Result<Store> {
+    pub(crate) fn start(
+        layout: Layout,
+        dir: &Path,
+        count: usize,
+        overlap: u8,
+    ) -> io::Result<Store> {
         let majority = Majority::new(count);
         let responses = Responses { waiting: VecDeque::new(), sent_count: 0, majority };
         let responses = Arc::new(Mutex::new(responses));
         let create = |index| Replica::create(layout, dir.join(format!("replica-{index}")));
         let mut followers = Vec::new();
         for index in 1..count {
-            let (replica, (leader, follower)) = (create(index)?, link::connect()?);
-            spawn(move || replica.follow(&follower));
+            let (mut replica, (leader, follower)) = (create(index)?, link::connect()?);
+            let reports = follower.try_clone()?;
+            let syncs = Syncs::start(overlap, move |it| (&reports).write_all(&it.to_be_bytes()));
+            spawn(move || link::receive(&follower, |group| replica.apply(group, &syncs)));
             followers.push(leader.try_clone()?);
             let (responses, mut synced_count) = (responses.clone(), [0; 8]);
             spawn(move || {
@@ -108,7 +113,11 @@ impl Store {
         }
         let (replica, (sender, changes)) = (create(0)?, mpsc::sync_channel(QUEUE_LENGTH));
         let own = responses.clone();
-        spawn(move || replica.lead(&changes, &own));
+        let syncs = Syncs::start(overlap, move |count| {
+            lock(&own).handle_synced(0, count);
+            Ok(())
+        });
+        spawn(move || replica.lead(&changes, &syncs));
         Ok(Store { replicas: Mutex::new((sender, followers)), responses })
     }
 
@@ -138,7 +147,7 @@ impl Responses {
 impl Replica {
     fn create(layout: Layout, dir: PathBuf) -> io::Result<Replica> {
         fs::create_dir_all(&dir)?;
-        let shared = File::create(dir.join("shared"))?;
+        let shared = Arc::new(File::create(dir.join("shared"))?);
         let wal = match layout {
             Layout::Partitions | Layout::Shared => None,
             Layout::Wal => Some(Wal::create(&dir.join("wal"), false)?),
@@ -157,26 +166,19 @@ impl Replica {
         })
     }
 
-    fn lead(mut self, changes: &Receiver<Change>, responses: &Mutex<Responses>) -> io::Result<()> {
+    fn lead(mut self, changes: &Receiver<Change>, syncs: &Syncs) -> io::Result<()> {
         while let Ok(first) = changes.recv() {
             let group: Vec<_> = [first].into_iter().chain(changes.try_iter()).collect();
-            self.apply(&group, |count| {
-                lock(responses).handle_synced(0, count);
-                Ok(())
-            })?;
+            self.apply(&group, syncs)?;
         }
         Ok(())
     }
 
-    fn follow(mut self, mut leader: &TcpStream) -> io::Result<()> {
-        link::receive(leader, |group| self.apply(group, |it| leader.write_all(&it.to_be_bytes())))
-    }
-
-    /// Commits changes together, and reports how many are durable by now.
+    /// Commits changes together.
     fn apply<B: Deref<Target = [u8]>>(
         &mut self,
         group: &[Change<B>],
-        report: impl FnOnce(u64) -> io::Result<()>,
+        syncs: &Syncs,
     ) -> io::Result<()> {
         let mut batches = Vec::new();
         for change in group {
@@ -185,37 +187,28 @@ impl Replica {
                 Change::DeleteAll => self.delete_all()?,
             }
         }
-        self.commit(&batches)?;
         self.change_count += group.len() as u64;
-        report(self.change_count)?;
+        syncs.commit(self.change_count, self.write(&batches)?)?;
         if self.wal.is_some() {
             self.write_to_partitions(&batches)?;
         }
         Ok(())
     }
 
-    fn commit(&mut self, batches: &[(i32, &[u8])]) -> io::Result<()> {
+    /// Returns the files that have to be synced before the response.
+    fn write(&mut self, batches: &[(i32, &[u8])]) -> io::Result<Vec<Arc<File>>> {
         if batches.is_empty() {
-            return Ok(());
+            return Ok(Vec::new());
         }
         let all = batches.iter().map(|(_, batch)| *batch);
         if let Some(wal) = &mut self.wal {
-            return wal.commit(all);
+            return Ok(vec![wal.append(all)?]);
         }
         if self.layout == Layout::Shared {
-            write_all(&self.shared, all)?;
-            return self.shared.sync_data();
+            write_all(&*self.shared, all)?;
+            return Ok(vec![self.shared.clone()]);
         }
-        let files = self.write_to_partitions(batches)?;
-        let sync = |files: &[Arc<File>]| files.iter().try_for_each(|file| file.sync_data());
-        thread::scope(|scope| {
-            let mut chunks = files.chunks(files.len().div_ceil(SYNC_THREADS));
-            let own = chunks.next().unwrap_or_default();
-            let others: Vec<_> = chunks.map(|chunk| scope.spawn(move || sync(chunk))).collect();
-            sync(own)?;
-            let mut results = others.into_iter().map(|other| other.join());
-            results.try_for_each(|it| it.map_err(|_| io::Error::other("a sync panicked"))?)
-        })
+        self.write_to_partitions(batches)
     }
 
     /// Returns the files that were written to.
@@ -285,7 +278,7 @@ pub(crate) fn write_all<'a>(
 }
 
 /// Starts a thread whose failure ends the process.
-fn spawn(work: impl FnOnce() -> io::Result<()> + Send + 'static) {
+pub(crate) fn spawn(work: impl FnOnce() -> io::Result<()> + Send + 'static) {
     thread::spawn(move || {
         if let Err(error) = work() {
             let _ = writeln!(io::stderr(), "synod-ceiling: cannot store the batches: {error}");
@@ -294,6 +287,6 @@ fn spawn(work: impl FnOnce() -> io::Result<()> + Send + 'static) {
     });
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -5,6 +5,7 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
+use std::sync::Arc;
 
 use memmap2::{Advice, MmapMut};
 use rustix::fs::OFlags;
@@ -19,7 +20,7 @@ const BLOCK_SIZE: usize = 4096;
 const HUGE_PAGE_SIZE: usize = 2 << 20;
 
 pub(crate) struct Wal {
-    file: File,
+    file: Arc<File>,
     position: usize,
     /// Bytes behind each write. They stand in for parity, which is not computed.
     parity_size: usize,
@@ -33,15 +34,18 @@ impl Wal {
         let open = |flags: OFlags| {
             File::options().write(true).custom_flags(flags.bits().cast_signed()).open(path)
         };
-        let file = open(OFlags::DIRECT).or_else(|_| open(OFlags::empty()))?;
+        let file = Arc::new(open(OFlags::DIRECT).or_else(|_| open(OFlags::empty()))?);
         let memory = MmapMut::map_anon(HUGE_PAGE_SIZE + SIZE)?;
         // Without huge pages it is only slower.
         let _ = memory.advise(Advice::HugePage);
         Ok(Wal { file, position: 0, parity_size: if has_parity { BLOCK_SIZE } else { 0 }, memory })
     }
 
-    /// Writes and syncs.
-    pub(crate) fn commit<'a>(&mut self, batches: impl Iterator<Item = &'a [u8]>) -> io::Result<()> {
+    /// Returns the file that has to be synced.
+    pub(crate) fn append<'a>(
+        &mut self,
+        batches: impl Iterator<Item = &'a [u8]>,
+    ) -> io::Result<Arc<File>> {
         let start = self.memory.as_ptr().addr().wrapping_neg() % HUGE_PAGE_SIZE;
         let mut size = 0;
         for piece in batches.flat_map(|batch| batch.chunks(SIZE)) {
@@ -52,7 +56,7 @@ impl Wal {
             size += piece.len();
         }
         self.write(start, size)?;
-        self.file.sync_data()
+        Ok(self.file.clone())
     }
 
     fn write(&mut self, start: usize, size: usize) -> io::Result<()> {
