@@ -19,8 +19,9 @@ import sys
 import tempfile
 import time
 from collections import deque
+from collections.abc import Callable
 from contextlib import ExitStack, suppress
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import asdict, dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import Any, Protocol, cast
@@ -36,6 +37,9 @@ ROOT = HERE.parent.parent
 
 # A figure is None if the case or the machine does not provide it.
 Figures = dict[str, float | None]
+
+# Runs one case once on one system.
+Load = Callable[[], Figures]
 
 
 @dataclass(frozen=True)
@@ -130,7 +134,6 @@ class System:
     is_kafka: bool = False
     # It serves no fetches, so its cases run without their consumers.
     is_bare: bool = False
-    runs: dict[str, list[Figures]] = field(default_factory=dict)
 
 
 def progress(text: str) -> None:
@@ -354,14 +357,16 @@ def warm_client(client: Client, started: list[System], name: str, limit: float) 
     return False
 
 
-def measure(client: Client, started: list[System], name: str, runs: int, seconds: float) -> None:
-    for run in range(runs):
+def measure(case: str, loads: dict[str, Load], count: int) -> dict[str, list[Figures]]:
+    runs: dict[str, list[Figures]] = {system: [] for system in loads}
+    for run in range(count):
         # A run inherits the device's and the memory's state, so no system always follows the same.
-        for system in random.Random(run).sample(started, len(started)):
-            figures = client.run(system, CASES[name], seconds)
-            system.runs.setdefault(name, []).append(figures)
+        for system in random.Random(run).sample(list(loads), len(loads)):
+            figures = loads[system]()
+            runs[system].append(figures)
             shown = [f"{COLUMNS[key]} {number(figures[key])}" for key in COLUMNS if figures[key]]
-            progress(f"{name}, run {run + 1}/{runs}, {system.name}: {', '.join(shown)}")
+            progress(f"{case}, run {run + 1}/{count}, {system}: {', '.join(shown)}")
+    return runs
 
 
 def measure_window(
@@ -496,12 +501,12 @@ def compare(arguments: argparse.Namespace) -> dict[str, Any]:
             # A bare process serves no consumers.
             able = [it for it in started if not (it.is_bare and CASES[name].is_backlog)]
             is_client_warm[name] = warm_client(client, able, name, arguments.warm)
-            measure(client, able, name, arguments.runs, arguments.seconds)
-            runs = {it.name: it.runs[name] for it in able}
+            loads: dict[str, Load] = {
+                it.name: partial(client.run, it, CASES[name], arguments.seconds) for it in able
+            }
             if arguments.bare and name == "bulk-1":
-                count = range(arguments.runs)
-                runs["bare-window"] = [measure_window(arguments, work, environment) for _ in count]
-            for system, figures in runs.items():
+                loads["bare-window"] = partial(measure_window, arguments, work, environment)
+            for system, figures in measure(name, loads, arguments.runs).items():
                 results.append(
                     {"case": name, "system": system, "median": medians(figures), "runs": figures}
                 )
