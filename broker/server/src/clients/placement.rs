@@ -12,6 +12,10 @@ use std::time::{Duration, Instant};
 /// A placement is decided again after this time, from the requests in it.
 const PERIOD: Duration = Duration::from_millis(100);
 
+/// A request counts for at least this many bytes, since a small one costs the same wake-ups. So
+/// 500 requests a second are as fast as 20 MB/s.
+const MIN_COUNTED_SIZE: usize = 40_000;
+
 /// When a connection leaves its home, and when it returns.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Thresholds {
@@ -107,7 +111,7 @@ impl Placement {
             busy_ns: self.busy_ns(shard),
         });
         period.shard = period.shard.filter(|it| Some(*it) == shard);
-        period.size += size;
+        period.size += size.max(MIN_COUNTED_SIZE);
         if now < period.began + PERIOD {
             self.period = Some(period);
             return None;
@@ -171,6 +175,8 @@ mod tests {
             percents: [u32; 3],
         ) -> [Option<usize>; N] {
             self.now += Duration::from_millis(1);
+            // The request that ends the period has the rest.
+            let size = size - MIN_COUNTED_SIZE;
             for connection in &mut connections {
                 assert_eq!(connection.handle_produce(shards[0], size, self.now), None);
             }
@@ -178,7 +184,7 @@ mod tests {
                 thread.add_busy(PERIOD * percent / 100);
             }
             self.now += PERIOD;
-            connections.map(|it| it.handle_produce(shards[1], 0, self.now))
+            connections.map(|it| it.handle_produce(shards[1], MIN_COUNTED_SIZE, self.now))
         }
     }
 
@@ -214,6 +220,20 @@ mod tests {
             let moved = world.period([&mut connection], shards, size, percents);
             assert_eq!(moved, [expected], "{shards:?}, {size} bytes, {percents:?} %");
         }
+    }
+
+    #[test]
+    fn small_requests_move_a_producer_at_500_a_second_and_return_it_below_250() {
+        let mut world = World::new();
+        let mut connection = world.connection();
+        let moves = [49, 50, 25, 24].map(|count| {
+            for _ in 1..count {
+                assert_eq!(connection.handle_produce(Some(1), 100, world.now), None);
+            }
+            world.now += PERIOD;
+            connection.handle_produce(Some(1), 100, world.now)
+        });
+        assert_eq!(moves, [None, Some(1), None, Some(0)]);
     }
 
     #[test]
