@@ -15,7 +15,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
-use rustix::fs::{Advice, AtFlags, FallocateFlags, FileType, Mode, OFlags, RawDir, RawDirEntry};
+use rustix::fs::{
+    Advice, AtFlags, FallocateFlags, FileType, Mode, OFlags, RawDir, RawDirEntry, StatxFlags,
+};
 use rustix::io::Errno;
 
 use self::direct::Direct;
@@ -165,6 +167,18 @@ fn describe(dir: &OwnedFd, entry: &RawDirEntry<'_>) -> io::Result<Option<Entry>>
     Ok(Some(Entry { name: name.to_string_lossy().into_owned(), kind, size }))
 }
 
+/// Does not request the file's timestamps. After that, Linux 6.13 and later give the next write an
+/// exact one, which dirties the inode; and each overlapping sync opens its segment again.
+fn regular_file_size(file: &fs::File) -> io::Result<u64> {
+    let fields = StatxFlags::TYPE | StatxFlags::SIZE;
+    let (is_file, size) = match rustix::fs::statx(file, c"", AtFlags::EMPTY_PATH, fields) {
+        Ok(it) => (FileType::from_raw_mode(it.stx_mode.into()).is_file(), it.stx_size),
+        // An old kernel lacks the call, or a sandbox forbids it.
+        Err(_) => file.metadata().map(|it| (it.is_file(), it.len()))?,
+    };
+    if is_file { Ok(size) } else { Err(invalid("not a regular file")) }
+}
+
 /// Reads the process id that the lock's holder noted.
 fn read_holder(file: &fs::File) -> Option<u32> {
     let mut text = String::new();
@@ -202,13 +216,9 @@ struct OsFile {
 
 impl OsFile {
     fn new(file: fs::File) -> io::Result<Self> {
-        let metadata = file.metadata()?;
-        if !metadata.is_file() {
-            return Err(invalid("not a regular file"));
-        }
         Ok(Self {
+            size: AtomicU64::new(regular_file_size(&file)?),
             file,
-            size: AtomicU64::new(metadata.len()),
             growth: Mutex::new(()),
             map: RwLock::default(),
             failed: AtomicBool::new(false),
