@@ -23,6 +23,9 @@ const READ_SIZE: usize = 16 << 10;
 /// size is known has to be copied to its own buffer.
 pub(crate) const HEAD_SIZE: usize = 1 << 10;
 
+/// If a request has another behind it, this many are expected: a producer has five in flight.
+const PIPELINED_COUNT: usize = 4;
+
 /// One request's bytes, with the share of the budget that they hold.
 #[derive(Debug)]
 pub(crate) struct InboundFrame {
@@ -66,9 +69,10 @@ pub(crate) struct FrameReader {
     budget: Arc<Budget>,
     /// The request that is arriving, once it is known to be a large one.
     arrival: Option<Arrival>,
-    /// The last request was a large one. The next such request then gets its share and its whole
-    /// buffer at once, so that its first bytes need not be copied twice.
-    sends_large: bool,
+    /// The next request probably has a similar size.
+    last_size: usize,
+    /// The size of a new buffer.
+    read_size: usize,
     deadline: Instant,
     within_frame: bool,
     pace: Pace,
@@ -112,7 +116,8 @@ impl FrameReader {
             idle_timeout,
             budget,
             arrival: None,
-            sends_large: false,
+            last_size: 0,
+            read_size: READ_SIZE,
             deadline: Instant::now() + idle_timeout,
             within_frame: false,
             pace: Pace::default(),
@@ -158,7 +163,7 @@ impl FrameReader {
                     return self.take(size).await.map(Some);
                 }
                 let is_large =
-                    have >= FREE_FRAME_SIZE || self.sends_large && size > FREE_FRAME_SIZE;
+                    have >= FREE_FRAME_SIZE || self.sends_large() && size > FREE_FRAME_SIZE;
                 if self.arrival.is_none() && is_large {
                     let asked = Instant::now();
                     let share = self.budget.take(size).await;
@@ -172,7 +177,7 @@ impl FrameReader {
                 if self.buffer.capacity() < 4 + next {
                     // With space to spare, the last read shows that the socket has nothing more,
                     // or brings the head of the next request.
-                    let more = (next - have + HEAD_SIZE).max(READ_SIZE);
+                    let more = (next - have + HEAD_SIZE).max(self.read_size);
                     let reserved = reserve(&mut self.buffer, more);
                     reserved.map_err(|_| FrameError::NoMemory { size })?;
                 }
@@ -181,6 +186,12 @@ impl FrameReader {
                 return if self.buffer.is_empty() { Ok(None) } else { Err(FrameError::Truncated) };
             }
         }
+    }
+
+    /// Whether the last request was a large one. The next such request then gets its share and its
+    /// whole buffer at once, so that its first bytes need not be copied twice.
+    fn sends_large(&self) -> bool {
+        self.last_size > FREE_FRAME_SIZE
     }
 
     /// The size that the buffered length prefix announces, checked before anything is reserved.
@@ -201,7 +212,7 @@ impl FrameReader {
             Some(arrival) => arrival.share,
             None => self.budget.take(size).await,
         };
-        self.sends_large = size > FREE_FRAME_SIZE;
+        self.last_size = size;
         let mut frame = self.buffer.split_to(4 + size);
         let mut body = frame.split_off(4).freeze();
         if size >= LARGE_SIZE {
@@ -210,21 +221,29 @@ impl FrameReader {
             body = Bytes::from_owner(Large(body));
         }
         self.within_frame = !self.buffer.is_empty();
+        let expected = match (self.sends_large(), self.within_frame) {
+            (true, _) => 0,
+            (false, true) => PIPELINED_COUNT * size,
+            (false, false) => size,
+        };
+        self.read_size = (expected + HEAD_SIZE).clamp(READ_SIZE, FREE_FRAME_SIZE);
         self.renew_deadline();
         Ok(InboundFrame { body, share })
     }
 
     /// Reads what the socket has; false at its end.
     async fn fill(&mut self) -> Result<bool, FrameError> {
-        let is_head = self.sends_large && !self.within_frame;
+        let is_head = self.sends_large() && !self.within_frame;
         let limit = if is_head { HEAD_SIZE } else { TRANSFER_TURN_SIZE };
+        // A request that does not fit the rest of the buffer would take two reads and a copy.
+        let expected = if self.within_frame || is_head { 0 } else { self.last_size };
         let read = async {
             if let ReadHalf::Left(plain) = &self.socket {
                 self.pace.wait(plain.readable()).await?;
             }
             // Memory is reserved only when bytes wait, so that idle connections hold no buffer.
-            if self.buffer.capacity() == self.buffer.len() {
-                self.buffer.reserve(READ_SIZE);
+            if self.buffer.capacity() <= self.buffer.len() + expected {
+                self.buffer.reserve(self.read_size);
             }
             // A read that does not fill the buffer has taken all there is: it is not asked again.
             self.socket.read_buf(&mut (&mut self.buffer).limit(limit)).await
@@ -407,6 +426,26 @@ mod tests {
         assert_eq!(reader.buffer.capacity(), capacity, "not moved for the last bytes");
         client.write_all(&request[SIZE..]).await.expect("write");
         assert_eq!(reader.next().await.expect("read").expect("a frame").body, request[4..]);
+    }
+
+    #[tokio::test]
+    async fn the_buffer_has_space_for_four_requests_only_if_they_are_pipelined() {
+        const SIZE: usize = 10_000;
+        let (mut client, server) = pair().await;
+        let (mut reader, _write, _) = reader(server, 1 << 20);
+        let request = [&(SIZE as u32).to_be_bytes()[..], &[8; SIZE]].concat();
+        for _ in 0..3 {
+            client.write_all(&request).await.expect("write");
+            assert!(reader.fill().await.expect("read"));
+            assert_eq!(reader.buffer.capacity(), READ_SIZE, "it has space for the whole request");
+            assert_eq!(reader.next().await.expect("read").expect("a frame").body, request[4..]);
+        }
+        reader.resume([&request[..], &request[..5]].concat()[..].into());
+        client.write_all(&request[5..]).await.expect("write");
+        for _ in 0..2 {
+            assert_eq!(reader.next().await.expect("read").expect("a frame").body, request[4..]);
+        }
+        assert!(reader.buffer.capacity() >= 3 * request.len());
     }
 
     #[tokio::test]
