@@ -30,7 +30,7 @@ pub enum Job {
     Confirm(PartitionKey, u32, Reply<bool>),
     Run(Task),
     Controller(ControllerRequest),
-    /// A replicated service has an event; each turn looks at all of those services.
+    /// A replicated service has an event; the turn steps all of those services.
     Wake,
 }
 

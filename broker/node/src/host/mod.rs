@@ -38,8 +38,8 @@ pub use topics::{Hosts, Kind, PartitionTable};
 /// applied on another thread.
 const READ_SIZE: usize = 64 << 10;
 
-/// A service with what is known of its log's replica. Called at each turn of the loop that owns
-/// both, after whatever happened to the replica:
+/// A service with what is known of its log's replica. The loop that owns both calls it after
+/// anything has happened to either:
 ///
 /// ```text
 /// host.follow(partition, now)?;            whether it began to lead just now

@@ -25,8 +25,8 @@ pub trait TopicService: Service + fmt::Debug + Send + 'static {
         let _ = (image, now);
     }
 
-    /// Runs in every turn while the replica leads, before proposals are polled. The place to poll a
-    /// [`Caller`](crate::calls::Caller).
+    /// Runs after each input while the replica leads, before proposals are polled. The place to
+    /// poll a [`Caller`](crate::calls::Caller).
     fn step(&mut self, now: Now) {
         let _ = now;
     }

@@ -2,9 +2,10 @@
 //!
 //! `SYNOD_SEEDS=n` runs more schedules, `SYNOD_SEED=n` one.
 
-mod counters;
+pub(crate) mod counters;
 
 use crate::reply::Reply;
+use std::collections::BTreeSet;
 use std::sync::mpsc;
 use synod_log::key::PartitionKey;
 use synod_log::random::Random;
@@ -21,6 +22,10 @@ use crate::partition::tests::schedules::{heal, strike};
 use crate::state_log::{Now, Unserved, set_small_log_size};
 
 impl PartitionTable for Option<Partition> {
+    fn take_changed(&mut self) -> BTreeSet<PartitionKey> {
+        [KEY].into()
+    }
+
     fn partition_mut(&mut self, key: PartitionKey) -> Option<&mut Partition> {
         self.as_mut().filter(|partition| partition.key() == key)
     }

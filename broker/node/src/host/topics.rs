@@ -1,5 +1,8 @@
 //! The services of one shard whose logs are partitions of topics: each partition is served by the
 //! broker that leads it, for as long as it does.
+//!
+//! A shard has dozens of them once clients use groups or transactions. So a turn steps only those
+//! that have had an input, or whose replica may have changed. A tick is an input to all.
 
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
@@ -161,6 +164,10 @@ impl<S: TopicService> Hosted for Host<S> {
 pub trait PartitionTable {
     /// One of them.
     fn partition_mut(&mut self, key: PartitionKey) -> Option<&mut Partition>;
+
+    /// The logs of services that may have changed since the last call, other than through
+    /// [`partition_mut`](Self::partition_mut).
+    fn take_changed(&mut self) -> BTreeSet<PartitionKey>;
 }
 
 /// Whether this broker leads a partition or stands for it.
@@ -183,6 +190,12 @@ pub struct Hosts {
     loads: Vec<(PartitionKey, Load)>,
     /// Requests to services that are about to begin, in the order in which they came.
     early: Vec<Early>,
+    /// The partitions whose services have had an input since the last turn.
+    due: BTreeSet<PartitionKey>,
+    /// Those of the turn before. They get a second step, since a step may leave work for the next.
+    was_due: BTreeSet<PartitionKey>,
+    /// The earliest timer after the last step.
+    timer_ms: Option<u64>,
 }
 
 #[derive(Debug)]
@@ -212,9 +225,20 @@ impl Slot {
 
 impl Hosts {
     pub fn new(kinds: Vec<Kind>, port: Port) -> Hosts {
-        let (keys, slots, deleted) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
-        let image = Arc::default();
-        Hosts { kinds, port, image, keys, slots, deleted, loads: Vec::new(), early: Vec::new() }
+        let (image, keys, slots, deleted, loads, early, due, was_due) = Default::default();
+        Hosts {
+            kinds,
+            port,
+            image,
+            keys,
+            slots,
+            deleted,
+            loads,
+            early,
+            due,
+            was_due,
+            timer_ms: None,
+        }
     }
 
     /// Follows the metadata: which logs are this shard's.
@@ -227,11 +251,24 @@ impl Hosts {
             let keys = partitions.map(|it| topic.id.partition(it));
             self.keys.extend(keys.filter(|key| is_mine(*key)).map(|key| (key, index)));
         }
+        self.due.extend(self.keys.keys());
+        self.wake();
+    }
+
+    /// The ids of the topics whose partitions are logs of services.
+    pub fn topics(&self) -> Vec<[u8; 16]> {
+        self.kinds.iter().filter_map(|it| Some(self.image.topic(it.topic)?.id.bytes())).collect()
+    }
+
+    /// Has the next turn step all services.
+    pub fn wake(&mut self) {
+        self.due.extend(self.slots.keys());
     }
 
     /// A topic was deleted; so is what groups, or others, have noted of it.
     pub fn topic_deleted(&mut self, topic: [u8; 16]) {
         self.deleted.insert(Uuid(topic));
+        self.wake();
     }
 
     /// Takes a request to the service of one partition. It waits for a moment if this broker has
@@ -243,6 +280,7 @@ impl Hosts {
         partitions: &mut impl PartitionTable,
         now: Now,
     ) {
+        self.due.insert(key);
         match self.slots.get_mut(&key) {
             Some(Slot { host: Some(host), .. }) if host.is_leading() => host.handle(request, now),
             Some(Slot { host: None, .. }) => request.refuse(Unserved::Broken),
@@ -256,15 +294,13 @@ impl Hosts {
         }
     }
 
-    /// Hands what came too early to the services that have begun since. Returns whether there was
-    /// any.
-    fn handle_early(&mut self, partitions: &mut impl PartitionTable, now: Now) -> bool {
-        let mut any = false;
+    /// Hands what came too early to the services that have begun since.
+    fn handle_early(&mut self, partitions: &mut impl PartitionTable, now: Now) {
         for early in std::mem::take(&mut self.early) {
             match self.slots.get_mut(&early.key).map(|slot| &mut slot.host) {
                 Some(Some(host)) if host.is_leading() => {
                     host.handle(early.request, now);
-                    any = true;
+                    self.due.insert(early.key);
                 }
                 Some(None) => early.request.refuse(Unserved::Broken),
                 _ if !is_coming(partitions, early.key) => {
@@ -274,7 +310,6 @@ impl Hosts {
                 _ => early.request.refuse(Unserved::Loading),
             }
         }
-        any
     }
 
     fn hosts(&mut self) -> impl Iterator<Item = &mut Box<dyn Hosted>> {
@@ -284,11 +319,16 @@ impl Hosts {
     /// Lets time pass for all services.
     pub fn handle_tick(&mut self, now: Now) {
         self.hosts().for_each(|host| host.handle_tick(now));
+        self.wake();
     }
 
     /// When the next timer of a service may be due, by the owner's monotonic time. Whoever waits
     /// for it is answered then, not with the next tick.
     pub fn next_timer_ms(&self) -> Option<u64> {
+        if self.due.is_empty() { self.timer_ms } else { self.earliest_timer_ms() }
+    }
+
+    fn earliest_timer_ms(&self) -> Option<u64> {
         let hosts = self.slots.values().filter_map(|slot| slot.host.as_ref());
         hosts.filter_map(|host| host.next_timer_ms()).min()
     }
@@ -304,69 +344,81 @@ impl Hosts {
         now: Now,
         effects: &mut Effects,
     ) -> Result<(), PartitionError> {
-        self.step_all(partitions, now, effects)?;
-        match self.handle_early(partitions, now) {
-            true => self.step_all(partitions, now, effects),
-            false => Ok(()),
-        }
+        self.due.append(&mut partitions.take_changed());
+        self.step_due(partitions, now, effects)?;
+        self.handle_early(partitions, now);
+        if self.due.is_empty() { Ok(()) } else { self.step_due(partitions, now, effects) }
     }
 
-    fn step_all(
+    fn step_due(
         &mut self,
         partitions: &mut impl PartitionTable,
         now: Now,
         effects: &mut Effects,
     ) -> Result<(), PartitionError> {
-        let deleted = std::mem::take(&mut self.deleted);
-        let gone = |key: &PartitionKey| !self.keys.contains_key(key);
-        let gone: Vec<PartitionKey> = self.slots.keys().copied().filter(gone).collect();
-        for slot in gone.iter().filter_map(|key| self.slots.remove(key)) {
+        if self.due.is_empty() && self.was_due.is_empty() && self.deleted.is_empty() {
+            return Ok(());
+        }
+        let (due, was_due) = (std::mem::take(&mut self.due), std::mem::take(&mut self.was_due));
+        due.union(&was_due).try_for_each(|key| self.step_one(*key, partitions, now, effects))?;
+        self.deleted.clear();
+        (self.was_due, self.timer_ms) = (due, self.earliest_timer_ms());
+        Ok(())
+    }
+
+    fn step_one(
+        &mut self,
+        key: PartitionKey,
+        partitions: &mut impl PartitionTable,
+        now: Now,
+        effects: &mut Effects,
+    ) -> Result<(), PartitionError> {
+        let Some(kind) = self.keys.get(&key).map(|index| &self.kinds[*index]) else {
+            self.slots.remove(&key).into_iter().for_each(|it| it.stop(Unserved::NotLeading));
+            return Ok(());
+        };
+        let mut partition = partitions.partition_mut(key);
+        let round = partition.as_ref().and_then(|it| it.view().leading_round());
+        let stands_by = kind.has_standbys && partition.is_some();
+        let is_wanted = stands_by || round.is_some();
+        let goes_on = |slot: &Slot| slot.round == round || (stands_by && slot.host.is_some());
+        if self.slots.get(&key).is_some_and(|slot| !is_wanted || !goes_on(slot))
+            && let Some(slot) = self.slots.remove(&key)
+        {
+            tracing::debug!(
+                partition = %named(key), slot.round,
+                "stopped serving the partition's state"
+            );
             slot.stop(Unserved::NotLeading);
         }
-        for (key, kind) in &self.keys {
-            let mut partition = partitions.partition_mut(*key);
-            let round = partition.as_ref().and_then(|it| it.view().leading_round());
-            let stands_by = self.kinds[*kind].has_standbys && partition.is_some();
-            let is_wanted = stands_by || round.is_some();
-            let goes_on = |slot: &Slot| slot.round == round || (stands_by && slot.host.is_some());
-            if self.slots.get(key).is_some_and(|slot| !is_wanted || !goes_on(slot))
-                && let Some(slot) = self.slots.remove(key)
-            {
-                tracing::debug!(
-                    partition = %named(*key), slot.round,
-                    "stopped serving the partition's state"
+        let (Some(partition), true) = (&mut partition, is_wanted) else { return Ok(()) };
+        let slot = self.slots.entry(key).or_insert_with(|| {
+            let start = partition.view().log().start();
+            let host = (kind.host)(key, start, self.port.clone());
+            Slot { round, host: Some(host), image_end: None }
+        });
+        slot.round = round;
+        let Some(host) = &mut slot.host else { return Ok(()) };
+        if slot.image_end.replace(self.image.end()) != Some(self.image.end()) {
+            host.handle_image(&self.image, now);
+        }
+        if !self.deleted.is_empty() {
+            host.handle_deleted_topics(&self.deleted);
+        }
+        match host.step(partition, now, effects) {
+            Err(PartitionError::State(error)) => {
+                tracing::error!(
+                    partition = %named(key), %error,
+                    "cannot replay the state log; requests to this partition will fail"
                 );
-                slot.stop(Unserved::NotLeading);
-            }
-            let (Some(partition), true) = (&mut partition, is_wanted) else { continue };
-            let slot = self.slots.entry(*key).or_insert_with(|| {
-                let start = partition.view().log().start();
-                let host = (self.kinds[*kind].host)(*key, start, self.port.clone());
-                Slot { round, host: Some(host), image_end: None }
-            });
-            slot.round = round;
-            let Some(host) = &mut slot.host else { continue };
-            if slot.image_end.replace(self.image.end()) != Some(self.image.end()) {
-                host.handle_image(&self.image, now);
-            }
-            if !deleted.is_empty() {
-                host.handle_deleted_topics(&deleted);
-            }
-            match host.step(partition, now, effects) {
-                Err(PartitionError::State(error)) => {
-                    tracing::error!(
-                        partition = %named(*key), %error,
-                        "cannot replay the state log; requests to this partition will fail"
-                    );
-                    if let Some(host) = slot.host.take() {
-                        host.stop(Unserved::Broken);
-                    }
+                if let Some(host) = slot.host.take() {
+                    host.stop(Unserved::Broken);
                 }
-                stepped => {
-                    stepped?;
-                    let loads = std::iter::from_fn(|| host.poll_load(partition));
-                    self.loads.extend(loads.map(|load| (*key, load)));
-                }
+            }
+            stepped => {
+                stepped?;
+                let loads = std::iter::from_fn(|| host.poll_load(partition));
+                self.loads.extend(loads.map(|load| (key, load)));
             }
         }
         Ok(())
@@ -382,6 +434,7 @@ impl Hosts {
         now: Now,
         effects: &mut Effects,
     ) -> Result<(), PartitionError> {
+        self.wake();
         for (key, slot) in &mut self.slots {
             if let (Some(host), Some(partition)) = (&mut slot.host, partitions.partition_mut(*key))
             {
@@ -412,6 +465,7 @@ impl Hosts {
     pub fn handle_loaded(&mut self, key: PartitionKey, loaded: Loaded) {
         if let Some(host) = self.slots.get_mut(&key).and_then(|slot| slot.host.as_mut()) {
             host.handle_loaded(loaded);
+            self.due.insert(key);
         }
     }
 }

@@ -6,7 +6,7 @@
 //! the broker of one of its followers falls silent or returns.
 
 use std::collections::hash_map::Entry;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
@@ -29,6 +29,22 @@ pub(super) struct Partitions {
     checked: Option<PartitionKey>,
     counts: Counts,
     contacts: Contacts,
+    changes: Changes,
+}
+
+/// The replicas of a few topics that were opened, closed, set aside or borrowed for a change.
+#[derive(Debug, Default)]
+struct Changes {
+    topics: Vec<[u8; 16]>,
+    keys: BTreeSet<PartitionKey>,
+}
+
+impl Changes {
+    fn note(&mut self, key: PartitionKey) {
+        if self.topics.contains(&key.topic) {
+            self.keys.insert(key);
+        }
+    }
 }
 
 /// The brokers that were heard from lately, each with the ticks since then.
@@ -56,8 +72,13 @@ struct Counts {
 
 impl Partitions {
     pub(super) fn new(config: Arc<Config>) -> Partitions {
-        let (active, idle, counts, contacts) = Default::default();
-        Partitions { config, active, idle, checked: None, counts, contacts }
+        let (active, idle, counts, contacts, changes) = Default::default();
+        Partitions { config, active, idle, checked: None, counts, contacts, changes }
+    }
+
+    /// Sets the topics for [`PartitionTable::take_changed`].
+    pub(super) fn track_changes(&mut self, topics: Vec<[u8; 16]>) {
+        self.changes.topics = topics;
     }
 
     pub(super) fn get(&self, key: &PartitionKey) -> Option<&Partition> {
@@ -65,11 +86,17 @@ impl Partitions {
     }
 
     pub(super) fn find_active(&mut self, key: &PartitionKey) -> Option<&mut Partition> {
+        self.changes.note(*key);
         self.active.get_mut(key).map(|it| &mut **it)
     }
 
     /// A replica that is about to change.
     pub(super) fn activate(&mut self, key: &PartitionKey) -> Option<&mut Partition> {
+        self.changes.note(*key);
+        self.activate_untracked(key)
+    }
+
+    fn activate_untracked(&mut self, key: &PartitionKey) -> Option<&mut Partition> {
         let entry = match self.active.entry(*key) {
             Entry::Occupied(active) => return Some(active.into_mut()),
             Entry::Vacant(entry) => entry,
@@ -87,7 +114,7 @@ impl Partitions {
         key: PartitionKey,
         change: impl FnOnce(&mut Partition) -> T,
     ) -> Option<T> {
-        if let Some(partition) = self.active.get_mut(&key) {
+        if let Some(partition) = self.find_active(&key) {
             return Some(change(partition));
         }
         let result = change(self.activate(&key)?);
@@ -97,10 +124,12 @@ impl Partitions {
 
     pub(super) fn insert(&mut self, partition: Partition) {
         assert!(self.get(&partition.key()).is_none(), "a replica is open once");
+        self.changes.note(partition.key());
         self.active.insert(partition.key(), Box::new(partition));
     }
 
     pub(super) fn remove(&mut self, key: &PartitionKey) -> Option<Partition> {
+        self.changes.note(*key);
         self.active.remove(key).or_else(|| Some(self.idle.remove(key)?.0)).map(|it| *it)
     }
 
@@ -121,7 +150,7 @@ impl Partitions {
     }
 
     pub(super) fn active_mut(&mut self) -> impl Iterator<Item = &mut Partition> {
-        self.active.values_mut().map(|it| &mut **it)
+        self.active.values_mut().map(|it| &mut **it).inspect(|it| self.changes.note(it.key()))
     }
 
     /// The active replicas get a tick, and these brokers were heard from since the one before.
@@ -178,6 +207,7 @@ impl Partitions {
         {
             let mut partition = entry.remove();
             partition.shrink();
+            self.changes.note(key);
             self.idle.insert(key, (partition, self.counts));
         }
     }
@@ -193,6 +223,10 @@ impl Partitions {
 
 impl PartitionTable for Partitions {
     fn partition_mut(&mut self, key: PartitionKey) -> Option<&mut Partition> {
-        self.activate(&key)
+        self.activate_untracked(&key)
+    }
+
+    fn take_changed(&mut self) -> BTreeSet<PartitionKey> {
+        std::mem::take(&mut self.changes.keys)
     }
 }

@@ -196,6 +196,7 @@ impl Shard {
         self.drop_leftovers(image);
         let place = self.place;
         self.hosts.follow(image, |key| place.owns(key));
+        self.partitions.track_changes(self.hosts.topics());
         self.attachments.handle_image();
         if place.shard == 0 {
             self.inbox.calls().handle_image();

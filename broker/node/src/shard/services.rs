@@ -48,7 +48,7 @@ impl Shard {
                 }
                 Job::Run(task) => self.outputs.work.push(Work::Run(task)),
                 Job::Controller(request) => self.outputs.requests.push(request),
-                Job::Wake => {}
+                Job::Wake => self.hosts.wake(),
             }
         }
         Ok(())

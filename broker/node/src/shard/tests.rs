@@ -8,6 +8,7 @@ use synod_paxos::NodeId;
 
 mod appends;
 mod attached;
+mod hosted;
 mod idle;
 mod idle_replicated;
 

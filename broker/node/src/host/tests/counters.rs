@@ -15,7 +15,7 @@ use crate::state_log::{
 
 /// The counters, by name; a record says what one has come to.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Counters(pub(super) BTreeMap<String, u64>);
+pub(crate) struct Counters(pub(super) BTreeMap<String, u64>);
 
 impl StateMachine for Counters {
     type Record = (String, u64);
