@@ -23,6 +23,7 @@ mod memory;
 pub mod metrics;
 mod net;
 mod node_identity;
+mod on_wake;
 mod open_connections;
 mod peers;
 mod random;

@@ -21,6 +21,7 @@ use super::registry::PeerRegistry;
 use crate::limits::{DIAL_PAUSE_LIMIT, PEER_PACK_SIZE, PEER_STALL_TIMEOUT};
 use crate::metrics::LinkMetrics;
 use crate::net::{Segments, Stream, WriteHalf};
+use crate::on_wake::{on_wake, until_cancelled};
 use crate::task::spawn;
 use synod_node::config::Voter;
 use synod_node::messages::ControlMessage;
@@ -61,7 +62,7 @@ impl Link {
         };
         let stop = stop.child_token();
         let running = stop.clone().drop_guard();
-        spawn(async move { stop.run_until_cancelled(task.run()).await });
+        spawn(async move { until_cancelled(&stop, task.run()).await });
         Link { _running: running, queue, metrics }
     }
 
@@ -132,7 +133,7 @@ impl LinkTask {
     async fn send_all(&self, socket: Stream, session: Session) -> io::Error {
         let (read, write) = socket.into_split();
         tokio::select! {
-            error = ping::lost(read) => error,
+            error = on_wake(ping::lost(read)) => error,
             error = self.write_all(write, session) => error,
         }
     }

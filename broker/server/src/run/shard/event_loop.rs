@@ -3,9 +3,11 @@
 
 use std::future::{pending, poll_fn};
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::pin;
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
+use futures_util::stream::{Stream, StreamExt, unfold};
 use synod_log::journal::JournalRecord;
 use synod_log::key::PartitionKey;
 use synod_log::sync::JobPanicked;
@@ -23,10 +25,12 @@ use crate::clock::unix_time_ms;
 use crate::handles::image::ImageReader;
 use crate::handles::shard::ToShard;
 use crate::limits::{REPLICA_TICK, SHARD_TIME_SLICE, SHARD_TURN, SHARD_TURN_MESSAGES};
+use crate::on_wake::on_wake;
 use crate::peers::{Contacts, Links};
 use crate::run::storage::Storage;
 use synod_node::kafka_config::{SharedConfigs, TopicConfig};
 use synod_node::limits::PARTITIONS_PER_TURN;
+use synod_node::metadata::MetadataImage;
 use synod_node::metadata_quorum::Control;
 use synod_node::partition::{PartitionError, replica_config};
 use synod_node::shard::{Configs, Done, Place, Shard, ShardParts, Work};
@@ -137,13 +141,12 @@ impl EventLoop {
     /// A write or sync failed for good. What is durable is not known any more, so the process has
     /// to end without answering anything else.
     pub(super) async fn run(mut self) -> Result<(), PartitionError> {
-        let mut tick = tokio::time::interval(REPLICA_TICK);
-        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let (mut images, mut ticks) = (pin!(images(self.image.clone())), pin!(ticks()));
         let (mut events, mut messages) = (Vec::new(), Vec::new());
         let mut only_follows = false;
         let (mut turn_began, mut busy) = (Instant::now(), Duration::ZERO);
         loop {
-            self.shard.end_turn(self.now())?;
+            self.shard.end_turn(self.time_at(Instant::now()))?;
             self.carry_out();
             if self.sync_here(std::mem::take(&mut only_follows)).await? {
                 continue;
@@ -158,19 +161,19 @@ impl EventLoop {
             let (mut image, mut ticked, mut timer) = (None, false, false);
             let has_capacity = self.shard.control().is_some_and(|control| control.has_capacity());
             tokio::select! {
-                () = self.events.ready() => {}
+                () = poll_fn(|cx| self.events.poll_ready(cx.waker())) => {}
                 _ = self.inbox.recv_many(&mut messages, 1) => {}
                 () = poll_fn(|cx| self.broker.calls().poll_inbox(self.index, cx.waker())) => {}
-                changed = self.image.changed() => image = changed,
+                Some(changed) = images.next() => image = Some(changed),
                 () = ControlQueues::ready(&mut self.control, has_capacity) => {}
-                _ = tick.tick() => ticked = true,
+                _ = ticks.next() => ticked = true,
                 () = until(self.started, self.shard.next_timer_ms()) => timer = true,
                 () = yield_now(), if self.shard.has_more() => {}
             }
-            turn_began = Instant::now();
             // Whatever else has arrived meanwhile shares this turn, its writes and its syncs.
             self.events.take(&mut events);
             self.fill_turn(&mut messages);
+            turn_began = Instant::now();
             only_follows = match (&events[..], &messages[..]) {
                 ([], [ToShard::Messages { messages, .. }]) => messages.len() == 1,
                 _ => false,
@@ -178,7 +181,7 @@ impl EventLoop {
             for event in events.drain(..) {
                 self.handle_event(event)?;
             }
-            let now = self.now();
+            let now = self.time_at(turn_began);
             for message in messages.drain(..) {
                 match message {
                     ToShard::Request(request) => self.shard.handle_request(request, now)?,
@@ -229,8 +232,8 @@ impl EventLoop {
         }
     }
 
-    fn now(&self) -> Now {
-        let mono_ms = u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX);
+    fn time_at(&self, now: Instant) -> Now {
+        let mono_ms = u64::try_from((now - self.started).as_millis()).unwrap_or(u64::MAX);
         Now { mono_ms, wall_ms: unix_time_ms() }
     }
 
@@ -271,8 +274,9 @@ impl EventLoop {
             self.broker.note_faults(self.index, faults);
         }
         let work = std::mem::take(&mut outputs.work);
-        work.into_iter().for_each(|work| self.start_work(work));
+        // Clients wait for the syncs, so those get the idle cores first.
         self.start_syncs();
+        work.into_iter().for_each(|work| self.start_work(work));
         if let Some(end) = self.shard.carried_out() {
             self.carried_out.send_if_modified(|told| {
                 let is_news = *told < end;
@@ -311,6 +315,17 @@ impl EventLoop {
 fn run(work: Work, storage: &Storage) -> Done {
     let mut journal = |record: JournalRecord| storage.journal.submit_and_wait(vec![record]);
     work.run(&storage.data_dir, &mut journal)
+}
+
+/// The published images. Unlike a future in each turn, a stream stays registered between turns.
+fn images(reader: ImageReader) -> impl Stream<Item = Arc<MetadataImage>> {
+    unfold(reader, async |mut it| Some((on_wake(it.changed()).await?, it))).fuse()
+}
+
+fn ticks() -> impl Stream {
+    let mut interval = tokio::time::interval(REPLICA_TICK);
+    interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    unfold(interval, async |mut it| Some((on_wake(it.tick()).await, it)))
 }
 
 /// Waits for a moment after the start of the loop.

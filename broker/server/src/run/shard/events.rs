@@ -1,10 +1,10 @@
 //! What other threads report back to a shard.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::task::{Poll, Waker};
 
 use synod_log::journal::{JournalError, JournalRecord};
 use synod_log::sync::{JobPanicked, JobReport};
-use tokio::sync::Notify;
 
 use synod_node::shard::Done;
 
@@ -22,29 +22,61 @@ pub(super) enum Event {
 /// The queue of reports. It holds at most one report per piece of work that the shard gave away,
 /// so its size is bounded by what the shard has in flight.
 #[derive(Debug, Default)]
-pub(super) struct Events {
-    queue: Mutex<Vec<Event>>,
-    ready: Notify,
+pub(super) struct Events(Mutex<Queue>);
+
+#[derive(Debug, Default)]
+struct Queue {
+    events: Vec<Event>,
+    shard: Option<Waker>,
 }
 
 impl Events {
     /// Queues a report and wakes the shard. Callable from any thread; never blocks for long.
     pub(super) fn push(&self, event: Event) {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner).push(event);
-        self.ready.notify_one();
+        let mut queue = self.lock();
+        queue.events.push(event);
+        let shard = queue.shard.take();
+        drop(queue);
+        if let Some(shard) = shard {
+            shard.wake();
+        }
     }
 
-    /// Waits until there is a report. May be cancelled.
-    pub(super) async fn ready(&self) {
-        self.ready.notified().await;
+    /// Ready if there is a report; otherwise `waker` is woken by the next one.
+    pub(super) fn poll_ready(&self, waker: &Waker) -> Poll<()> {
+        let mut queue = self.lock();
+        if !queue.events.is_empty() {
+            return Poll::Ready(());
+        }
+        queue.shard.get_or_insert_with(|| waker.clone()).clone_from(waker);
+        Poll::Pending
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner).is_empty()
+        self.lock().events.is_empty()
     }
 
     /// Moves all reports to the end of `events`.
     pub(super) fn take(&self, events: &mut Vec<Event>) {
-        events.append(&mut self.queue.lock().unwrap_or_else(PoisonError::into_inner));
+        events.append(&mut self.lock().events);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Queue> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_report_that_a_turn_has_taken_does_not_start_another_turn() {
+        let (events, mut taken) = (Events::default(), Vec::new());
+        events.push(Event::Done(Ok(Done::Ran)));
+        assert!(events.poll_ready(Waker::noop()).is_ready());
+        events.push(Event::Done(Ok(Done::Ran)));
+        events.take(&mut taken);
+        assert_eq!((taken.len(), events.poll_ready(Waker::noop())), (2, Poll::Pending));
     }
 }
