@@ -29,6 +29,14 @@ def latency(cluster: Cluster, name: str, pace: str) -> Figures:
     return {f"{name}: {it}, µs": report["latency_us"][it] for it in ("p50", "p99")}
 
 
+def start_coordinators(cluster: Cluster) -> None:
+    """The first transaction and the first group create 50 partitions each, which then are idle."""
+    cluster.run("bench transactions --warmup 0 --seconds 0.5")
+    cluster.run("topic create empty -p 1")
+    if cluster.spawn(f"consume empty --group idle -e -b {cluster.kafka[1]}").wait():
+        raise SystemExit((cluster.directory / "clients.log").read_text())
+
+
 def single_records(cluster: Cluster) -> Iterator[Figures]:
     cluster.run("topic create many -p 6")
     time.sleep(0.3)
@@ -37,6 +45,10 @@ def single_records(cluster: Cluster) -> Iterator[Figures]:
     for _ in range(8):
         yield latency(cluster, "2,000 records/s", "--rate 2000")
         yield latency(cluster, "one at a time", "--one-by-one")
+    start_coordinators(cluster)
+    yield {}
+    for _ in range(8):
+        yield latency(cluster, "with coordinators", "--one-by-one")
 
 
 def bulk(cluster: Cluster) -> Iterator[Figures]:
