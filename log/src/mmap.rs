@@ -1,5 +1,5 @@
-//! Read-only shared mappings of files, who has any, huge pages, and one setting of the allocator:
-//! the workspace's only `unsafe` calls to the system.
+//! Read-only shared mappings of files, who has any, huge pages, writeback, and one setting of the
+//! allocator: the workspace's only `unsafe` calls to the system.
 #![expect(unsafe_code, reason = "mapping a file is unsafe by nature; all of it is in this module")]
 
 use std::fs;
@@ -226,6 +226,14 @@ pub(crate) fn populate(bytes: &[u8]) -> bool {
     let status =
         unsafe { libc::madvise(start, bytes.len() + misaligned, libc::MADV_POPULATE_READ) };
     status == 0
+}
+
+/// Starts to write a range's dirty pages. Without a flag to wait, the call leaves the error of a
+/// lost write for the next sync to report.
+pub(crate) fn start_writeback(file: &fs::File, range: Range<u64>) {
+    let (start, size) = (range.start as _, range.end.saturating_sub(range.start) as _);
+    // SAFETY: the call takes only numbers, and the descriptor is open while `file` is borrowed.
+    unsafe { libc::sync_file_range(file.as_raw_fd(), start, size, libc::SYNC_FILE_RANGE_WRITE) };
 }
 
 /// Has the thread that frees a small block merge it with its neighbours. Otherwise glibc leaves

@@ -424,6 +424,10 @@ impl File for OsFile {
         self.advise(range, Advice::WillNeed);
     }
 
+    fn start_writeback(&self, range: Range<u64>) {
+        mmap::start_writeback(&self.file, range);
+    }
+
     fn evict(&self, range: Range<u64>) {
         self.advise(range, Advice::DontNeed);
     }

@@ -31,7 +31,7 @@ use seal::Checked;
 pub(crate) const PREPARE_UNIT: u64 = 4096;
 
 /// How much a background job zeroes between two chances for the writer to take over.
-const PREPARE_CHUNK_SIZE: u64 = 128 << 10;
+pub(crate) const PREPARE_CHUNK_SIZE: u64 = 128 << 10;
 
 /// Old bytes behind the end are cleared this many at a time, since each time takes a sync.
 const WIPE_SIZE: u64 = 256 << 10;
@@ -349,7 +349,7 @@ impl Segment {
         let opened = self.open(Access::ReadWrite)?;
         loop {
             let chunk = {
-                let _preparing = lock(&self.preparing);
+                let preparing = lock(&self.preparing);
                 let from = self.prepared_end();
                 if from >= target || self.is_sealed() {
                     return self.leave(&opened);
@@ -359,6 +359,10 @@ impl Segment {
                 opened.file.zero(chunk.clone())?;
                 if chunk.start >= self.stale_end.load(Ordering::Acquire) {
                     self.prepared_end.store(chunk.end, Ordering::Release);
+                    drop(preparing);
+                    if chunk.end - chunk.start == PREPARE_CHUNK_SIZE {
+                        opened.file.start_writeback(chunk);
+                    }
                     continue;
                 }
                 chunk

@@ -254,6 +254,12 @@ pub trait File: fmt::Debug + Send + Sync {
     /// Asks for the range to be read ahead, without waiting. A hint.
     fn prefetch(&self, range: Range<u64>);
 
+    /// Starts to write the range to the device, so that the next sync has less to wait for. It
+    /// makes nothing durable. A hint.
+    fn start_writeback(&self, range: Range<u64>) {
+        let _ = range;
+    }
+
     /// Drops clean cached pages of the range, so that the next read asks the device. Used on a
     /// data directory that is suspect, where memory and device may disagree. A hint.
     fn evict(&self, range: Range<u64>);

@@ -12,7 +12,7 @@ use crate::log::syncing::Covered;
 use crate::log_error::{LogError, LogResult};
 use crate::mutex::lock;
 use crate::segment::seal;
-use crate::segment::{PREPARE_UNIT, Segment};
+use crate::segment::{PREPARE_CHUNK_SIZE, PREPARE_UNIT, Segment};
 use crate::snapshots::{self, NewSnapshot};
 
 /// A snapshot of the producer states is taken after this many bytes of batches, so that a restart
@@ -52,6 +52,8 @@ pub(crate) struct Maintenance {
     /// Bytes appended since a sync was polled, and how many a sync has to cover on average lately.
     unsynced_size: u64,
     sync_size: u64,
+    /// A sync has ended since the last append.
+    is_after_sync: bool,
     /// The time at the last tick.
     now_ms: u64,
     /// Base offset of the active segment, and the time at the tick that first saw batches in it.
@@ -88,6 +90,7 @@ impl Default for Maintenance {
             prepared_since_tick: false,
             unsynced_size: 0,
             sync_size: 0,
+            is_after_sync: false,
             now_ms: 0,
             begun: None,
             roll_wanted: false,
@@ -125,6 +128,7 @@ impl Maintenance {
     pub(crate) fn note_appended(&mut self, size: u64) {
         self.appended_since_snapshot += size;
         self.unsynced_size += size;
+        self.is_after_sync = false;
     }
 
     /// A sync begins that covers everything appended.
@@ -135,6 +139,7 @@ impl Maintenance {
     /// A sync is done.
     pub(crate) fn note_wal_sync(&mut self, used_wal: bool) {
         self.used_wal = used_wal;
+        self.is_after_sync = true;
     }
 
     /// A cut changed what the segment sync in progress means.
@@ -454,9 +459,16 @@ impl Log {
         if prepared_end.saturating_sub(size) >= step / 2 || prepared_end >= limit {
             return None;
         }
+        // A busy log prepares whole chunks, which the page cache keeps in one piece. It does so
+        // when a sync has ended: the device can then write them before the producer sends more.
+        let is_busy = step >= 2 * PREPARE_CHUNK_SIZE;
+        if is_busy && !maintenance.is_after_sync && !self.syncs.is_empty() {
+            return None;
+        }
         maintenance.prepared_since_tick = true;
         maintenance.double_step(&self.config);
-        let target = (size + u64::from(maintenance.step)).next_multiple_of(PREPARE_UNIT).min(limit);
+        let end = (size + u64::from(maintenance.step)).next_multiple_of(PREPARE_UNIT);
+        let target = (if is_busy { end - end % PREPARE_CHUNK_SIZE } else { end }).min(limit);
         let work = Work::Prepare { segment: self.active.clone(), target };
         Some(work)
     }
