@@ -8,9 +8,10 @@
 
 use std::alloc::System;
 use std::net::{TcpListener, TcpStream};
-use std::process::{Command, Output};
+use std::process::{Command, ExitCode, Output};
 use std::thread;
 
+use rustix::process::{Signal, getpid, kill_process};
 use stats_alloc::{INSTRUMENTED_SYSTEM, Region, Stats, StatsAlloc};
 
 #[global_allocator]
@@ -56,7 +57,6 @@ fn the_produce_path_tells_what_it_costs() {
         "127.0.0.1:0",
     ];
     let args = args.map(std::ffi::OsString::from);
-    // It ends with this process.
     let broker = thread::spawn(move || synod_broker::cli::run(args));
     while TcpStream::connect(&address).is_err() {
         assert!(!broker.is_finished(), "the broker did not start");
@@ -85,4 +85,7 @@ fn the_produce_path_tells_what_it_costs() {
             calls as f64 / megabytes
         );
     }
+    // A broker whose directory is deleted while it writes ends the process with an error.
+    kill_process(getpid(), Signal::TERM).expect("a signal to this process");
+    assert_eq!(broker.join().expect("no panic"), ExitCode::SUCCESS);
 }
