@@ -164,8 +164,7 @@ impl Maintenance {
     }
 
     fn double_step(&mut self, config: &LogConfig) {
-        let most = config.prepare_max_size.min(config.segment_size.get());
-        self.step = self.step.saturating_mul(2).min(most).max(PREPARE_UNIT as u32);
+        self.step = self.step.saturating_mul(2).min(max_step(config)).max(PREPARE_UNIT as u32);
     }
 
     /// Segments that a truncation removed or reopened are not sealed.
@@ -188,6 +187,17 @@ impl Maintenance {
     fn is_idle(&self, kind: WorkKind) -> bool {
         !self.in_flight.contains(&kind)
     }
+}
+
+fn max_step(config: &LogConfig) -> u32 {
+    config.prepare_max_size.min(config.segment_size.get())
+}
+
+/// The unit in which a busy log prepares space. It shrinks with the configuration, so that the
+/// small segments of the simulator take the same path.
+fn chunk_size(config: &LogConfig) -> u64 {
+    let half = u64::from(max_step(config)) / 2;
+    (half - half % PREPARE_UNIT).clamp(PREPARE_UNIT, PREPARE_CHUNK_SIZE)
 }
 
 impl Log {
@@ -461,14 +471,15 @@ impl Log {
         }
         // A busy log prepares whole chunks, which the page cache keeps in one piece. It does so
         // when a sync has ended: the device can then write them before the producer sends more.
-        let is_busy = step >= 2 * PREPARE_CHUNK_SIZE;
+        let chunk_size = chunk_size(&self.config);
+        let is_busy = step >= 2 * chunk_size;
         if is_busy && !maintenance.is_after_sync && !self.syncs.is_empty() {
             return None;
         }
         maintenance.prepared_since_tick = true;
         maintenance.double_step(&self.config);
         let end = (size + u64::from(maintenance.step)).next_multiple_of(PREPARE_UNIT);
-        let target = (if is_busy { end - end % PREPARE_CHUNK_SIZE } else { end }).min(limit);
+        let target = (if is_busy { end - end % chunk_size } else { end }).min(limit);
         let work = Work::Prepare { segment: self.active.clone(), target };
         Some(work)
     }
