@@ -2,6 +2,8 @@
 //!
 //! All brokers keep their data on one file system, so that one cut hits all in the same moment.
 
+use std::fs;
+use std::path::Path;
 use std::time::Duration;
 
 use synod_broker::demo::clients::Load;
@@ -12,8 +14,14 @@ use tokio::time::{Instant, sleep};
 use crate::chaos::cluster::{TestCluster, WAIT_TIMEOUT};
 use crate::chaos::disk::Disk;
 use crate::chaos::figures::Figures;
+use crate::chaos::scrape::until;
 use crate::chaos::variable;
 use crate::support::random::seeded_random;
+
+/// A busy log zero-fills its segment in aligned chunks of this size.
+const CHUNK_SIZE: usize = 128 << 10;
+
+const SEGMENT_SIZE: usize = 1 << 20;
 
 async fn run(broker_count: u32, has_slow_syncs: bool) {
     let mut random = seeded_random();
@@ -24,14 +32,20 @@ async fn run(broker_count: u32, has_slow_syncs: bool) {
         false => TestCluster::start_in(&disk.path(), broker_count, &["--shards=4"]).await,
     };
     let replicas = broker_count.min(3) as i16;
-    let small = [("segment.bytes", "1048576")];
+    let segment_size = SEGMENT_SIZE.to_string();
+    let small = [("segment.bytes", segment_size.as_str())];
     let partitions = cluster.create_with(&[("exact", 4), ("plain", 1)], replicas, &small).await;
     let mut workload = cluster.workload(&partitions);
     for target in 0..5 {
         let guarantee = if target < 4 { Guarantee::Exact } else { Guarantee::AtLeastOnce };
-        // The first partition's batches are large enough for direct writes of the WAL.
-        let value_size = if target == 0 { 1500 } else { 300 };
-        let load = Load { targets: vec![target], value_size, in_flight: 50, pace: None };
+        let (value_size, in_flight) = match target {
+            // Large enough for direct writes of the WAL.
+            0 => (1500, 50),
+            // Small enough for a log without a WAL to zero-fill.
+            1 => (1500, 8),
+            _ => (300, 50),
+        };
+        let load = Load { targets: vec![target], value_size, in_flight, pace: None };
         let config = ProducerConfig::default().delivery_timeout(WAIT_TIMEOUT);
         workload.add_sender(guarantee, config, load).await.expect("a sender");
     }
@@ -41,6 +55,9 @@ async fn run(broker_count: u32, has_slow_syncs: bool) {
     let mut back = Figures::default();
     for cut in 1..=variable("SYNOD_POWER_CUTS", 3) {
         sleep(Duration::from_millis(500 + random.below(2000))).await;
+        if has_slow_syncs {
+            until("a busy log zero-fills", || has_zero_filled_chunk(&cluster.data_dir(1))).await;
+        }
         let written = counters.written();
         disk.cut();
         cluster.kill_all();
@@ -57,6 +74,18 @@ async fn run(broker_count: u32, has_slow_syncs: bool) {
     cluster.judge(workload).await;
     // The brokers end before their file system does.
     drop(cluster);
+}
+
+/// Whether a segment that can still grow ends with a whole chunk of zeros.
+fn has_zero_filled_chunk(data_dir: &Path) -> bool {
+    let list = |dir: &Path| fs::read_dir(dir).into_iter().flatten().flatten().map(|it| it.path());
+    let files = list(&data_dir.join("partitions")).flat_map(|dir| list(&dir));
+    let mut segments = files.filter(|it| it.extension() == Some("log".as_ref()));
+    segments.any(|path| {
+        let is_growing = fs::metadata(&path).is_ok_and(|it| it.len() < SEGMENT_SIZE as u64);
+        let bytes = if is_growing { fs::read(path).unwrap_or_default() } else { Vec::new() };
+        bytes.len().is_multiple_of(CHUNK_SIZE) && bytes.ends_with(&[0; CHUNK_SIZE])
+    })
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
