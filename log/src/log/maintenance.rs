@@ -137,7 +137,7 @@ impl Maintenance {
     }
 
     /// A sync is done.
-    pub(crate) fn note_wal_sync(&mut self, used_wal: bool) {
+    pub(crate) fn note_synced(&mut self, used_wal: bool) {
         self.used_wal = used_wal;
         self.is_after_sync = true;
     }

@@ -173,7 +173,7 @@ impl Log {
         }
         assert!(sync.end >= self.durable_end && sync.end <= self.end(), "a sync goes forward");
         self.durable_end = sync.end;
-        self.maintenance.note_wal_sync(via_wal);
+        self.maintenance.note_synced(via_wal);
         if via_wal {
             self.wal_end = sync.end;
         } else {
