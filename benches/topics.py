@@ -13,6 +13,7 @@ import socket
 import struct
 import subprocess
 import sys
+import tempfile
 import threading
 import time
 from collections.abc import Callable, Sequence
@@ -49,6 +50,9 @@ DOWN_SECONDS = 20
 
 # In this time, a restarted broker gets its leaderships back.
 RETURN_SECONDS = 15
+
+# Ends the key of the longest bare sync during the same work as a wait.
+BARE = "_bare"
 
 ROWS = {
     "fill_seconds": "creating all topics, s",
@@ -262,30 +266,44 @@ class Benchmark:
         used = self.cpu_seconds() - before
         return max(0, used - idle_cores * (time.monotonic() - began)) * 1000
 
-    def longest_produce_ms(self, work: Callable[[], None], *, retries: bool = False) -> float:
-        """The longest produce request of another client during the work, with its `retries`."""
+    def waits(self, key: str, work: Callable[[], None], *, retries: bool = False) -> None:
+        """Measures the longest produce of another client during the work, with its `retries`, and
+        the longest sync of a file that the broker has nothing to do with."""
         done = threading.Event()
 
-        def probe(client: Connection) -> float:
+        def longest_ms(action: Callable[[], None]) -> float:
             longest = 0.0
             while not done.wait(0.001):
                 began = time.monotonic()
-                while code := client.produce():
-                    if not retries or time.monotonic() > began + TIMEOUT_SECONDS:
-                        raise RuntimeError(f"the other client's produce failed with error {code}")
-                    time.sleep(0.01)
+                action()
                 longest = max(longest, time.monotonic() - began)
             return longest * 1000
 
-        with closing(Connection(self.cluster)) as client, ThreadPoolExecutor(1) as pool:
+        def produce() -> None:
+            deadline = time.monotonic() + TIMEOUT_SECONDS
+            while code := client.produce():
+                if not retries or time.monotonic() > deadline:
+                    raise RuntimeError(f"the other client's produce failed with error {code}")
+                time.sleep(0.01)
+
+        def sync() -> None:
+            os.pwrite(file.fileno(), bytes(4096), 0)
+            os.fdatasync(file)
+
+        with (
+            closing(Connection(self.cluster)) as client,
+            tempfile.TemporaryFile(dir=self.cluster.directory) as file,
+            ThreadPoolExecutor(2) as pool,
+        ):
             client.wait_until_served([PROBE_TOPIC])
-            result = pool.submit(probe, client)
+            sync()
+            results = pool.map(longest_ms, [produce, sync])
             try:
                 work()
                 time.sleep(TRAILING_SECONDS)
             finally:
                 done.set()
-            return result.result()
+            self.figures[f"{key}_wait_ms"], self.figures[f"{key}_wait_ms{BARE}"] = results
 
     def changes(self, changes: dict[str, Change], count: int, size: int, idle_cores: float) -> None:
         """Measures `count` requests of each change, with `size` names each. The other client runs
@@ -296,7 +314,7 @@ class Benchmark:
             self.figures[f"{key}_cpu_ms"] = self.cpu_ms(work, idle_cores) / count
         for key, change in changes.items():
             work = partial(apply, change, numbered(f"{prefix}-wait", count * size), size)
-            self.figures[f"{key}_wait_ms"] = self.longest_produce_ms(work)
+            self.waits(key, work)
 
     def fill(self) -> float:
         """Creates the topics. Returns the cores that the idle broker then uses."""
@@ -349,7 +367,7 @@ class Benchmark:
     def run(self) -> dict[str, float]:
         count, idle = self.arguments.changes, self.fill()
         self.progress("creating and deleting topics")
-        self.figures["idle_wait_ms"] = self.longest_produce_ms(lambda: time.sleep(1))
+        self.waits("idle", lambda: time.sleep(1))
         self.changes({"change_default": self.admin.change_default}, count, 1, idle)
         create, delete = self.admin.create_topics, self.admin.delete_topics
         self.changes({"create_topic": create, "delete_topic": delete}, count, 1, idle)
@@ -362,8 +380,7 @@ class Benchmark:
         apply(self.admin.create_acls, numbered("acl", len(self.topics)), FILL_SIZE)
         self.changes({"create_acl": self.admin.create_acls}, count, 1, self.idle_cores())
         if self.arguments.brokers >= 3:
-            wait_ms = self.longest_produce_ms(self.restart_last_broker, retries=True)
-            self.figures["restart_wait_ms"] = wait_ms
+            self.waits("restart", self.restart_last_broker, retries=True)
             self.kill_broker()
         return self.figures
 
@@ -436,9 +453,11 @@ def main() -> None:
         print(json.dumps(settings | {"results": results}, indent=2))
         return
     print(f"{'topics':48}" + "".join(f"{count:12}" for count in arguments.counts))
-    for key, label in [row for row in ROWS.items() if row[0] in results[0]]:
-        cells = "".join(f"{result[key]:12.2f}" for result in results)
-        print(f"{label.format_map(vars(arguments)):48}{cells}")
+    for row in ROWS.items():
+        for key, label in [row, (row[0] + BARE, "  longest bare sync meanwhile, ms")]:
+            if key in results[0]:
+                cells = "".join(f"{result[key]:12.2f}" for result in results)
+                print(f"{label.format_map(vars(arguments)):48}{cells}")
 
 
 if __name__ == "__main__":
