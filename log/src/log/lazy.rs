@@ -18,10 +18,10 @@ use crate::segment::Segment;
 use crate::snapshots::Snapshots;
 use crate::start::StartFile;
 use crate::storage::Storage;
-use crate::view::Shared;
+use crate::view::{LogView, Shared};
 
-/// A [`Log`] that can be [unloaded](LazyLog::unload) while it is blank. Any use loads it again, and
-/// its views stay valid throughout.
+/// A [`Log`] that can be [unloaded](LazyLog::unload) while it is blank. The methods here leave it
+/// so, and any other use loads it again. Its views stay valid throughout.
 #[derive(Debug)]
 pub struct LazyLog {
     log: OnceLock<Box<Log>>,
@@ -38,6 +38,12 @@ struct Unloaded {
 }
 
 impl LazyLog {
+    /// As [`Log::open`] with a mark of 0, but without IO. [`Log::is_blank`] must hold for `dir`.
+    pub fn open_blank(storage: Arc<dyn Storage>, dir: PathBuf, config: LogConfig) -> LazyLog {
+        let unloaded = Unloaded { storage, dir, config, shared: Arc::new(Shared::blank()) };
+        LazyLog { log: OnceLock::new(), unloaded: Some(Box::new(unloaded)) }
+    }
+
     /// Frees the log's memory if nothing was ever written to it.
     pub fn unload(&mut self) {
         if self.log.get().is_some_and(|log| log.is_blank && log.end() == 0 && !log.poisoned)
@@ -54,17 +60,63 @@ impl LazyLog {
         self.log.get().is_some()
     }
 
-    /// As [`Log::corrupt`], without loading the log.
+    /// As [`Log::start`].
+    #[inline]
+    pub fn start(&self) -> u64 {
+        self.log.get().map_or(0, |log| log.start())
+    }
+
+    /// As [`Log::end`].
+    #[inline]
+    pub fn end(&self) -> u64 {
+        self.log.get().map_or(0, |log| log.end())
+    }
+
+    /// As [`Log::durable_end`].
+    #[inline]
+    pub fn durable_end(&self) -> u64 {
+        self.log.get().map_or(0, |log| log.durable_end)
+    }
+
+    /// As [`Log::segment_synced_end`].
+    #[inline]
+    pub fn segment_synced_end(&self) -> u64 {
+        self.log.get().map_or(0, |log| log.segment_synced_end)
+    }
+
+    /// As [`Log::wal_end`].
+    #[inline]
+    pub fn wal_end(&self) -> u64 {
+        self.log.get().map_or(0, |log| log.wal_end)
+    }
+
+    /// As [`Log::stable_end`].
+    #[inline]
+    pub fn stable_end(&self, decided_end: u64) -> u64 {
+        self.log.get().map_or(decided_end, |log| log.stable_end(decided_end))
+    }
+
+    /// As [`Log::faulty`].
+    pub fn faulty(&self) -> Option<Range<u64>> {
+        self.log.get()?.faulty()
+    }
+
+    /// As [`Log::view`].
+    pub fn view(&self) -> LogView {
+        self.log.get().map_or_else(|| LogView::new(self.unloaded().shared.clone()), |it| it.view())
+    }
+
+    /// As [`Log::corrupt`].
     pub fn corrupt(&self) -> &[Range<u64>] {
         self.log.get().map_or(&[], |log| log.corrupt())
     }
 
-    /// As [`Log::is_removing`], without loading the log.
+    /// As [`Log::is_removing`].
     pub fn is_removing(&self) -> bool {
         self.log.get().is_some_and(|log| log.is_removing())
     }
 
-    /// As [`Log::set_config`], without loading the log.
+    /// As [`Log::set_config`].
     pub fn set_config(&mut self, config: LogConfig) {
         match (self.log.get_mut(), &mut self.unloaded) {
             (Some(log), _) => log.set_config(config),
@@ -80,8 +132,12 @@ impl LazyLog {
 
     #[cold]
     fn load(&self) -> Box<Log> {
-        let Some(it) = &self.unloaded else { unreachable!("a log is loaded or unloaded") };
+        let it = self.unloaded();
         Box::new(Log::blank(&it.storage, &it.dir, it.config.clone(), it.shared.clone()))
+    }
+
+    fn unloaded(&self) -> &Unloaded {
+        self.unloaded.as_deref().unwrap_or_else(|| unreachable!("a log is loaded or unloaded"))
     }
 }
 

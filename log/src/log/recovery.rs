@@ -113,7 +113,7 @@ pub(crate) fn open(
     if mark > 0 || !found.is_blank() {
         return recover(storage, dir, config, mark, found);
     }
-    let log = Log::open_blank(&storage, dir, config);
+    let log = Log::blank(&storage, dir, config, Arc::new(Shared::blank()));
     if found.segments.is_empty() {
         storage.create_file(log.active.path()).map_err(LogError::io(dir))?;
     }
@@ -251,11 +251,6 @@ impl Log {
     /// Whether `dir` can be listed, and holds an empty first segment and nothing else.
     pub fn is_blank(storage: &dyn Storage, dir: &Path) -> bool {
         find(storage, dir).is_ok_and(|found| found.is_blank() && !found.segments.is_empty())
-    }
-
-    /// As [`Log::open`] with a mark of 0, but without IO. [`Log::is_blank`] must hold for `dir`.
-    pub fn open_blank(storage: &Arc<dyn Storage>, dir: &Path, config: LogConfig) -> Log {
-        Log::blank(storage, dir, config, Arc::new(Shared::blank()))
     }
 
     /// Sealed segments that reach beyond the durable end.

@@ -74,6 +74,28 @@ fn unloaded_blank_log_keeps_its_views_and_settings_and_takes_appends() {
 }
 
 #[test]
+fn blank_log_that_was_never_loaded_reports_the_same_as_a_loaded_one() {
+    let report = |log: &LazyLog| {
+        let ends = [log.end(), log.durable_end(), log.segment_synced_end(), log.wal_end()];
+        (log.start(), ends, log.stable_end(0), log.faulty())
+    };
+    let (bench, created) = bench();
+    assert!(Log::is_blank(&*bench.storage, &bench.path));
+    let (storage, config) = (bench.storage.clone(), bench.config.clone());
+    let mut log = LazyLog::open_blank(storage, bench.path.clone(), config);
+    assert_eq!(report(&log), report(&created.into()));
+    let view = log.view();
+    assert!(!log.is_loaded());
+
+    fill(&mut log, 2);
+    assert_eq!(report(&log), (0, [20, 0, 0, 0], 0, None));
+    sync(&mut log);
+    assert_eq!(report(&log), (0, [20, 20, 20, 0], 0, None));
+    assert_eq!(view.read(0, 10_000, true, 20).expect("read").next_offset, 20);
+    assert_eq!(bench.reopen(log.into_inner()).end(), 20);
+}
+
+#[test]
 fn empty_log_that_was_written_to_stays_loaded() {
     let writes: [fn(&mut Log); 3] = [
         |log| {

@@ -554,5 +554,5 @@ impl Group {
 fn begin(opened: OpenedMetadata, config: &ReplicaConfig) -> Partition {
     let OpenedMetadata { log, durable, view } = opened;
     let replica = Replica::new(config.clone(), durable);
-    Partition::new(METADATA_KEY, log, replica, view, Marks::BeforeAnswers)
+    Partition::new(METADATA_KEY, log.into(), replica, view, Marks::BeforeAnswers)
 }

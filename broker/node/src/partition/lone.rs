@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::{Arc, mpsc};
 
 use synod_log::batch::Batch;
-use synod_log::{JournalRecord, LogConfig, MemoryStorage, Storage};
+use synod_log::{JournalRecord, Log, LogConfig, MemoryStorage, Storage};
 use synod_paxos::{Durable, ReplicaConfig, ReplicaSet};
 use synod_wire::batch::{BatchBuilder, Compression, NewRecord, ProducerStamp};
 
@@ -75,7 +75,7 @@ impl Harness {
             Arc::default(),
         ));
         let replica = Replica::new(ReplicaConfig::new(NODE), durable);
-        let partition = Partition::new(KEY, log, replica, view, Marks::BeforeAnswers);
+        let partition = Partition::new(KEY, log.into(), replica, view, Marks::BeforeAnswers);
         let mut harness =
             Harness { storage, partition, effects: Effects::default(), journaled: Vec::new() };
         harness.assign_leader(round);

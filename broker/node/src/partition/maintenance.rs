@@ -114,8 +114,10 @@ impl Partition {
         if self.ended.is_some() {
             return Ok(());
         }
-        // Ticks that a pause swallowed only make the log remember producers for longer.
-        self.log.tick(self.ticks * TICK_MS);
+        if self.log.is_loaded() {
+            // Ticks that a pause swallowed only make the log remember producers for longer.
+            self.log.tick(self.ticks * TICK_MS);
+        }
         self.expire_rejections();
         self.charge_producers();
         self.view.set_corrupt_count(self.log.corrupt().len());
@@ -123,7 +125,7 @@ impl Partition {
             self.end(EndReason::Corrupt);
         }
         let retain = std::mem::take(&mut self.missed_retention) || retain;
-        if retain && self.is_ready() {
+        if retain && self.is_ready() && self.log.is_loaded() {
             let before = self.log.start();
             self.log.retain(now_ms, self.replica.decided_end().min(self.view.retention_floor()))?;
             self.note_trimmed(before)?;

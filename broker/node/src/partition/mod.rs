@@ -53,7 +53,7 @@ use std::sync::Arc;
 use synod_log::journal::{self, JournalError, PartitionDurable, PersistedPromise};
 use synod_log::key::PartitionKey;
 use synod_log::sync::JobPanicked;
-use synod_log::{LazyLog, Log, LogError, ProducerState};
+use synod_log::{LazyLog, LogError, ProducerState};
 use synod_paxos::{Ballot, Message, NodeId, Replica, Role, WriteId};
 
 use crate::limits::PROBE_TICKS;
@@ -162,7 +162,7 @@ impl Partition {
     /// Joins a recovered log and its replica.
     pub fn new(
         key: PartitionKey,
-        log: Log,
+        log: LazyLog,
         replica: Replica,
         view: Arc<PartitionView>,
         marks: Marks,
@@ -203,7 +203,7 @@ impl Partition {
             missed_retention: false,
             missed_probe: false,
             preferred_leader: None,
-            log: log.into(),
+            log,
             replica,
             view,
         }
@@ -228,7 +228,7 @@ impl Partition {
     }
 
     /// The log, for looking at.
-    pub fn log(&self) -> &Log {
+    pub fn log(&self) -> &LazyLog {
         &self.log
     }
 
@@ -411,7 +411,7 @@ impl Partition {
     }
 
     fn poll_jobs(&mut self, effects: &mut Effects) {
-        if self.ended.is_some() {
+        if self.ended.is_some() || !self.log.is_loaded() {
             return;
         }
         if let Some(job) = self.poll_sync() {

@@ -7,7 +7,7 @@ use std::ops::Range;
 use synod_log::data_dir::DataDir;
 use synod_log::journal::{JournalError, JournalRecord, PartitionDurable};
 use synod_log::key::PartitionKey;
-use synod_log::{Log, LogConfig, LogError, is_resource_exhausted};
+use synod_log::{LazyLog, Log, LogConfig, LogError, is_resource_exhausted};
 use synod_paxos::{Ballot, Durable, NodeId, RoundStart};
 
 use super::{PartitionError, first_batch_base};
@@ -96,7 +96,7 @@ pub struct ToOpen {
 #[derive(Debug)]
 pub struct Opened {
     pub key: PartitionKey,
-    pub result: Result<(Log, Durable), OpenError>,
+    pub result: Result<(LazyLog, Durable), OpenError>,
 }
 
 /// Opens the files of several partitions. The names of those that are new become durable together.
@@ -115,14 +115,16 @@ pub fn open_partitions(
         false => data_dir.create_partitions(new.iter().copied()),
     };
     let open = |ToOpen { key, config, past, is_blank }: ToOpen| {
+        let (storage, path) = (data_dir.storage(), data_dir.partition_path(key));
+        let may_be_blank = past.journaled.mark == 0 && !new.contains(&key);
         let result = match &created {
             Err(error) if new.contains(&key) => Err(copy(error).into()),
-            _ if is_blank => {
-                let log =
-                    Log::open_blank(data_dir.storage(), &data_dir.partition_path(key), config);
-                durable(&log, past.journaled, None).map(|it| (log, it)).map_err(OpenError::from)
+            _ if is_blank || (may_be_blank && Log::is_blank(&**storage, &path)) => {
+                let log = LazyLog::open_blank(storage.clone(), path, config);
+                Ok((log, without_batches(past.journaled)))
             }
-            _ => recover(data_dir, key, config, &past, &mut *journal),
+            _ => recover(data_dir, key, config, &past, &mut *journal)
+                .map(|(log, durable)| (log.into(), durable)),
         };
         Opened { key, result }
     };
@@ -257,23 +259,31 @@ fn durable(
     journaled: PartitionDurable,
     faulty: Option<Range<u64>>,
 ) -> Result<Durable, LogError> {
-    let promise = journaled.vow.unwrap_or_default();
-    let ballot = |ballot: synod_log::journal::Ballot| Ballot {
-        round: ballot.round,
-        node: NodeId(ballot.node),
-    };
     let rounds = log.epochs().entries().iter().filter_map(|entry| {
         let round = u32::try_from(entry.leader_epoch).ok()?;
         Some(RoundStart { round, base: entry.start })
     });
     Ok(Durable {
-        promised: ballot(promise.promised),
-        accepted_ballot: ballot(promise.accepted),
         log_start: first_batch_base(log)?,
         log_end: faulty.as_ref().map_or(log.durable_end(), |faulty| faulty.start),
         faulty_end: faulty.map(|faulty| faulty.end),
         deleted_end: journaled.start.max(log.start()),
-        decided_end: 0,
         rounds: rounds.collect(),
+        ..without_batches(journaled)
     })
+}
+
+/// The same for a log that has never held a batch.
+fn without_batches(journaled: PartitionDurable) -> Durable {
+    let promise = journaled.vow.unwrap_or_default();
+    let ballot = |ballot: synod_log::journal::Ballot| Ballot {
+        round: ballot.round,
+        node: NodeId(ballot.node),
+    };
+    Durable {
+        promised: ballot(promise.promised),
+        accepted_ballot: ballot(promise.accepted),
+        deleted_end: journaled.start,
+        ..Durable::default()
+    }
 }

@@ -21,7 +21,7 @@ impl Partition {
 
     /// Updates the charge: followers gain producers, too, and all replicas expire them.
     pub(super) fn charge_producers(&self) {
-        if let Some(charge) = &self.producer_charge {
+        if let Some(charge) = self.producer_charge.as_ref().filter(|_| self.log.is_loaded()) {
             charge.set(self.log.producers().len() as u64 * PRODUCER_SIZE);
         }
     }

@@ -69,7 +69,7 @@ impl Node {
             Arc::default(),
         ));
         let replica = Replica::new(replica_config(self.id), durable);
-        self.partition = Some(Partition::new(KEY, log, replica, view, Marks::Lazy));
+        self.partition = Some(Partition::new(KEY, log.into(), replica, view, Marks::Lazy));
         self.past = None;
     }
 

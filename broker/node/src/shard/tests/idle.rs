@@ -138,6 +138,37 @@ fn unused_replicas_keep_their_logs_unloaded_until_the_first_append() {
     }
 }
 
+/// The same data directory after a restart, whose journal has this promise for [`KEY`].
+fn restarted(before: Driven, round: u32) -> Driven {
+    let promise =
+        PersistedPromise { promised: Ballot { round, node: 1 }, ..PersistedPromise::default() };
+    let journaled = PartitionDurable { vow: Some(promise), ..PartitionDurable::default() };
+    let mut shard = shard();
+    shard.data_dir = before.shard.data_dir.clone();
+    shard.reconciler = Reconciler::new(Arc::new([(KEY, journaled)].into()), vec![KEY]);
+    Driven { shard, now: Now::default() }
+}
+
+#[test]
+fn unused_replica_begins_to_lead_after_a_restart_without_loading_its_log() {
+    for is_listed_early in [false, true] {
+        let mut driven = restarted(Driven::leading(1), 1);
+        if is_listed_early {
+            driven.settle();
+        }
+        driven.shard.handle_image(&held_by(1, 2)).expect("followed");
+        while !driven.shard.replicas().any(Partition::is_ready) {
+            let shard = &mut driven.shard;
+            shard.end_turn(driven.now).expect("a healthy disk");
+            let Outputs { journal, syncs, work, .. } = std::mem::take(shard.outputs());
+            assert!(run(shard, journal, syncs, work), "it makes progress");
+            assert!(!shard.replicas().any(Partition::is_log_loaded));
+        }
+        driven.append_to_all();
+        assert_eq!(driven.shard.replicas().map(Partition::decided_end).collect::<Vec<_>>(), [1]);
+    }
+}
+
 #[test]
 fn tick_of_many_active_replicas_takes_several_turns_and_one_that_is_due_meanwhile_is_left_out() {
     let mut driven = Driven::leading(2 * PARTITIONS_PER_TURN as u32 + 1);
