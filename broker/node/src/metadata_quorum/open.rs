@@ -13,6 +13,7 @@ use super::METADATA_KEY;
 use crate::config::Config;
 use crate::kafka_config::TopicConfig;
 use crate::limits::{HEARTBEAT_TICKS, METADATA_CHECK_QUORUM_TICKS, RESEND_TICKS};
+use crate::partition::open::check_promise;
 use crate::partition::{OpenError, PartitionView, Past, log_config, recover};
 
 /// How the metadata group's replica behaves.
@@ -70,6 +71,7 @@ pub fn open_metadata(
     journal: &mut dyn FnMut(JournalRecord) -> Result<(), JournalError>,
 ) -> Result<OpenedMetadata, OpenError> {
     let (log, durable) = recover(data_dir, METADATA_KEY, config.log.clone(), past, journal)?;
+    check_promise(&durable)?;
     let topic = Arc::new(config.topic.clone().into());
     let view = PartitionView::new(METADATA_KEY, 0, log.view(), topic, Arc::default());
     Ok(OpenedMetadata { log, durable, view: Arc::new(view) })

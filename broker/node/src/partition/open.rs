@@ -43,6 +43,11 @@ pub enum OpenError {
     Journal(#[from] JournalError),
     #[error("its directory is missing, although records up to offset {mark} were acknowledged")]
     Lost { mark: u64 },
+    #[error(
+        "its log has records of leader epoch {round}, which is newer than the journal; restore the \
+         whole data directory from one backup"
+    )]
+    JournalOutdated { round: u32 },
 }
 
 impl OpenError {
@@ -52,7 +57,7 @@ impl OpenError {
             OpenError::Log(error) => matches!(error, LogError::Shortage { .. }),
             OpenError::Io(error) => is_resource_exhausted(error),
             OpenError::Journal(error) => matches!(error, JournalError::DiskFull),
-            OpenError::Lost { .. } => false,
+            OpenError::Lost { .. } | OpenError::JournalOutdated { .. } => false,
         }
     }
 
@@ -71,7 +76,7 @@ impl OpenError {
                 is_device(source)
             }
             OpenError::Journal(error) => matches!(error, JournalError::Failed(_)),
-            OpenError::Log(_) | OpenError::Lost { .. } => false,
+            OpenError::Log(_) | OpenError::Lost { .. } | OpenError::JournalOutdated { .. } => false,
         }
     }
 }
@@ -188,6 +193,17 @@ pub fn recover(
     }
     let durable = durable(&log, past.journaled, faulty)?;
     Ok((log, durable))
+}
+
+/// A promise is durable before any batch of its round. Otherwise the journal is an older copy, and
+/// the replica has forgotten what it promised.
+pub(crate) fn check_promise(durable: &Durable) -> Result<(), OpenError> {
+    match durable.rounds.iter().rfind(|it| it.base < durable.log_end) {
+        Some(&RoundStart { round, .. }) if round > durable.promised.round => {
+            Err(OpenError::JournalOutdated { round })
+        }
+        _ => Ok(()),
+    }
 }
 
 /// The log, and what is lost of it altogether: a replica that has peers begins an empty one then.

@@ -23,7 +23,7 @@ use crate::metadata::{
 };
 use crate::metadata_quorum::METADATA_KEY;
 use crate::partition::ReplicaFault;
-use crate::partition::open::{Copies, Opened, Past, ToOpen};
+use crate::partition::open::{Copies, Opened, Past, ToOpen, check_promise};
 use crate::partition::{Marks, Partition, PartitionError, PartitionView, log_config};
 use crate::planted::{PlantedBug, is_planted};
 
@@ -335,7 +335,16 @@ impl Shard {
             self.release(key);
             return Ok(None);
         };
-        let (log, mut durable) = match result {
+        let result = result.and_then(|(log, mut durable)| {
+            if let Some(entry) = topic.partition(key.partition)
+                && durable.promised == Ballot::ZERO
+                && !is_planted(PlantedBug::ReleasedVotes)
+            {
+                durable.promised = promised_by_adding_replicas(entry);
+            }
+            check_promise(&durable).map(|()| (log, durable))
+        });
+        let (log, durable) = match result {
             Ok(opened) => opened,
             Err(error) if error.is_resource_exhausted() => {
                 if self.reconciler.waiting.insert(key) {
@@ -366,12 +375,6 @@ impl Shard {
         self.reconciler.pasts.remove(&key);
         if self.reconciler.waiting.remove(&key) {
             tracing::info!(partition = %named(key), "opened the partition after retrying");
-        }
-        if let Some(entry) = topic.partition(key.partition)
-            && durable.promised == Ballot::ZERO
-            && !is_planted(PlantedBug::ReleasedVotes)
-        {
-            durable.promised = promised_by_adding_replicas(entry);
         }
         let replica = Replica::new(self.configs.replica.clone(), durable);
         let marks = topic.partition(key.partition).map_or(Marks::BeforeAnswers, marks);

@@ -170,6 +170,21 @@ fn unused_replica_begins_to_lead_after_a_restart_without_loading_its_log() {
 }
 
 #[test]
+fn replica_whose_log_is_newer_than_the_journal_stays_offline() {
+    for (round, is_served) in [(3, true), (2, false)] {
+        let mut before = Driven { shard: shard(), now: Now::default() };
+        before.shard.handle_image(&held_by(1, 3)).expect("followed");
+        before.settle();
+        before.append_to_all();
+        let mut driven = restarted(before, round);
+        driven.shard.handle_image(&held_by(1, 4)).expect("followed");
+        driven.settle();
+        assert_eq!(driven.shard.replicas().any(Partition::is_ready), is_served);
+        assert_eq!(driven.shard.reconciler.faults().count(), usize::from(!is_served));
+    }
+}
+
+#[test]
 fn tick_of_many_active_replicas_takes_several_turns_and_one_that_is_due_meanwhile_is_left_out() {
     let mut driven = Driven::leading(2 * PARTITIONS_PER_TURN as u32 + 1);
     driven.append_to_all();
