@@ -486,18 +486,17 @@ impl MetadataImage {
     /// One round more for every partition that `broker` leads; all or none.
     fn renew_leadership(&mut self, broker: BrokerId) -> Applied {
         let led = |partition: &PartitionImage| partition.leader == broker;
-        let (mut topics, offset) = (Vec::new(), self.end);
-        for (id, topic) in self.topics.iter() {
-            let round = topic.partitions.iter().filter(|p| led(p)).map(|p| p.round).max();
-            ensure(round < Some(MAX_ROUND), "a partition's leader epochs are exhausted")?;
-            topics.extend(round.map(|_| id));
-        }
-        for id in topics {
-            for partition in self.topic_mut(id)?.partitions.iter_mut().filter(|p| led(p)) {
+        let partitions = self.topics.values().flat_map(|topic| &topic.partitions);
+        let Some(round) = partitions.filter(|p| led(p)).map(|p| p.round).max() else {
+            return Ok(());
+        };
+        ensure(round < MAX_ROUND, "a partition's leader epochs are exhausted")?;
+        self.topics.edit_each(&|topic| topic.partitions.iter().any(led), &|topic| {
+            for partition in topic.partitions.iter_mut().filter(|p| led(p)) {
                 partition.round += 1;
-                partition.since = offset;
+                partition.since = self.end;
             }
-        }
+        });
         Ok(())
     }
 

@@ -68,6 +68,20 @@ impl<T: Clone> TopicMap<T> {
         entry.map(|it| Arc::make_mut(&mut it.1))
     }
 
+    /// Edits each value that `picks` is true of, in one pass.
+    pub fn edit_each(&mut self, picks: &impl Fn(&T) -> bool, edit: &impl Fn(&mut T)) {
+        match self.0.as_mut().map(Arc::make_mut) {
+            Some(Node::Leaf(entries)) => {
+                let picked = entries.iter_mut().filter(|it| picks(&it.1));
+                picked.for_each(|it| edit(Arc::make_mut(&mut it.1)));
+            }
+            Some(Node::Branch(children)) => {
+                children.iter_mut().for_each(|it| it.edit_each(picks, edit));
+            }
+            None => {}
+        }
+    }
+
     pub fn insert(&mut self, id: TopicId, value: T) {
         let entries = self.leaf_mut(id, 0);
         match entries.binary_search_by_key(&id, |it| it.0) {
@@ -185,6 +199,11 @@ mod tests {
                     }
                     model.insert(id, value);
                 }
+            }
+            if random.chance(10) {
+                let picks = |value: &i32| value % 3 == 0;
+                map.edit_each(&picks, &|value| *value = -*value - 1);
+                model.values_mut().filter(|it| picks(it)).for_each(|it| *it = -*it - 1);
             }
             for (one, one_model, other, other_model) in
                 [(&map, &model, &old, &old_model), (&old, &old_model, &map, &model)]

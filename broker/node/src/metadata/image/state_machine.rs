@@ -8,8 +8,9 @@ use crate::state_log::{EncodedRecord, Parts, Restate, StateError, StateMachine};
 const TOPIC_SIZE: usize = 100;
 const PARTITION_SIZE: usize = 50;
 
-/// Changing a partition in memory takes about as long as replaying this many bytes.
-const VISIT_COST: u64 = 16;
+/// Changing a partition in memory counts as replaying this many bytes. That is three times its
+/// cost, so that a snapshot comes before earlier restarts have doubled the time of a replay.
+const VISIT_COST: u64 = 48;
 
 /// ACLs, users, quotas and group configs take this many times as much memory as their records.
 const MEMORY_FACTOR: u64 = 4;
