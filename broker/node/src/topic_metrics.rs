@@ -1,6 +1,6 @@
 //! What is counted of each topic.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, PoisonError, RwLock};
 
@@ -41,7 +41,7 @@ pub struct TopicMetrics {
 
 /// The counters of all topics, by name.
 #[derive(Debug, Default)]
-pub struct TopicsMetrics(RwLock<BTreeMap<Arc<str>, Arc<TopicMetrics>>>);
+pub struct TopicsMetrics(RwLock<HashMap<Arc<str>, Arc<TopicMetrics>>>);
 
 impl TopicsMetrics {
     /// The counters of a topic, made at the first call. Keep the `Arc`: the lookup locks.
@@ -57,8 +57,8 @@ impl TopicsMetrics {
         self.0.write().unwrap_or_else(PoisonError::into_inner).remove(name);
     }
 
-    /// All of them.
-    pub fn all(&self) -> BTreeMap<Arc<str>, Arc<TopicMetrics>> {
+    /// All of them, in no particular order.
+    pub fn all(&self) -> HashMap<Arc<str>, Arc<TopicMetrics>> {
         self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
