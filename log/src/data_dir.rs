@@ -26,6 +26,7 @@ mod starts;
 #[cfg(test)]
 mod tests;
 
+use std::fmt::Write as _;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -35,6 +36,7 @@ use self::claim::directory_of;
 use self::meta::{Meta, MetaError};
 pub use self::starts::Starts;
 use crate::error::LockError;
+use crate::file_names::join;
 use crate::identity::{ClusterId, Identity};
 use crate::journal::{Journal, JournalConfig, JournalOpenError, JournalStore, OpenedJournal};
 use crate::key::PartitionKey;
@@ -297,7 +299,10 @@ impl DataDir {
     /// The directory of one partition, whether it exists or not.
     #[must_use]
     pub fn partition_path(&self, key: PartitionKey) -> PathBuf {
-        self.path.join(PARTITIONS).join(key.to_string())
+        let mut name = String::with_capacity(64);
+        // Writing to a string cannot fail.
+        let _ = write!(name, "{PARTITIONS}/{key}");
+        join(&self.path, &name)
     }
 
     /// All partitions that have a directory, in order. Names that are no keys are left alone: what

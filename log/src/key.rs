@@ -33,7 +33,11 @@ impl PartialOrd for PartitionKey {
 /// Shown, and named on disk, as 32 hexadecimal digits, a dash and the partition: `…4f-12`.
 impl fmt::Display for PartitionKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:032x}-{}", u128::from_be_bytes(self.topic), self.partition)
+        // A padded `u128` takes several times as long, and a startup names every partition.
+        let digit = |value: u8| b"0123456789abcdef"[usize::from(value)];
+        let digits = self.topic.map(|byte| [digit(byte >> 4), digit(byte & 0xf)]);
+        let topic = str::from_utf8(digits.as_flattened()).map_err(|_| fmt::Error)?;
+        write!(f, "{topic}-{}", self.partition)
     }
 }
 
@@ -54,10 +58,15 @@ impl FromStr for PartitionKey {
     /// Takes exactly what `Display` writes: one key has one name.
     fn from_str(text: &str) -> Result<Self, ParseKeyError> {
         let (topic, partition) = text.split_once('-').ok_or(ParseKeyError)?;
-        let topic = u128::from_str_radix(topic, 16).map_err(|_| ParseKeyError)?;
-        let partition = partition.parse().map_err(|_| ParseKeyError)?;
-        let key = Self { topic: topic.to_be_bytes(), partition };
-        if key.to_string() == text { Ok(key) } else { Err(ParseKeyError) }
+        let is_canonical = topic.len() == 32
+            && topic.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'))
+            && (partition == "0" || !partition.starts_with(['0', '+']));
+        match (u128::from_str_radix(topic, 16), partition.parse()) {
+            (Ok(topic), Ok(partition)) if is_canonical => {
+                Ok(Self { topic: topic.to_be_bytes(), partition })
+            }
+            _ => Err(ParseKeyError),
+        }
     }
 }
 
@@ -83,6 +92,8 @@ mod tests {
             "0A0000000000000000000000000000ff-12",
             "0a000000000000000000000000000fff-12.deleted",
             "a0000000000000000000000000000ff-12",
+            "+a0000000000000000000000000000ff-12",
+            "0a0000000000000000000000000000ff-00",
             "0a0000000000000000000000000000ff-4294967296",
         ] {
             assert_eq!(other.parse::<PartitionKey>(), Err(ParseKeyError), "{other}");

@@ -34,6 +34,9 @@ const LOAD_SIZE: usize = 128 * 1024;
 /// Bytes of directory entries that are read at a time.
 const LIST_SIZE: usize = 16 * 1024;
 
+/// The position that ext4 reports after the last entry. It saves the call that returns no entry.
+const END_OF_DIRECTORY: u64 = i64::MAX as u64;
+
 /// Parts that the system takes in one vectored write (`IOV_MAX`).
 const PARTS_PER_WRITE: usize = 1024;
 
@@ -91,6 +94,9 @@ impl Storage for OsStorage {
         while let Some(entry) = found.next().transpose()? {
             if ![c".", c".."].contains(&entry.file_name()) {
                 entries.extend(describe(&dir, &entry)?);
+            }
+            if entry.next_entry_cookie() == END_OF_DIRECTORY {
+                break;
             }
         }
         entries.sort_by(|a, b| a.name.cmp(&b.name));

@@ -96,6 +96,17 @@ fn blank_log_that_was_never_loaded_reports_the_same_as_a_loaded_one() {
 }
 
 #[test]
+fn directory_with_more_entries_than_one_read_returns_is_listed_whole() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let names: Vec<_> = (0..1000).map(|number| format!("{number:0100}")).collect();
+    for name in &names {
+        OsStorage.create_file(&dir.path().join(name)).expect("created");
+    }
+    let listed = OsStorage.list(dir.path()).expect("listed");
+    assert!(listed.into_iter().map(|it| it.name).eq(names));
+}
+
+#[test]
 fn empty_log_that_was_written_to_stays_loaded() {
     let writes: [fn(&mut Log); 3] = [
         |log| {
