@@ -67,9 +67,7 @@ use synod_node::controller::request::RegisterBroker;
 use synod_node::kafka_config::StaticConfigs;
 use synod_node::messages::Incarnation;
 use synod_node::metadata::{IncarnationId, LEVEL, MetadataImage, TopicImage};
-use synod_node::metadata_quorum::{
-    GroupParts, KeepMembership, METADATA_KEY, MetadataConfig, Publish,
-};
+use synod_node::metadata_quorum::{GroupParts, KeepMembership, MetadataConfig, Publish};
 use synod_node::shard::shard_of;
 
 /// The line of Kafka's log that Testcontainers waits for.
@@ -267,7 +265,7 @@ impl Server {
         let (id, incarnation, is_sole) =
             (peers.id(), own.incarnation, claimed.initial_membership().is_none());
         health.set(Readiness::Starting("opening partitions".into()));
-        let storage = open_storage(&config, claimed, &metrics)?;
+        let (storage, mut leftovers) = open_storage(&config, claimed, &metrics)?;
         if is_sole {
             peers.join(&sole_membership(storage.data_dir.identity().cluster_id, id, own.directory));
         }
@@ -300,7 +298,6 @@ impl Server {
         let (links, presences) = (peers.control_links(), peers.presences());
         let queues = ControlQueues::new(requests, incoming, links.clone(), presences);
         let mut control_parts = Some(ControlParts { group, config: metadata, queues });
-        let mut leftovers = leftovers(&storage)?;
         let mut shards = Vec::with_capacity(config.shards);
         let usage: Arc<[_]> = (0..config.shards).map(|_| ThreadUsage::default()).collect();
         for (index, (inbox, carried_out)) in inboxes.into_iter().zip(carried_out).enumerate() {
@@ -514,13 +511,6 @@ fn group_parts(
         seed: u64::from_be_bytes(*start.random.first_chunk().expect("16 bytes")),
     };
     Ok((group, metadata))
-}
-
-/// The directories of partitions that the data directory holds.
-fn leftovers(storage: &Storage) -> Result<Vec<PartitionKey>, ServeError> {
-    let mut leftovers = storage.data_dir.partitions()?;
-    leftovers.retain(|key| *key != METADATA_KEY);
-    Ok(leftovers)
 }
 
 fn keep_membership(storage: &Storage, peers: &Peers) -> KeepMembership {

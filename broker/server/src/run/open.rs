@@ -9,6 +9,7 @@ use synod_log::LogConfig;
 use synod_log::data_dir::{ClaimedDir, ClusterClaim, DataDir, DataDirError};
 use synod_log::identity::ClusterId;
 use synod_log::journal::JournalConfig;
+use synod_log::key::PartitionKey;
 use synod_log::sync::SyncPool;
 use synod_log::wal;
 
@@ -24,12 +25,13 @@ use synod_node::metadata_quorum::{
 use synod_node::partition::{Copies, OpenError, Past};
 use synod_node::shard::{CompactionTurn, CopyBudgets, purge_deleted};
 
-/// Opens the directory and everything in it that is not one partition's.
+/// Opens the directory and everything in it that is not one partition's. Also returns the
+/// partitions that have a directory.
 pub(super) fn open_storage(
     config: &Config,
     claimed: ClaimedDir,
     metrics: &Arc<Metrics>,
-) -> Result<Storage, ServeError> {
+) -> Result<(Storage, Vec<PartitionKey>), ServeError> {
     warn_if_accessible(claimed.path());
     let mut data_dir = claimed.open(ClusterClaim::AnyOrNew(ClusterId(random_id()?)))?;
     if let Some(reason) = data_dir.suspect() {
@@ -44,9 +46,18 @@ pub(super) fn open_storage(
     let data_dir = Arc::new(data_dir);
     let metrics = metrics.clone();
     let counted = Box::new(move |took| metrics.journal_syncs.record(took));
-    let mut opened = data_dir
-        .open_journal(JournalConfig { on_sync: Some(counted), ..JournalConfig::default() })
-        .map_err(|source| ServeError::Journal { path: config.data_dir.clone(), source })?;
+    let (opened, partitions) = std::thread::scope(|scope| {
+        // With many partitions, each of the two takes tenths of a second.
+        let listing = std::thread::Builder::new().spawn_scoped(scope, || data_dir.partitions())?;
+        let journal = JournalConfig { on_sync: Some(counted), ..JournalConfig::default() };
+        let opened = data_dir.open_journal(journal);
+        Ok((opened, listing.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))))
+    })
+    .map_err(ServeError::Thread)?;
+    let mut opened =
+        opened.map_err(|source| ServeError::Journal { path: config.data_dir.clone(), source })?;
+    let mut partitions = partitions?;
+    partitions.retain(|key| *key != METADATA_KEY);
     metadata_quorum::correct_metadata(&data_dir, &opened.partitions).map_err(|error| {
         ServeError::MetadataLog { path: config.data_dir.clone(), reason: error.to_string() }
     })?;
@@ -67,7 +78,7 @@ pub(super) fn open_storage(
     let pool = Arc::new(pool);
     let purged = data_dir.clone();
     pool.submit_background(move || purge_deleted(&purged), drop);
-    Ok(Storage {
+    let storage = Storage {
         data_dir,
         journal: opened.journal,
         pool,
@@ -76,7 +87,8 @@ pub(super) fn open_storage(
         uses_wal,
         compaction_turn: CompactionTurn::default(),
         copy_budgets: CopyBudgets::default(),
-    })
+    };
+    Ok((storage, partitions))
 }
 
 /// The mode of an existing directory is the operator's choice, so it is not changed.

@@ -51,7 +51,7 @@ impl Recovery {
         let (me, kept, founders) =
             (id_of(&claimed), membership_of(&claimed)?, claimed.initial_membership().cloned());
         let config = Config { data_dir: path.to_owned(), ..Config::default() };
-        let storage = open_storage(&config, claimed, &Arc::new(Metrics::new()))?;
+        let (storage, _) = open_storage(&config, claimed, &Arc::new(Metrics::new()))?;
         let (log, round) = open_log(&storage, METADATA_KEY)?;
         let mut image = replay_all(&log)?;
         if !image.has_level(GROWTH_LEVEL) {

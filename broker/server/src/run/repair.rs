@@ -73,7 +73,7 @@ impl Repair {
         let me = id_of(&claimed);
         let is_single = membership_of(&claimed)?.map_or(claimed.is_alone(), |it| it.ids().eq([me]));
         let config = Config { data_dir: path.to_owned(), ..Config::default() };
-        let storage = open_storage(&config, claimed, &Arc::new(Metrics::new()))?;
+        let (storage, _) = open_storage(&config, claimed, &Arc::new(Metrics::new()))?;
         let mut repair = Repair { storage, corrupt: Vec::new(), metadata: None };
         let mut plan = RepairPlan::default();
         let (salvage, scan) = repair.read_metadata()?;
