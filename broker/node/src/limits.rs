@@ -118,10 +118,6 @@ pub const SHARD_BLOCKING_THREADS: usize = 4;
 /// Partitions whose files one thread opens before it tells of them.
 pub const MOST_OPENED: usize = 256;
 
-/// Partitions that a shard opens at a time. It bounds the work of the turn that starts their
-/// replicas, and the memory of those that wait for it.
-pub const OPENING_PARTITIONS: usize = SHARD_BLOCKING_THREADS * MOST_OPENED;
-
 /// Most records in one submission to the journal, which takes 1 MiB at a time: 28,339 of the
 /// longest kind. One turn can have a promise for every partition.
 pub const JOURNAL_SUBMISSION: usize = 16 << 10;

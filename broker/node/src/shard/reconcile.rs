@@ -16,7 +16,7 @@ use synod_paxos::{Ballot, NodeId, Replica, ReplicaSet};
 
 use super::blank::BlankSearch;
 use super::{Shard, Work};
-use crate::limits::{MOST_OPENED, OPENING_PARTITIONS, SHARD_BLOCKING_THREADS};
+use crate::limits::{MOST_OPENED, SHARD_BLOCKING_THREADS};
 use crate::metadata::membership::nodes;
 use crate::metadata::{
     BrokerId, MetadataImage, PartitionImage, ReplicaChange, TopicId, TopicImage, named,
@@ -115,9 +115,15 @@ impl Reconciler {
     }
 
     /// What the turn wants opened, many at a time: what they cost together is then done once.
-    /// Beyond [`OPENING_PARTITIONS`], the rest is left to later turns.
+    /// Each thread gets [`MOST_OPENED`] at most. That bounds the turn that starts their replicas,
+    /// and the memory of those that wait for it. The rest is left to later turns.
     pub(super) fn take_opening(&mut self) -> impl Iterator<Item = Vec<ToOpen>> + '_ {
-        let size = self.to_open.len().div_ceil(SHARD_BLOCKING_THREADS).clamp(1, MOST_OPENED);
+        // Creating partitions is limited by the CPU and the lock of their parent directory, so more
+        // threads would only keep the shards from running.
+        let is_new = |it: &ToOpen| it.past.journaled == PartitionDurable::default();
+        let threads =
+            if self.to_open.last().is_some_and(is_new) { 1 } else { SHARD_BLOCKING_THREADS };
+        let size = self.to_open.len().div_ceil(threads).clamp(1, MOST_OPENED);
         std::iter::from_fn(move || {
             if self.to_open.is_empty() {
                 self.to_open.shrink_to_fit();
@@ -125,7 +131,7 @@ impl Reconciler {
             }
             let in_flight = self.opening.len().saturating_sub(self.to_open.len());
             let rest = self.to_open.len().saturating_sub(size);
-            (in_flight < OPENING_PARTITIONS).then(|| self.to_open.split_off(rest))
+            (in_flight < threads * MOST_OPENED).then(|| self.to_open.split_off(rest))
         })
     }
 

@@ -165,6 +165,20 @@ fn what_could_not_be_removed_is_in_the_way_until_it_is_gone() {
 }
 
 #[test]
+fn new_partitions_take_one_thread_and_existing_ones_all() {
+    use crate::limits::{MOST_OPENED, SHARD_BLOCKING_THREADS};
+    let keys = (0..2000).map(|partition| PartitionKey { partition, ..KEY });
+    for (mark, threads) in [(0, 1), (9, SHARD_BLOCKING_THREADS)] {
+        let journaled = PartitionDurable { mark, ..PartitionDurable::default() };
+        let recovered = keys.clone().map(|key| (key, journaled)).collect();
+        let mut reconciler = Reconciler::new(Arc::new(recovered), Vec::new());
+        keys.clone().for_each(|key| reconciler.open(key, LogConfig::default(), Copies::One));
+        let sizes: Vec<_> = reconciler.take_opening().map(|it| it.len()).collect();
+        assert_eq!(sizes, vec![MOST_OPENED; threads]);
+    }
+}
+
+#[test]
 fn turn_with_more_promises_than_fit_one_journal_write_submits_all_in_order() {
     let promise = |partition| JournalRecord::Vow {
         key: PartitionKey { partition, ..KEY },
