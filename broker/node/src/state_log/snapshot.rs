@@ -48,7 +48,7 @@ pub(crate) fn step_size(most: usize) -> usize {
 const WASTE_FACTOR: u64 = 2;
 
 /// Records that are proposed at a time, unless one part has more.
-const CHUNK_RECORDS: usize = 1000;
+const CHUNK_RECORDS: usize = 250;
 
 /// Bytes that are proposed at a time, unless one part has more.
 const CHUNK_SIZE: usize = 256 << 10;

@@ -348,7 +348,7 @@ fn a_log_is_written_again_when_most_of_it_is_waste_and_only_then() {
 #[test]
 fn requests_and_a_snapshot_take_turns() {
     let mut subject = Subject::leading();
-    let many = |_: &Map| ((0..2500).map(|i| (format!("k{i}"), 1)).collect(), 0);
+    let many = |_: &Map| ((0..600).map(|i| (format!("k{i}"), 1)).collect(), 0);
     subject.submit("many", many);
     let proposal = subject.log.poll_proposal().unwrap();
     subject.decide(&proposal);
@@ -363,9 +363,9 @@ fn requests_and_a_snapshot_take_turns() {
         }
     }
     // The requests that came during the snapshot's turns are in the next proposal.
-    assert_eq!(sizes, [1000, 2, 1000, 2, 500, 2]);
+    assert_eq!(sizes, [250, 2, 250, 2, 100, 2]);
     assert_eq!(subject.log.poll_proposal(), None);
-    assert_eq!(subject.log.useless_before(), 2500);
+    assert_eq!(subject.log.useless_before(), 600);
 }
 
 #[test]
