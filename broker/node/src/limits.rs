@@ -118,6 +118,9 @@ pub const SHARD_BLOCKING_THREADS: usize = 4;
 /// Partitions whose files one thread opens before it tells of them.
 pub const MOST_OPENED: usize = 256;
 
+/// Topics that one request to the controller creates or deletes, if a client names more.
+pub const TOPICS_PER_CHANGE: usize = 50;
+
 /// Most records in one submission to the journal, which takes 1 MiB at a time: 28,339 of the
 /// longest kind. One turn can have a promise for every partition.
 pub const JOURNAL_SUBMISSION: usize = 16 << 10;

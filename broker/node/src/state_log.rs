@@ -79,6 +79,9 @@ pub trait StateMachine: Clone + Default + Send + 'static {
     /// For a state that may be too large to rebuild at each startup.
     const CHECKPOINTING: Option<checkpoint::Checkpointing<Self>> = None;
 
+    /// A proposal stops gathering requests once it holds this many records.
+    const PROPOSAL_RECORDS: usize = PROPOSAL_RECORDS;
+
     /// Applies the record at `offset`; only compaction leaves gaps between offsets. A refused
     /// record leaves the state as it was.
     ///

@@ -10,7 +10,7 @@ use crate::planted::{PlantedBug, is_planted};
 /// Requests that may wait for their handler to run; further ones are refused as busy.
 pub const WAITING_REQUESTS: usize = 1024;
 
-/// A proposal stops gathering requests once it holds this many records.
+/// The default of [`StateMachine::PROPOSAL_RECORDS`].
 pub const PROPOSAL_RECORDS: usize = 4096;
 
 /// A proposal stops gathering requests once its records hold this many bytes.
@@ -363,7 +363,7 @@ impl<'a, S: StateMachine> Gathered<'a, S> {
     }
 
     fn has_capacity(&self) -> bool {
-        self.records.len() < PROPOSAL_RECORDS && self.size < PROPOSAL_SIZE
+        self.records.len() < S::PROPOSAL_RECORDS && self.size < PROPOSAL_SIZE
     }
 
     fn add(&mut self, request: Box<dyn Waiting<S>>) {

@@ -12,14 +12,15 @@ use synod_wire::{ApiKey, ErrorCode, RequestHeader, Str, Uuid};
 
 use super::config_entries::source_code;
 use super::error_codes::of_admin_error;
-use super::mutations::{self, sift};
+use super::mutations::{self, in_parts, sift};
 use super::rights;
 use super::timeout::within;
 use crate::context::Context;
-use crate::handles::controller::ControllerHandle;
 use crate::random::random_topic_id;
+use synod_node::controller::PARTITIONS_PER_REQUEST;
 use synod_node::controller::request::{CreateTopics, CreatedTopic, NewTopic};
 use synod_node::kafka_config::{ConfigView, topic_config_table::TOPIC_KEYS};
+use synod_node::limits::TOPICS_PER_CHANGE;
 use synod_node::metadata::AdminError;
 
 /// What whoever creates a topic with two replicas should know.
@@ -48,12 +49,12 @@ pub(crate) async fn handle(
         |it: &&CreatableTopic| !request.validate_only && context.image().topic(&it.name).is_none();
     mutations::charge(context, asked.iter().filter(is_made).map(|it| partition_count(context, it)));
     let names: Vec<Str> = asked.iter().map(|topic| topic.name.clone()).collect();
-    let work = create(context.controller(), asked, request.validate_only);
+    let work = create(context, asked, request.validate_only);
     let outcomes = within(timeout_ms, work).await;
     let image = context.image();
     let view = context.config_view(&image);
     let outcomes = outcomes.unwrap_or_else(|error| vec![Err(error); names.len()]);
-    let results = names.into_iter().zip(outcomes).map(|(name, outcome)| match outcome {
+    let result_of = |name: Str, outcome: Result<CreatedTopic, _>| match outcome {
         Ok(topic) if context.may_also(Operation::DescribeConfigs, ResourceType::Topic, &name) => {
             created(name, &topic, &view)
         }
@@ -63,7 +64,15 @@ pub(crate) async fn handle(
             ..result(name, ErrorCode::NONE, None)
         },
         Err(error) => refused(name, &error),
-    });
+    };
+    let mut topics = Vec::with_capacity(names.len());
+    for (name, outcome) in names.into_iter().zip(outcomes) {
+        topics.push(result_of(name, outcome));
+        // A result lists all configs of its topic, and a shard shares this thread.
+        if topics.len().is_multiple_of(TOPICS_PER_CHANGE) {
+            tokio::task::yield_now().await;
+        }
+    }
     let denied = denied.into_iter().map(|(topic, code)| {
         let needs = format!("Setting {TARGET} needs Create, and Write on the target.");
         let message = schedule_targets(&topic).next().map(|_| needs.into());
@@ -73,10 +82,8 @@ pub(crate) async fn handle(
         let error_message = Some(Str::from_static("Duplicate topic name."));
         result(name, ErrorCode::INVALID_REQUEST, error_message)
     });
-    CreateTopicsResponse {
-        topics: results.chain(duplicates).chain(denied).collect(),
-        ..CreateTopicsResponse::default()
-    }
+    topics.extend(duplicates.chain(denied));
+    CreateTopicsResponse { topics, ..CreateTopicsResponse::default() }
 }
 
 /// The values given for `schedule.target`.
@@ -104,12 +111,18 @@ fn once_each(topics: Vec<CreatableTopic>) -> (Vec<CreatableTopic>, Vec<Str>) {
 }
 
 async fn create(
-    controller: &ControllerHandle,
+    context: &Context,
     topics: Vec<CreatableTopic>,
     validate_only: bool,
 ) -> Result<Vec<Result<CreatedTopic, AdminError>>, AdminError> {
+    let total = topics.iter().map(|it| partition_count(context, it)).fold(0, usize::saturating_add);
     let topics = topics.into_iter().map(new_topic).collect::<Result<_, _>>()?;
-    controller.create_topics(CreateTopics { topics, validate_only }).await
+    let ask = |topics| context.controller().create_topics(CreateTopics { topics, validate_only });
+    // In these cases a topic's outcome depends on all topics before it.
+    if validate_only || total > PARTITIONS_PER_REQUEST {
+        return ask(topics).await;
+    }
+    Ok(in_parts(topics, ask).await)
 }
 
 fn new_topic(topic: CreatableTopic) -> Result<NewTopic, AdminError> {

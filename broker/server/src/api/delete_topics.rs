@@ -10,7 +10,7 @@ use synod_wire::security::ResourceType::Topic;
 use synod_wire::{ErrorCode, RequestHeader, Str, Uuid};
 
 use super::error_codes::of_admin_error;
-use super::mutations::{self, sift};
+use super::mutations::{self, in_parts, sift};
 use super::timeout::within;
 use crate::context::Context;
 use synod_node::controller::request::{DeletedTopic, TopicRef};
@@ -61,7 +61,7 @@ pub(crate) async fn handle(
     mutations::charge(context, refs.iter().filter_map(|it| Some(find(&it.1)?.partitions.len())));
     let asked: Vec<DeleteTopicState> = refs.iter().map(|(state, _)| state.clone()).collect();
     let refs = refs.into_iter().map(|(_, topic)| topic).collect();
-    let work = context.controller().delete_topics(refs);
+    let work = async { Ok(in_parts(refs, |it| context.controller().delete_topics(it)).await) };
     match within(request.timeout_ms, work).await {
         Ok(outcomes) => {
             let results = asked.into_iter().zip(outcomes);

@@ -1,6 +1,7 @@
 //! The image as the state of a replicated log: the encoding of its records, and its snapshots.
 
 use super::{MetadataImage, TopicImage};
+use crate::limits::TOPICS_PER_CHANGE;
 use crate::metadata::{MetadataRecord, TopicId};
 use crate::state_log::{EncodedRecord, Parts, Restate, StateError, StateMachine};
 
@@ -17,6 +18,9 @@ const MEMORY_FACTOR: u64 = 4;
 
 impl StateMachine for MetadataImage {
     type Record = MetadataRecord;
+
+    /// A record takes some microseconds of every shard, whose producers wait meanwhile.
+    const PROPOSAL_RECORDS: usize = TOPICS_PER_CHANGE;
 
     fn apply(&mut self, offset: u64, record: &MetadataRecord) -> Result<(), StateError> {
         Ok(self.apply(offset, record)?)
@@ -97,6 +101,19 @@ mod tests {
             size += proposal.records.iter().flat_map(|it| &it.value).flatten().count();
         }
         size
+    }
+
+    #[test]
+    fn large_requests_that_wait_together_are_proposed_one_at_a_time() {
+        let mut log = StateLog::new(AppliedState::default());
+        log.handle_leading();
+        decide(&mut log, &[MetadataRecord::ClusterFormed { cluster_id: "c".into(), version: 0 }]);
+        let renewals =
+            vec![MetadataRecord::LeadershipRenewed { broker: BROKER }; TOPICS_PER_CHANGE];
+        for records in [renewals.clone(), renewals] {
+            log.submit(|_| (records, ()), drop);
+        }
+        assert_eq!(log.poll_proposal().unwrap().records.len(), TOPICS_PER_CHANGE);
     }
 
     #[test]

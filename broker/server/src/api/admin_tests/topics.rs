@@ -1,5 +1,6 @@
 //! CreateTopics, DeleteTopics, CreatePartitions.
 
+use synod_node::limits::TOPICS_PER_CHANGE;
 use synod_wire::messages::create_partitions::{
     CreatePartitionsAssignment, CreatePartitionsRequest, CreatePartitionsResponse,
     CreatePartitionsTopic,
@@ -153,6 +154,34 @@ fn outcome(response: &DeleteTopicsResponse) -> Vec<(Option<&str>, i16)> {
         response.responses.iter().map(|one| (one.name.as_deref(), one.error_code.code())).collect();
     told.sort_unstable();
     told
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn large_request_has_the_outcomes_of_a_single_change() {
+    with_broker(Config::default(), async |context| {
+        let mut names: Vec<_> = (0..3 * TOPICS_PER_CHANGE).map(|it| format!("t.{it:03}")).collect();
+        names.push("t_000".into());
+        let topics = |count| names.iter().map(|name| topic(name, count, 1)).collect();
+        let expected = |last_code| {
+            let code = |name: &str| if name == "t_000" { last_code } else { 0 };
+            names.iter().map(|name| (&**name, code(name))).collect::<Vec<_>>()
+        };
+        let checked = CreateTopicsRequest { validate_only: true, ..request(topics(1)) };
+        assert_eq!(codes(&create(context, 7, checked).await), expected(17), "it collides");
+        assert_eq!(codes(&create(context, 7, request(topics(1))).await), expected(17));
+        assert_eq!(context.image().topic_count(), names.len() - 1);
+
+        let topic_names = names.iter().map(|name| text(name)).collect();
+        let all = DeleteTopicsRequest { topic_names, ..DeleteTopicsRequest::default() };
+        let response = delete(context, 5, all).await;
+        let expected = expected(3).into_iter().map(|(name, code)| (Some(name), code));
+        assert_eq!(outcome(&response), expected.collect::<Vec<_>>());
+        assert_eq!(context.image().topic_count(), 0);
+
+        create(context, 7, request(topics(100))).await;
+        assert_eq!(context.image().partition_count(), 10_000, "the limit of one request");
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "current_thread")]
