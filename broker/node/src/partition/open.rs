@@ -1,6 +1,6 @@
 //! Opening a partition's files: what the log and the journal say, put together for the replica.
 
-use std::collections::HashSet;
+use std::collections::BTreeSet;
 use std::io;
 use std::ops::Range;
 
@@ -114,7 +114,7 @@ pub fn open_partitions(
     let is_there = |key| data_dir.storage().exists(&data_dir.partition_path(key)).unwrap_or(true);
     let is_new =
         |it: &&ToOpen| it.past.journaled == PartitionDurable::default() && !is_there(it.key);
-    let new: HashSet<PartitionKey> = partitions.iter().filter(is_new).map(|it| it.key).collect();
+    let new: BTreeSet<PartitionKey> = partitions.iter().filter(is_new).map(|it| it.key).collect();
     let created = match new.is_empty() {
         true => Ok(()),
         false => data_dir.create_partitions(new.iter().copied()),
