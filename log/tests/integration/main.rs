@@ -7,6 +7,7 @@ mod support;
 mod arbitrary;
 mod basic;
 mod behind_wal;
+mod blank;
 mod combined;
 mod compaction;
 mod corruption;

@@ -239,3 +239,14 @@ fn a_second_process_is_kept_out_and_told_by_whom() {
     let error = LockError::Held { holder: Some(12) };
     assert_eq!(error.to_string(), "in use by process 12");
 }
+
+#[test]
+fn directory_with_more_entries_than_one_read_returns_is_listed_whole() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let names: Vec<_> = (0..1000).map(|number| format!("{number:0100}")).collect();
+    for name in &names {
+        OsStorage.create_file(&dir.path().join(name)).expect("created");
+    }
+    let listed = OsStorage.list(dir.path()).expect("listed");
+    assert!(listed.into_iter().map(|it| it.name).eq(names));
+}
