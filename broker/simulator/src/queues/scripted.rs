@@ -10,9 +10,9 @@ use crate::violation::{Checked, Violation};
 use crate::world::{Event, World};
 
 /// Three brokers without faults.
-fn calm_world(bug: Option<Bug>) -> World {
+fn calm_world(seed: u64, bug: Option<Bug>) -> World {
     let options = Options { queues: true, ..Options::calm(3, 3) };
-    World::of(1, options, Vec::new(), bug, false)
+    World::of(seed, options, Vec::new(), bug, false)
 }
 
 impl World {
@@ -30,7 +30,7 @@ impl World {
 /// then a worker fetches from the old leader.
 pub(crate) fn fetch_from_deposed_leader(bug: Option<Bug>) -> Checked {
     let _plant = Plant::new(bug);
-    let mut world = calm_world(bug);
+    let mut world = calm_world(1, bug);
     // Every record ends with a confirmed acknowledgement, and none at the delivery limit.
     let group = &mut world.queues.groups[0];
     (group.has_dead_letters, group.delivery_limit) = (false, 200);
@@ -63,10 +63,18 @@ mod tests {
         assert_eq!(violation.map_err(|it| it.invariant), Err(expected));
     }
 
-    /// The workers stop while the dead-letter topic is missing. Then all brokers restart.
     #[test]
     fn dead_letters_are_written_after_a_restart_without_any_fetch() {
-        let mut world = calm_world(None);
+        // Workers reject records at random, so a seed may have none.
+        let counts = [1, 2, 3, 4, 5].map(restart_with_rejected_records);
+        println!("rejected records: {counts:?}");
+        assert!(counts.iter().any(|count| *count > 0));
+    }
+
+    /// The workers stop while the dead-letter topic is missing. Then all brokers restart. Returns
+    /// the number of rejected records.
+    fn restart_with_rejected_records(seed: u64) -> usize {
+        let mut world = calm_world(seed, None);
         world.queues.dead_topic_due = Micros::MAX;
         world.queues.groups[0].has_dead_letters = true;
         world.run_until(3 * SECOND).unwrap();
@@ -76,6 +84,7 @@ mod tests {
         world.run_until(15 * SECOND).unwrap();
         let rejected = world.invariants.queues[&(0, JOBS_KEY)].rejected();
         let dead = world.read_log(DEAD_KEY).unwrap().dead_offsets("queue 0", JOBS_TOPIC).unwrap();
-        assert!(!rejected.is_empty() && rejected.is_subset(&dead), "{rejected:?}, {dead:?}");
+        assert!(rejected.is_subset(&dead), "seed {seed}: {rejected:?}, {dead:?}");
+        rejected.len()
     }
 }
