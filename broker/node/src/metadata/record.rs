@@ -248,7 +248,7 @@ impl From<MirrorChange> for MetadataRecord {
 /// What this version understands: the metadata records up to [`MetadataRecord::SnapshotEnded`], and
 /// all that has a level below. Nothing is written, and nothing offered to clients, that a
 /// registered broker would refuse.
-pub const LEVEL: u16 = QUEUE_LEVEL;
+pub const LEVEL: u16 = STATUS_LEVEL;
 
 /// From this level on brokers know of compaction.
 pub const COMPACTION_LEVEL: u16 = 1;
@@ -273,6 +273,12 @@ pub const QUEUE_LEVEL: u16 = 7;
 
 /// From this level on there are mirrors.
 pub const MIRROR_LEVEL: u16 = 7;
+
+/// The level from which deleted topics can be restored.
+pub const UNDELETE_LEVEL: u16 = 8;
+
+/// The level from which brokers report their clocks and the state of their disks to each other.
+pub const STATUS_LEVEL: u16 = 8;
 
 /// The cluster without its topics, as a snapshot has it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
