@@ -54,7 +54,7 @@ use serde::{Deserialize, Serialize};
 pub use applied::AppliedState;
 pub use log::{Decided, PROPOSAL_RECORDS, PROPOSAL_SIZE, StateLog, WAITING_REQUESTS};
 pub use reads::{Reads, Responses};
-pub use service::{Now, Request, Service, Unserved};
+pub use service::{Doubt, Now, Request, Service, Unserved};
 #[cfg(any(test, feature = "simulator"))]
 pub use snapshot::set_small_log_size;
 pub(crate) use snapshot::{small_log_size, step_size};

@@ -295,7 +295,7 @@ impl World {
         let now = self.now;
         let machine = &mut self.machines[broker];
         let slowness = machine.slowness(now);
-        let time = Now { mono_ms: now / 1_000, wall_ms: machine.wall_ms(now) };
+        let time = Now { mono_ms: now / 1_000, wall_ms: machine.wall_ms(now), ..Now::default() };
         if matches!(inputs.first(), Some(Input::Tick)) {
             // It may close a replica that had not quite ended before.
             machine.note_held();

@@ -258,8 +258,7 @@ impl Coordinator {
     fn advance(&mut self, now: Now) {
         let step_ms = now.mono_ms.saturating_sub(self.seen_mono_ms).min(STEP_MS);
         self.seen_mono_ms = self.seen_mono_ms.max(now.mono_ms);
-        self.context.now.mono_ms += step_ms;
-        self.context.now.wall_ms = now.wall_ms;
+        self.context.now = Now { mono_ms: self.context.now.mono_ms + step_ms, ..now };
         self.context.stamp_ms = now.wall_ms.max(self.state().newest_ms());
     }
 

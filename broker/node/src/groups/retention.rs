@@ -46,7 +46,7 @@ impl Retention {
     fn now_ms(&self, now: Now) -> i64 {
         let passed_ms = now.mono_ms.saturating_sub(self.began_mono_ms);
         let passed_ms = i64::try_from(passed_ms).unwrap_or(i64::MAX);
-        self.newest_ms.saturating_add(passed_ms).min(now.wall_ms)
+        self.newest_ms.saturating_add(passed_ms).min(now.expiry_ms())
     }
 }
 

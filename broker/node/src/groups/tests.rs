@@ -84,7 +84,7 @@ impl Lab {
 
     fn with(config: GroupConfig) -> Lab {
         let config = Arc::new(config);
-        let now = Now { mono_ms: 1000, wall_ms: 1_700_000_000_000 };
+        let now = Now { mono_ms: 1000, wall_ms: 1_700_000_000_000, ..Now::default() };
         let coordinator = coordinator(AppliedState::default(), &config);
         let mut lab = Lab {
             coordinator,

@@ -402,13 +402,14 @@ impl Group {
     // ---- the turn ----------------------------------------------------------------------------
 
     /// Ends a turn: elects, applies and publishes what was decided, answers, and proposes what was
-    /// asked since. `now_ms` stamps batches and decides nothing.
+    /// asked since.
     ///
     /// # Errors
     /// The log failed, or holds what cannot be applied.
-    pub fn step(&mut self, now_ms: i64, effects: &mut Effects) -> Result<(), PartitionError> {
+    pub fn step(&mut self, now: Now, effects: &mut Effects) -> Result<(), PartitionError> {
         self.elect(effects)?;
-        let now = Now { wall_ms: now_ms, ..Now::default() };
+        // The group counts ticks.
+        let now = Now { mono_ms: 0, ..now };
         if self.host.follow(&mut self.partition, now)? {
             let image = self.host.service().log().state();
             let registration = self.registering.hurry(image)?;

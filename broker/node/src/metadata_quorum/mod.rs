@@ -128,7 +128,7 @@ impl Control {
         messages: &mut Vec<(NodeId, ControlMessage)>,
     ) -> Result<(), PartitionError> {
         if std::mem::take(&mut self.has_news) {
-            self.group.step(now.wall_ms, effects)?;
+            self.group.step(now, effects)?;
             messages.append(&mut self.group.take_messages());
         }
         Ok(())

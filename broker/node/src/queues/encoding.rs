@@ -69,7 +69,7 @@ impl Records {
         take(bytes).filter(|version| *version == VERSION)?;
         records.end = start.checked_add(take(bytes)?)?;
         // A clock that is behind the writer's cannot extend a backoff beyond what was left of it.
-        let elapsed_ms = now.wall_ms.max(0).cast_unsigned().saturating_sub(take(bytes)?);
+        let elapsed_ms = now.earliest_ms().max(0).cast_unsigned().saturating_sub(take(bytes)?);
         for section in 0..4 {
             let mut previous = start;
             for _ in 0..take(bytes)? {

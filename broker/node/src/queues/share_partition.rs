@@ -249,7 +249,7 @@ impl SharePartition {
                 OffsetReset::Earliest => self.begin(step.log.start()),
                 OffsetReset::ByDuration { ms } => {
                     let (log, end) = (step.log.clone(), step.high_watermark);
-                    let time = step.now.wall_ms.saturating_sub_unsigned(ms).max(0);
+                    let time = step.now.earliest_ms().saturating_sub_unsigned(ms).max(0);
                     let find = move || Event::FoundStart(offset_at(&log, time, end));
                     step.commands.push(Command::Spawn(Box::new(find)));
                     self.is_finding_start = true;

@@ -57,10 +57,10 @@ fn malformed_and_absurd_headers_are_rejected_with_the_reason() {
 
 #[test]
 fn clock_follows_a_jump_back_at_once_and_a_jump_ahead_after_five_minutes() {
-    let mut clock = Clock::new(Now { mono_ms: 0, wall_ms: NOW });
+    let mut clock = Clock::new(Now { mono_ms: 0, wall_ms: NOW, ..Now::default() });
     let mut error_at = |mono_ms: u64, error: i64| {
         let true_ms = NOW + mono_ms as i64;
-        clock.read(Now { mono_ms, wall_ms: true_ms + error }) as i64 - true_ms
+        clock.read(Now { mono_ms, wall_ms: true_ms + error, ..Now::default() }) as i64 - true_ms
     };
     assert_eq!([error_at(1, 60), error_at(2, 0)], [60, 0], "drift");
     assert_eq!([error_at(3, -5000), error_at(4, 0)], [-5000, 0]);

@@ -76,7 +76,7 @@ impl Shard {
             self.scrub();
         }
         if let Some(control) = &mut self.control {
-            control.maintain(now.wall_ms, &mut self.effects)?;
+            control.maintain(now.expiry_ms(), &mut self.effects)?;
         }
         self.hosts.maintain(&mut self.partitions, now, &mut self.effects)?;
         let keys = || self.partitions.active_keys();
@@ -96,7 +96,7 @@ impl Shard {
             match step {
                 Step::Maintain { key, retain } => {
                     if let Some(partition) = self.partitions.activate(&key) {
-                        partition.maintain(now.wall_ms, retain, &mut self.effects)?;
+                        partition.maintain(now.expiry_ms(), retain, &mut self.effects)?;
                     }
                 }
                 Step::Scan(scan) => {

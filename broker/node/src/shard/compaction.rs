@@ -304,7 +304,7 @@ impl Shard {
                 done.push((topic, key.partition, end));
             }
             if let Some(round) = partition.view().leading_round()
-                && let Some(end) = partition.due_compaction(now.wall_ms)
+                && let Some(end) = partition.due_compaction(now.expiry_ms())
                 && !self.hosts.is_mostly_live(partition)
                 && decided.is_none_or(|it| it.end < end && it.done.contains(&me))
             {
@@ -315,7 +315,13 @@ impl Shard {
         done.truncate(LEADERSHIP_REQUEST_PARTITIONS);
         due.truncate(LEADERSHIP_REQUEST_PARTITIONS);
         if !done.is_empty() || !due.is_empty() {
-            let report = CompactionReport { broker: me, time_ms: now.wall_ms, done, due };
+            // The report's one time starts the retention of tombstones for `done`, and ends it for
+            // `due`. While the time is in doubt, they need separate reports.
+            let time_ms = if done.is_empty() { now.expiry_ms() } else { now.wall_ms };
+            if time_ms != now.expiry_ms() {
+                due.clear();
+            }
+            let report = CompactionReport { broker: me, time_ms, done, due };
             let request = self.compactor.reporting.request(Ask::Compact(report));
             self.outputs.requests.push(request);
         }

@@ -283,7 +283,7 @@ mod tests {
             let rate = CopyRate { throttled, beside_clients: 50_000_000 };
             let mut size = 0;
             for mono_ms in second * 1_000..(second + 1) * 1_000 {
-                let now = Now { mono_ms, wall_ms: 0 };
+                let now = Now { mono_ms, ..Now::default() };
                 let pace = budgets.pace(&budgets.giving, rate, now);
                 while pace.wait_ms(now).is_none() {
                     pace.charge(10_000, now);

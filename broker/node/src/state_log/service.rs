@@ -11,8 +11,30 @@ use super::{EncodedRecord, NotDone, Proposal, StateError, StateLog, StateMachine
 pub struct Now {
     /// Milliseconds of monotonic time since any moment: for timers.
     pub mono_ms: u64,
-    /// Milliseconds since 1970 by the wall clock: for records, never for timers.
+    /// The latest that the time can be, in Unix milliseconds: for timestamps, so that nothing looks
+    /// older than it is. Never for timers, or to compute an age.
     pub wall_ms: i64,
+    pub doubt: Doubt,
+}
+
+/// How far [`Now::earliest_ms`] and [`Now::expiry_ms`] are before [`Now::wall_ms`]. Zero while all
+/// clocks agree.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Doubt {
+    pub(crate) earliest_ms: u64,
+    pub(crate) expiry_ms: u64,
+}
+
+impl Now {
+    /// The earliest that the time can be: for deciding that something is due.
+    pub fn earliest_ms(self) -> i64 {
+        self.wall_ms.saturating_sub_unsigned(self.doubt.earliest_ms)
+    }
+
+    /// The time for deciding that data is old enough to delete. At most [`Now::earliest_ms`].
+    pub fn expiry_ms(self) -> i64 {
+        self.wall_ms.saturating_sub_unsigned(self.doubt.expiry_ms)
+    }
 }
 
 /// Serves a replicated state: holds its log, and whoever waits for something.

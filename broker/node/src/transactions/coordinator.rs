@@ -113,7 +113,8 @@ impl Service for Coordinator {
             self.follow(&id, &transaction);
             // Only the wall clock knows how long it was open under earlier coordinators.
             if let Some(deadline_ms) = self.open.get_mut(&id) {
-                let age_ms = transaction.started_ms.map_or(0, |it| now.wall_ms.saturating_sub(it));
+                let age_ms =
+                    transaction.started_ms.map_or(0, |it| now.earliest_ms().saturating_sub(it));
                 *deadline_ms = deadline_ms.saturating_sub(u64::try_from(age_ms).unwrap_or(0));
             }
         }

@@ -38,7 +38,7 @@ impl Expiry {
             let (shortest, longest) = SCAN_INTERVAL_MS;
             self.next_scan_ms =
                 now.mono_ms + (after_ms.unsigned_abs() / 8).clamp(shortest, longest);
-            let idle = log.state().iter().filter(|(_, it)| is_idle(it, now.wall_ms, after_ms));
+            let idle = log.state().iter().filter(|(_, it)| is_idle(it, now.expiry_ms(), after_ms));
             self.idle = idle.map(|(id, _)| id.clone()).collect();
         }
         let (mut ids, mut size) = (Vec::new(), 0);
@@ -53,7 +53,7 @@ impl Expiry {
         }
         let handler = move |state: &TransactionsState| {
             // A producer may have used its id since the scan.
-            ids.retain(|id| state.get(id).is_some_and(|it| is_idle(it, now.wall_ms, after_ms)));
+            ids.retain(|id| state.get(id).is_some_and(|it| is_idle(it, now.expiry_ms(), after_ms)));
             (ids.into_iter().map(|id| TransactionRecord::Forgotten { id }).collect(), ())
         };
         log.submit(handler, drop);

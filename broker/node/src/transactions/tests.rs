@@ -47,7 +47,7 @@ fn coordinator(applied: AppliedState<TransactionsState>) -> (Coordinator, mpsc::
 
 impl Lab {
     fn new() -> Lab {
-        let now = Now { mono_ms: 1000, wall_ms: 1_700_000_000_000 };
+        let now = Now { mono_ms: 1000, wall_ms: 1_700_000_000_000, ..Now::default() };
         let (coordinator, ended) = coordinator(AppliedState::default());
         let mut lab = Lab { coordinator, log: Vec::new(), now, ended, next_id: 100, round: 0 };
         lab.begin();

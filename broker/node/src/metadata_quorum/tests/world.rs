@@ -301,7 +301,7 @@ impl World {
     fn turn(&mut self, id: u32) {
         let node = self.nodes.get_mut(&id).unwrap();
         loop {
-            node.group.step(0, &mut node.effects).unwrap();
+            node.group.step(Default::default(), &mut node.effects).unwrap();
             while !std::mem::take(&mut node.effects.unfinished).is_empty() {
                 node.group.partition().resume(&mut node.effects).unwrap();
             }

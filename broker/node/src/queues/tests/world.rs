@@ -88,7 +88,7 @@ impl World {
             disk,
             log: log.unwrap(),
             partition,
-            now: Now { mono_ms: 0, wall_ms: 1_000_000_000 },
+            now: Now { mono_ms: 0, wall_ms: 1_000_000_000, ..Now::default() },
             leadership: Leadership::default(),
             has_quorum: true,
             max_size: usize::MAX,

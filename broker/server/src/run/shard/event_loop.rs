@@ -234,7 +234,7 @@ impl EventLoop {
 
     fn time_at(&self, now: Instant) -> Now {
         let mono_ms = u64::try_from((now - self.started).as_millis()).unwrap_or(u64::MAX);
-        Now { mono_ms, wall_ms: unix_time_ms() }
+        Now { mono_ms, wall_ms: unix_time_ms(), ..Now::default() }
     }
 
     pub(super) fn handle_event(&mut self, event: Event) -> Result<(), PartitionError> {
