@@ -21,6 +21,7 @@ use crate::health::faults::Condition;
 use crate::health::isr::{IsrReports, OutOfSync};
 use crate::health::lost_brokers::Absences;
 use crate::health::under_replicated::Behind;
+use crate::health::watchdog::Watchdog;
 use crate::memory::request_budget::Budget;
 use crate::metrics::Metrics;
 use crate::net::UnauthenticatedConnections;
@@ -74,6 +75,7 @@ pub(crate) struct Broker {
     /// What each shard last told to be wrong.
     faults: Box<[Mutex<ReplicaFaults>]>,
     behind: Behind,
+    watchdog: Watchdog,
     out_of_sync: Mutex<OutOfSync>,
     stopping: watch::Sender<bool>,
 }
@@ -144,6 +146,7 @@ impl Broker {
             timeline: Timeline::default(),
             faults,
             behind: Behind::default(),
+            watchdog: Watchdog::default(),
             out_of_sync: Mutex::default(),
             stopping: watch::Sender::new(false),
         }
@@ -212,6 +215,10 @@ impl Broker {
     /// Which lost brokers clients are still told of.
     pub(crate) fn absences(&self) -> &Absences {
         &self.absences
+    }
+
+    pub(crate) fn watchdog(&self) -> &Watchdog {
+        &self.watchdog
     }
 
     /// Whose process lives, as connections tell.
@@ -362,6 +369,13 @@ impl Broker {
     /// A shard tells what is wrong with its replicas now.
     pub(crate) fn note_faults(&self, shard: usize, now: ReplicaFaults) {
         *self.faults[shard].lock().unwrap_or_else(PoisonError::into_inner) = now;
+    }
+
+    /// Whether some replica is out of disk space or file descriptors.
+    pub(crate) fn is_out_of_resources(&self) -> bool {
+        let mut shards =
+            self.faults.iter().map(|it| it.lock().unwrap_or_else(PoisonError::into_inner));
+        shards.any(|faults| faults.iter().any(|(_, it)| *it == ReplicaFault::ResourceExhausted))
     }
 
     /// The cluster's brokers.

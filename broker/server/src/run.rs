@@ -24,6 +24,7 @@ mod runtime;
 mod shard;
 mod storage;
 mod timeline;
+mod watchdog;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -156,6 +157,7 @@ async fn take_part(
     let kv = entry.listeners.kv.clone();
     let mut turning_away = Box::pin(turn_away(entry.waits(), kafka.iter().chain(&kv)));
     let server = Server::start(entry)?;
+    spawn(watchdog::measure_space(server.broker.clone()));
     mirrors::start(&server.broker, program.mirrors);
     let ready = async {
         server.wait_ready().await?;

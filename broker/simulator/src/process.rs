@@ -20,7 +20,9 @@ use super::request::{Answered, Produce};
 use super::snapshot::Snapshots;
 use synod_node::calls::Calls;
 use synod_node::controller::{Answer, Ask, ControllerRequest};
+use synod_node::failure_detection::status::BrokerStatus;
 use synod_node::kv;
+use synod_node::limits::REOPEN_FREE_SIZE;
 use synod_node::messages::{ControlMessage, Incarnation, PartitionMessage};
 use synod_node::metadata::{BrokerId, MetadataImage, TopicId};
 use synod_node::metadata_quorum::METADATA_KEY;
@@ -35,6 +37,9 @@ use synod_server::simulation::{ImagePublisher, Introduction};
 
 /// Ticks between two scrubs of a process that scrubs rarely.
 const SCRUB_TICKS: u64 = 4;
+
+/// The size that a disk reports. It is either empty or full.
+const DISK_SIZE: u64 = 1 << 40;
 
 /// What happens to a process.
 #[derive(Debug)]
@@ -242,6 +247,7 @@ impl Process {
                     false => self.shard.replicas().count() / 2 + 1,
                 };
                 (0..count).for_each(|_| self.shard.scrub());
+                self.report_status(now);
                 let contacts = &self.contacts;
                 let heard = |peer, since| contacts.get(&peer).is_some_and(|at| *at >= since);
                 self.shard.handle_tick(now, &heard)
@@ -300,6 +306,18 @@ impl Process {
                 Ok(())
             }
         }
+    }
+
+    fn report_status(&mut self, now: Now) {
+        let Some(control) = self.shard.control() else { return };
+        let free_size = self.data_dir.free_size().unwrap_or_default().min(DISK_SIZE);
+        control.handle_status(BrokerStatus {
+            wall_ms: now.wall_ms,
+            free_size,
+            total_size: DISK_SIZE,
+            is_full: free_size < REOPEN_FREE_SIZE,
+            ..BrokerStatus::default()
+        });
     }
 
     fn handle_packet(

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::link_history::{CALM_TICKS, Links};
+use super::status::BrokerStatus;
 use crate::metadata::membership::Membership;
 use crate::metadata::{BrokerId, IncarnationId, image::BrokerImage};
 
@@ -56,6 +57,7 @@ struct Heard {
     /// Its process has ended since, as it seems.
     departed: bool,
     report: Report,
+    status: Option<BrokerStatus>,
 }
 
 /// The heartbeats that one broker hears. Drive it with ticks and heartbeats.
@@ -67,6 +69,7 @@ pub struct Connectivity {
     heard: BTreeMap<BrokerId, Heard>,
     links: Links,
     membership: Arc<Membership>,
+    own_status: Option<BrokerStatus>,
 }
 
 impl Connectivity {
@@ -82,6 +85,7 @@ impl Connectivity {
             heard,
             links,
             membership: Arc::default(),
+            own_status: None,
         }
     }
 
@@ -140,9 +144,40 @@ impl Connectivity {
             Some(known) if known.linked_tick.is_none() && !linked => known.since,
             _ => self.tick,
         };
-        let heard = Heard { tick: self.tick, linked_tick, since, departed: false, report };
+        let heard =
+            Heard { tick: self.tick, linked_tick, since, departed: false, report, status: None };
         self.heard.insert(from, heard);
         true
+    }
+
+    /// Takes this broker's own status, or the one in the heartbeat that was just handled.
+    pub fn handle_status(&mut self, broker: BrokerId, status: BrokerStatus) {
+        if broker == self.me {
+            self.own_status = Some(status);
+        } else if let Some(heard) = self.heard.get_mut(&broker) {
+            heard.status = Some(status);
+        }
+    }
+
+    /// The latest status of this broker, or of one that it hears.
+    #[must_use]
+    pub fn status(&self, broker: BrokerId) -> Option<&BrokerStatus> {
+        if broker == self.me {
+            return self.own_status.as_ref();
+        }
+        self.heard.get(&broker).filter(|_| self.is_heard(broker))?.status.as_ref()
+    }
+
+    /// Whether a broker reports that it cannot append.
+    #[must_use]
+    pub fn is_full(&self, broker: BrokerId) -> bool {
+        self.status(broker).is_some_and(|it| it.is_full)
+    }
+
+    /// Whether the last heartbeat of a broker, however old, came from its registered incarnation.
+    #[must_use]
+    pub fn was_heard(&self, broker: &BrokerImage) -> bool {
+        self.heard.get(&broker.id).is_some_and(|it| it.report.incarnation == broker.incarnation)
     }
 
     /// The process of a broker has ended, as it seems: it counts as silent until it is heard again.

@@ -3,3 +3,4 @@
 
 pub mod connectivity;
 pub mod link_history;
+pub mod status;

@@ -8,6 +8,7 @@ use synod_paxos::{Heartbeat, Message, NodeId, Prepare};
 
 pub mod serde_forms;
 
+use crate::failure_detection::status::BrokerStatus;
 use serde_forms::HeartbeatForm;
 
 /// What a replica says to another replica of its partition.
@@ -175,6 +176,19 @@ pub struct BrokerHeartbeat {
     pub metadata_end: u64,
     /// How far the sender's journal has come. The link notes that.
     pub progress: u64,
+    /// Present from cluster version 8 on. It is encoded beside the heartbeat, whose own encoding
+    /// older releases must be able to read.
+    #[serde(skip)]
+    pub health: Option<HeartbeatHealth>,
+}
+
+/// What a heartbeat says about the health of both brokers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HeartbeatHealth {
+    pub sender: BrokerStatus,
+    /// The sender's metadata has the receiver as lost. A broker whose disk hangs cannot learn that
+    /// from its own metadata log.
+    pub is_receiver_lost: bool,
 }
 
 /// What a broker tells of one that it is linked to, for those that are not.

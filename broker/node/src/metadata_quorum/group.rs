@@ -25,9 +25,13 @@ use super::requests::{Controller, Requests};
 use super::service::MetadataService;
 use crate::controller::{Ask, ControllerContext, ControllerRequest, RegisterBroker};
 use crate::failure_detection::connectivity::{Connectivity, Report, Sighting};
+use crate::failure_detection::status::BrokerStatus;
 use crate::host::{Host, Load, Loaded};
 use crate::limits::{BROKER_TIMEOUT_TICKS, HEARTBEAT_TICKS};
-use crate::messages::{BrokerHeartbeat, ControlMessage, Incarnation, LinkedPeer, PartitionMessage};
+use crate::messages::{
+    BrokerHeartbeat, ControlMessage, HeartbeatHealth, Incarnation, LinkedPeer, PartitionMessage,
+};
+use crate::metadata::record::STATUS_LEVEL;
 use crate::metadata::{
     AdminError, BrokerId, IncarnationId, Membership, MetadataImage, TopicId, named,
 };
@@ -315,6 +319,9 @@ impl Group {
         };
         let connectivity = Arc::make_mut(&mut self.host.service_mut().connectivity);
         let is_news = connectivity.handle_heartbeat(BrokerId(from.0), report);
+        if let Some(health) = heartbeat.health.filter(|_| is_news) {
+            connectivity.handle_status(BrokerId(from.0), health.sender);
+        }
         // Who hears this broker is linked to it. A link in one direction is none: nothing that is
         // decided could come back over it.
         let linked = hears.contains(&self.me);
@@ -331,6 +338,12 @@ impl Group {
             tracing::info!(node = %BrokerId(node.0), "a peer broker's process has exited");
             self.election.handle_departed(node);
         }
+    }
+
+    /// Takes this broker's status, before each tick.
+    pub fn handle_status(&mut self, status: BrokerStatus) {
+        let connectivity = Arc::make_mut(&mut self.host.service_mut().connectivity);
+        connectivity.handle_status(BrokerId(self.me.0), status);
     }
 
     /// Takes a request of this broker.
@@ -521,7 +534,13 @@ impl Group {
         };
         let incarnation = self.registering.incarnation();
         let metadata_end = service.log().end();
-        BrokerHeartbeat { election, hears, linked, incarnation, metadata_end, progress: 0 }
+        // Only the registered incarnation is known to support the cluster version.
+        let known = self.image().broker(receiver).filter(|it| connectivity.was_heard(it));
+        let known = known.filter(|_| self.image().has_level(STATUS_LEVEL));
+        let health = known.zip(connectivity.status(BrokerId(self.me.0)));
+        let health =
+            health.map(|(it, own)| HeartbeatHealth { sender: *own, is_receiver_lost: it.lost });
+        BrokerHeartbeat { election, hears, linked, incarnation, metadata_end, progress: 0, health }
     }
 
     fn controller(&self) -> Controller {

@@ -27,6 +27,7 @@ use synod_log::key::PartitionKey;
 use synod_paxos::NodeId;
 
 use crate::controller::ControllerRequest;
+use crate::failure_detection::status::BrokerStatus;
 use crate::host::{Load, Loaded};
 use crate::messages::{ControlMessage, Incarnation};
 use crate::partition::{Effects, EndReason, Ended, OpenError, Partition, PartitionError, Past};
@@ -89,6 +90,11 @@ impl Control {
     /// The process of another broker has ended, as far as its host tells.
     pub fn handle_departed(&mut self, node: NodeId, incarnation: Incarnation) {
         self.group_mut().handle_departed(node, incarnation);
+    }
+
+    /// Takes this broker's status, before each tick.
+    pub fn handle_status(&mut self, status: BrokerStatus) {
+        self.group.handle_status(status);
     }
 
     /// Takes what another broker says.

@@ -6,6 +6,7 @@
 //! | [`isr`] | which replicas of the cluster are in sync |
 //! | [`under_replicated`] | which replicas of this broker lag, and since when |
 //! | [`faults`] | the faults that make this broker unhealthy |
+//! | [`watchdog`] | the state of the disk and of the shards |
 //! | [`lost_brokers`] | lost brokers that Metadata responses still list for librdkafka |
 //! | [`topic_scan`] | the results of scans, which are repeated only for changed topics |
 
@@ -14,3 +15,4 @@ pub(crate) mod isr;
 pub(crate) mod lost_brokers;
 pub(crate) mod topic_scan;
 pub(crate) mod under_replicated;
+pub(crate) mod watchdog;

@@ -8,7 +8,8 @@ use synod_paxos::Message;
 use super::frame::{EncodeError, Frame, FrameError, Kind, encode_head};
 use synod_node::messages::serde_forms::{MessageForm, PrepareForm};
 use synod_node::messages::{
-    BrokerHeartbeat, ControlMessage, IsrReport, LagAsked, LagTold, PartitionMessage,
+    BrokerHeartbeat, ControlMessage, HeartbeatHealth, IsrReport, LagAsked, LagTold,
+    PartitionMessage,
 };
 
 /// Bytes that an Accept of one batch takes in a header, about.
@@ -68,6 +69,7 @@ enum Envelope {
         version: u64,
         body: Bytes,
     },
+    HeartbeatWithHealth(BrokerHeartbeat, HeartbeatHealth),
 }
 
 /// A frame that is ready to be written.
@@ -172,7 +174,10 @@ impl Envelope {
     /// Takes a message apart; its payload goes to the end of `segments`.
     fn take(message: ControlMessage, segments: &mut Vec<Bytes>) -> Envelope {
         match message {
-            ControlMessage::Heartbeat(heartbeat) => Envelope::Heartbeat(heartbeat),
+            ControlMessage::Heartbeat(heartbeat) => match heartbeat.health {
+                Some(health) => Envelope::HeartbeatWithHealth(heartbeat, health),
+                None => Envelope::Heartbeat(heartbeat),
+            },
             ControlMessage::Partition(message) => {
                 // What is too long for the field is refused as too large with the whole frame.
                 let size = |size| u32::try_from(size).unwrap_or(u32::MAX);
@@ -234,6 +239,9 @@ impl Envelope {
     fn join(self, payload: Vec<Bytes>, producers: Bytes) -> ControlMessage {
         match self {
             Envelope::Heartbeat(heartbeat) => ControlMessage::Heartbeat(heartbeat),
+            Envelope::HeartbeatWithHealth(heartbeat, health) => {
+                ControlMessage::Heartbeat(BrokerHeartbeat { health: Some(health), ..heartbeat })
+            }
             Envelope::Partition { topic, partition, message, .. } => {
                 let key = PartitionKey { topic, partition };
                 ControlMessage::Partition(PartitionMessage {

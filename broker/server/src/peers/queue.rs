@@ -132,6 +132,7 @@ mod tests {
             incarnation: super::super::Incarnation::default(),
             metadata_end,
             progress: 0,
+            health: None,
         })
     }
 

@@ -93,6 +93,7 @@ fn heartbeat(hears: &[u32]) -> ControlMessage {
         incarnation: Incarnation::default(),
         metadata_end: 0,
         progress: 0,
+        health: None,
     })
 }
 

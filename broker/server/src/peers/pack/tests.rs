@@ -11,6 +11,7 @@ use tokio_util::codec::Decoder;
 use super::super::frame::FrameDecoder;
 use super::*;
 use crate::limits::{PEER_HEADER_SIZE, REPLICA_MESSAGE_SIZE};
+use synod_node::failure_detection::status::BrokerStatus;
 use synod_node::messages::{Incarnation, LaggingReplica, LinkedPeer, PartitionMessage};
 
 fn encode(messages: Vec<ControlMessage>) -> Vec<u8> {
@@ -155,6 +156,10 @@ fn control_message() -> impl Strategy<Value = ControlMessage> {
                 incarnation: Incarnation { start, random },
                 metadata_end: end,
                 progress: end / 2,
+                health: (start % 2 == 0).then(|| HeartbeatHealth {
+                    sender: BrokerStatus { free_size: end, is_full: quorum, ..Default::default() },
+                    is_receiver_lost: !quorum,
+                }),
             })
         }),
         (any::<([u8; 16], u32)>(), message(), prop::collection::vec(bytes(40), 0..3), bytes(9))

@@ -28,6 +28,7 @@ use crate::limits::{REPLICA_TICK, SHARD_TIME_SLICE, SHARD_TURN, SHARD_TURN_MESSA
 use crate::on_wake::on_wake;
 use crate::peers::{Contacts, Links};
 use crate::run::storage::Storage;
+use synod_node::failure_detection::status::BrokerStatus;
 use synod_node::kafka_config::{SharedConfigs, TopicConfig};
 use synod_node::limits::PARTITIONS_PER_TURN;
 use synod_node::metadata::MetadataImage;
@@ -205,15 +206,23 @@ impl EventLoop {
                 self.shard.handle_image(&image)?;
             }
             if ticked {
-                let (contacts, started) = (&self.contacts, self.started);
-                let heard = |node: NodeId, since_ms| {
-                    contacts.heard_since(node, started + Duration::from_millis(since_ms))
-                };
-                self.shard.handle_tick(now, &heard)?;
+                self.handle_tick(now)?;
             } else if timer {
                 self.shard.handle_timer(now);
             }
         }
+    }
+
+    fn handle_tick(&mut self, now: Now) -> Result<(), PartitionError> {
+        if let Some(control) = self.shard.control() {
+            let status = *self.broker.watchdog().status();
+            control.handle_status(BrokerStatus { wall_ms: unix_time_ms(), ..status });
+        }
+        let (contacts, started) = (&self.contacts, self.started);
+        let heard = |node: NodeId, since_ms| {
+            contacts.heard_since(node, started + Duration::from_millis(since_ms))
+        };
+        self.shard.handle_tick(now, &heard)
     }
 
     /// Takes as much from the inbox as one turn may have.
