@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use super::leadership::Leadership;
+use super::leadership::{Fitness, Leadership};
 use crate::controller::request::{
     ElectLeaders, ElectionOutcome, LedPartition, ReturnLeadership, ShutDown,
 };
@@ -30,7 +30,7 @@ pub fn return_leadership(
         if known.leader == request.broker
             && known.round == *round
             && preferred != known.leader
-            && !image.is_in_maintenance(preferred)
+            && leadership.fitness(preferred) == Fitness::Fit
             && connectivity.is_calm(preferred, &known.replicas)
             && leadership.can_lead(preferred, &known.replicas)
         {
@@ -71,11 +71,19 @@ pub fn relieve(
     connectivity: &Connectivity,
 ) -> Vec<MetadataRecord> {
     let mut leadership = Leadership::new(image, connectivity);
-    let is_resting = |other| image.is_in_maintenance(other) && image.is_in_maintenance(broker);
+    let fitness = leadership.fitness(broker);
     let led = image.partitions().filter(|(_, partition)| partition.leader == broker);
     led.filter_map(|(key, partition)| {
+        // A new round needs a majority that can write. Without one, the present leader at least
+        // serves reads and deletes expired records.
+        let can_write = |it: &&BrokerId| image.is_live(**it) && !connectivity.is_full(**it);
+        let writer_count = partition.replicas.iter().filter(can_write).count();
+        if fitness == Fitness::Full && 2 * writer_count <= partition.replicas.len() {
+            return None;
+        }
+        let is_better = |it| fitness == Fitness::Fit || leadership.fitness(it) < fitness;
         let successor =
-            leadership.choose_among(&partition.replicas, |it| it != broker && !is_resting(it))?;
+            leadership.choose_among(&partition.replicas, |it| it != broker && is_better(it))?;
         leadership.assign_leader(key, partition, successor, 0)
     })
     .collect()

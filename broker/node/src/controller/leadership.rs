@@ -9,6 +9,14 @@ use crate::failure_detection::{connectivity::Connectivity, link_history::CALM_TI
 use crate::metadata::{BrokerId, MetadataImage, MetadataRecord, TopicId, image::PartitionImage};
 use crate::planted::{PlantedBug, is_planted};
 
+/// Whether a broker should lead, from best to worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Fitness {
+    Fit,
+    InMaintenance,
+    Full,
+}
+
 /// Chooses leaders, one partition after the other, counting what it has chosen.
 #[derive(Debug)]
 pub(super) struct Leadership<'a> {
@@ -54,7 +62,8 @@ impl<'a> Leadership<'a> {
     }
 
     /// The replica that can lead with the least to do, preferred ones first; not `unfit`, and none
-    /// that came back just now if there is another: some clients do not reach it yet.
+    /// that is still copying or came back just now if there is another: some clients do not reach
+    /// that one yet.
     pub(super) fn choose(
         &self,
         replicas: &[BrokerId],
@@ -75,9 +84,19 @@ impl<'a> Leadership<'a> {
             .iter()
             .filter(fit)
             .min_by_key(|it| {
-                (self.image.is_in_maintenance(**it), self.returned_at(**it), self.load(**it))
+                let status = self.connectivity.status(**it);
+                let is_slow = status.is_some_and(|it| it.is_stalled || it.is_catching_up);
+                (self.fitness(**it), is_slow, self.returned_at(**it), self.load(**it))
             })
             .copied()
+    }
+
+    pub(super) fn fitness(&self, broker: BrokerId) -> Fitness {
+        match (self.connectivity.is_full(broker), self.image.is_in_maintenance(broker)) {
+            (true, _) => Fitness::Full,
+            (false, true) => Fitness::InMaintenance,
+            (false, false) => Fitness::Fit,
+        }
     }
 
     /// The metadata offset at which a broker came back, if that may have been within

@@ -3,6 +3,8 @@
 //! A majority of two replicas is both, so either has all that was decided and may go on alone. The
 //! other comes back as any adding replica does, and cannot be the survivor before that is through.
 
+use std::collections::BTreeSet;
+
 use synod_log::key::PartitionKey;
 use synod_wire::messages::operate_cluster::Loss;
 
@@ -18,11 +20,13 @@ use crate::metadata::{
 use crate::planted::{PlantedBug, is_planted};
 
 /// Gives partitions voters that are there, wherever that loses nothing or an operator has agreed.
+/// One of two replicas also continues alone if the other is on a `full` broker.
 pub fn unblock(
     image: &MetadataImage,
     connectivity: &Connectivity,
     context: &ControllerContext,
     survey: &Survey,
+    full: &BTreeSet<BrokerId>,
 ) -> Vec<MetadataRecord> {
     let leadership = Leadership::new(image, connectivity);
     let needs_both = |key| {
@@ -31,12 +35,16 @@ pub fn unblock(
             .is_none_or(|it| TopicConfig::new(it, &context.configs(image)).min_in_sync_replicas > 1)
     };
     let records = image.partitions().filter_map(|(key, known)| {
-        if image.has_live_majority(known.established()) {
+        let with_space = only_one_with_space(image, connectivity, known, full);
+        if with_space.is_none() && image.has_live_majority(known.established()) {
             // The adding replicas went in the middle of a change: back to copying.
             let is_stuck = !image.has_live_majority(&known.replicas);
             return is_stuck.then(|| aim(&leadership, key, known, known.target().to_vec()))?;
         }
-        match survivor(image, known).filter(|_| image.has_level(GROWTH_LEVEL)) {
+        match with_space
+            .or_else(|| survivor(image, known))
+            .filter(|_| image.has_level(GROWTH_LEVEL))
+        {
             Some((alone, absent)) => {
                 // Else it could never be replaced. Producers are refused as before.
                 let is_gone = image.is_released(absent) || survey.abandoned.contains(&absent);
@@ -62,6 +70,18 @@ fn survivor(image: &MetadataImage, known: &PartitionImage) -> Option<(BrokerId, 
         _ => return None,
     };
     [(one, other), (other, one)].into_iter().find(|(it, _)| image.is_live(*it))
+}
+
+/// Of two replicas the one that can write, and the one whose disk is full.
+fn only_one_with_space(
+    image: &MetadataImage,
+    connectivity: &Connectivity,
+    known: &PartitionImage,
+    full: &BTreeSet<BrokerId>,
+) -> Option<(BrokerId, BrokerId)> {
+    let &[one, other] = known.established() else { return None };
+    let can_write = |it| image.is_live(it) && connectivity.status(it).is_some_and(|it| !it.is_full);
+    [(one, other), (other, one)].into_iter().find(|(a, b)| full.contains(b) && can_write(*a))
 }
 
 /// Whether brokers that are there have all that a partition has decided.

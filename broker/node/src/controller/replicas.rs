@@ -174,6 +174,14 @@ pub fn advance_replicas(
             None => continue,
             // The leader spoke before they were lost, or given up.
             Some(_) if !image.has_live_majority(known.target()) => continue,
+            // It would block the other replica again.
+            Some(ReplicaChange::Copying(target))
+                if known
+                    .absent
+                    .is_some_and(|it| target.contains(&it) && connectivity.is_full(it)) =>
+            {
+                continue;
+            }
             Some(ReplicaChange::Copying(target)) => {
                 Some((target.clone(), ReplicaChange::Joint(known.replicas.to_vec())))
             }

@@ -26,6 +26,10 @@ const SURVEY_TICKS: u64 = 30;
 /// Time between two looks at whether the cluster is skewed: 10 minutes.
 const SKEW_TICKS: u64 = 12_000;
 
+/// Time for which a disk is full before its broker loses its leaderships: 1 s. Disks that fill
+/// together have all reported it by then.
+const FULL_TICKS: u64 = 20;
+
 #[derive(Debug, Default)]
 pub(super) struct Rebalancer {
     /// The round of the metadata group in which it has acted last.
@@ -37,6 +41,7 @@ pub(super) struct Rebalancer {
     skew_tick: u64,
     survey: Arc<Survey>,
     lost_since: BTreeMap<BrokerId, u64>,
+    full_since: BTreeMap<BrokerId, u64>,
     /// Since when all brokers know a newer version than the cluster has.
     upgraded_since: Option<u64>,
     /// Moves that have not begun.
@@ -109,10 +114,12 @@ impl Rebalancer {
         let mut records = Vec::new();
         let lacks_brokers =
             !self.lost_since.is_empty() || is_news && !membership.released.is_empty();
-        if lacks_brokers && census.has_minority(image) {
-            records = unblock(image, connectivity, context, &self.survey);
+        let full = self.note_full(tick, image, connectivity);
+        if !full.is_empty() || lacks_brokers && census.has_minority(image) {
+            records = unblock(image, connectivity, context, &self.survey, &full);
         }
-        let resting = membership.ids().filter(|id| image.is_in_maintenance(*id));
+        let resting =
+            membership.ids().filter(|id| image.is_in_maintenance(*id) || full.contains(id));
         records.extend(resting.flat_map(|id| relieve(image, id, connectivity)));
         if !records.is_empty() {
             return records;
@@ -169,6 +176,19 @@ impl Rebalancer {
             Arc::make_mut(&mut self.survey).abandoned = abandoned;
             self.forget_plan();
         }
+    }
+
+    /// The brokers that have been full for [`FULL_TICKS`].
+    fn note_full(
+        &mut self,
+        tick: u64,
+        image: &MetadataImage,
+        connectivity: &Connectivity,
+    ) -> BTreeSet<BrokerId> {
+        let full = image.brokers().map(|it| it.id).filter(|id| connectivity.is_full(*id));
+        self.full_since = full.map(|id| (id, *self.full_since.get(&id).unwrap_or(&tick))).collect();
+        let lasting = self.full_since.iter().filter(|(_, since)| tick - **since >= FULL_TICKS);
+        lasting.map(|(id, _)| *id).collect()
     }
 
     fn upgrade(

@@ -117,6 +117,7 @@ fn look(net: &mut Net) {
         &net.connectivity,
         &net.cluster.context,
         &Survey::default(),
+        &[].into(),
     ));
 }
 
