@@ -21,6 +21,10 @@ const STEADY_TIMEOUTS: u64 = 2;
 /// broker's own incarnation: when all start together, some come later.
 const START_TIMEOUTS: u64 = 6;
 
+/// A broker withdraws when only its own disk has been stalled for this many timeouts. A stall that
+/// all brokers share does not begin and end in the same moment for each.
+const WITHDRAWAL_TIMEOUTS: u64 = 2;
+
 /// What a broker's heartbeat tells about itself and others.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Report {
@@ -70,6 +74,8 @@ pub struct Connectivity {
     links: Links,
     membership: Arc<Membership>,
     own_status: Option<BrokerStatus>,
+    /// For how many ticks this broker has been stalled while a majority of the voters could write.
+    stalled_alone_ticks: u64,
 }
 
 impl Connectivity {
@@ -86,6 +92,7 @@ impl Connectivity {
             links,
             membership: Arc::default(),
             own_status: None,
+            stalled_alone_ticks: 0,
         }
     }
 
@@ -116,6 +123,10 @@ impl Connectivity {
     /// A tick passed.
     pub fn handle_tick(&mut self) {
         self.tick += 1;
+        let can_write = |it| self.status(it).is_some_and(|it| !it.is_stalled && !it.is_full);
+        let is_stalled_alone = self.own_status.is_some_and(|it| it.is_stalled)
+            && is_majority(&self.membership.voters, can_write);
+        self.stalled_alone_ticks = if is_stalled_alone { self.stalled_alone_ticks + 1 } else { 0 };
         let brokers: BTreeSet<BrokerId> = self.heard.keys().copied().chain([self.me]).collect();
         let hubs: Vec<BrokerId> = brokers.iter().copied().filter(|it| self.is_hub(*it)).collect();
         for a in &hubs {
@@ -172,6 +183,13 @@ impl Connectivity {
     #[must_use]
     pub fn is_full(&self, broker: BrokerId) -> bool {
         self.status(broker).is_some_and(|it| it.is_full)
+    }
+
+    /// Whether the cluster is better off without this broker, because its disk is stalled. Its
+    /// heartbeats then say that it hears no other broker, so that the controller declares it lost.
+    #[must_use]
+    pub fn is_withdrawn(&self) -> bool {
+        self.stalled_alone_ticks >= WITHDRAWAL_TIMEOUTS * self.timeout_ticks
     }
 
     /// Whether the last heartbeat of a broker, however old, came from its registered incarnation.

@@ -478,7 +478,7 @@ impl Group {
                     let out = &mut self.host.service_mut().out;
                     out.push((to, ControlMessage::Heartbeat(heartbeat)));
                 }
-                ElectionOutput::Campaign { .. } if self.leaving || self.partition.has_ended() => {}
+                ElectionOutput::Campaign { .. } if self.cannot_lead() => {}
                 ElectionOutput::Campaign { ballot } => {
                     tracing::info!(
                         ballot = %ballot.round,
@@ -499,6 +499,12 @@ impl Group {
         Ok(())
     }
 
+    fn cannot_lead(&self) -> bool {
+        self.leaving
+            || self.partition.has_ended()
+            || self.host.service().connectivity.is_withdrawn()
+    }
+
     fn tell_role(&mut self) {
         let now = (self.partition.role(), self.partition.ballot());
         if now != self.told {
@@ -512,7 +518,7 @@ impl Group {
         let unanswered = matches!(self.told.0, Role::Leader { quorum: false, .. });
         // So is one that cannot write: others may have space.
         let is_full = self.partition.is_short();
-        let gives_up = self.leaving || self.partition.has_ended() || is_full || self.is_outdated();
+        let gives_up = self.cannot_lead() || is_full || self.is_outdated();
         let service = self.host.service();
         if unanswered || gives_up || service.supervisor.is_yielding() {
             election.quorum = false;
@@ -526,6 +532,7 @@ impl Group {
         // Only a hub may come to judge links. The others need to know that they are heard.
         let (connectivity, receiver) = (&service.connectivity, BrokerId(to.0));
         let (hears, linked) = match connectivity.is_hub(receiver) {
+            _ if connectivity.is_withdrawn() => Default::default(),
             true => (
                 connectivity.heard().map(|it| NodeId(it.0)).collect(),
                 connectivity.linked().map(peer).collect(),
