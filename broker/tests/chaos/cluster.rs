@@ -3,7 +3,6 @@
 use std::ffi::OsString;
 use std::ops::{Deref, DerefMut};
 use std::path::Path;
-use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
@@ -20,6 +19,8 @@ use synod_wire::{ErrorCode, Str};
 use tempfile::TempDir;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep};
+
+use super::faults::{self, Fault};
 
 const BINARY: &str = env!("CARGO_BIN_EXE_synod");
 
@@ -78,17 +79,25 @@ impl TestCluster {
     /// As [`TestCluster::start_in`], without a WAL and with syncs that are 2 ms slower, so that
     /// they overlap. The files that make them slower go to `tools`.
     pub(crate) async fn start_slow(directory: &Path, tools: &Path, count: u32) -> TestCluster {
-        let source = concat!(env!("CARGO_MANIFEST_DIR"), "/../benches/compare/slow_sync.c");
-        let (library, script) = (tools.join("slow_sync.so"), tools.join("synod"));
-        // A shell writes the script: a file that this process has open cannot be executed.
-        let build = r#"cc -shared -fPIC -o "$1" "$0" &&
-            printf '#!/bin/sh\nLD_PRELOAD="%s" SYNC_DELAY_US=2000 exec "%s" "$@"\n' "$1" "$3" >"$2" &&
-            chmod +x "$2""#;
-        let mut shell = Command::new("sh");
-        shell.args(["-c", build, source]).args([&library, &script]).arg(BINARY);
-        assert!(shell.status().expect("a shell").success(), "cannot build {source}");
+        let script = faults::wrap(Path::new(BINARY), tools);
         let args = ["--set=storage.wal_size=0"];
         let mut cluster = TestCluster::prepare_binary(&script, directory, count, &args).await;
+        cluster.start_all(WAIT_TIMEOUT).unwrap_or_else(|error| panic!("{error}"));
+        for node in cluster.nodes() {
+            cluster.inject(node, Fault::SlowDisk(Duration::from_millis(2)));
+        }
+        cluster
+    }
+
+    /// As [`TestCluster::start_with`], for [`TestCluster::inject`]. `SYNOD_CHAOS_BINARY` selects
+    /// another build of the broker.
+    pub(crate) async fn start_faulty(count: u32, args: &[&str]) -> TestCluster {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let path = directory.path().canonicalize().expect("an existing directory");
+        let binary = std::env::var_os("SYNOD_CHAOS_BINARY").unwrap_or_else(|| BINARY.into());
+        let script = faults::wrap(Path::new(&binary), &path);
+        let mut cluster = TestCluster::prepare_binary(&script, &path, count, args).await;
+        cluster.directory = Some(directory);
         cluster.start_all(WAIT_TIMEOUT).unwrap_or_else(|error| panic!("{error}"));
         cluster
     }
