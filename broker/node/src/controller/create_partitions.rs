@@ -34,7 +34,7 @@ pub(super) fn add_partitions(
     context: &ControllerContext,
 ) -> (Vec<MetadataRecord>, Outcomes<()>) {
     let mut draft = Draft::new(image);
-    let mut placement = Placement::of(image);
+    let mut placement = Placement::of(image).with_disks(&context.disks);
     let mut remaining = PARTITIONS_PER_REQUEST;
     let outcomes = request
         .topics
@@ -64,7 +64,7 @@ pub(super) fn add_partitions(
                 }
             };
             check_partition_limits(draft.image(), context, added, remaining)?;
-            draft.add(partition_records(image, topic_id, first, sets).collect())?;
+            draft.add(partition_records(image, &placement, topic_id, first, sets).collect())?;
             remaining -= added;
             Ok(())
         })

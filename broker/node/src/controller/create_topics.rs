@@ -31,7 +31,7 @@ pub fn create_topics(
     context: &ControllerContext,
 ) -> (Vec<MetadataRecord>, Outcomes<CreatedTopic>) {
     let mut draft = Draft::new(image);
-    let mut placement = Placement::of(image);
+    let mut placement = Placement::of(image).with_disks(&context.disks);
     let mut remaining = PARTITIONS_PER_REQUEST;
     let outcomes = request
         .topics
@@ -73,7 +73,7 @@ fn topic_records(
         sets
     };
     let partition_count = replica_sets.len();
-    records.extend(partition_records(image, topic.id, 0, replica_sets));
+    records.extend(partition_records(image, placement, topic.id, 0, replica_sets));
     Ok((records, partition_count))
 }
 
@@ -215,17 +215,19 @@ pub(super) fn place(
     })
 }
 
-/// The records of new partitions, each led by the first of its replicas that is there.
+/// The records of new partitions, each led by the first of its replicas that is live and, if
+/// possible, has disk space.
 pub(super) fn partition_records(
     image: &MetadataImage,
+    placement: &Placement,
     topic: TopicId,
     first: usize,
     replica_sets: Vec<Vec<BrokerId>>,
 ) -> impl Iterator<Item = MetadataRecord> {
     (first..).zip(replica_sets).filter_map(move |(index, replicas)| {
         let partition = u32::try_from(index).ok()?;
-        let live = replicas.iter().find(|broker| image.is_live(**broker));
-        let leader = *live.or(replicas.first())?;
+        let live = replicas.iter().filter(|broker| image.is_live(**broker));
+        let leader = *live.min_by_key(|it| placement.is_full(**it)).or(replicas.first())?;
         let round = FIRST_ROUND;
         Some(MetadataRecord::PartitionCreated { topic, partition, replicas, leader, round })
     })

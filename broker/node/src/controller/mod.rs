@@ -11,6 +11,7 @@ mod configs;
 mod create_partitions;
 mod create_topics;
 mod delete_topics;
+pub mod disks;
 pub mod dispatch;
 mod draft;
 mod failover;
@@ -66,7 +67,8 @@ pub const FIRST_ROUND: u32 = 1;
 /// Partitions that one request may create, as in Kafka.
 pub const PARTITIONS_PER_REQUEST: usize = 10_000;
 
-/// What handlers need to know besides the image: the controller's own configuration.
+/// What handlers need to know besides the image: the controller's own configuration, and the
+/// brokers' free space.
 #[derive(Clone, Debug)]
 pub struct ControllerContext {
     /// This broker.
@@ -95,6 +97,8 @@ pub struct ControllerContext {
     pub membership: Arc<Membership>,
     /// Defaults of topic settings in the broker's configuration.
     pub statics: StaticConfigs,
+    /// As of the latest heartbeats.
+    pub disks: disks::Disks,
 }
 
 impl ControllerContext {
@@ -117,6 +121,7 @@ impl ControllerContext {
             internal_replication_factors: replication_factors(config),
             membership: Arc::new(Membership::of([(config.node_id, String::new(), String::new())])),
             statics: StaticConfigs::new(config)?,
+            disks: disks::Disks::default(),
         })
     }
 

@@ -9,12 +9,16 @@
 //! The first replica is the preferred leader. Leaders are bounded in the same way, apart from
 //! replicas, and within one topic they are spread as evenly as its brokers allow: clients of one
 //! busy topic get the whole cluster, not what chance leaves them.
+//!
+//! A broker that is short of disk space gets replicas only where the replication factor or the
+//! racks need it.
 
 mod spread;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use self::spread::Spread;
+use super::disks::{Disk, Disks};
 use crate::metadata::{BrokerId, MetadataImage, TopicId};
 
 /// Points of each broker on the ring.
@@ -46,6 +50,8 @@ pub struct Placement {
     ring: Vec<(u64, BrokerId)>,
     replica_total: u64,
     leader_total: u64,
+    /// Disks that are short of space, the fullest first.
+    short: Vec<(BrokerId, Disk)>,
 }
 
 impl Placement {
@@ -64,7 +70,7 @@ impl Placement {
         ring.sort_unstable();
         let replica_total = candidates.values().map(|c| c.replica_count).sum();
         let leader_total = candidates.values().map(|c| c.leader_count).sum();
-        Self { candidates, ring, replica_total, leader_total }
+        Self { candidates, ring, replica_total, leader_total, short: Vec::new() }
     }
 
     /// Starts from all registered brokers and the partitions of all topics.
@@ -77,6 +83,18 @@ impl Placement {
             leader_count: image.load(broker.id).leader_count,
             lost: broker.lost || image.is_cordoned(broker.id),
         }))
+    }
+
+    /// Takes the brokers' free space into account.
+    #[must_use]
+    pub fn with_disks(self, disks: &Disks) -> Self {
+        Self { short: disks.short(), ..self }
+    }
+
+    /// Whether a broker's disk is too full for it to lead a new partition.
+    #[must_use]
+    pub fn is_full(&self, broker: BrokerId) -> bool {
+        self.short.iter().any(|(id, disk)| *id == broker && disk.is_full)
     }
 
     /// How many brokers there are.
@@ -98,12 +116,20 @@ impl Placement {
         replica_count: usize,
     ) -> Option<Vec<Vec<BrokerId>>> {
         let there = self.candidates.values().filter(|it| !it.lost).map(|it| it.broker);
-        let mut spread = Spread::new(there, leaders, added);
+        let (mut there, mut avoided): (BTreeSet<_>, _) = (there.collect(), Vec::new());
+        for (broker, disk) in &self.short {
+            // A broker that gets every partition anyway saves no space by not leading.
+            let needed = if disk.is_full { 1 } else { replica_count };
+            if there.len() > needed && there.remove(broker) {
+                avoided.insert(0, *broker);
+            }
+        }
+        let mut spread = Spread::new(there.into_iter(), leaders, added);
         let indices = leaders.len()..leaders.len() + added;
         indices
             .map(|index| {
                 let point = point_of(topic, u32::try_from(index).ok()?);
-                let replicas = self.place_one(point, &spread, replica_count)?;
+                let replicas = self.place_one(point, &spread, &avoided, replica_count)?;
                 spread.count(replicas[0]);
                 self.count(&replicas);
                 Some(replicas)
@@ -115,12 +141,13 @@ impl Placement {
         &self,
         point: u64,
         spread: &Spread,
+        avoided: &[BrokerId],
         replica_count: usize,
     ) -> Option<Vec<BrokerId>> {
         if replica_count == 0 || replica_count > self.candidates.len() {
             return None;
         }
-        let (walk, lost): (Vec<_>, Vec<_>) =
+        let (mut walk, lost): (Vec<_>, Vec<_>) =
             self.walk(point).into_iter().partition(|broker| !self.candidates[broker].lost);
         if 2 * walk.len() <= replica_count {
             return None;
@@ -134,7 +161,9 @@ impl Placement {
             .or_else(|| open.iter().find(|broker| may_lead(broker)))
             .or_else(|| open.iter().min_by_key(|broker| self.candidates[*broker].leader_count))?;
         let mut replicas = vec![*leader];
-        self.fill(&mut replicas, replica_count, &[&walk, &lost]);
+        walk.retain(|broker| !avoided.contains(broker));
+        self.fill(&mut replicas, replica_count, &[&walk, avoided]);
+        self.fill(&mut replicas, replica_count, &[&lost]);
         Some(replicas)
     }
 
@@ -145,14 +174,14 @@ impl Placement {
     }
 
     /// Adds brokers to a replica set until it has so many, those of the first list first.
-    fn fill(&self, replicas: &mut Vec<BrokerId>, replica_count: usize, lists: &[&Vec<BrokerId>]) {
+    fn fill(&self, replicas: &mut Vec<BrokerId>, replica_count: usize, lists: &[&[BrokerId]]) {
         let has_capacity = self.has_capacity(replica_count);
-        // A rack without a replica comes before capacity on a broker: a lost rack costs more than
-        // load.
-        let passes = [(true, true), (true, false), (false, true), (false, false)];
-        for (brokers, (new_rack, needs_capacity)) in
-            lists.iter().flat_map(|brokers| passes.map(|pass| (brokers, pass)))
-        {
+        // A rack without a replica comes before the order of the lists and before capacity: a lost
+        // rack costs more than load.
+        let passes = |new_rack| {
+            lists.iter().flat_map(move |it| [(it, new_rack, true), (it, new_rack, false)])
+        };
+        for (brokers, new_rack, needs_capacity) in passes(true).chain(passes(false)) {
             for broker in *brokers {
                 let fits = replicas.len() < replica_count
                     && !replicas.contains(broker)

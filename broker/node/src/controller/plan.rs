@@ -1,11 +1,12 @@
 //! Which replicas are to move where: away from brokers that leave, to those that have too few.
 //! Internal topics also gain the replicas that they lack.
 //!
-//! A plan is a pure function of the metadata and the partitions' sizes. Nothing of it is stored:
-//! another controller makes the rest of it again.
+//! A plan is a pure function of the metadata, the partitions' sizes and the free disk space.
+//! Nothing of it is stored: another controller makes the rest of it again.
 
 mod balance;
 mod layout;
+mod space;
 #[cfg(test)]
 mod tests;
 
@@ -15,6 +16,8 @@ use synod_log::key::PartitionKey;
 use synod_wire::messages::operate_cluster::{Outlook, PlannedMove};
 
 use self::layout::Layout;
+pub use self::space::free_space;
+use super::disks::Disks;
 use crate::metadata::cordon::REBALANCING;
 use crate::metadata::record::ConfigScope;
 use crate::metadata::replica_change::without;
@@ -38,6 +41,7 @@ pub struct Survey {
     pub abandoned: BTreeSet<BrokerId>,
     /// Topics that gain replicas up to this number once the cluster has three brokers.
     pub replication_factors: BTreeMap<&'static str, u16>,
+    pub disks: Disks,
 }
 
 /// A partition that is to have other replicas than it has, or is on the way to.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::controller::ControllerContext;
-use crate::controller::plan::{Move, Survey, is_skewed, plan};
+use crate::controller::plan::{Move, Survey, free_space, hindrance, is_skewed, plan};
 use crate::controller::{Census, begin_moves, choose_voters, relieve, unblock};
 use crate::failure_detection::connectivity::Connectivity;
 use crate::limits::REPLICA_TICK;
@@ -30,6 +30,9 @@ const SKEW_TICKS: u64 = 12_000;
 /// together have all reported it by then.
 const FULL_TICKS: u64 = 20;
 
+/// Time between two checks of the free disk space: 5 s.
+const SPACE_TICKS: u64 = 100;
+
 #[derive(Debug, Default)]
 pub(super) struct Rebalancer {
     /// The round of the metadata group in which it has acted last.
@@ -39,6 +42,9 @@ pub(super) struct Rebalancer {
     /// Since when this broker controls, in whatever rounds.
     since: Option<u64>,
     skew_tick: u64,
+    space_tick: u64,
+    /// Brokers that were giving replicas away at the last check of the free space.
+    giving: BTreeSet<BrokerId>,
     survey: Arc<Survey>,
     lost_since: BTreeMap<BrokerId, u64>,
     full_since: BTreeMap<BrokerId, u64>,
@@ -108,6 +114,7 @@ impl Rebalancer {
             self.forget_plan();
         }
         self.note_lost(tick, image, context);
+        self.check_space(tick, image, context);
         self.look_tick = tick + LOOK_TICKS;
         let membership = context.membership(image);
         let is_news = self.planned_end != image.end();
@@ -161,6 +168,44 @@ impl Rebalancer {
             records.extend(begin_moves(image, connectivity, &mut self.plan));
         }
         records
+    }
+
+    /// Plans again when the free space has changed. Moves off short disks go before all others.
+    fn check_space(&mut self, tick: u64, image: &MetadataImage, context: &ControllerContext) {
+        if context.disks.differ_from(&self.survey.disks) {
+            Arc::make_mut(&mut self.survey).disks = context.disks.clone();
+            self.plan.clear();
+            self.planned_end = 0;
+        }
+        if tick < self.space_tick || !context.rebalances {
+            return;
+        }
+        self.space_tick = tick + SPACE_TICKS;
+        let (mut short, gave) = (context.disks.short(), std::mem::take(&mut self.giving));
+        if short.is_empty() {
+            return;
+        }
+        for (_, it) in image.partitions() {
+            if it.change.is_some() && hindrance(image, it, it.target()).is_none() {
+                self.giving.extend(it.hosts().filter(|id| !it.target().contains(id)));
+            }
+        }
+        // A move shows in the free space only after its files have been deleted.
+        short.retain(|(id, _)| !gave.contains(id) && !self.giving.contains(id));
+        let moves = free_space(image, &self.survey, &short);
+        for (broker, disk) in short {
+            let leaves = |it: &&Move| it.from.contains(&broker) && !it.to.contains(&broker);
+            if let replicas @ 1.. = moves.iter().filter(leaves).count() {
+                self.giving.insert(broker);
+                tracing::warn!(
+                    %broker, free_bytes = disk.free_size, replicas,
+                    "a broker is low on disk space; moving replicas to other brokers"
+                );
+            }
+        }
+        if !moves.is_empty() {
+            self.plan = moves;
+        }
     }
 
     fn note_lost(&mut self, tick: u64, image: &MetadataImage, context: &ControllerContext) {

@@ -13,6 +13,7 @@ use super::released::{Origin, Released};
 use super::requests::{Controller, Out, Requests};
 use super::served::{Known, Served};
 use super::supervisor::Supervisor;
+use crate::controller::disks::Disks;
 use crate::controller::{
     Answer, Ask, BeginControl, ControllerContext, ControllerRequest, RegisterBroker,
 };
@@ -69,6 +70,7 @@ impl MetadataService {
     /// A tick passed; this is whom to ask now.
     pub(super) fn handle_tick(&mut self, controller: Controller) {
         Arc::make_mut(&mut self.connectivity).handle_tick();
+        Arc::make_mut(&mut self.context).disks = Disks::reported(self.me, &self.connectivity);
         self.supervisor.handle_tick();
         // A controller that merely stands again, with another membership, goes on where it was.
         if matches!(controller, Controller::There(_)) {

@@ -167,3 +167,30 @@ fn lost_brokers_fill_up_what_the_others_cannot_and_never_lead() {
     let mut placement = Placement::new((1..=3).map(|id| Candidate { lost: true, ..lost(id) }));
     assert_eq!(place_one(&mut placement, 1, 1), None);
 }
+
+/// How many of 60 new partitions broker 1 leads, and how many it has.
+fn first_broker_gets(free_percents: &[u64], racks: &str) -> (usize, usize) {
+    let rack = |id: u32| racks.chars().nth(id as usize - 1).map(String::from);
+    let brokers = (1..).take(free_percents.len()).map(|id| candidate(id, rack(id)));
+    let mut placement = Placement::new(brokers).with_disks(&Disks::of(1 << 40, free_percents));
+    let sets = placement.place(TopicId::from_bytes([7; 16]), &[], 60, 3).unwrap();
+    assert!(sets.iter().all(|it| it.len() == 3));
+    let held = || sets.iter().filter(|it| it.contains(&BrokerId(1)));
+    (held().filter(|it| it[0] == BrokerId(1)).count(), held().count())
+}
+
+#[test]
+fn low_disk_gets_only_the_replicas_that_no_other_broker_can_take() {
+    assert_eq!(first_broker_gets(&[10, 50, 50, 50], ""), (0, 0));
+    assert_eq!(first_broker_gets(&[5, 10, 10, 50], ""), (0, 0));
+    assert_eq!(first_broker_gets(&[10, 50, 50, 50], "abcc"), (0, 60));
+    assert_eq!(first_broker_gets(&[10, 50, 50], ""), (20, 60));
+    assert_eq!(first_broker_gets(&[0, 50, 50], ""), (0, 60));
+}
+
+#[test]
+fn disks_that_are_about_equally_full_do_not_change_placement() {
+    for percents in [[0; 4], [3; 4], [14, 16, 16, 16]] {
+        assert_eq!(first_broker_gets(&percents, ""), first_broker_gets(&[90; 4], ""));
+    }
+}

@@ -81,6 +81,7 @@ impl Layout<'_> {
             // A quarter of what the least even move of a replica of mean size gains.
             by_count + by_size > 0.5 / mean.count.powi(2)
                 && !slot.replicas.contains(&to)
+                && self.may_balance(slot, from, to)
                 && self.neighbours(slot, from, to) <= self.neighbours(slot, from, from)
         };
         // What would bring the taker to the mean in both at once.

@@ -5,16 +5,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use synod_log::key::PartitionKey;
 
 use super::{Move, Survey, hindrance};
+use crate::controller::disks::Disks;
 use crate::metadata::{BrokerId, MetadataImage, PartitionImage, TopicId, is_internal};
 
 /// What an empty partition counts as, so that a few bytes decide nothing.
 const LEAST_SIZE: u64 = 1 << 20;
+
+const STRANDED: &str = "no other broker can take a replica of it, or has the disk space for it";
 
 pub(super) struct Layout<'a> {
     image: &'a MetadataImage,
     pub(super) slots: Vec<Slot<'a>>,
     /// Of the brokers that may get replicas.
     pub(super) loads: BTreeMap<BrokerId, Load>,
+    disks: &'a Disks,
+    /// Bytes that running and planned moves bring to each broker. Bytes that leave are not
+    /// subtracted: they may leave later than the others arrive.
+    incoming: BTreeMap<BrokerId, u64>,
 }
 
 /// One partition.
@@ -25,6 +32,13 @@ pub(super) struct Slot<'a> {
     pub(super) replicas: Vec<BrokerId>,
     /// One of its replicas has to go, and no broker can take it.
     is_stranded: bool,
+}
+
+impl Slot<'_> {
+    /// The bytes of one replica.
+    pub(super) fn stored_size(&self) -> u64 {
+        self.size - LEAST_SIZE
+    }
 }
 
 /// Replicas and their bytes.
@@ -42,15 +56,19 @@ impl Load {
 }
 
 impl<'a> Layout<'a> {
-    pub(super) fn of(image: &'a MetadataImage, survey: &Survey) -> Self {
+    pub(super) fn of(image: &'a MetadataImage, survey: &'a Survey) -> Self {
         let open = image
             .brokers()
             .filter(|it| !it.lost && !image.is_cordoned(it.id) && !image.is_in_maintenance(it.id));
         let loads = open.map(|it| (it.id, Load::default())).collect();
-        let mut layout = Layout { image, slots: Vec::new(), loads };
+        let (disks, incoming) = (&survey.disks, BTreeMap::new());
+        let mut layout = Layout { image, slots: Vec::new(), loads, disks, incoming };
         for (key, known) in image.partitions() {
             let size = LEAST_SIZE + survey.sizes.get(&key).unwrap_or(&0);
             known.target().iter().for_each(|broker| layout.count(*broker, 1.0, size));
+            for broker in known.adding() {
+                *layout.incoming.entry(broker).or_default() += size - LEAST_SIZE;
+            }
             layout.slots.push(Slot {
                 key,
                 known,
@@ -87,7 +105,26 @@ impl<'a> Layout<'a> {
         replicas.iter_mut().filter(|it| **it == from).for_each(|it| *it = to);
         let size = *size;
         self.count(from, -1.0, size);
-        self.count(to, 1.0, size);
+        self.receive(index, to);
+    }
+
+    fn receive(&mut self, index: usize, to: BrokerId) {
+        self.incoming.insert(to, self.incoming_with(&self.slots[index], to));
+        self.count(to, 1.0, self.slots[index].size);
+    }
+
+    /// The bytes that would be on their way to a broker if it took a replica of this partition too.
+    fn incoming_with(&self, slot: &Slot<'_>, to: BrokerId) -> u64 {
+        let size = if slot.known.is_hosted_by(to) { 0 } else { slot.stored_size() };
+        self.incoming.get(&to).unwrap_or(&0) + size
+    }
+
+    pub(super) fn is_ample(&self, slot: &Slot<'_>, to: BrokerId) -> bool {
+        self.disks.is_ample(to, self.incoming_with(slot, to))
+    }
+
+    pub(super) fn may_balance(&self, slot: &Slot<'_>, from: BrokerId, to: BrokerId) -> bool {
+        self.disks.may_balance(from, to, self.incoming_with(slot, to))
     }
 
     /// How many replicas other than `from` stand in a broker's rack.
@@ -97,15 +134,23 @@ impl<'a> Layout<'a> {
         rack(broker).map_or(0, |own| others.filter(|it| rack(**it) == Some(own)).count())
     }
 
-    /// The best broker to take a replica: in another rack, with the data, with little load.
-    /// Without `from` it is an additional replica.
-    fn substitute(&self, slot: &Slot<'_>, from: Option<BrokerId>, mean: Load) -> Option<BrokerId> {
-        let free = self.loads.iter().filter(|(id, _)| !slot.replicas.contains(id));
+    /// The best broker to take a replica: in another rack, with the data, with free space, with
+    /// little load. Without `from` it is an additional replica.
+    pub(super) fn substitute(
+        &self,
+        slot: &Slot<'_>,
+        from: Option<BrokerId>,
+        mean: Load,
+    ) -> Option<BrokerId> {
+        let free = self.loads.iter().filter(|(id, _)| {
+            !slot.replicas.contains(id) && self.disks.can_hold(**id, self.incoming_with(slot, **id))
+        });
         let ranked = free.map(|(id, load)| {
             // Floats that are not negative are ordered as their bits are.
             (
                 self.neighbours(slot, from.unwrap_or(*id), *id),
                 !slot.known.is_hosted_by(*id),
+                !self.is_ample(slot, *id),
                 load.weight(mean).to_bits(),
                 *id,
             )
@@ -139,7 +184,7 @@ impl<'a> Layout<'a> {
                 && self.is_at_rest(slot)
                 && let Some(to) = self.substitute(slot, None, mean)
             {
-                self.count(to, 1.0, slot.size);
+                self.receive(index, to);
                 self.slots[index].replicas.push(to);
             }
         }
@@ -157,6 +202,7 @@ impl<'a> Layout<'a> {
                     && self.is_at_rest(slot)
                     && let Some(to) = self.substitute(slot, Some(from), mean)
                     && self.neighbours(slot, from, to) < crowd
+                    && self.may_balance(slot, from, to)
                 {
                     self.shift(index, from, to);
                 }
@@ -169,7 +215,7 @@ impl<'a> Layout<'a> {
         let moves = self.slots.into_iter().filter_map(
             |Slot { key, known, replicas, is_stranded, .. }| {
                 let stuck = match replicas == known.target() {
-                    true if is_stranded => Some("no other broker can take a replica of it".into()),
+                    true if is_stranded => Some(STRANDED.into()),
                     true => return None,
                     false => hindrance(image, known, &replicas),
                 };

@@ -62,21 +62,46 @@ impl Cluster {
             if moves.is_empty() {
                 return copied as f64 / (3 * self.survey.sizes.values().sum::<u64>()) as f64;
             }
-            for Move { key, from, to, stuck } in moves {
-                assert_eq!(stuck, None);
-                copied += without(&to, &from).len() as u64 * self.survey.sizes[&key];
-                let (partition, leader) = (key.partition, to[0]);
-                let round = self.image.partition(TOPIC, partition).unwrap().round + 1;
-                self.take(MetadataRecord::LeaderAssigned {
-                    topic: TOPIC,
-                    partition,
-                    leader,
-                    round,
-                    replicas: to,
-                });
-            }
+            copied += self.carry_out(moves);
         }
         panic!("the plans do not end");
+    }
+
+    /// Returns the bytes that were copied.
+    fn carry_out(&mut self, moves: Vec<Move>) -> u64 {
+        let mut copied = 0;
+        for Move { key, from, to, stuck } in moves {
+            assert_eq!(stuck, None);
+            copied += without(&to, &from).len() as u64 * self.survey.sizes[&key];
+            for (id, disk) in &mut self.survey.disks.0 {
+                let size = |set: &[BrokerId]| u64::from(set.contains(id)) * self.survey.sizes[&key];
+                disk.free_size = disk.free_size + size(&from) - size(&to);
+            }
+            let (partition, leader) = (key.partition, to[0]);
+            let round = self.image.partition(TOPIC, partition).unwrap().round + 1;
+            self.take(MetadataRecord::LeaderAssigned {
+                topic: TOPIC,
+                partition,
+                leader,
+                round,
+                replicas: to,
+            });
+        }
+        copied
+    }
+
+    /// Each disk is as large as one copy of all data.
+    fn with_free(mut self, percents: &[u64]) -> Cluster {
+        self.survey.disks = Disks::of(self.survey.sizes.values().sum(), percents);
+        self
+    }
+
+    fn free_percents(&self) -> Vec<u64> {
+        self.survey.disks.0.values().map(|it| 100 * it.free_size / it.total_size).collect()
+    }
+
+    fn free_space(&mut self) -> u64 {
+        self.carry_out(free_space(&self.image, &self.survey, &self.survey.disks.short()))
     }
 
     /// A broker's replicas, bytes and leaders, each as a part of all.
@@ -220,4 +245,49 @@ fn replicas_are_added_from_three_brokers_on_and_not_to_drained_ones() {
     cluster.take(flag(ConfigScope::Broker(BrokerId(2)), DRAINED, true));
     let targets = plan(&cluster.image, &cluster.survey).into_iter().map(|it| it.to);
     assert_eq!(Vec::from_iter(targets), vec![[BrokerId(1), BrokerId(3)]; 12]);
+}
+
+#[test]
+fn low_disk_gives_replicas_away_and_rebalancing_does_not_return_them() {
+    let mut cluster = Cluster::of(6, 3, 1000).with_free(&[5, 60, 60, 60, 60, 60]);
+    cluster.free_space();
+    assert_eq!(cluster.free_percents()[0], 20);
+    assert!(cluster.has_three_racks_each());
+    cluster.settle(ConfigScope::AllBrokers, REBALANCING);
+    assert_eq!((cluster.free_percents()[0], cluster.free_space()), (20, 0));
+}
+
+#[test]
+fn moves_off_low_disks_leave_a_quarter_of_the_target_free() {
+    let mut cluster = Cluster::of(5, 0, 1000).with_free(&[2, 2, 30, 28, 22]);
+    let fifth = cluster.shares(5);
+    cluster.free_space();
+    assert_eq!((&cluster.free_percents()[2..4], cluster.shares(5)), (&[25, 25][..], fifth));
+    assert_eq!(cluster.free_space(), 0);
+}
+
+#[test]
+fn brokers_on_one_nearly_full_file_system_are_planned_as_if_it_were_empty() {
+    let mut cluster = Cluster::of(4, 0, 100);
+    cluster.add(5);
+    cluster.take(flag(ConfigScope::Broker(BrokerId(1)), DRAINED, true));
+    cluster.take(flag(ConfigScope::AllBrokers, REBALANCING, true));
+    let moves = plan(&cluster.image, &cluster.survey);
+    for percent in [1, 10, 20] {
+        cluster.survey.disks = Disks::of(1 << 50, &[percent; 5]);
+        assert_eq!((&plan(&cluster.image, &cluster.survey), cluster.free_space()), (&moves, 0));
+    }
+}
+
+#[test]
+fn drain_stops_before_it_fills_the_other_disks() {
+    let mut cluster = Cluster::of(4, 0, 1000).with_free(&[20; 4]);
+    cluster.take(flag(ConfigScope::Broker(BrokerId(1)), DRAINED, true));
+    for _ in 0..3 {
+        let (stuck, moves): (Vec<_>, _) =
+            plan(&cluster.image, &cluster.survey).into_iter().partition(|it| it.stuck.is_some());
+        assert!(stuck[0].stuck.as_ref().unwrap().contains("disk space"));
+        cluster.carry_out(moves);
+    }
+    assert!(cluster.survey.disks.0.values().skip(1).all(|it| it.free_size >> 30 == 1));
 }
