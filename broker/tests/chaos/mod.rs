@@ -29,6 +29,7 @@ mod power_cut;
 mod probe;
 mod schedules;
 mod scrape;
+mod soak;
 mod suite;
 mod tamper;
 mod window;
