@@ -129,6 +129,7 @@ impl Broker {
             throttles: Throttles::new(),
             share_sessions: ShareSessions::new(&state_budgets.members),
             state_budgets,
+            watchdog: Watchdog::new(parts.shards.len()),
             parts,
             budget,
             directory,
@@ -146,7 +147,6 @@ impl Broker {
             timeline: Timeline::default(),
             faults,
             behind: Behind::default(),
-            watchdog: Watchdog::default(),
             out_of_sync: Mutex::default(),
             stopping: watch::Sender::new(false),
         }
@@ -412,7 +412,22 @@ impl Broker {
         // A metadata log that is stopped or corrupt is the cause, and is reported already.
         let is_impaired = faults.iter().any(|(key, _)| *key == METADATA_KEY);
         let metadata_fault = self.metadata_fault().filter(|_| !is_impaired);
-        Condition { majority_lost, metadata_fault, faults }
+        Condition { stall: self.stall(), majority_lost, metadata_fault, faults }
+    }
+
+    /// A description of the stalled disk, if it is stalled.
+    pub(crate) fn stall(&self) -> Option<String> {
+        let (wait, config) = (self.watchdog.longest_wait(), self.config());
+        (wait.time > config.storage.stall_timeout).then(|| {
+            let path = std::path::absolute(&config.data_dir);
+            let path = path.as_ref().unwrap_or(&config.data_dir).display();
+            format!("the disk is stalled ({path}): {wait}")
+        })
+    }
+
+    /// Whether a peer has said since then that the controller has declared this broker lost.
+    pub(crate) fn was_reported_lost_since(&self, instant: Instant) -> bool {
+        self.parts.contacts.was_reported_lost_since(instant)
     }
 
     /// Why this broker does not take its part in the metadata.

@@ -1,4 +1,4 @@
-//! The open connections of Kafka clients, for `synod cluster connections`.
+//! The open connections of Kafka clients, for `synod cluster connections` and the watchdog.
 //!
 //! The table is locked when a connection opens or closes, and while it is listed. A request only
 //! updates the counters of its own connection.
@@ -11,6 +11,7 @@ use std::time::Instant;
 
 use serde::Serialize;
 
+use crate::net::SharedSocket;
 use crate::security::Listener;
 
 /// Longest principal, client id or software name in a list, in characters.
@@ -122,32 +123,41 @@ impl Client {
     }
 }
 
+type Table = BTreeMap<u64, (Arc<Client>, SharedSocket)>;
+
 /// The clients of a broker, by the numbers of their connections.
-#[derive(Debug, Default)]
-pub(crate) struct OpenConnections(Mutex<BTreeMap<u64, Arc<Client>>>);
+#[derive(Clone, Debug, Default)]
+pub(crate) struct OpenConnections(Arc<Mutex<Table>>);
 
 /// Removes its connection from the table when it is dropped.
 #[derive(Debug)]
-pub(crate) struct Registration<'a>(&'a OpenConnections, u64);
+pub(crate) struct Registration(OpenConnections, u64);
 
 impl OpenConnections {
-    pub(crate) fn register(&self, client: Arc<Client>) -> Registration<'_> {
+    pub(crate) fn register(&self, client: Arc<Client>, socket: SharedSocket) -> Registration {
         let number = client.number;
-        self.table().insert(number, client);
-        Registration(self, number)
+        self.table().insert(number, (client, socket));
+        Registration(self.clone(), number)
     }
 
     /// At most `count` connections, in order from the number `first` on.
     pub(crate) fn page(&self, first: u64, count: usize) -> Vec<Arc<Client>> {
-        self.table().range(first..).take(count).map(|(_, client)| client.clone()).collect()
+        self.table().range(first..).take(count).map(|(_, (client, _))| client.clone()).collect()
     }
 
-    fn table(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<Client>>> {
+    /// Ends the connections of the chosen clients, even if their threads are blocked. It may miss
+    /// one that is busy, so the caller repeats it.
+    pub(crate) fn shut_down(&self, is_chosen: impl Fn(&Client) -> bool) {
+        let all: Vec<_> = self.table().values().cloned().collect();
+        all.iter().filter(|(client, _)| is_chosen(client)).for_each(|(_, it)| it.try_shut_down());
+    }
+
+    fn table(&self) -> MutexGuard<'_, Table> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Drop for Registration<'_> {
+impl Drop for Registration {
     fn drop(&mut self) {
         self.0.table().remove(&self.1);
     }

@@ -157,7 +157,7 @@ async fn take_part(
     let kv = entry.listeners.kv.clone();
     let mut turning_away = Box::pin(turn_away(entry.waits(), kafka.iter().chain(&kv)));
     let server = Server::start(entry)?;
-    spawn(watchdog::measure_space(server.broker.clone()));
+    watchdog::start(&server.broker);
     mirrors::start(&server.broker, program.mirrors);
     let ready = async {
         server.wait_ready().await?;

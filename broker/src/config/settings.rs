@@ -372,6 +372,11 @@ pub(super) static SETTINGS: &[Setting] = &[
         SECOND..=DAY * 365,
         "How often retention.ms and retention.bytes are enforced."
     ),
+    setting!(
+        storage.stall_timeout,
+        SECOND..=DAY,
+        "How long a sync or a shard may be blocked before other brokers take over."
+    ),
     setting!(storage.sync_threads, 1..=256, "Number of threads that sync files to disk."),
     Setting {
         key: "storage.wal_size",

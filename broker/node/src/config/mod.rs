@@ -148,6 +148,8 @@ pub struct Limits {
 pub struct Storage {
     /// Time between two applications of `retention.ms` and `retention.bytes`.
     pub retention_check_interval: Duration,
+    /// How long a sync or a shard may be blocked before the disk counts as stalled.
+    pub stall_timeout: Duration,
     /// Threads that sync files.
     pub sync_threads: usize,
     /// Size of each of the two files per shard of the shared WAL; 0 turns the WAL off.
@@ -242,6 +244,7 @@ impl Default for Limits {
 impl Default for Storage {
     fn default() -> Storage {
         Storage {
+            stall_timeout: Duration::from_secs(2),
             retention_check_interval: Duration::from_secs(5 * 60),
             sync_threads: 8,
             carrier_size: ByteSize(32 * MIB),

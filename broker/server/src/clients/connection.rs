@@ -7,7 +7,6 @@ use bytes::{Bytes, BytesMut};
 use futures_util::future::{FutureExt, LocalBoxFuture};
 use futures_util::stream::{FuturesOrdered, StreamExt};
 use synod_wire::{ApiKey, LENGTH_SIZE};
-use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::error::ConnectionError;
@@ -18,7 +17,8 @@ use crate::api::{self, Answer, ApiError};
 use crate::context::Context;
 use crate::limits::{LOGIN_FRAME_SIZE, PIPELINE_DEPTH, WRITE_BATCH_SIZE};
 use crate::net::{
-    Detached, Dismissed, FrameError, FrameReader, InboundFrame, Segments, Stream, WriteHalf,
+    Detached, Dismissed, FrameError, FrameReader, InboundFrame, Segments, SharedSocket, Stream,
+    WriteHalf,
 };
 use crate::security::{Failure, Listener};
 
@@ -56,7 +56,7 @@ pub(super) struct Connection<'a> {
 impl<'a> Connection<'a> {
     /// Finds out who the client is, as its listener's protocol says.
     pub(super) async fn open(
-        socket: TcpStream,
+        socket: SharedSocket,
         context: &'a Context,
         listener: &'a Listener,
         placement: Placement,

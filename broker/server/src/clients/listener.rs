@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::os::fd::AsFd;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -12,14 +12,17 @@ use tokio::net::TcpListener;
 
 use super::serving::{ConnectionThreads, Incoming};
 use crate::broker::Broker;
-use crate::net::plain;
+use crate::context::Context;
+use crate::net::{SharedSocket, plain};
+use crate::open_connections::Registration;
 use crate::security::Listener;
 
 /// A client's socket on its way to the shard that will serve it.
 #[derive(Debug)]
 pub(crate) struct Accepted {
-    pub(crate) socket: std::net::TcpStream,
-    pub(crate) peer: SocketAddr,
+    pub(crate) socket: SharedSocket,
+    pub(crate) context: Context,
+    pub(crate) registration: Registration,
     pub(crate) listener: Arc<Listener>,
     pub(crate) slot: ConnectionSlot,
     pub(crate) threads: ConnectionThreads,
@@ -106,12 +109,14 @@ pub(crate) async fn accept_loop(
     broker: Arc<Broker>,
 ) {
     let (metrics, mut stopping) = (broker.metrics(), broker.stopping());
+    let mut fenced = broker.watchdog().fenced().subscribe();
     for turn in 0usize.. {
         let accepted = tokio::select! {
             accepted = port.accept() => accepted,
             _ = stopping.wait_for(|stopping| *stopping) => return,
         };
         match accepted {
+            Ok((socket, _)) if *fenced.borrow() => SharedSocket::from(socket).reset(),
             Ok((socket, peer)) => {
                 let peer = plain(peer);
                 let Some(slot) = slots.take(peer.ip(), &socket) else {
@@ -123,11 +128,18 @@ pub(crate) async fn accept_loop(
                     );
                     continue;
                 };
-                let Ok(socket) = prepare(socket) else { continue };
+                let (Ok(local), Ok(socket)) = (socket.local_addr(), prepare(socket)) else {
+                    continue;
+                };
                 let (home, listener) = (turn % threads.queues.len(), listener.clone());
-                let new = Accepted { socket, peer, listener, slot, threads: threads.clone(), home };
-                if threads.queues[home].send(Incoming::Accepted(new)).await.is_err() {
-                    return;
+                let context = Context::new(broker.clone(), Some(listener.clone()), local, peer);
+                let registration =
+                    broker.open_connections().register(context.entry().clone(), socket.clone());
+                let (queue, threads) = (&threads.queues[home], threads.clone());
+                let new = Accepted { socket, context, registration, listener, slot, threads, home };
+                tokio::select! {
+                    sent = queue.send(Incoming::Accepted(new)) => if sent.is_err() { return },
+                    _ = fenced.wait_for(|fenced| *fenced) => {}
                 }
             }
             Err(error) => {
@@ -143,9 +155,10 @@ pub(crate) async fn accept_loop(
 }
 
 /// Detaches a socket from this runtime, so that another one can take it over.
-fn prepare(socket: tokio::net::TcpStream) -> io::Result<std::net::TcpStream> {
+fn prepare(socket: tokio::net::TcpStream) -> io::Result<SharedSocket> {
     socket.set_nodelay(true)?;
-    socket.into_std()
+    let socket = SharedSocket::from(socket);
+    socket.detach().map(|()| socket)
 }
 
 #[cfg(test)]

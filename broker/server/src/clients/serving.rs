@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use synod_node::security::{Entity, QuotaKey};
 use synod_wire::security::Protocol;
-use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
 
 use super::connection::{Connection, Moving};
@@ -65,16 +64,15 @@ pub(crate) async fn serve(incoming: Incoming, broker: Arc<Broker>) {
 
 /// This task lives as long as the connection, also while that runs on another thread.
 async fn serve_at_home(accepted: Accepted, broker: Arc<Broker>) {
-    let Accepted { socket, peer, listener, slot: _slot, threads, home } = accepted;
+    let Accepted { socket, context, registration: _listed, listener, slot: _slot, threads, home } =
+        accepted;
     let _counted = broker.metrics().connection_opened();
-    let Ok(local) = socket.local_addr() else { return };
-    let context = Context::new(broker.clone(), Some(listener.clone()), local, peer);
-    let _listed = broker.open_connections().register(context.entry().clone());
+    let peer = context.peer();
     let served = async {
         wait_for_quota(&context).await?;
         let placement = Placement::new(Thresholds::IN_FORCE, threads.usage.clone(), home);
-        let socket = TcpStream::from_std(socket)?;
-        let open = Box::pin(Connection::open(socket, &context, &listener, placement));
+        socket.attach()?;
+        let open = Box::pin(Connection::open(socket.clone(), &context, &listener, placement));
         let mut connection = match listener.config.protocol {
             Protocol::Plaintext => open.await?,
             _ => broker.unauthenticated().meet(peer.ip(), open).await??,
@@ -90,6 +88,7 @@ async fn serve_at_home(accepted: Accepted, broker: Arc<Broker>) {
         Ok(()) => tracing::debug!(%peer, "client connection closed"),
         Err(error) => error.report(&context),
     }
+    socket.close();
     api::share::close_sessions(&context).await;
 }
 

@@ -12,6 +12,7 @@ use synod_node::partition::{ReplicaFault, ReplicaFaults};
 /// All that is wrong here, if anything.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Condition {
+    pub(crate) stall: Option<String>,
     pub(crate) majority_lost: Option<MajorityLost>,
     pub(crate) metadata_fault: Option<MetadataFault>,
     pub(crate) faults: ReplicaFaults,
@@ -24,7 +25,7 @@ impl Condition {
     }
 
     pub(crate) fn is_well(&self) -> bool {
-        self.majority_lost.is_none() && self.metadata_fault.is_none() && self.faults.is_empty()
+        *self == Condition::default()
     }
 }
 
@@ -41,7 +42,8 @@ impl fmt::Display for Condition {
         });
         let lost = self.majority_lost.iter().map(MajorityLost::to_string);
         let fault = self.metadata_fault.iter().map(MetadataFault::to_string);
-        f.write_str(&lost.chain(fault).chain(faults).collect::<Vec<_>>().join("; "))
+        let causes = self.stall.iter().cloned().chain(lost).chain(fault).chain(faults);
+        f.write_str(&causes.collect::<Vec<_>>().join("; "))
     }
 }
 

@@ -1,18 +1,150 @@
-//! The state of this broker's disk, as measured by the watchdog's tasks.
+//! Detects a stalled disk: a sync that does not end, or a shard that no longer ticks.
+//!
+//! Time is counted in the watchdog's own checks. So a pause of the whole process is not a stall,
+//! and a sync does not read a clock.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::fmt;
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use synod_node::failure_detection::status::BrokerStatus;
+use tokio::sync::watch;
+
+/// Time between two checks.
+pub(crate) const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The watchdog's findings. Reading them never waits for the disk or for a shard.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Watchdog {
+    shards: Box<[Arc<ShardProgress>]>,
     status: Mutex<BrokerStatus>,
+    fenced: watch::Sender<bool>,
+}
+
+/// What one shard waits for.
+#[derive(Debug, Default)]
+pub(crate) struct ShardProgress {
+    check_count: AtomicU32,
+    /// The check count at the shard's last tick.
+    ticked: AtomicU32,
+    /// The check count at the start of each sync in progress.
+    syncs: Mutex<Vec<u32>>,
+}
+
+/// A sync is in progress until this is dropped.
+#[derive(Debug)]
+pub(crate) struct WatchedSync(Arc<ShardProgress>, u32);
+
+/// How long something has been blocked.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Wait {
+    pub(crate) time: Duration,
+    /// The blocked shard; `None` for a sync.
+    shard: Option<usize>,
 }
 
 impl Watchdog {
+    pub(crate) fn new(shard_count: usize) -> Watchdog {
+        let shards = (0..shard_count).map(|_| Arc::default()).collect();
+        Watchdog { shards, status: Mutex::default(), fenced: watch::Sender::new(false) }
+    }
+
+    pub(crate) fn shard(&self, index: usize) -> &Arc<ShardProgress> {
+        &self.shards[index]
+    }
+
+    /// Lets [`CHECK_INTERVAL`] pass.
+    pub(crate) fn handle_check(&self) {
+        self.shards.iter().for_each(|it| _ = it.check_count.fetch_add(1, Relaxed));
+    }
+
+    pub(crate) fn longest_wait(&self) -> Wait {
+        let waits = self.shards.iter().enumerate().flat_map(|(index, it)| {
+            let now = it.check_count.load(Relaxed);
+            let wait =
+                |since, shard| Wait { time: CHECK_INTERVAL * now.saturating_sub(since), shard };
+            let oldest_sync = lock(&it.syncs).iter().copied().min().unwrap_or(now);
+            [wait(it.ticked.load(Relaxed), Some(index)), wait(oldest_sync, None)]
+        });
+        waits.max().unwrap_or_default()
+    }
+
     /// The status for the next heartbeats, without the time.
     pub(crate) fn status(&self) -> MutexGuard<'_, BrokerStatus> {
-        self.status.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.status)
+    }
+
+    /// True while the disk is stalled and the other brokers have taken over. No client is served.
+    pub(crate) fn fenced(&self) -> &watch::Sender<bool> {
+        &self.fenced
+    }
+}
+
+impl ShardProgress {
+    pub(crate) fn note_tick(&self) {
+        self.ticked.store(self.check_count.load(Relaxed), Relaxed);
+    }
+
+    pub(crate) fn begin_sync(self: Arc<Self>) -> WatchedSync {
+        let now = self.check_count.load(Relaxed);
+        lock(&self.syncs).push(now);
+        WatchedSync(self, now)
+    }
+}
+
+impl Drop for WatchedSync {
+    fn drop(&mut self) {
+        let mut syncs = lock(&self.0.syncs);
+        if let Some(index) = syncs.iter().position(|began| *began == self.1) {
+            syncs.swap_remove(index);
+        }
+    }
+}
+
+impl fmt::Display for Wait {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.shard {
+            Some(index) => {
+                write!(f, "shard {index} has been blocked for {} s", self.time.as_secs())
+            }
+            None => write!(f, "a sync has been running for {} s", self.time.as_secs()),
+        }
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn pass_second(watchdog: &Watchdog, ticking: &[usize]) {
+        (0..4).for_each(|_| watchdog.handle_check());
+        ticking.iter().for_each(|index| watchdog.shard(*index).note_tick());
+    }
+
+    #[test]
+    fn blocked_shard_is_reported_while_another_ticks() {
+        let watchdog = Watchdog::new(2);
+        pass_second(&watchdog, &[0]);
+        assert_eq!(watchdog.longest_wait().to_string(), "shard 1 has been blocked for 1 s");
+        pass_second(&watchdog, &[0, 1]);
+        assert_eq!(watchdog.longest_wait().time, Duration::ZERO);
+    }
+
+    #[test]
+    fn oldest_sync_is_reported_while_later_ones_finish() {
+        let watchdog = Watchdog::new(1);
+        let oldest = watchdog.shard(0).clone().begin_sync();
+        for _ in 0..3 {
+            let _later = watchdog.shard(0).clone().begin_sync();
+            pass_second(&watchdog, &[0]);
+        }
+        assert_eq!(watchdog.longest_wait().to_string(), "a sync has been running for 3 s");
+        drop(oldest);
+        assert_eq!(watchdog.longest_wait().time, Duration::ZERO);
     }
 }

@@ -23,6 +23,12 @@ pub enum Readiness {
 pub trait Probe: Send + Sync + std::fmt::Debug {
     /// What keeps the broker from doing its part, if anything.
     fn fault(&self) -> Option<String>;
+
+    /// Whether its disk is stalled and its cluster works without it, so that a restart can do no
+    /// harm.
+    fn is_fenced(&self) -> bool {
+        false
+    }
 }
 
 /// The shared readiness; clones speak of the same broker.
@@ -50,6 +56,11 @@ impl Health {
         if *present != Readiness::Stopping {
             *present = readiness;
         }
+    }
+
+    /// See [`Probe::is_fenced`].
+    pub(super) fn is_fenced(&self) -> bool {
+        self.probe.get().is_some_and(|probe| probe.is_fenced())
     }
 
     /// The present readiness.

@@ -66,7 +66,7 @@ async fn index() -> Html<String> {
         "</h1>\n<ul>\n",
         "<li><a href=\"console/\">/console/</a>: the web console\n",
         "<li><a href=\"/metrics\">/metrics</a>: Prometheus metrics\n",
-        "<li><a href=\"/healthz\">/healthz</a>: 200 while the process runs\n",
+        "<li><a href=\"/healthz\">/healthz</a>: 200 unless only this broker's disk is stalled\n",
         "<li><a href=\"/readyz\">/readyz</a>: 200 when ready, otherwise 503 with the reason\n",
         "</ul>\n",
     );
@@ -79,8 +79,12 @@ async fn metrics_text(State(broker): State<Broker>) -> impl IntoResponse {
     ([(header::CONTENT_TYPE, Metrics::CONTENT_TYPE)], Bytes::from_owner(scrape))
 }
 
-async fn healthz() -> &'static str {
-    "ok\n"
+async fn healthz(State(broker): State<Broker>) -> (StatusCode, &'static str) {
+    // This route needs no token, so it does not name the directory.
+    match broker.health.is_fenced() {
+        true => (StatusCode::SERVICE_UNAVAILABLE, "the disk is stalled\n"),
+        false => (StatusCode::OK, "ok\n"),
+    }
 }
 
 async fn readyz(State(broker): State<Broker>) -> (StatusCode, String) {

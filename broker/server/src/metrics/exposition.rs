@@ -252,6 +252,10 @@ fn health(out: &mut Encoder, snapshot: &Snapshot) {
         "1 while this broker cannot reach a majority of the cluster's brokers.",
         u8::from(snapshot.majority_lost),
     );
+    let help = "1 while a sync or a shard is blocked for longer than storage.stall_timeout.";
+    out.single("synod_disk_stalled", Kind::Gauge, help, u8::from(snapshot.disk_stalled));
+    let help = "1 while this broker is out of disk space or file descriptors.";
+    out.single("synod_disk_full", Kind::Gauge, help, u8::from(snapshot.disk_full));
     out.family(
         "synod_impaired_replicas",
         Kind::Gauge,

@@ -25,6 +25,10 @@ pub struct Snapshot {
     pub brokers: Vec<BrokerSnapshot>,
     /// This broker hears from no majority of the cluster's.
     pub majority_lost: bool,
+    /// A sync or a shard has been blocked for longer than `storage.stall_timeout`.
+    pub disk_stalled: bool,
+    /// This broker is out of disk space or file descriptors.
+    pub disk_full: bool,
     /// How many replicas here do not do their part, by cause.
     pub impaired_replicas: Vec<(&'static str, usize)>,
     /// Bytes of requests in memory.

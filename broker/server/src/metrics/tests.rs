@@ -109,6 +109,8 @@ fn snapshot() -> Snapshot {
     };
     Snapshot {
         majority_lost: false,
+        disk_stalled: false,
+        disk_full: false,
         impaired_replicas: vec![("damaged", 2)],
         brokers: vec![
             BrokerSnapshot { id: 1, address: "127.0.0.1:9092".into() },

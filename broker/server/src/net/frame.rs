@@ -328,11 +328,10 @@ fn other_protocol(prefix: &[u8; 4]) -> Option<&'static str> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::Segments;
+    use super::super::{Segments, Stream, WriteHalf};
     use super::*;
     use futures_util::future::join_all;
     use tokio::io::AsyncWriteExt;
-    use tokio::net::tcp::OwnedWriteHalf;
     use tokio::net::{TcpListener, TcpStream};
 
     async fn pair() -> (TcpStream, TcpStream) {
@@ -342,7 +341,7 @@ mod tests {
         (client.expect("connect"), server.expect("accept").0)
     }
 
-    fn reader(server: TcpStream, limit: usize) -> (FrameReader, OwnedWriteHalf, Arc<Budget>) {
+    fn reader(server: TcpStream, limit: usize) -> (FrameReader, WriteHalf, Arc<Budget>) {
         let budget = Arc::new(Budget::new(1 << 20));
         let (reader, write) = reader_within(server, limit, &budget);
         (reader, write, budget)
@@ -352,12 +351,9 @@ mod tests {
         server: TcpStream,
         limit: usize,
         budget: &Arc<Budget>,
-    ) -> (FrameReader, OwnedWriteHalf) {
-        let (read, write) = server.into_split();
-        (
-            FrameReader::new(ReadHalf::Left(read), limit, Duration::from_secs(600), budget.clone()),
-            write,
-        )
+    ) -> (FrameReader, WriteHalf) {
+        let (read, write) = Stream::from(server).into_split();
+        (FrameReader::new(read, limit, Duration::from_secs(600), budget.clone()), write)
     }
 
     /// A client that sent a request of `size` bytes up to `sent` of them, and the broker's side.
@@ -365,7 +361,7 @@ mod tests {
         size: usize,
         sent: usize,
         budget: &Arc<Budget>,
-    ) -> (TcpStream, FrameReader, OwnedWriteHalf) {
+    ) -> (TcpStream, FrameReader, WriteHalf) {
         let (mut client, server) = pair().await;
         client.write_all(&(size as u32).to_be_bytes()).await.expect("write");
         client.write_all(&vec![7; sent]).await.expect("write");

@@ -10,33 +10,34 @@ use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ServerConfig};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::TcpStream;
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 use tokio_util::either::Either::{self, Left, Right};
 
+use super::SharedSocket;
 use super::tls_errors::explained;
 use crate::limits::TLS_TRANSFER_SIZE;
 
 type Tls = Box<TlsStream<Socket>>;
 
-pub(crate) type ReadHalf = Either<OwnedReadHalf, tokio::io::ReadHalf<Tls>>;
+pub(crate) type ReadHalf = Either<SharedSocket, tokio::io::ReadHalf<Tls>>;
 
 /// Whoever writes has to flush: TLS keeps what the socket did not take.
-pub(crate) type WriteHalf = Either<OwnedWriteHalf, tokio::io::WriteHalf<Tls>>;
+pub(crate) type WriteHalf = Either<SharedSocket, tokio::io::WriteHalf<Tls>>;
 
 #[derive(Debug)]
-pub(crate) struct Stream(pub(crate) Either<TcpStream, Tls>);
+pub(crate) struct Stream(pub(crate) Either<SharedSocket, Tls>);
 
 /// A stream on its way from one runtime to another.
 #[derive(Debug)]
-pub(crate) struct Detached(std::net::TcpStream, Option<Tls>);
+pub(crate) struct Detached(Stream);
 
 impl Stream {
     /// Takes a connection, after the handshake if there is to be one.
     pub(crate) async fn accept(
-        tcp: TcpStream,
+        tcp: impl Into<SharedSocket>,
         tls: Option<Arc<ServerConfig>>,
     ) -> io::Result<Stream> {
+        let tcp = tcp.into();
         let Some(config) = tls else { return Ok(Stream(Left(tcp))) };
         let mut tls = Box::pin(TlsAcceptor::from(config).accept(Socket::new(tcp)))
             .await
@@ -50,6 +51,7 @@ impl Stream {
         tcp: TcpStream,
         tls: Option<(Arc<ClientConfig>, ServerName<'static>)>,
     ) -> io::Result<Stream> {
+        let tcp = SharedSocket::from(tcp);
         let Some((config, name)) = tls else { return Ok(Stream(Left(tcp))) };
         let mut tls = Box::pin(TlsConnector::from(config).connect(name, Socket::new(tcp))).await?;
         tls.get_mut().1.set_buffer_limit(Some(TLS_TRANSFER_SIZE));
@@ -69,10 +71,7 @@ impl Stream {
 
     pub(crate) fn into_split(self) -> (ReadHalf, WriteHalf) {
         match self.0 {
-            Left(tcp) => {
-                let (read, write) = tcp.into_split();
-                (Left(read), Left(write))
-            }
+            Left(tcp) => (Left(tcp.clone()), Left(tcp)),
             Right(tls) => {
                 let (read, write) = tokio::io::split(tls);
                 (Right(read), Right(write))
@@ -82,57 +81,54 @@ impl Stream {
 
     /// The reverse of [`Stream::into_split`].
     pub(crate) fn reunite(read: ReadHalf, write: WriteHalf) -> Stream {
-        const SAME: &str = "both halves are of one stream";
         Stream(match (read, write) {
-            (Left(read), Left(write)) => Left(read.reunite(write).expect(SAME)),
+            (Left(tcp), Left(_)) => Left(tcp),
             (Right(read), Right(write)) => Right(read.unsplit(write)),
-            _ => unreachable!("{SAME}"),
+            _ => unreachable!("both halves are of one stream"),
         })
     }
 
     pub(crate) fn detach(self) -> io::Result<Detached> {
-        let (tcp, tls) = match self.0 {
-            Left(tcp) => (tcp, None),
-            Right(mut tls) => (tls.get_mut().0.tcp.take().expect(ATTACHED), Some(tls)),
-        };
-        Ok(Detached(tcp.into_std()?, tls))
+        self.socket().detach().map(|()| Detached(self))
+    }
+
+    fn socket(&self) -> &SharedSocket {
+        match &self.0 {
+            Left(tcp) => tcp,
+            Right(tls) => &tls.get_ref().0.tcp,
+        }
     }
 }
 
 impl From<TcpStream> for Stream {
     fn from(tcp: TcpStream) -> Stream {
-        Stream(Left(tcp))
+        Stream(Left(tcp.into()))
     }
 }
 
 impl Detached {
     /// Makes it a stream of this runtime.
     pub(crate) fn attach(self) -> io::Result<Stream> {
-        let tcp = TcpStream::from_std(self.0)?;
-        let Some(mut tls) = self.1 else { return Ok(tcp.into()) };
-        tls.get_mut().0.tcp = Some(tcp);
-        Ok(Stream(Right(tls)))
+        self.0.socket().attach().map(|()| self.0)
     }
 }
-
-const ATTACHED: &str = "only a detached stream is without its socket";
 
 /// The socket below TLS. It reads ahead, since rustls asks for 4 KiB at a time: the further the
 /// more has come, and an idle one holds no memory.
 #[derive(Debug)]
 pub(crate) struct Socket {
-    tcp: Option<TcpStream>,
+    tcp: SharedSocket,
     ahead: BytesMut,
     received: usize,
 }
 
 impl Socket {
-    fn new(tcp: TcpStream) -> Socket {
-        Socket { tcp: Some(tcp), ahead: BytesMut::new(), received: 0 }
+    fn new(tcp: SharedSocket) -> Socket {
+        Socket { tcp, ahead: BytesMut::new(), received: 0 }
     }
 
-    fn tcp(&mut self) -> Pin<&mut TcpStream> {
-        Pin::new(self.tcp.as_mut().expect(ATTACHED))
+    fn tcp(&mut self) -> Pin<&mut SharedSocket> {
+        Pin::new(&mut self.tcp)
     }
 }
 
@@ -144,7 +140,7 @@ impl AsyncRead for Socket {
     ) -> Poll<io::Result<()>> {
         let Socket { tcp, ahead, received } = self.get_mut();
         if ahead.is_empty() {
-            let (tcp, mut spare) = (tcp.as_mut().expect(ATTACHED), std::mem::take(ahead));
+            let mut spare = std::mem::take(ahead);
             ready!(tcp.poll_read_ready(cx))?;
             spare.reserve(buffer.remaining().max(*received));
             let size = ready!(pin!(tcp.read_buf(&mut spare)).poll(cx))?;

@@ -19,6 +19,8 @@ pub(crate) struct Contacts {
     origin: Instant,
     me: BrokerId,
     peers: ArcSwap<Peers>,
+    /// When a heartbeat last said that this broker is lost, in the unit of [`Contact::heard`].
+    reported_lost: AtomicU64,
 }
 
 #[derive(Debug, Default)]
@@ -38,7 +40,12 @@ struct Contact {
 impl Contacts {
     /// Nobody has been heard yet.
     pub(crate) fn new(me: BrokerId, membership: Arc<Membership>) -> Contacts {
-        let contacts = Contacts { origin: Instant::now(), me, peers: ArcSwap::default() };
+        let contacts = Contacts {
+            origin: Instant::now(),
+            me,
+            peers: ArcSwap::default(),
+            reported_lost: AtomicU64::default(),
+        };
         contacts.set_membership(membership);
         contacts
     }
@@ -78,6 +85,15 @@ impl Contacts {
             contact.heard.fetch_max(self.stamp(Instant::now()), Relaxed);
             contact.is_older_copy.store(false, Relaxed);
         }
+    }
+
+    /// Notes that a peer's metadata has this broker as lost.
+    pub(super) fn note_reported_lost(&self) {
+        self.reported_lost.store(self.stamp(Instant::now()), Relaxed);
+    }
+
+    pub(crate) fn was_reported_lost_since(&self, instant: Instant) -> bool {
+        self.reported_lost.load(Relaxed) >= self.stamp(instant)
     }
 
     /// Notes that `node` came with an older copy of its data directory and was refused.

@@ -225,6 +225,9 @@ fn is_intact(mut batches: Bytes) -> bool {
 fn note_contact(registry: &PeerRegistry, from: NodeId, message: &ControlMessage) {
     let ControlMessage::Heartbeat(heartbeat) = message else { return };
     registry.note_progress(from, heartbeat.incarnation, heartbeat.progress);
+    if heartbeat.health.is_some_and(|it| it.is_receiver_lost) {
+        registry.contacts.note_reported_lost();
+    }
     if heartbeat.hears.contains(&NodeId(registry.node())) {
         registry.contacts.note(from);
     }

@@ -13,6 +13,7 @@ use crate::broker::Broker;
 use crate::metrics::{
     BrokerSnapshot, BudgetSnapshot, DiskSpace, LogSnapshot, PartitionSnapshot, Snapshot, Source,
 };
+use synod_node::failure_detection::status::BrokerStatus;
 use synod_node::metadata::record::Listener;
 use synod_node::metadata::{BrokerId, MetadataImage, PartitionImage, TopicImage};
 use synod_node::partition::ReplicaFault;
@@ -114,14 +115,17 @@ impl Source for Observer {
             })
         };
         let mirrored = self.broker.mirrors().status().clone();
+        let BrokerStatus { total_size, free_size, is_full, .. } = *self.broker.watchdog().status();
         Snapshot {
+            disk_stalled: condition.stall.is_some(),
+            disk_full: is_full,
             majority_lost: condition.majority_lost.is_some(),
             impaired_replicas: ReplicaFault::ALL.map(|it| (it.name(), condition.count(it))).into(),
             brokers: live
                 .iter()
                 .map(|id| BrokerSnapshot { id: id.as_wire(), address: address(*id) })
                 .collect(),
-            disk: DiskSpace::of(&self.broker.config().data_dir),
+            disk: (total_size > 0).then_some(DiskSpace { total_size, free_size }),
             memory_used: self.broker.budget().used() as u64,
             budgets: self.budgets(&image),
             size_limit: Some(self.broker.config().memory.metrics.bytes()),

@@ -17,18 +17,27 @@ impl Probe for Broker {
         let condition = self.condition();
         (!condition.is_well()).then(|| condition.to_string())
     }
+
+    fn is_fenced(&self) -> bool {
+        *self.watchdog().fenced().borrow()
+    }
 }
 
 /// Goes on until the broker begins to stop.
 pub(super) async fn report(broker: Arc<Broker>) {
     let mut stopping = broker.stopping();
-    let mut told = (None, None, BTreeSet::new());
+    let mut told = (false, None, None, BTreeSet::new());
     while tokio::time::timeout(INTERVAL, stopping.wait_for(|stopping| *stopping)).await.is_err() {
         let looking = broker.clone();
         // It fails only if it panics, which then has been told.
         let Ok(condition) = spawn_blocking(move || looking.condition()).await else { return };
         let kinds = condition.faults.iter().map(|(_, fault)| *fault).collect();
-        let now = (condition.majority_lost.clone(), condition.metadata_fault, kinds);
+        let now = (
+            condition.stall.is_some(),
+            condition.majority_lost.clone(),
+            condition.metadata_fault,
+            kinds,
+        );
         if now == told {
             continue;
         }

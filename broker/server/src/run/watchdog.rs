@@ -1,20 +1,54 @@
 //! The tasks that watch the disk. They run on the main thread, which never waits for it.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::Instant;
 
 use synod_node::limits::REOPEN_FREE_SIZE;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use crate::broker::Broker;
+use crate::health::watchdog::CHECK_INTERVAL;
 use crate::metrics::DiskSpace;
+use crate::task::spawn;
 
-/// Time between two measurements.
-const INTERVAL: Duration = Duration::from_millis(250);
+pub(super) fn start(broker: &Arc<Broker>) {
+    spawn(watch_stalls(broker.clone()));
+    spawn(measure_space(broker.clone()));
+}
+
+/// Reports a stall in the broker's status, and disconnects all clients once a peer confirms that
+/// this broker is lost. That decision was synced on a majority, so the clients have somewhere to
+/// go. In a stall that all brokers share they stay connected.
+async fn watch_stalls(broker: Arc<Broker>) {
+    let (watchdog, mut healthy_at) = (broker.watchdog(), Instant::now());
+    loop {
+        let checked_at = Instant::now();
+        sleep(CHECK_INTERVAL).await;
+        watchdog.handle_check();
+        let waited = watchdog.longest_wait().time;
+        if waited <= CHECK_INTERVAL {
+            healthy_at = checked_at;
+        }
+        let is_stalled = waited > broker.config().storage.stall_timeout;
+        watchdog.status().is_stalled = is_stalled;
+        let is_fenced = is_stalled && broker.was_reported_lost_since(healthy_at);
+        let was_fenced = watchdog.fenced().send_replace(is_fenced);
+        if is_fenced {
+            broker.open_connections().shut_down(|_| true);
+        }
+        if is_fenced && !was_fenced {
+            tracing::error!(
+                data_dir = %broker.config().data_dir.display(),
+                "the disk is stalled and other brokers have taken over; closing all client \
+                 connections until it responds again"
+            );
+        }
+    }
+}
 
 /// Keeps the free space in the broker's status current.
-pub(super) async fn measure_space(broker: Arc<Broker>) {
+async fn measure_space(broker: Arc<Broker>) {
     loop {
         let config = broker.config().clone();
         if let Ok(Some(space)) = spawn_blocking(move || DiskSpace::of(&config.data_dir)).await {
@@ -24,6 +58,6 @@ pub(super) async fn measure_space(broker: Arc<Broker>) {
             (status.free_size, status.total_size) = (space.free_size, space.total_size);
             status.is_full = is_full;
         }
-        sleep(INTERVAL).await;
+        sleep(CHECK_INTERVAL).await;
     }
 }

@@ -24,6 +24,7 @@ use crate::broker::Broker;
 use crate::clock::unix_time_ms;
 use crate::handles::image::ImageReader;
 use crate::handles::shard::ToShard;
+use crate::health::watchdog::ShardProgress;
 use crate::limits::{REPLICA_TICK, SHARD_TIME_SLICE, SHARD_TURN, SHARD_TURN_MESSAGES};
 use crate::on_wake::on_wake;
 use crate::peers::{Contacts, Links};
@@ -74,6 +75,7 @@ pub(super) struct EventLoop {
     control: Option<ControlQueues>,
     pub(super) events: Arc<Events>,
     pub(super) syncs: Syncs,
+    pub(super) progress: Arc<ShardProgress>,
     started: Instant,
 }
 
@@ -121,6 +123,7 @@ impl EventLoop {
         });
         EventLoop {
             index,
+            progress: broker.watchdog().shard(index).clone(),
             broker,
             shard,
             storage,
@@ -214,6 +217,7 @@ impl EventLoop {
     }
 
     fn handle_tick(&mut self, now: Now) -> Result<(), PartitionError> {
+        self.progress.note_tick();
         if let Some(control) = self.shard.control() {
             let status = *self.broker.watchdog().status();
             control.handle_status(BrokerStatus { wall_ms: unix_time_ms(), ..status });
@@ -271,10 +275,12 @@ impl EventLoop {
         outputs.requests.drain(..).for_each(|request| self.broker.controller().offer(request));
         for records in outputs.take_journal() {
             let (events, submitted) = (self.events.clone(), records.clone());
-            self.storage.journal.submit(
-                records,
-                Some(Box::new(move |result| events.push(Event::Journaled(submitted, result)))),
-            );
+            let watched = self.progress.clone().begin_sync();
+            let done = move |result| {
+                drop(watched);
+                events.push(Event::Journaled(submitted, result));
+            };
+            self.storage.journal.submit(records, Some(Box::new(done)));
         }
         if !outputs.lazy_marks.is_empty() {
             self.storage.journal.submit_lazy(outputs.lazy_marks.drain(..));

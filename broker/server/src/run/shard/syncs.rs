@@ -106,7 +106,12 @@ impl EventLoop {
         self.syncs.out += 1;
         let events = self.events.clone();
         let done = move |report| events.push(Event::Synced(report));
-        self.storage.pool.submit(move || sync.run(), done);
+        let progress = self.progress.clone();
+        let run = move || {
+            let _watched = progress.begin_sync();
+            sync.run()
+        };
+        self.storage.pool.submit(run, done);
     }
 }
 
