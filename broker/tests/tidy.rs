@@ -246,7 +246,7 @@ const MODULES: [(&str, &[&str]); 4] = [
             "handles net",
             "security",
             "http open_connections peers",
-            "fuzz",
+            "fuzz redirects",
             "broker",
             "context kv_leader",
             "api",

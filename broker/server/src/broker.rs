@@ -28,6 +28,7 @@ use crate::net::UnauthenticatedConnections;
 use crate::open_connections::OpenConnections;
 use crate::peers::transport::PeerTransport;
 use crate::peers::{Contacts, ControlLinks, PresenceReader};
+use crate::redirects::Redirects;
 use crate::security::throttles::Throttles;
 use crate::share_sessions::ShareSessions;
 use crate::timeline::Timeline;
@@ -71,6 +72,7 @@ pub(crate) struct Broker {
     /// How many connections there were.
     connections: AtomicU64,
     open_connections: OpenConnections,
+    redirects: Redirects,
     timeline: Timeline,
     /// What each shard last told to be wrong.
     faults: Box<[Mutex<ReplicaFaults>]>,
@@ -144,6 +146,7 @@ impl Broker {
             internal_topics: tokio::sync::Mutex::default(),
             connections: AtomicU64::new(0),
             open_connections: OpenConnections::default(),
+            redirects: Redirects::default(),
             timeline: Timeline::default(),
             faults,
             behind: Behind::default(),
@@ -237,6 +240,10 @@ impl Broker {
 
     pub(crate) fn open_connections(&self) -> &OpenConnections {
         &self.open_connections
+    }
+
+    pub(crate) fn redirects(&self) -> &Redirects {
+        &self.redirects
     }
 
     /// Recent failovers and reassignments.

@@ -167,7 +167,7 @@ impl Context {
 
     /// Whether the client is Synod's own library or command line.
     pub(crate) fn is_synod(&self) -> bool {
-        self.connection.client.software.get().is_some_and(|name| name.starts_with("synod "))
+        self.connection.client.is_synod()
     }
 
     pub(crate) fn broker(&self) -> &Arc<Broker> {

@@ -27,6 +27,7 @@ mod on_wake;
 mod open_connections;
 mod peers;
 mod random;
+mod redirects;
 mod run;
 mod security;
 mod share_sessions;

@@ -5,9 +5,9 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use serde::Serialize;
 
@@ -33,6 +33,9 @@ pub(crate) struct Client {
     opened: Instant,
     /// Milliseconds from `opened` to the latest request.
     last_request_ms: Counter,
+    /// The same for the latest request when a record was last written or read.
+    last_progress_ms: Counter,
+    has_sent_data_request: AtomicBool,
     requests: Counter,
     received_size: Counter,
     sent_size: Counter,
@@ -80,6 +83,8 @@ impl Client {
             software: OnceLock::new(),
             opened: Instant::now(),
             last_request_ms: Counter::default(),
+            last_progress_ms: Counter::default(),
+            has_sent_data_request: AtomicBool::default(),
             requests: Counter::default(),
             received_size: Counter::default(),
             sent_size: Counter::default(),
@@ -90,6 +95,27 @@ impl Client {
         self.last_request_ms.0.store(self.age_ms(now), Relaxed);
         self.requests.add(1);
         self.received_size.add(size);
+    }
+
+    /// Notes that the client is a producer, a consumer or a queue worker.
+    pub(crate) fn note_data_request(&self) {
+        self.has_sent_data_request.store(true, Relaxed);
+    }
+
+    /// Notes that a record was written or read.
+    pub(crate) fn note_progress(&self) {
+        self.last_progress_ms.0.store(self.last_request_ms.value(), Relaxed);
+    }
+
+    /// For how long no record has been written or read; `None` for other kinds of client.
+    pub(crate) fn stuck_time(&self, now: Instant) -> Option<Duration> {
+        let ms = self.age_ms(now).saturating_sub(self.last_progress_ms.value());
+        self.has_sent_data_request.load(Relaxed).then(|| Duration::from_millis(ms))
+    }
+
+    /// Whether the client is Synod's own library or command line.
+    pub(crate) fn is_synod(&self) -> bool {
+        self.software.get().is_some_and(|name| name.starts_with("synod "))
     }
 
     pub(crate) fn note_sent(&self, size: usize) {

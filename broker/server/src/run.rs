@@ -6,6 +6,7 @@ mod drain;
 mod entry;
 mod error;
 mod hand_over;
+mod isolation;
 mod isr_report;
 mod kv_port;
 mod lags;
@@ -183,6 +184,7 @@ async fn take_part(
     spawn(timeline::record(server.broker.clone()));
     server.health.set_probe(server.broker.clone());
     server.health.set(Readiness::Ready);
+    spawn(isolation::redirect_clients(server.broker.clone()));
     spawn(report::report(server.broker.clone()));
     server.say_ready(&kafka, kv_address);
     stop.received().await;

@@ -82,6 +82,11 @@ pub struct HostPort {
 }
 
 impl HostPort {
+    /// From a host that is known to be valid, without brackets.
+    pub fn new(host: String, port: u16) -> HostPort {
+        HostPort { host, port }
+    }
+
     /// `127.0.0.1` with `port`.
     pub fn loopback(port: u16) -> HostPort {
         HostPort { host: "127.0.0.1".into(), port }

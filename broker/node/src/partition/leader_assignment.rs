@@ -144,6 +144,8 @@ impl Partition {
     /// something deleted waits for that instead.
     pub(super) fn publish_role(&mut self) {
         let serves = match self.replica.role() {
+            // It has been replaced, and the new leader cannot reach it to say so.
+            Role::Leader { quorum: false, .. } if self.leader_assignment.is_none() => false,
             Role::Leader { ready: true, .. } => {
                 self.durability.writes.takes_appends() && (self.is_ready() || self.is_trimmed())
             }

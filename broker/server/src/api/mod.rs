@@ -95,6 +95,7 @@ use synod_wire::{
 use self::named::Named;
 use crate::context::{Context, Rights};
 use crate::net::InboundFrame;
+use crate::redirects::is_data_request;
 
 /// What becomes of a request.
 #[derive(Debug)]
@@ -130,6 +131,8 @@ pub(crate) enum ApiError {
     UnanswerableRefusal,
     #[error("the broker is stopping")]
     Stopping,
+    #[error("the client must try another broker")]
+    Redirected,
 }
 
 /// An answer that is not ready yet.
@@ -182,6 +185,13 @@ pub(crate) async fn start(context: &Context, frame: InboundFrame) -> Result<Pend
     context.entry().note_request(started, LENGTH_SIZE + body.len());
     let (header, reader) = read_header(body)?;
     context.note_client(header.client_id.as_deref());
+    if is_data_request(header.key()) {
+        context.entry().note_data_request();
+    }
+    let redirects = context.broker().redirects();
+    if redirects.is_active() && redirects.rejects(context.entry(), started) {
+        return Err(ApiError::Redirected);
+    }
     let key = header.api_key;
     let context = context.of_request(&header, rights(header.key()));
     let call = Call { context: context.clone(), header };

@@ -149,6 +149,10 @@ pub(super) async fn start(
         for due in due {
             collect(&mut response, due, deadline, version).await;
         }
+        let mut partitions = response.responses.iter().flat_map(|it| &it.partition_responses);
+        if partitions.all(|it| it.error_code.is_none()) {
+            call.context.entry().note_progress();
+        }
         if version >= LEADERS_FROM {
             name_leaders(&call, &mut response);
         }

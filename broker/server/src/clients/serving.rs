@@ -11,7 +11,7 @@ use super::connection::{Connection, Moving};
 use super::error::ConnectionError;
 use super::listener::Accepted;
 use super::placement::{Placement, ThreadUsage, Thresholds};
-use crate::api;
+use crate::api::{self, ApiError};
 use crate::broker::Broker;
 use crate::context::Context;
 use crate::security::Listener;
@@ -86,6 +86,7 @@ async fn serve_at_home(accepted: Accepted, broker: Arc<Broker>) {
     };
     match served.await {
         Ok(()) => tracing::debug!(%peer, "client connection closed"),
+        Err(ConnectionError::Api(ApiError::Redirected)) => socket.reset(),
         Err(error) => error.report(&context),
     }
     socket.close();

@@ -100,6 +100,11 @@ impl IsrReports {
         Some(Followed { end: told.end, heard, caught_up })
     }
 
+    /// The end of the newest metadata that any broker has reported.
+    pub(crate) fn newest_end(&self) -> u64 {
+        self.0.load().values().map(|told| told.end).max().unwrap_or_default()
+    }
+
     /// Whether this broker's own `image` lacks records that other brokers have reported, and has
     /// not caught up lately.
     pub(crate) fn lags_metadata(&self, me: BrokerId, image: &MetadataImage) -> bool {

@@ -101,6 +101,9 @@ pub(crate) async fn handle(
         name_leaders(context, &turn, &mut look);
     }
     context.charge(QuotaKey::ConsumerByteRate, look.size);
+    if look.size > 0 {
+        context.entry().note_progress();
+    }
     respond(turn, look)
 }
 

@@ -1,0 +1,159 @@
+//! Sends clients away from a broker that its cluster may have replaced without its knowledge.
+//!
+//! A broker that hears no majority cannot tell whether it is cut off or the only survivor, but its
+//! clients can. Error codes do not help, because clients then request metadata from the same
+//! broker. So the broker appears to be down, for a few seconds, to each client that makes no
+//! progress. A client that returns has found no other broker, and is served for longer each time.
+
+use std::collections::HashMap;
+use std::hash::{BuildHasher, RandomState};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use synod_wire::ApiKey;
+
+use crate::open_connections::Client;
+
+/// A producer or consumer is redirected when it has written or read no record for this long.
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How long its requests are rejected. franz-go refreshes its metadata at most every 5 s.
+const REJECTED_TIME: Duration = Duration::from_secs(6);
+
+/// How long it is then served, doubling from the first value to the second.
+const SERVED_TIME: (Duration, Duration) = (Duration::from_secs(3), Duration::from_secs(60));
+
+/// Most clients that are redirected at once. The others follow later.
+const MAX_CLIENTS: usize = 100_000;
+
+/// The redirected clients. Connections belong to one client if their host and client id are equal.
+#[derive(Debug, Default)]
+pub(crate) struct Redirects {
+    is_active: AtomicBool,
+    hasher: RandomState,
+    clients: Mutex<HashMap<u64, Redirect>>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Redirect {
+    rejected_until: Instant,
+    served_time: Duration,
+    /// Synod's own client picks a random broker for its metadata, so only its data requests are
+    /// rejected. Operators can then use the CLI beside a running `synod consume`.
+    is_data_only: bool,
+}
+
+impl Redirects {
+    /// Whether [`Redirects::rejects`] can be true. It takes no lock.
+    pub(crate) fn is_active(&self) -> bool {
+        self.is_active.load(Relaxed)
+    }
+
+    /// Whether the connection must be closed.
+    pub(crate) fn rejects(&self, client: &Client, now: Instant) -> bool {
+        self.clients().get(&self.key(client)).is_some_and(|it| {
+            now < it.rejected_until && (!it.is_data_only || client.stuck_time(now).is_some())
+        })
+    }
+
+    /// Redirects the clients whose connections make no progress.
+    pub(crate) fn update<'a>(&self, connections: impl Iterator<Item = &'a Client>, now: Instant) {
+        self.is_active.store(true, Relaxed);
+        let mut clients = self.clients();
+        // A client that stays away has found another broker.
+        clients.retain(|_, it| now < it.rejected_until + it.served_time + REJECTED_TIME * 2);
+        for client in connections.filter(|it| it.stuck_time(now) >= Some(PROGRESS_TIMEOUT)) {
+            let served_time = match clients.get(&self.key(client)) {
+                Some(last) if now < last.rejected_until + last.served_time => continue,
+                Some(last) => SERVED_TIME.1.min(last.served_time * 2),
+                None if clients.len() < MAX_CLIENTS => SERVED_TIME.0,
+                None => continue,
+            };
+            let (rejected_until, is_data_only) = (now + REJECTED_TIME, client.is_synod());
+            clients
+                .insert(self.key(client), Redirect { rejected_until, served_time, is_data_only });
+        }
+    }
+
+    /// Serves all clients again.
+    pub(crate) fn clear(&self) {
+        self.is_active.store(false, Relaxed);
+        *self.clients() = HashMap::new();
+    }
+
+    fn key(&self, client: &Client) -> u64 {
+        self.hasher.hash_one((client.peer.ip(), client.id.get()))
+    }
+
+    fn clients(&self) -> MutexGuard<'_, HashMap<u64, Redirect>> {
+        self.clients.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Whether producers, consumers and queue workers send this request, and admin tools do not.
+pub(crate) fn is_data_request(api: ApiKey) -> bool {
+    matches!(
+        api,
+        ApiKey::PRODUCE
+            | ApiKey::FETCH
+            | ApiKey::SHARE_FETCH
+            | ApiKey::SHARE_ACKNOWLEDGE
+            | ApiKey::JOIN_GROUP
+            | ApiKey::SYNC_GROUP
+            | ApiKey::HEARTBEAT
+            | ApiKey::CONSUMER_GROUP_HEARTBEAT
+            | ApiKey::SHARE_GROUP_HEARTBEAT
+            | ApiKey::OFFSET_COMMIT
+            | ApiKey::INIT_PRODUCER_ID
+            | ApiKey::ADD_PARTITIONS_TO_TXN
+            | ApiKey::ADD_OFFSETS_TO_TXN
+            | ApiKey::TXN_OFFSET_COMMIT
+            | ApiKey::END_TXN
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn client(id: &str, sends_data: bool) -> Client {
+        let client = Client::new(0, None, ([127, 0, 0, 1], 1).into());
+        client.id.set(id.into()).unwrap();
+        if sends_data {
+            client.note_data_request();
+        }
+        client
+    }
+
+    #[test]
+    fn only_clients_without_progress_are_rejected_on_all_their_connections() {
+        let all = [
+            client("stuck", true),
+            client("stuck", false),
+            client("reader", true),
+            client("admin", false),
+        ];
+        let (redirects, now) = (Redirects::default(), Instant::now() + PROGRESS_TIMEOUT * 5);
+        all[2].note_request(now, 0);
+        all[2].note_progress();
+        redirects.update(all.iter(), now);
+        assert_eq!(all.each_ref().map(|it| redirects.rejects(it, now)), [true, true, false, false]);
+        redirects.clear();
+        assert!(!redirects.rejects(&all[0], now));
+    }
+
+    #[test]
+    fn returning_client_is_served_for_longer_each_time() {
+        let (redirects, stuck) = (Redirects::default(), [client("stuck", true)]);
+        let start = Instant::now() + PROGRESS_TIMEOUT;
+        let is_rejected = |second| {
+            let now = start + Duration::from_secs(second);
+            redirects.update(stuck.iter(), now);
+            redirects.rejects(&stuck[0], now)
+        };
+        let seconds: Vec<bool> = (0..255).map(is_rejected).collect();
+        let periods: Vec<usize> = seconds.chunk_by(|a, b| a == b).map(<[_]>::len).collect();
+        assert_eq!(periods, [6, 3, 6, 6, 6, 12, 6, 24, 6, 48, 6, 60, 6, 60]);
+    }
+}
