@@ -41,7 +41,9 @@ use synod_node::groups::{GroupCounters, Overviews};
 use synod_node::kafka_config::{ConfigView, StaticConfigs, TopicConfig, address_limits};
 use synod_node::kv::Forwarder;
 use synod_node::memory::Budgets;
-use synod_node::metadata::{BrokerId, IncarnationId, Membership, MetadataImage, TopicImage};
+use synod_node::metadata::{
+    BrokerId, IncarnationId, Membership, MetadataImage, TopicId, TopicImage,
+};
 use synod_node::metadata_quorum::METADATA_KEY;
 use synod_node::partition::ReplicaStatus;
 use synod_node::partition::{ReplicaFault, ReplicaFaults};
@@ -413,13 +415,28 @@ impl Broker {
             let mut last = self.out_of_sync.lock().unwrap_or_else(PoisonError::into_inner);
             let out_of_sync = last.update(self.id(), &image, &self.isr_reports);
             let out_of_sync = out_of_sync.filter(|key| !ailing.contains(key));
-            let behind = self.behind.look(Instant::now(), out_of_sync);
+            let hosted = image.partitions().filter(|(_, it)| it.replicas.contains(&self.id()));
+            let hosted = hosted.map(|(key, _)| key);
+            let awaits_leader = |key: &_| !ailing.contains(key) && self.awaits_leader(&image, *key);
+            let behind = self.behind.look(Instant::now(), out_of_sync, hosted, awaits_leader);
             faults.extend(behind.into_iter().map(|key| (key, ReplicaFault::Behind)));
         }
         // A metadata log that is stopped or corrupt is the cause, and is reported already.
         let is_impaired = faults.iter().any(|(key, _)| *key == METADATA_KEY);
         let metadata_fault = self.metadata_fault().filter(|_| !is_impaired);
         Condition { stall: self.stall(), majority_lost, metadata_fault, faults }
+    }
+
+    /// Whether a partition is about to get a new leader, or this broker is assigned to lead it and
+    /// is still copying its log.
+    fn awaits_leader(&self, image: &MetadataImage, key: PartitionKey) -> bool {
+        let Some(known) = image.partition(TopicId::of(key), key.partition) else { return false };
+        let view = || self.directory.partition(TopicId::of(key), key.partition);
+        let is_led = match known.leader == self.id() {
+            true => view().is_some_and(|it| it.leading_round().is_some()),
+            false => image.is_live(known.leader),
+        };
+        !is_led && image.has_live_majority(&known.replicas)
     }
 
     /// A description of the stalled disk, if it is stalled.

@@ -24,18 +24,27 @@ enum Since {
 }
 
 impl Behind {
-    /// Takes the replicas that are not in sync `now`. Returns those to be told of.
+    /// Takes the replicas that are not in sync `now`. Returns those to be told of. While a partition
+    /// `awaits_leader`, nothing is known of its replica, which therefore stays as it was. At first
+    /// all `hosted` replicas count as lagging.
     pub(crate) fn look(
         &self,
         now: Instant,
         behind: impl Iterator<Item = PartitionKey>,
+        hosted: impl Iterator<Item = PartitionKey>,
+        awaits_leader: impl Fn(&PartitionKey) -> bool,
     ) -> Vec<PartitionKey> {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let unknown: Vec<_> = match &*known {
+            Some(before) => before.keys().copied().filter(awaits_leader).collect(),
+            None => hosted.filter(awaits_leader).collect(),
+        };
         let since = |key: &PartitionKey| match &*known {
             Some(before) => before.get(key).copied().unwrap_or(Since::Moment(now)),
             None => Since::Start,
         };
-        let behind: BTreeMap<PartitionKey, Since> = behind.map(|key| (key, since(&key))).collect();
+        let behind: BTreeMap<PartitionKey, Since> =
+            behind.chain(unknown).map(|key| (key, since(&key))).collect();
         let is_told = |since: &Since| match since {
             Since::Start => true,
             Since::Moment(since) => now.duration_since(*since) >= LAG_TIMEOUT,
@@ -48,13 +57,28 @@ impl Behind {
 
 #[cfg(test)]
 mod tests {
+    use std::iter::{empty, once};
+
     use super::*;
+
+    #[test]
+    fn replica_that_has_not_caught_up_since_startup_lags_across_a_failover() {
+        let key = PartitionKey { topic: [1; 16], partition: 0 };
+        let (behind, now) = (Behind::default(), Instant::now());
+        let leaderless = || behind.look(now, empty(), once(key), |_| true);
+        assert_eq!(leaderless(), [key]);
+        assert_eq!(behind.look(now, once(key), once(key), |_| false), [key]);
+        assert_eq!(leaderless(), [key]);
+        assert_eq!(behind.look(now, empty(), once(key), |_| false), []);
+        assert_eq!(leaderless(), [], "it had caught up");
+    }
 
     #[test]
     fn a_moments_lag_is_not_told_but_a_start_is_waited_for() {
         let key = |partition| PartitionKey { topic: [1; 16], partition };
         let (behind, start) = (Behind::default(), Instant::now());
-        let look = |now, keys: &[u32]| behind.look(now, keys.iter().copied().map(key));
+        let look =
+            |now, keys: &[u32]| behind.look(now, keys.iter().copied().map(key), empty(), |_| false);
         assert_eq!(look(start, &[0, 1]), [key(0), key(1)], "they have yet to catch up");
         assert_eq!(look(start, &[1]), [key(1)]);
         assert_eq!(look(start, &[0, 1]), [key(1)], "the first one was there");

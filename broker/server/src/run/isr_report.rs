@@ -12,6 +12,7 @@ use crate::broker::Broker;
 use crate::health::topic_scan::TopicScan;
 use crate::limits::{ISR_REPORT_INTERVAL, LAGGING_TOLD, isr_report_factor};
 use crate::peers::ControlLinks;
+use synod_node::controller::awaits_vote;
 use synod_node::messages::{ControlMessage, IsrReport, LaggingReplica};
 use synod_node::metadata::{BrokerId, TopicImage};
 
@@ -53,10 +54,16 @@ fn look(broker: &Broker, scan: &mut TopicScan<LaggingReplica>) -> IsrReport {
     scan.found().for_each(|replica| lagging.entry(replica.node).or_default().push(*replica));
     let (few, many): (Vec<_>, Vec<_>) =
         lagging.into_iter().partition(|(_, replicas)| replicas.len() <= LAGGING_TOLD);
+    // Operators stop the next broker when the ISR is full. So while the cluster still needs this
+    // broker's vote, no partition that it follows or leads has a full ISR.
+    let crowded = match awaits_vote(&image, &broker.membership(), broker.id()) {
+        true => image.brokers().map(|it| it.id.0).collect(),
+        false => many.into_iter().map(|(node, _)| node).collect(),
+    };
     IsrReport {
         end: image.end(),
         lagging: few.into_iter().flat_map(|(_, replicas)| replicas).collect(),
-        crowded: many.into_iter().map(|(node, _)| node).collect(),
+        crowded,
     }
 }
 

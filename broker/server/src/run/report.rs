@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use synod_node::partition::ReplicaFault;
 use tokio::task::spawn_blocking;
 
 use crate::broker::Broker;
@@ -31,6 +32,7 @@ pub(super) async fn report(broker: Arc<Broker>) {
         let looking = broker.clone();
         // It fails only if it panics, which then has been told.
         let Ok(condition) = spawn_blocking(move || looking.condition()).await else { return };
+        broker.watchdog().status().is_catching_up = condition.count(ReplicaFault::Behind) > 0;
         let kinds = condition.faults.iter().map(|(_, fault)| *fault).collect();
         let now = (
             condition.stall.is_some(),
