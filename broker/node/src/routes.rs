@@ -3,7 +3,7 @@
 use crate::calls::{Append, Route};
 use crate::groups::CopyOffsets;
 use crate::groups::partition_state::{
-    PeekState, ReadOffsets, ReadState, ResumeDeadLetters, WriteState,
+    PeekState, ReadOffsets, ReadState, ReadTopics, ResumeDeadLetters, WriteState,
 };
 use crate::kv::Forwarder;
 use crate::transactions::{serve_verification, write_markers};
@@ -21,6 +21,7 @@ pub fn routes(kv: &Forwarder) -> Vec<Route> {
         Route::of::<WriteState>(),
         Route::of::<PeekState>(),
         Route::of::<ReadOffsets>(),
+        Route::of::<ReadTopics>(),
         Route::of::<ResumeDeadLetters>(),
         Route::of::<CopyOffsets>(),
     ]

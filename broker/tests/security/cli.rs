@@ -14,7 +14,7 @@ use crate::support::cli::json;
 use crate::support::issuer::Issuer;
 
 /// A broker with rules, whose super user is the profile in use.
-fn closed(settings: &str) -> (Site, Broker) {
+pub(super) fn closed(settings: &str) -> (Site, Broker) {
     let site = Site::new();
     site.run("synod user create admin --data-dir data < password");
     let broker = site.start(&format!(
@@ -32,7 +32,7 @@ fn closed(settings: &str) -> (Site, Broker) {
 
 /// The command ends with this code and says these words, and no password.
 #[track_caller]
-fn fails(site: &Site, command: &str, code: i32, words: &str) {
+pub(super) fn fails(site: &Site, command: &str, code: i32, words: &str) {
     let said = site.run(&format!("{command} 2>&1 || echo exit $?"));
     assert!(said.ends_with(&format!("exit {code}\n")) && said.contains(words), "{command}: {said}");
     assert!(!said.contains(PASSWORD), "{said}");

@@ -10,6 +10,7 @@ mod manual;
 #[cfg(debug_assertions)]
 mod moves;
 mod peers;
+mod permissions;
 mod ports;
 mod quotas;
 pub(crate) mod site;

@@ -1,20 +1,17 @@
 //! AlterConfigs, which replaces all of a resource's settings, and IncrementalAlterConfigs.
 
 use synod_wire::messages::{alter_configs as replacing, incremental_alter_configs as incremental};
-use synod_wire::schedule::TARGET;
-use synod_wire::security::ResourceType;
 use synod_wire::{ApiKey, ErrorCode, RequestHeader, Str};
 
+use super::alter_security::Refusal;
 use super::config_entries::{BROKER, GROUP, TOPIC, check};
 use super::error_codes::of_admin_error;
 use super::internal_topics::check_open;
-use super::mutations::sift;
-use super::rights;
+use super::{copy_permissions, rights};
 use crate::context::Context;
 use synod_node::controller::request::{
     AlterConfigs, ConfigChange, ConfigOperation, ConfigResource, ResourceChange,
 };
-use synod_node::kafka_config::group_config_table::{DEAD_LETTER_COPY, DEAD_LETTER_TOPIC};
 use synod_node::metadata::cordon::{DRAINED, is_operation};
 use synod_node::metadata::{AdminError, AdminErrorKind, BrokerId};
 
@@ -90,29 +87,17 @@ impl Resource {
         changes.iter().map(|change| change.name.as_str()).find(|name| is_operation(name))
     }
 
-    /// The `schedule.target` that the change sets.
-    fn schedule_target(&self) -> Option<String> {
-        let changes = &self.change.as_ref().ok().filter(|_| self.kind == TOPIC)?.changes;
-        let target = changes.iter().find_map(|change| match &change.operation {
-            ConfigOperation::Set(value) if change.name == TARGET => Some(value.trim().to_owned()),
-            _ => None,
-        });
-        target.filter(|target| !target.is_empty())
-    }
-
-    /// The dead-letter topic that the change has the broker write to, or write whole records to.
-    fn dead_letter_topic(&self, context: &Context) -> Option<String> {
-        let changes = &self.change.as_ref().ok().filter(|_| self.kind == GROUP)?.changes;
-        let set = |name| {
-            changes.iter().find_map(|change| match &change.operation {
-                ConfigOperation::Set(value) if change.name == name => Some(value.trim().to_owned()),
-                _ => None,
-            })
-        };
-        let current = || context.image().group_configs(&self.name).get(DEAD_LETTER_TOPIC).cloned();
-        let topic =
-            set(DEAD_LETTER_TOPIC).or_else(|| set(DEAD_LETTER_COPY).and_then(|_| current()));
-        topic.filter(|topic| !topic.is_empty())
+    async fn authorize(&self, context: &Context) -> Result<(), Refusal> {
+        let mut allowed = check(context, self.kind, &self.name).and(check_open(&self.name));
+        if allowed.is_ok() && self.operation().is_some() {
+            allowed = context.with_rights(rights(ApiKey::OPERATE_CLUSTER)).check_cluster();
+        }
+        let needs = |name| format!("Changing {name} needs Alter and AlterConfigs on the cluster.");
+        allowed.map_err(|code| (code, self.operation().map(|name| needs(name).into())))?;
+        match &self.change {
+            Ok(change) => copy_permissions::check_change(context, change).await,
+            Err(_) => Ok(()),
+        }
     }
 }
 
@@ -125,17 +110,16 @@ struct Altered {
 
 /// Hands the changes that can be to the controller; one answer per resource. By then
 /// this broker's partitions act on the new values.
-async fn alter(context: &Context, resources: Vec<Resource>, validate_only: bool) -> Vec<Altered> {
-    let (resources, denied) = sift(resources, |it| {
-        check(context, it.kind, &it.name).and(check_open(&it.name))?;
-        if let Some(topic) = it.dead_letter_topic(context).or_else(|| it.schedule_target()) {
-            context.with_rights(rights(ApiKey::PRODUCE)).check(ResourceType::Topic, &topic)?;
+async fn alter(context: &Context, all: Vec<Resource>, validate_only: bool) -> Vec<Altered> {
+    let (mut resources, mut denied) = (Vec::new(), Vec::new());
+    for it in all {
+        match it.authorize(context).await {
+            Ok(()) => resources.push(it),
+            Err((error_code, error_message)) => {
+                denied.push(Altered { kind: it.kind, name: it.name, error_code, error_message });
+            }
         }
-        match it.operation() {
-            Some(_) => context.with_rights(rights(ApiKey::OPERATE_CLUSTER)).check_cluster(),
-            None => Ok(()),
-        }
-    });
+    }
     let changes = resources.iter().filter_map(|one| one.change.as_ref().ok()).cloned().collect();
     let request = AlterConfigs { resources: changes, validate_only };
     let altered = context.controller().alter_configs(request).await;
@@ -152,19 +136,6 @@ async fn alter(context: &Context, resources: Vec<Resource>, validate_only: bool)
         let error_code = outcome.as_ref().err().map_or(ErrorCode::NONE, of_admin_error);
         let error_message = outcome.err().map(|error| error.message.into());
         Altered { kind, name, error_code, error_message }
-    });
-    let denied = denied.into_iter().map(|(resource, error_code)| {
-        let needs = |name| format!("Changing {name} needs Alter and AlterConfigs on the cluster.");
-        let error_message = match (resource.kind, error_code) {
-            (GROUP, ErrorCode::TOPIC_AUTHORIZATION_FAILED) => {
-                Some("Configuring dead letters needs Write on the dead-letter topic.".into())
-            }
-            (TOPIC, _) if resource.schedule_target().is_some() => Some(
-                format!("Setting {TARGET} needs AlterConfigs, and Write on the target.").into(),
-            ),
-            _ => resource.operation().map(|name| needs(name).into()),
-        };
-        Altered { kind: resource.kind, name: resource.name, error_code, error_message }
     });
     altered.chain(denied).collect()
 }

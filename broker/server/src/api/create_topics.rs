@@ -8,12 +8,12 @@ use synod_wire::messages::create_topics::{
 };
 use synod_wire::schedule::TARGET;
 use synod_wire::security::{Operation, ResourceType};
-use synod_wire::{ApiKey, ErrorCode, RequestHeader, Str, Uuid};
+use synod_wire::{ErrorCode, RequestHeader, Str, Uuid};
 
 use super::config_entries::source_code;
+use super::copy_permissions::{SCHEDULE_NEEDS, check_schedule};
 use super::error_codes::of_admin_error;
 use super::mutations::{self, in_parts, sift};
-use super::rights;
 use super::timeout::within;
 use crate::context::Context;
 use crate::random::random_topic_id;
@@ -41,9 +41,7 @@ pub(crate) async fn handle(
     let judge = mutations::judge(context, header.api_version >= QUOTA_FROM);
     let (asked, denied) = sift(asked, |topic| {
         judge(&topic.name)?;
-        let may_write =
-            |it| context.with_rights(rights(ApiKey::PRODUCE)).check(ResourceType::Topic, it);
-        schedule_targets(topic).try_for_each(may_write)
+        schedule_targets(topic).try_for_each(|it| check_schedule(context, &topic.name, it))
     });
     let is_made =
         |it: &&CreatableTopic| !request.validate_only && context.image().topic(&it.name).is_none();
@@ -74,8 +72,7 @@ pub(crate) async fn handle(
         }
     }
     let denied = denied.into_iter().map(|(topic, code)| {
-        let needs = format!("Setting {TARGET} needs Create, and Write on the target.");
-        let message = schedule_targets(&topic).next().map(|_| needs.into());
+        let message = schedule_targets(&topic).next().map(|_| SCHEDULE_NEEDS.into());
         result(topic.name, code, message.filter(|_| code == ErrorCode::TOPIC_AUTHORIZATION_FAILED))
     });
     let duplicates = duplicates.into_iter().map(|name| {

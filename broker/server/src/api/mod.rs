@@ -13,6 +13,7 @@ mod alter_security;
 mod api_versions;
 mod config_entries;
 mod coordinator;
+mod copy_permissions;
 mod create_partitions;
 mod create_topics;
 mod current_leaders;

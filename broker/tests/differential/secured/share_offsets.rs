@@ -38,7 +38,7 @@ pub(super) fn check_dead_letter_topic_needs_write(trial: &mut Trial) {
     };
     let topic = set("errors.deadletterqueue.topic.name", " dlq.t");
     let copy = set("errors.deadletterqueue.copy.record.enable", "true");
-    let rest = "alter-configs group dead, read topic *, alter-configs topic *";
+    let rest = "alter-configs group dead, read group dead, read topic *, alter-configs topic *";
     trial.grant(&[rest, &format!("{rest}, write topic dlq.t")]);
     for change in [topic, copy] {
         let codes =

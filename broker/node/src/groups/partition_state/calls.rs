@@ -1,13 +1,17 @@
 //! The requests about partition states as calls between brokers.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 use synod_log::key::PartitionKey;
 
 use super::record::PartitionState;
-use super::request::{PeekState, ReadState, StateError, StateRead, StateRequest, WriteState};
+use super::request::{
+    PeekState, ReadState, StateError, StateRead, StateRequest, States, WriteState,
+};
 use crate::calls::{Call, Calls};
+use crate::groups::error::GroupError;
 use crate::groups::request::{GroupRequest, Reply};
 
 impl Call for ReadState {
@@ -34,6 +38,23 @@ impl Call for PeekState {
 
     fn serve(self, key: PartitionKey, calls: &Calls, reply: Reply<Self::Response>) {
         calls.serve(key, GroupRequest::State(StateRequest::Peek(self, reply)));
+    }
+}
+
+/// Asks a share group's coordinator for the ids of the topics in which the group has state.
+/// Brokers serve it from cluster version 8.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ReadTopics(pub String);
+
+impl Call for ReadTopics {
+    const KIND: i16 = -30;
+    type Response = Option<BTreeSet<[u8; 16]>>;
+
+    fn serve(self, key: PartitionKey, calls: &Calls, reply: Reply<Self::Response>) {
+        let reply = reply.map(|states: Result<States, GroupError>| {
+            Some(states.ok()?.keys().map(|key| key.topic).collect())
+        });
+        calls.serve(key, GroupRequest::State(StateRequest::Describe(self.0.into(), reply)));
     }
 }
 

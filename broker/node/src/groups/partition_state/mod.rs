@@ -14,7 +14,7 @@ mod reminders;
 mod request;
 mod rules;
 
-pub use calls::ReadOffsets;
+pub use calls::{ReadOffsets, ReadTopics};
 pub use record::{PartitionState, StateCounts, StateRecord, StoredState};
 pub use reminders::ResumeDeadLetters;
 pub use request::{
