@@ -234,6 +234,7 @@ pub(super) static SETTINGS: &[Setting] = &[
         auto_create_topics,
         "Whether a topic is created automatically when a client requests it, as in Kafka."
     ),
+    setting!(delete_topic_enable, "Whether this broker accepts requests to delete topics."),
     setting!(num_partitions, 1..=10_000, "Default number of partitions of a new topic."),
     setting!(
         default_replication_factor,

@@ -6,6 +6,7 @@ mod consumer_protocol;
 mod groups;
 mod queue_admin;
 mod queue_work;
+mod safeguards;
 mod schedules;
 mod share;
 mod topics;

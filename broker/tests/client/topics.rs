@@ -13,16 +13,16 @@ use crate::support::cluster::start_three;
 
 const TIME_LIMIT: Duration = Duration::from_secs(60);
 
-fn words(line: &str) -> Vec<&str> {
+pub(super) fn words(line: &str) -> Vec<&str> {
     line.split(' ').collect()
 }
 
-fn run(broker: &Broker, line: &str) -> String {
+pub(super) fn run(broker: &Broker, line: &str) -> String {
     printed(broker, &words(line))
 }
 
 #[track_caller]
-fn assert_fails(broker: &Broker, line: &str, code: i32, expected: &str) {
+pub(super) fn assert_fails(broker: &Broker, line: &str, code: i32, expected: &str) {
     let (found, error) = refused(broker, &words(line));
     assert!(found == code && error.contains(expected), "{line}: exit {found}: {error}");
 }
@@ -36,7 +36,7 @@ fn settings(broker: &Broker, topic: &str) -> Value {
     column(&json(&run(broker, &format!("topic describe {topic} -J")))[0]["configs"], "value")
 }
 
-fn start_with_groups() -> Broker {
+pub(super) fn start_with_groups() -> Broker {
     let settings = "--set groups.offsets_partitions=1 --set groups.initial_rebalance_delay=0ms";
     Broker::start_with(&words(settings))
 }

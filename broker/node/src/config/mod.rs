@@ -67,6 +67,8 @@ pub struct Config {
     pub shards: usize,
     /// Whether a Metadata request may create a topic that does not exist.
     pub auto_create_topics: bool,
+    /// Whether this broker accepts requests to delete topics.
+    pub delete_topic_enable: bool,
     /// Partitions of a topic whose creator names no number.
     pub num_partitions: u32,
     /// Replicas of a partition whose creator names no number.
@@ -193,6 +195,7 @@ impl Default for Config {
             replica_selector_class: None,
             shards: std::thread::available_parallelism().map_or(1, |cores| cores.get().min(256)),
             auto_create_topics: true,
+            delete_topic_enable: true,
             num_partitions: 1,
             default_replication_factor: 1,
             producer_id_expiration: DAY,

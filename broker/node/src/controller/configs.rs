@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{
     ControllerContext,
     create_topics::{unknown_topic_config, validate_topic_name},
+    deletion_protection::check_protection,
     draft::Draft,
     group_configs::group_records,
     operations::check_sole_maintenance,
@@ -98,6 +99,7 @@ fn resource_records(
     })?;
     if let ConfigResource::Topic(name) = &change.resource {
         check_schedule(image, name, &after)?;
+        check_protection(image, &after)?;
     }
     let removed = before.keys().filter(|name| !after.contains_key(*name));
     let removed =

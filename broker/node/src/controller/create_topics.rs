@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::deletion_protection::check_protection;
 use super::{
     ControllerContext, FIRST_ROUND, PARTITIONS_PER_REQUEST, draft::Draft, schedules::check_schedule,
 };
@@ -325,6 +326,7 @@ fn config_records(
     }
     check_together(|key| values.get(key.name).cloned().or_else(|| view.topic_default(key).value))?;
     check_schedule(view.image, &topic.name, &values)?;
+    check_protection(view.image, &values)?;
     let resource = ConfigScope::Topic(topic.id);
     let set = |(name, value)| MetadataRecord::ConfigSet { resource, name, value };
     Ok(values.into_iter().map(set).collect())

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::deletion_protection::check_deletable;
 use super::draft::Draft;
 use super::mirrors::exclusions;
 use crate::controller::request::{DeletedTopic, Outcomes, TopicRef};
@@ -42,8 +43,9 @@ fn find(image: &MetadataImage, topic: &TopicRef) -> Result<DeletedTopic, AdminEr
         TopicRef::Id(id) => image.topic_by_id(*id).ok_or_else(|| {
             AdminError::new(Kind::UnknownTopicId, "This server does not host this topic ID.")
         }),
-    };
-    found.map(|topic| DeletedTopic { id: topic.id, name: topic.name.to_string() })
+    }?;
+    check_deletable(found)?;
+    Ok(DeletedTopic { id: found.id, name: found.name.to_string() })
 }
 
 /// No topic has that name.

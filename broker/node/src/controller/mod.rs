@@ -11,6 +11,7 @@ mod configs;
 mod create_partitions;
 mod create_topics;
 mod delete_topics;
+mod deletion_protection;
 pub mod disks;
 pub mod dispatch;
 mod draft;

@@ -205,7 +205,12 @@ static FIXED: &[FixedKey] = &[
         |c| Some(c.default_replication_factor.to_string()),
         "The default replication factor of new topics (default_replication_factor)."
     ),
-    fixed!("delete.topic.enable", Boolean, |_| Some("true".into()), "Topics can be deleted."),
+    fixed!(
+        "delete.topic.enable",
+        Boolean,
+        |c| Some(c.delete_topic_enable.to_string()),
+        "Whether topics can be deleted (delete_topic_enable)."
+    ),
     fixed!(
         "fetch.max.bytes",
         Int,

@@ -61,7 +61,8 @@ macro_rules! key {
 const CODECS: &[&str] = &["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"];
 
 /// The settings that Kafka 4.3 does not have. Tools are told of one only where it is set.
-pub static EXTRA_TOPIC_KEYS: &[&ConfigKey] = &[&DEAD_LETTERS_ENABLE, &FENCE_LOCK, &SCHEDULE_TARGET];
+pub static EXTRA_TOPIC_KEYS: &[&ConfigKey] =
+    &[&DEAD_LETTERS_ENABLE, &DELETION_PROTECTION, &FENCE_LOCK, &SCHEDULE_TARGET];
 
 /// Kafka 4.4's permission to write dead letters to a topic.
 pub static DEAD_LETTERS_ENABLE: ConfigKey = key!(
@@ -71,6 +72,16 @@ pub static DEAD_LETTERS_ENABLE: ConfigKey = key!(
     Acts,
     [],
     "Whether share groups may use this topic as their dead-letter topic."
+);
+
+/// Forbids deleting a topic.
+pub static DELETION_PROTECTION: ConfigKey = key!(
+    "deletion.protection",
+    Boolean = "false",
+    Rule::Any,
+    Acts,
+    [],
+    "Whether requests to delete this topic are rejected. Retention and DeleteRecords still apply."
 );
 
 /// The lock that fences a topic's producers.

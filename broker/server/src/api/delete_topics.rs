@@ -22,12 +22,20 @@ const BY_ID_VERSION: i16 = 6;
 /// First version whose clients know `THROTTLING_QUOTA_EXCEEDED`.
 const QUOTA_FROM: i16 = 5;
 
+/// First version whose clients know `TOPIC_DELETION_DISABLED`.
+const DISABLED_FROM: i16 = 3;
+
+pub(super) const DISABLED: &str = "Topic deletion is disabled by delete.topic.enable=false.";
+
 pub(crate) async fn handle(
     context: &Context,
     header: &RequestHeader,
     request: DeleteTopicsRequest,
 ) -> DeleteTopicsResponse {
     let named = named(&request, header.api_version);
+    if !context.config().delete_topic_enable {
+        return disabled(named, header.api_version);
+    }
     let (refs, mut responses) = once_each(&named);
     let (image, judge) =
         (context.image(), mutations::judge(context, header.api_version >= QUOTA_FROM));
@@ -72,6 +80,19 @@ pub(crate) async fn handle(
         }
     }
     DeleteTopicsResponse { responses, ..DeleteTopicsResponse::default() }
+}
+
+fn disabled(named: Vec<DeleteTopicState>, version: i16) -> DeleteTopicsResponse {
+    let error_code = match version {
+        DISABLED_FROM.. => ErrorCode::TOPIC_DELETION_DISABLED,
+        _ => ErrorCode::INVALID_REQUEST,
+    };
+    let responses = named.into_iter().map(|state| DeletableTopicResult {
+        error_code,
+        error_message: Some(Str::from_static(DISABLED)),
+        ..result(state)
+    });
+    DeleteTopicsResponse { responses: responses.collect(), ..DeleteTopicsResponse::default() }
 }
 
 fn named(request: &DeleteTopicsRequest, version: i16) -> Vec<DeleteTopicState> {

@@ -9,7 +9,7 @@ use synod_wire::security::ScramCredential;
 
 use super::alter_security::{self, Refusal, check_cluster, invalid};
 use super::error_codes::of_admin_error;
-use super::users;
+use super::{delete_topics, users};
 use crate::context::Context;
 use crate::handles::response::answer;
 use crate::security::audit::{AUDIT, field};
@@ -50,6 +50,9 @@ async fn operate(
     let (principal, host) = (field(context.principal()), context.peer().ip());
     let mirror = field(&name);
     tracing::info!(target: AUDIT, principal, %host, mirror, ?operation, "mirror operation requested");
+    if operation == MirrorOperation::Delete(true) && !context.config().delete_topic_enable {
+        return Err((ErrorCode::TOPIC_DELETION_DISABLED, Some(delete_topics::DISABLED.into())));
+    }
     let (reply, outcome) = answer();
     if let Some(operator) = context.broker().mirrors().operator.get() {
         operator.operate(name, operation, reply);

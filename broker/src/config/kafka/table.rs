@@ -48,6 +48,7 @@ static ROWS: &[(&str, Rule)] = &[
     ("replica.selector.class", Same("replica_selector_class")),
     ("controller.quorum.voters", Same("cluster")),
     ("auto.create.topics.enable", Same("auto_create_topics")),
+    ("delete.topic.enable", Same("delete_topic_enable")),
     ("num.partitions", Same("num_partitions")),
     ("default.replication.factor", Same("default_replication_factor")),
     ("producer.id.expiration.ms", Time("producer_id_expiration", "ms")),
@@ -156,10 +157,6 @@ static ROWS: &[(&str, Rule)] = &[
             "Synod loads no custom classes, so their checks would be missing: use its users, \
              tls.principal_rules, the oauth settings and ACLs",
         ),
-    ),
-    (
-        "delete.topic.enable",
-        Guard(is_true, "topics can always be deleted: deny the Delete operation with an ACL"),
     ),
     (
         "log.cleaner.enable",

@@ -139,7 +139,6 @@ fn what_would_open_the_broker_or_delete_records_earlier_keeps_it_from_starting()
         "confluent.authorizer.access.rule.providers=CONFLUENT",
         "ldap.java.naming.security.credentials=s3cr3t",
         "max.connections.per.ip.overrides=10.0.0.7:0",
-        "delete.topic.enable=false",
         "log.cleaner.enable=false",
         "log.retention.hours=0",
         "log.retention.hours=",

@@ -4,6 +4,7 @@ use synod_wire::mirror::{MirrorOperation as Operation, MirrorSettings, MirrorSta
 
 use super::{Records, set};
 use crate::controller::create_topics::validate_topic_name;
+use crate::controller::deletion_protection::check_deletable;
 use crate::controller::operations::refused;
 use crate::metadata::mirror::{Mirror, MirrorChange, PRODUCER_ID_RANGE};
 use crate::metadata::{AdminError, MIRROR_LEVEL, MetadataImage, MetadataRecord, TopicImage};
@@ -134,6 +135,7 @@ fn change_state(
 fn delete(image: &MetadataImage, mirror: &Mirror, with_topics: bool) -> Records {
     let mut topics = image.mirrored_topics(mirror.id);
     topics.retain(|(_, it)| it.state != State::Promoted);
+    topics.iter().filter(|_| with_topics).try_for_each(|(topic, _)| check_deletable(topic))?;
     if let Some((first, _)) = topics.first().filter(|_| !with_topics) {
         return Err(refused(format!(
             "{} of its topics, such as {}, are not promoted. Keep them with `synod mirror promote` \
