@@ -5,6 +5,7 @@ use synod_wire::{ApiKey, ErrorCode, RequestHeader, Str};
 
 use super::alter_security::Refusal;
 use super::config_entries::{BROKER, GROUP, TOPIC, check};
+use super::deletion_log::Requester;
 use super::error_codes::of_admin_error;
 use super::internal_topics::check_open;
 use super::{copy_permissions, rights};
@@ -23,7 +24,7 @@ const SUBTRACT: i8 = 3;
 
 pub(crate) async fn handle(
     context: &Context,
-    _header: &RequestHeader,
+    header: &RequestHeader,
     request: replacing::AlterConfigsRequest,
 ) -> replacing::AlterConfigsResponse {
     let resources = request.resources.into_iter().map(|resource| {
@@ -33,7 +34,7 @@ pub(crate) async fn handle(
         let change = resource_change(context, kind, &name, true, changes.collect());
         Resource { kind, name, change }
     });
-    let altered = alter(context, resources.collect(), request.validate_only).await;
+    let altered = alter(context, header, resources.collect(), request.validate_only).await;
     let responses = altered.into_iter().map(|done| replacing::AlterConfigsResourceResponse {
         error_code: done.error_code,
         error_message: done.error_message,
@@ -48,7 +49,7 @@ pub(crate) async fn handle(
 
 pub(crate) async fn handle_incremental(
     context: &Context,
-    _header: &RequestHeader,
+    header: &RequestHeader,
     request: incremental::IncrementalAlterConfigsRequest,
 ) -> incremental::IncrementalAlterConfigsResponse {
     let resources = request.resources.into_iter().map(|resource| {
@@ -60,7 +61,7 @@ pub(crate) async fn handle_incremental(
         let change = resource_change(context, kind, &name, false, changes.collect());
         Resource { kind, name, change }
     });
-    let altered = alter(context, resources.collect(), request.validate_only).await;
+    let altered = alter(context, header, resources.collect(), request.validate_only).await;
     let responses = altered.into_iter().map(|done| incremental::AlterConfigsResourceResponse {
         error_code: done.error_code,
         error_message: done.error_message,
@@ -110,7 +111,12 @@ struct Altered {
 
 /// Hands the changes that can be to the controller; one answer per resource. By then
 /// this broker's partitions act on the new values.
-async fn alter(context: &Context, all: Vec<Resource>, validate_only: bool) -> Vec<Altered> {
+async fn alter(
+    context: &Context,
+    header: &RequestHeader,
+    all: Vec<Resource>,
+    validate_only: bool,
+) -> Vec<Altered> {
     let (mut resources, mut denied) = (Vec::new(), Vec::new());
     for it in all {
         match it.authorize(context).await {
@@ -121,6 +127,10 @@ async fn alter(context: &Context, all: Vec<Resource>, validate_only: bool) -> Ve
         }
     }
     let changes = resources.iter().filter_map(|one| one.change.as_ref().ok()).cloned().collect();
+    let logged = Vec::from_iter(resources.iter().map(|it| {
+        let change = it.change.as_ref().ok().filter(|_| !validate_only)?;
+        Requester(context, header).begin_config_change(change)
+    }));
     let request = AlterConfigs { resources: changes, validate_only };
     let altered = context.controller().alter_configs(request).await;
     context.carried_out().await;
@@ -128,12 +138,16 @@ async fn alter(context: &Context, all: Vec<Resource>, validate_only: bool) -> Ve
         Ok(outcomes) => (outcomes.into_iter(), None),
         Err(error) => (Vec::new().into_iter(), Some(error)),
     };
-    let altered = resources.into_iter().map(|Resource { kind, name, change }| {
+    let altered = resources.into_iter().zip(logged).map(|(resource, logged)| {
+        let Resource { kind, name, change } = resource;
         let outcome = change.and_then(|_| match &unanswered {
             Some(error) => Err(error.clone()),
             None => outcomes.next().unwrap_or(Ok(())),
         });
         let error_code = outcome.as_ref().err().map_or(ErrorCode::NONE, of_admin_error);
+        if let Some(logged) = logged {
+            logged.finish(error_code);
+        }
         let error_message = outcome.err().map(|error| error.message.into());
         Altered { kind, name, error_code, error_message }
     });

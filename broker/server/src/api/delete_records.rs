@@ -10,6 +10,7 @@ use synod_wire::{ErrorCode, RequestHeader};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
+use super::deletion_log::{Deletion, Requester};
 use super::error_codes::of_deletion_error;
 use super::lookup::Lookup;
 use super::once::each_once;
@@ -24,12 +25,16 @@ use synod_node::shard::ShardRequest;
 /// Offset that stands for the high watermark.
 const HIGH_WATERMARK: i64 = -1;
 
-/// Where a partition's log starts, once its records are gone.
-type Deleted = oneshot::Receiver<Result<u64, DeletionError>>;
+/// One partition's deletion in flight.
+struct Deleted<'a> {
+    old_start: u64,
+    new_start: oneshot::Receiver<Result<u64, DeletionError>>,
+    logged: Deletion<'a>,
+}
 
 pub(super) async fn handle(
     context: &Context,
-    _: &RequestHeader,
+    header: &RequestHeader,
     request: DeleteRecordsRequest,
 ) -> DeleteRecordsResponse {
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
@@ -44,7 +49,7 @@ pub(super) async fn handle(
     let mut begun = Vec::with_capacity(asked.len());
     for (name, partition) in asked {
         let deleted = match rights.check(&name, partition.partition_index) {
-            Ok(()) => begin(context, &lookup, &name, &partition).await,
+            Ok(()) => begin(Requester(context, header), &lookup, &name, &partition).await,
             Err(code) => Err(code),
         };
         begun.push((name, partition.partition_index, deleted));
@@ -65,12 +70,12 @@ pub(super) async fn handle(
 }
 
 /// Hands one partition's deletion to its shard.
-async fn begin(
-    context: &Context,
+async fn begin<'a>(
+    requester @ Requester(context, _): Requester<'a>,
     lookup: &Lookup<'_>,
     topic: &str,
     partition: &DeleteRecordsPartition,
-) -> Result<Deleted, ErrorCode> {
+) -> Result<Deleted<'a>, ErrorCode> {
     let led = lookup.led(topic, partition.partition_index, -1).await;
     if is_internal(topic) && !matches!(led, Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)) {
         return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
@@ -83,19 +88,31 @@ async fn begin(
         HIGH_WATERMARK => None,
         offset => Some(u64::try_from(offset).map_err(|_| ErrorCode::OFFSET_OUT_OF_RANGE)?),
     };
-    let (reply, deleted) = answer();
+    let (old_start, end) = (view.log().start(), before.unwrap_or(view.high_watermark()));
+    let detail = format!("partition {}, offsets {old_start}..{end}", partition.partition_index);
+    let logged = requester.begin("record deletion", topic).of(detail);
+    let (reply, new_start) = answer();
     let request = ShardRequest::Delete { key: view.key(), before, reply };
     match context.broker().shard(view.shard()).send(request).await {
-        true => Ok(deleted),
+        true => Ok(Deleted { old_start, new_start, logged }),
         false => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
     }
 }
 
-async fn finish(deleted: Result<Deleted, ErrorCode>, deadline: Instant) -> Result<u64, ErrorCode> {
-    match timeout_at(deadline, deleted?).await {
+async fn finish(
+    deleted: Result<Deleted<'_>, ErrorCode>,
+    deadline: Instant,
+) -> Result<u64, ErrorCode> {
+    let Deleted { old_start, new_start, logged } = deleted?;
+    let outcome = match timeout_at(deadline, new_start).await {
         Ok(Ok(outcome)) => outcome.map_err(of_deletion_error),
         Ok(Err(_)) => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
         // It may still come to pass.
         Err(_) => Err(ErrorCode::REQUEST_TIMED_OUT),
+    };
+    match outcome {
+        Ok(start) if start == old_start => logged.discard(),
+        _ => logged.finish(outcome.err().unwrap_or_default()),
     }
+    outcome
 }

@@ -9,6 +9,7 @@ use synod_wire::security::Operation::Describe;
 use synod_wire::security::ResourceType::Topic;
 use synod_wire::{ErrorCode, RequestHeader, Str, Uuid};
 
+use super::deletion_log::Requester;
 use super::error_codes::of_admin_error;
 use super::mutations::{self, in_parts, sift};
 use super::timeout::within;
@@ -67,17 +68,19 @@ pub(crate) async fn handle(
         DeletableTopicResult { error_code, name, ..result(state) }
     }));
     mutations::charge(context, refs.iter().filter_map(|it| Some(find(&it.1)?.partitions.len())));
-    let asked: Vec<DeleteTopicState> = refs.iter().map(|(state, _)| state.clone()).collect();
+    let asked = Vec::from_iter(refs.iter().map(|(state, topic)| {
+        let name = state.name.as_deref().or(find(topic).map(|it| &*it.name));
+        let name = name.map_or_else(|| state.topic_id.to_string(), str::to_owned);
+        (state.clone(), Requester(context, header).begin("topic deletion", &name))
+    }));
     let refs = refs.into_iter().map(|(_, topic)| topic).collect();
     let work = async { Ok(in_parts(refs, |it| context.controller().delete_topics(it)).await) };
-    match within(request.timeout_ms, work).await {
-        Ok(outcomes) => {
-            let results = asked.into_iter().zip(outcomes);
-            responses.extend(results.map(|(state, outcome)| deleted(state, outcome)));
-        }
-        Err(error) => {
-            responses.extend(asked.into_iter().map(|state| deleted(state, Err(error.clone()))));
-        }
+    let outcomes = within(request.timeout_ms, work).await;
+    let outcomes = outcomes.unwrap_or_else(|error| vec![Err(error); asked.len()]);
+    for ((state, deletion), outcome) in asked.into_iter().zip(outcomes) {
+        let result = deleted(state, outcome);
+        deletion.finish(result.error_code);
+        responses.push(result);
     }
     DeleteTopicsResponse { responses, ..DeleteTopicsResponse::default() }
 }

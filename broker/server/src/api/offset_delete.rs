@@ -8,6 +8,7 @@ use synod_wire::security::ResourceType::Group;
 use synod_wire::{ErrorCode, RequestHeader};
 
 use super::coordinator::{ask_group, code_of};
+use super::deletion_log::Requester;
 use super::topic_rights::TopicRights;
 use crate::context::Context;
 use synod_node::groups::request::Forget;
@@ -15,7 +16,7 @@ use synod_node::groups::{GroupRequest, TopicPartition};
 
 pub(super) async fn handle(
     context: &Context,
-    _: &RequestHeader,
+    header: &RequestHeader,
     request: OffsetDeleteRequest,
 ) -> OffsetDeleteResponse {
     if let Err(error_code) = context.check(Group, &request.group_id) {
@@ -32,7 +33,14 @@ pub(super) async fn handle(
     let partitions = all.filter(|one| rights.check(&one.topic, one.partition).is_ok()).collect();
     let forget = Forget { group: request.group_id.detached(), partitions };
     let asked = ask_group(context, &request.group_id, |reply| GroupRequest::Forget(forget, reply));
-    let mut outcomes = match asked.await {
+    let names = Vec::from_iter(request.topics.iter().map(|topic| &*topic.name)).join(", ");
+    let deletion = Requester(context, header).begin("offset deletion", &request.group_id).of(names);
+    let outcomes = asked.await;
+    match &outcomes {
+        Ok(outcomes) if outcomes.iter().all(Result::is_err) => deletion.discard(),
+        _ => deletion.finish(outcomes.as_ref().err().copied().unwrap_or_default()),
+    }
+    let mut outcomes = match outcomes {
         Ok(outcomes) => outcomes.into_iter(),
         Err(error_code) => return OffsetDeleteResponse { error_code, ..Default::default() },
     };

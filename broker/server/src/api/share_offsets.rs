@@ -18,6 +18,7 @@ use synod_wire::security::ResourceType::{Group, Topic};
 use synod_wire::{ErrorCode, RequestHeader, Str, Uuid};
 
 use super::coordinator::{GROUPS_AT_ONCE, ask_group};
+use super::deletion_log::Requester;
 use super::once::each_once;
 use super::produce::wire_offset;
 use super::topic_rights::TopicRights;
@@ -179,14 +180,19 @@ pub(super) async fn alter(
 
 pub(super) async fn delete(
     context: &Context,
-    _: &RequestHeader,
+    header: &RequestHeader,
     request: deleting::DeleteShareGroupOffsetsRequest,
 ) -> deleting::DeleteShareGroupOffsetsResponse {
     let names = Vec::from_iter(request.topics.into_iter().map(|topic| topic.topic_name));
     let rights = TopicRights::new(context, names.iter());
     let ids = names.iter().filter_map(|name| rights.topic_id(name).ok()).collect();
     let delete = |group, reply| StateRequest::Change(group, StateChange::Delete(ids), reply);
-    let before = match ask(context, &request.group_id, delete).await {
+    let allowed = names.iter().map(|name| &**name).filter(|name| rights.topic_id(name).is_ok());
+    let deletion = Requester(context, header).begin("offset deletion", &request.group_id);
+    let deletion = deletion.of(Vec::from_iter(allowed).join(", "));
+    let before = ask(context, &request.group_id, delete).await;
+    deletion.finish(before.as_ref().err().copied().unwrap_or_default());
+    let before = match before {
         Ok(before) => before,
         Err(error_code) => {
             return deleting::DeleteShareGroupOffsetsResponse {
