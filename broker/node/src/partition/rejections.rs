@@ -40,10 +40,19 @@ struct Rejected {
     since_ms: u64,
 }
 
+/// The lowest batch of a transactional producer that got a final error since its last append.
+#[derive(Clone, Copy, Debug)]
+struct Failed {
+    epoch: i16,
+    sequence: i32,
+    at_ms: u64,
+}
+
 /// The rejections of one partition on this broker.
 #[derive(Debug, Default)]
 pub(super) struct Rejections {
     producers: BTreeMap<i64, Rejected>,
+    failed: BTreeMap<i64, Failed>,
     /// The log's end and the time when records were last missed. They may be missing for producers
     /// that have not written since, and at first for all: a client that changes leaders may send
     /// a batch while its predecessor is still on its way back from the other broker.
@@ -61,6 +70,10 @@ impl Rejections {
         doubt: Doubt,
         newest: Option<&RememberedBatch>,
     ) -> Result<(), AppendError> {
+        // With a batch in the log, the sequence numbers already show the gap.
+        if newest.is_none() && self.follows_failure(header) {
+            return Err(AppendError::OutOfOrderSequence);
+        }
         if let Some(newest) = newest.filter(|_| doubt == Doubt::Jump) {
             // Another leader may have written the rejected batches since.
             self.remove_if(header, |it| !lies_behind(newest.last_sequence, it.last));
@@ -120,6 +133,7 @@ impl Rejections {
 
     /// A batch was appended. Its producer is forgotten once all rejected batches have returned.
     pub(super) fn handle_appended(&mut self, header: &BatchHeader) {
+        self.failed.remove(&header.producer_id().unwrap_or(-1));
         let sequence = header.base_sequence();
         let Some(rejected) = self.of(header).filter(|_| !header.is_control()) else { return };
         if lies_behind(sequence, rejected.first) {
@@ -129,9 +143,26 @@ impl Rejections {
         self.remove_if(header, |it| !lies_behind(sequence, it.last));
     }
 
-    /// A batch got a final error, so that later ones must not wait for it.
+    /// A batch got a final error, so that later ones must not wait for it. In a transaction they
+    /// fail too, or it could be committed without its first records.
     pub(super) fn handle_failed(&mut self, header: &BatchHeader) {
         self.remove_if(header, |it| it.first == header.base_sequence());
+        let is_news =
+            header.is_transactional() && !header.is_control() && !self.follows_failure(header);
+        let Some(id) = header.producer_id().filter(|_| is_news) else { return };
+        let (epoch, sequence) = (header.producer_epoch(), header.base_sequence());
+        if self.failed.get(&id).is_none_or(|it| it.epoch <= epoch) {
+            self.failed.insert(id, Failed { epoch, sequence, at_ms: self.now_ms });
+        }
+        if self.failed.len() > REJECTED_PRODUCERS {
+            self.failed.pop_first();
+        }
+    }
+
+    fn follows_failure(&self, header: &BatchHeader) -> bool {
+        header.producer_id().and_then(|id| self.failed.get(&id)).is_some_and(|it| {
+            it.epoch == header.producer_epoch() && lies_behind(it.sequence, header.base_sequence())
+        })
     }
 
     /// Batches may have been rejected or lost without a record, before the log ended at `log_end`.
@@ -144,6 +175,7 @@ impl Rejections {
         self.now_ms = now_ms;
         let (count, limit_ms) = (self.producers.len(), REJECTION_MS.min(producer_expiration_ms));
         self.producers.retain(|_, rejected| now_ms.saturating_sub(rejected.since_ms) < limit_ms);
+        self.failed.retain(|_, failed| now_ms.saturating_sub(failed.at_ms) < limit_ms);
         if self.producers.len() < count {
             self.handle_missed(log_end);
         }

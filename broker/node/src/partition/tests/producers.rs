@@ -271,3 +271,13 @@ fn first_batch_of_a_new_epoch_is_verified_although_a_transaction_is_open() {
     let is_verified = |sequence| transactional(&harness, sequence, 1).verified.is_some();
     assert_eq!([0, 1].map(is_verified), [true, false]);
 }
+
+#[test]
+fn transaction_does_not_begin_with_the_batch_behind_a_failed_one() {
+    let mut harness = Harness::ready();
+    harness.partition.view().note_failure(transactional(&harness, 0, 1).batch.header());
+    for sequence in [1, 2, 1] {
+        assert_eq!(transact(&mut harness, sequence, 1), Err(AppendError::OutOfOrderSequence));
+    }
+    assert_eq!([0, 1].map(|it| transact(&mut harness, it, 1)), [Ok(0), Ok(1)]);
+}
