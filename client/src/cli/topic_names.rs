@@ -13,6 +13,7 @@ use super::ask;
 use super::output::{Failure, complain};
 use crate::admin::Admin;
 use crate::cluster::Topic;
+use crate::consumer::pattern::topic_regex;
 use crate::{Cluster, Error};
 
 /// Longest time by which the search for a suggestion delays an error.
@@ -30,7 +31,7 @@ pub(super) struct Patterns {
 impl Patterns {
     pub(super) fn new(patterns: &[impl AsRef<str>]) -> Result<Self, Failure> {
         let compile = |text: &str| {
-            Regex::new(text).map_err(|error| {
+            topic_regex(text).map_err(|error| {
                 Failure::usage(format!(
                     "'{text}' is not a regular expression such as 'orders.*': {error}"
                 ))
@@ -40,7 +41,7 @@ impl Patterns {
         let patterns: Vec<_> = patterns.iter().map(AsRef::as_ref).collect();
         patterns.iter().try_for_each(|it| compile(it).map(drop))?;
         let text = patterns.join("|");
-        Ok(Self { regex: compile(&format!("^(?:{text})$"))?, text })
+        Ok(Self { regex: compile(&text)?, text })
     }
 
     /// The patterns as one regular expression.

@@ -26,7 +26,7 @@ mod fetching;
 pub(crate) mod group;
 mod grouped;
 mod inquiry;
-mod pattern;
+pub(crate) mod pattern;
 pub(crate) mod peek;
 mod position;
 mod progress;

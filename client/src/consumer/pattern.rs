@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use regex_lite::Regex;
+use synod_wire::re2;
 use tokio::time::Instant;
 
 use super::fetching::Outcome;
@@ -28,6 +29,13 @@ impl Pattern {
     }
 }
 
+/// Compiles an expression for whole topic names, in the syntax of `regex-lite` or else of RE2.
+pub(crate) fn topic_regex(pattern: &str) -> Result<Regex, regex_lite::Error> {
+    // Alone first, so that an unbalanced parenthesis cannot escape the anchors.
+    let alone = Regex::new(pattern).or_else(|_| Regex::new(&re2::for_topics(pattern)))?;
+    Regex::new(&format!("^(?:{alone})$"))
+}
+
 impl Consumer {
     /// As [`Consumer::subscribe`], to all topics whose whole names match a regular expression.
     /// Topics that come or go later are noticed within the metadata's greatest age. With the
@@ -45,8 +53,8 @@ impl Consumer {
     /// [`Error::Config`] without a group or for a malformed expression; what kept the cluster from
     /// telling its topics. The subscription is then as before.
     pub async fn subscribe_pattern(&mut self, pattern: &str) -> Result<(), Error> {
-        let regex = Regex::new(&format!("^(?:{pattern})$"));
-        let regex = regex.map_err(|error| Error::config(format!("'{pattern}': {error}")))?;
+        let regex =
+            topic_regex(pattern).map_err(|error| Error::config(format!("'{pattern}': {error}")))?;
         if self.config.group.as_ref().is_some_and(|it| it.protocol == GroupProtocol::Consumer) {
             return self.subscribe_to(BTreeSet::new(), Some(pattern.into()));
         }

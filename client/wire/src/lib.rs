@@ -67,6 +67,7 @@ pub mod messages;
 pub mod mirror;
 pub mod modern_groups;
 pub mod offsets_topic;
+pub mod re2;
 pub mod schedule;
 pub mod security;
 pub mod size;

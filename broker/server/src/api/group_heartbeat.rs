@@ -170,7 +170,7 @@ fn check(context: &Context, beat: &ModernHeartbeat) -> Result<(), Rejection> {
             format!("ServerAssignor {name} is not supported. Supported assignors: {known}.");
         return Err((ErrorCode::UNSUPPORTED_ASSIGNOR, Some(message)));
     }
-    if let Some(Err(error)) = beat.regex.as_deref().map(topic_regex::compile) {
+    if let Some(Err(error)) = beat.regex.as_deref().map(topic_regex::compile_for_topics) {
         let message = format!("SubscribedTopicRegex is not a valid regular expression: {error}.");
         return Err((ErrorCode::INVALID_REGULAR_EXPRESSION, Some(message)));
     }

@@ -1,7 +1,6 @@
 //! ListTransactions (66): the transactions that this broker coordinates.
 
 use futures_util::future::join_all;
-use regex_lite::Regex;
 use synod_wire::messages::list_transactions::{
     ListTransactionsRequest, ListTransactionsResponse, TransactionState,
 };
@@ -9,6 +8,7 @@ use synod_wire::security::ResourceType::TransactionalId;
 use synod_wire::{ErrorCode, RequestHeader, Str};
 
 use super::coordinator::{ask_service, hosted};
+use super::topic_regex;
 use crate::clock::unix_time_ms;
 use crate::context::Context;
 use synod_node::transactions::{
@@ -35,7 +35,7 @@ pub(super) async fn handle(
     let failed = |error_code| ListTransactionsResponse { error_code, ..Default::default() };
     // The whole id has to match.
     let pattern = request.transactional_id_pattern.as_deref().filter(|text| !text.is_empty());
-    let pattern = match pattern.map(|text| Regex::new(&format!("^(?:{text})$"))).transpose() {
+    let pattern = match pattern.map(topic_regex::compile).transpose() {
         Ok(pattern) => pattern,
         Err(_) => return failed(ErrorCode::INVALID_REGULAR_EXPRESSION),
     };

@@ -1,8 +1,8 @@
 //! Regular expressions in the subscriptions of consumer groups.
 
 use regex_lite::{Regex, RegexBuilder};
-use synod_wire::Str;
 use synod_wire::security::ResourceType::Topic;
+use synod_wire::{Str, re2};
 
 use super::coordinator::ask;
 use crate::context::Context;
@@ -20,29 +20,19 @@ const CHECKS_AT_ONCE: usize = 1024;
 /// # Errors
 /// The expression is malformed or too large.
 pub fn compile(pattern: &str) -> Result<Regex, regex_lite::Error> {
-    let pattern = unquote(pattern);
-    let build = |pattern: &str| RegexBuilder::new(pattern).size_limit(COMPILED_SIZE).build();
-    // Alone first, since `a)(b` would be valid inside a group.
-    build(&pattern)?;
-    build(&format!("^(?:{pattern})$"))
+    anchored(&re2::for_text(pattern))
 }
 
-/// Replaces `\Q...\E`, which Java's `Pattern.quote` writes, with escapes.
-fn unquote(mut rest: &str) -> String {
-    let mut pattern = String::new();
-    while let Some((plain, escaped)) = rest.split_once('\\') {
-        pattern.push_str(plain);
-        if let Some(quoted) = escaped.strip_prefix('Q') {
-            let (literal, after) = quoted.split_once("\\E").unwrap_or((quoted, ""));
-            pattern.push_str(&regex_lite::escape(literal));
-            rest = after;
-        } else {
-            let mut chars = escaped.chars();
-            pattern.extend(['\\'].into_iter().chain(chars.next()));
-            rest = chars.as_str();
-        }
-    }
-    pattern + rest
+/// As [`compile`], with Unicode classes.
+pub(super) fn compile_for_topics(pattern: &str) -> Result<Regex, regex_lite::Error> {
+    anchored(&re2::for_topics(pattern))
+}
+
+fn anchored(pattern: &str) -> Result<Regex, regex_lite::Error> {
+    let build = |pattern: &str| RegexBuilder::new(pattern).size_limit(COMPILED_SIZE).build();
+    // Alone first, since `a)(b` would be valid inside a group.
+    build(pattern)?;
+    build(&format!("^(?:{pattern})$"))
 }
 
 /// Sends the coordinator the matching topics that the client may describe. If that fails, a later
@@ -51,7 +41,7 @@ pub(super) async fn resolve(context: &Context, group: Str, regex: Str) {
     let (image, pattern) = (context.image(), regex.clone());
     let image_end = image.end();
     let matching = tokio::task::spawn_blocking(move || {
-        let regex = compile(&pattern).ok()?;
+        let regex = compile_for_topics(&pattern).ok()?;
         let names = image.topics().map(|topic| &*topic.name).filter(|name| regex.is_match(name));
         Some(names.map(Str::from).collect::<Vec<Str>>())
     });
@@ -78,8 +68,21 @@ mod tests {
             (r"\Qa.b\E\d", "a.b1", true),
             (r"\Qa.b", "axb", false),
             (r"\\Q|x", "x", true),
+            (r"orders\.[\w-.]+", "orders.eu-1.a", true),
+            (r"[\w-_]+", "a-_", true),
+            (r"[\d-z]", "a", false),
+            ("[a-c-e]", "d", false),
+            ("[+--]", "-", true),
+            ("[][a&&b~~]+", "ab", true),
+            ("[[:alpha:]-.]+", "a-.", true),
+            ("${env}|{|a{2}", "aa", true),
+            ("a{,2}|a{1, 2}|a{01}", "a", false),
+            (r"\141\x{62}[\x61-\x63]\_", "abb_", true),
+            (r"\p{Lu}[\pL\pN-]+\PL", "Ab-1.", true),
+            (r"\p{^Ll}|\pS", "a", false),
         ] {
-            assert_eq!(compile(pattern).unwrap().is_match(name), matches, "{pattern} {name}");
+            let regex = compile_for_topics(pattern).expect(pattern);
+            assert_eq!(regex.is_match(name), matches, "{pattern} {name}");
         }
     }
 
