@@ -1,6 +1,12 @@
 //! Permissions for the features that Kafka does not have.
 
+use synod_client::Cluster;
+use synod_client::admin::Admin;
+
 use super::cli::{closed, fails};
+use super::site::until;
+use crate::support::broker::Broker;
+use crate::support::cli::printed;
 
 fn as_bob(command: &str) -> String {
     format!("synod {command} --user bob --password-file password")
@@ -27,4 +33,39 @@ fn settings_that_copy_records_need_read_on_their_source() {
     site.run(&as_bob("group config pay --set errors.deadletterqueue.copy.record.enable=false"));
     site.run("synod acl delete bob -t pay -t new -o read --yes");
     site.run(&commands.join("\n"));
+}
+
+#[tokio::test]
+async fn describe_on_the_cluster_does_not_name_scheduled_or_mirrored_topics() {
+    let ((site, broker), source) = (closed("groups.offsets_partitions=1"), Broker::start());
+    printed(&source, &["topic", "create", "open-copy", "secret-copy", "secret-later"]);
+    site.run(&format!(
+        "synod user create bob < password; synod acl allow bob --cluster -o describe
+         synod acl allow bob -t open --prefixed -o describe
+         synod topic create open-later secret-later -c schedule.target=secret-target
+         echo due | synod produce open-later --delay 1ms
+         synod mirror create m --source {} --topics open-copy --skip-acls
+         synod mirror alter m --topics 'open-copy|secret-.*'",
+        source.kafka()
+    ));
+    until("a copy and a conflict", async || {
+        let status = site.run("synod mirror status -J || true");
+        status.contains("secret-copy") && status.contains("topic secret-later")
+    })
+    .await;
+    let status = site.run(&format!("{} 2>&1 || echo exit $?", as_bob("mirror status -J")));
+    assert!(status.contains("open-copy") && !status.contains("secret"), "{status}");
+    assert!(status.contains("(hidden 1)") && status.ends_with("exit 1\n"), "{status}");
+
+    let schedules = async |user| {
+        let cluster = Cluster::connect(site.user(broker.listener("SASL_SSL"), user)).await;
+        format!("{:?}", Admin::new(cluster.expect("a cluster")).schedules(1).await)
+    };
+    until("a blocked schedule", async || {
+        let seen = schedules("admin").await;
+        seen.contains("secret-later") && seen.contains("secret-target")
+    })
+    .await;
+    let seen = schedules("bob").await;
+    assert!(seen.contains("open-later") && !seen.contains("secret"), "{seen}");
 }

@@ -31,7 +31,7 @@ pub struct ReplicaStatus {
     compaction: Option<CompactionStatus>,
     /// On the leader of a topic with `schedule.target`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    schedule: Option<super::ScheduleStatus>,
+    pub schedule: Option<super::ScheduleStatus>,
     #[serde(skip)]
     has_waiting_clients: bool,
 }

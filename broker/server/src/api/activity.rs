@@ -31,6 +31,10 @@ pub(super) fn report(context: &Context) -> Bytes {
     let rebalances = broker.group_counters().recent().into_iter();
     let rebalances = rebalances.filter(|it| groups.may(ResourceType::Group, &it.group));
     let mut events = broker.timeline().events();
+    let is_visible = |partition: &String| {
+        partition.rsplit_once('-').is_some_and(|(topic, _)| context.may_describe(topic))
+    };
+    events.iter_mut().for_each(|event| event.names.retain(is_visible));
     events.extend(rebalances.map(rebalance));
     let disk = DiskSpace::of(&context.config().data_dir);
     let report = json!({

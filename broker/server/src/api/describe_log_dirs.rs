@@ -11,12 +11,13 @@ use synod_wire::messages::describe_log_dirs::{
     DescribableLogDirTopic, DescribeLogDirsPartition, DescribeLogDirsRequest,
     DescribeLogDirsResponse, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
+use synod_wire::schedule::TARGET;
 use synod_wire::{RequestHeader, Str};
 
 use super::listing;
 use crate::context::Context;
 use crate::metrics::DiskSpace;
-use synod_node::metadata::TopicImage;
+use synod_node::metadata::{TopicId, TopicImage};
 use synod_node::metadata_quorum::METADATA_KEY;
 use synod_node::partition::ReplicaStatus;
 
@@ -43,7 +44,7 @@ fn describe(
     statuses: &HashMap<PartitionKey, ReplicaStatus>,
 ) -> DescribeLogDirsResponse {
     let told = |key: &PartitionKey| {
-        let status = statuses.get(key)?;
+        let status = &visible(context, *key, statuses.get(key)?);
         let is_metadata = *key == METADATA_KEY && status.fault().is_none();
         let metadata_fault = is_metadata.then(|| context.broker().metadata_fault()).flatten();
         serde_json::to_string(&Reported { status, metadata_fault }).ok().map(Str::from)
@@ -87,6 +88,22 @@ fn describe(
         ..DescribeLogDirsResult::default()
     };
     DescribeLogDirsResponse { results: vec![result], ..DescribeLogDirsResponse::default() }
+}
+
+/// A status without what it reveals about schedules of topics that the client may not describe.
+fn visible(context: &Context, key: PartitionKey, status: &ReplicaStatus) -> ReplicaStatus {
+    let mut status = status.clone();
+    status.schedule = status.schedule.take().and_then(|mut schedule| {
+        let image = context.image();
+        let topic =
+            image.topic_by_id(TopicId::of(key)).filter(|it| context.may_describe(&it.name))?;
+        if !topic.configs.get(TARGET).is_some_and(|target| context.may_describe(target)) {
+            let hidden = "the reason is shown only with Describe on the target topic";
+            schedule.blocked = schedule.blocked.map(|_| hidden.into());
+        }
+        Some(schedule)
+    });
+    status
 }
 
 /// One replica, for Synod's own tools.

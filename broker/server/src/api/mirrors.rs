@@ -4,7 +4,7 @@ use bytes::Bytes;
 use synod_node::controller::request::SecurityItem;
 use synod_node::text::shown;
 use synod_wire::ErrorCode;
-use synod_wire::mirror::{MirrorCommand, MirrorOperation};
+use synod_wire::mirror::{MirrorCommand, MirrorOperation, MirrorStatus};
 use synod_wire::security::ScramCredential;
 
 use super::alter_security::{self, Refusal, check_cluster, invalid};
@@ -34,12 +34,39 @@ async fn status(context: &Context) -> Result<Bytes, Refusal> {
     let (broker, (reply, status)) = (context.broker().clone(), answer());
     broker.mirrors().gather(broker.calls(), reply);
     let status = status.await.unwrap_or_default();
+    let context = context.clone();
     let describe = move || {
         let image = broker.image();
         let all = image.mirrors().iter().map(|it| synod_mirror::describe(&image, it, &status));
-        serde_json::to_vec(&all.collect::<Vec<_>>()).unwrap_or_default().into()
+        let mut all: Vec<_> = all.collect();
+        // Alter on the cluster includes changing the mirrors and the ACLs.
+        if !context.may_cluster() {
+            all.iter_mut().for_each(|mirror| hide_topics(&context, mirror));
+        }
+        serde_json::to_vec(&all).unwrap_or_default().into()
     };
     tokio::task::spawn_blocking(describe).await.map_err(|_| (ErrorCode::UNKNOWN_SERVER_ERROR, None))
+}
+
+/// Removes the names of topics that the client may not describe. Their lag and the existence of
+/// their problems remain, so that the mirror does not look healthier than it is.
+fn hide_topics(context: &Context, mirror: &mut MirrorStatus) {
+    const HIDDEN: &str = "details are shown only with Describe on the topic";
+    let hidden = mirror.topics.iter_mut().filter(|it| !context.may_describe(&it.name));
+    for (number, topic) in (1..).zip(hidden) {
+        (topic.name, topic.source_topic_id) = (format!("(hidden {number})"), String::new());
+        let problems = topic.partitions.iter_mut().filter_map(|it| it.problem.as_mut());
+        problems.for_each(|problem| *problem = HIDDEN.into());
+    }
+    for note in mirror.problems.iter_mut().chain(&mut mirror.warnings) {
+        let subject = note.strip_prefix("topic ").and_then(|it| it.split_once(": "));
+        // A long name is abbreviated, and then matches no ACL of its own.
+        if subject.is_some_and(|(name, _)| name.ends_with('…') || !context.may_describe(name)) {
+            *note = format!("topic (hidden): {HIDDEN}");
+        }
+    }
+    // The pattern is often a list of names.
+    mirror.settings.topics = mirror.settings.topics.take().map(|_| "(hidden)".into());
 }
 
 async fn operate(

@@ -91,6 +91,11 @@ impl Context {
         self.decide(Some(operation), kind, Some(name), Stake::Sight).is_ok()
     }
 
+    /// Whether a report about the whole cluster may name this topic.
+    pub(crate) fn may_describe(&self, topic: &str) -> bool {
+        self.may_also(Operation::Describe, ResourceType::Topic, topic)
+    }
+
     /// For a part of the request that does the work of another API.
     pub(crate) fn with_rights(&self, rights: Rights) -> Context {
         Context { rights, ..self.clone() }
