@@ -1,5 +1,6 @@
 //! Connects the web console to a broker, and decides who may use it.
 
+use std::hash::{DefaultHasher, Hasher};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
@@ -7,7 +8,7 @@ use http_body_util::BodyExt;
 use synod_client::ClientConfig;
 use synod_client::cli::records::Registry;
 use synod_client::security::{Mechanism, Tls};
-use synod_console::{Console, Settings};
+use synod_console::{Console, PasswordVersions, Settings};
 use synod_node::config::{ClientAuth, Config, ListenerConfig};
 use synod_server::http;
 use synod_wire::security::Protocol;
@@ -19,8 +20,20 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The console of a broker whose Kafka listeners have these addresses, or why it is off.
-pub(crate) fn make(config: &Config, addresses: &[SocketAddr]) -> Result<http::Console, String> {
-    let console = Console::new(settings(config, addresses)?);
+pub(crate) fn make(
+    config: &Config,
+    addresses: &[SocketAddr],
+    image: http::CurrentImage,
+) -> Result<http::Console, String> {
+    let mut settings = settings(config, addresses)?;
+    settings.password_versions = PasswordVersions::new(move |user| {
+        let mut hasher = DefaultHasher::new();
+        if let Some(credentials) = image().security().users.get(user) {
+            credentials.values().for_each(|it| hasher.write(&it.stored_key));
+        }
+        hasher.finish()
+    });
+    let console = Console::new(settings);
     Ok(Box::new(move |request, peer| {
         let console = console.clone();
         Box::pin(async move { console.respond(request, peer).await.map(BodyExt::boxed_unsync) })

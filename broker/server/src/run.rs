@@ -180,7 +180,9 @@ async fn take_part(
     let kv = OptionFuture::from(kv.map(|it| KvPort::start(it, server.broker.clone(), slots)));
     let kv = kv.await.transpose().map_err(ServeError::Thread)?;
     let addresses: Vec<_> = kafka.iter().map(|bound| bound.address).collect();
-    server.http.mount((program.console)(server.broker.config(), &addresses));
+    let images = server.broker.image_reader().clone();
+    let image = Box::new(move || images.image());
+    server.http.mount((program.console)(server.broker.config(), &addresses, image));
     spawn(timeline::record(server.broker.clone()));
     server.health.set_probe(server.broker.clone());
     server.health.set(Readiness::Ready);

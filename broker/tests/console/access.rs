@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::http::Http;
 use super::scene::eventually;
 use crate::support::broker::Broker;
-use crate::support::cli::printed;
+use crate::support::cli::{feed, printed};
 use crate::support::guarded::{password, prepare};
 
 const TOPICS: &str = "/api/v1/topics";
@@ -149,6 +149,48 @@ fn a_listener_with_tls_and_scram_makes_users_log_in() {
     browser.send("POST", "/console/logout", "");
     assert_eq!(browser.get(TOPICS).status, 401);
     assert!(!printed(&broker, &["topic", "list"]).contains("new"));
+}
+
+#[test]
+fn live_tails_get_no_record_after_a_logout_a_new_password_or_the_users_deletion() {
+    let broker = Broker::start_with(&[
+        "--set=listener.login.address=127.0.0.1:0",
+        "--set=listener.login.protocol=SASL_PLAINTEXT",
+    ]);
+    let http = Http::new(broker.http());
+    printed(&broker, &["topic", "create", "t"]);
+    let api_tail = "/api/v1/topics/t/records?follow=true";
+    feed(&broker, &["user", "create", "stays"], b"old");
+    let mut unaffected = http.as_user("stays", "old").open(api_tail);
+    for user in ["leaves", "changes", "deleted"] {
+        feed(&broker, &["user", "create", user], b"old");
+        let login =
+            form(&http).send("POST", "/console/login", &format!("user={user}&password=old"));
+        let cookie = login.header("set-cookie").and_then(|it| it.split(';').next());
+        let browser = http.with("cookie", cookie.expect("a cookie"));
+        let api = if user == "leaves" { browser.clone() } else { http.as_user(user, "old") };
+        let mut tails = [
+            browser.open("/console/topic?name=t&follow=true&stream=true"),
+            api.open(api_tail),
+            api.with("accept", "text/event-stream").open(api_tail),
+        ];
+        tails[0].line_with("Waiting for new records");
+        let idle = browser.open("/console/users?live_updates=1");
+        let [before, after] = ["before", "after"].map(|it| format!("{it}-{user}"));
+        feed(&broker, &["produce", "t"], before.as_bytes());
+        tails.iter_mut().for_each(|tail| drop(tail.line_with(&before)));
+        match user {
+            "leaves" => browser.send("POST", "/console/logout", "").body,
+            "changes" => feed(&broker, &["user", "create", user, "--yes"], b"new"),
+            _ => feed(&broker, &["user", "delete", user, "--yes"], b""),
+        };
+        feed(&broker, &["produce", "t"], after.as_bytes());
+        unaffected.line_with(&after);
+        for rest in tails.into_iter().chain([idle]).map(|it| it.rest()) {
+            assert!(rest.contains("authenticate again") && !rest.contains(&after), "{rest}");
+        }
+        assert_eq!([browser.get(TOPICS).status, api.get(TOPICS).status], [401, 401]);
+    }
 }
 
 #[test]

@@ -74,6 +74,13 @@ impl Http {
 pub(super) struct Streamed(BufReader<TcpStream>);
 
 impl Streamed {
+    /// Everything up to the end of the response.
+    pub(super) fn rest(self) -> String {
+        let began = Instant::now();
+        let lines = self.0.lines().map(|line| line.expect("a line"));
+        lines.inspect(|_| assert!(began.elapsed() < TIMEOUT, "the stream stays open")).collect()
+    }
+
     /// Skips to the next line that contains `text`.
     pub(super) fn line_with(&mut self, text: &str) -> String {
         // Keep-alives would reset a read timeout forever.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::stream::{self, StreamExt};
+use futures_util::stream::{self, LocalBoxStream, StreamExt};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::StatusCode;
 use hyper::body::{Body, Incoming};
@@ -36,6 +36,9 @@ const BODY_BUDGET: usize = 4 * BODY_SIZE;
 
 /// How long a request's body may take to arrive.
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How often an idle stream checks that its user is still authenticated.
+const REVOCATION_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The state that all requests share.
 pub(crate) struct App {
@@ -170,9 +173,6 @@ fn updates(handler: Handler, request: Request, first: Result<Response, Problem>)
                     Some(result) => result,
                     None => {
                         sleep(interval).await;
-                        // After a logout the stream ends, and the browser goes to the login.
-                        let Context { app, head, peer, .. } = &*request.0;
-                        app.sessions.identify(head, *peer, &app.settings).await.ok()??;
                         handler(request.clone()).await
                     }
                 };
@@ -211,9 +211,40 @@ fn report(problem: &Problem, request: &Request) -> Response {
     Response::from(ui::error_page(problem, request)).status(problem.status)
 }
 
+/// Ends a stream with an error once its user is no longer authenticated. The user's connections to
+/// the brokers would stay open, as those of any Kafka client do.
+fn until_revoked(
+    chunks: LocalBoxStream<'static, Bytes>,
+    request: Request,
+    has_events: bool,
+) -> LocalBoxStream<'static, Bytes> {
+    let checked = stream::unfold(Some((chunks, request)), move |state| async move {
+        let (mut chunks, request) = state?;
+        loop {
+            let next = timeout(REVOCATION_INTERVAL, chunks.next()).await;
+            if request.client().ok()?.is_revoked(request.settings()) {
+                let message =
+                    "the session has ended or the password has changed; authenticate again";
+                let error = Problem::new(401, message).to_json().to_string();
+                let last =
+                    if has_events { Event::new("error", error).encode() } else { error + "\n" };
+                return Some((last.into(), None));
+            }
+            if let Ok(chunk) = next {
+                return Some((chunk?, Some((chunks, request))));
+            }
+        }
+    });
+    checked.boxed_local()
+}
+
 fn finish(response: Response, request: &Request) -> hyper::Response<Content> {
     let Response { status, mut headers, payload } = response;
     let mut finished = hyper::Response::new(match payload {
+        Payload::Content(Content::Stream(chunks)) if request.credentials().is_some() => {
+            let has_events = headers.iter().any(|(_, value)| value == "text/event-stream");
+            Content::Stream(until_revoked(chunks, request.clone(), has_events))
+        }
         Payload::Content(content) => content,
         Payload::Page(page) => {
             headers.push(("content-type", "text/html; charset=utf-8".into()));

@@ -20,5 +20,5 @@ mod settings;
 mod thread;
 mod ui;
 
-pub use settings::Settings;
+pub use settings::{PasswordVersions, Settings};
 pub use thread::{Body, Console};

@@ -117,7 +117,7 @@ impl Event {
         self
     }
 
-    fn encode(&self) -> String {
+    pub(crate) fn encode(&self) -> String {
         let mut text = String::with_capacity(self.data.len() + 64);
         if !self.name.is_empty() {
             text.extend(["event: ", self.name, "\n"]);

@@ -1,6 +1,6 @@
 //! Users: their login, their sessions, and their connections to the cluster.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::rc::Rc;
@@ -60,6 +60,10 @@ pub(crate) enum Purpose {
 pub(crate) struct Client {
     pub(crate) credentials: Option<Credentials>,
     pub(crate) config: ClientConfig,
+    /// The version from before the password was checked.
+    password_version: u64,
+    /// When a browser's session ends. Basic authentication has no end.
+    ends: Cell<Option<Instant>>,
     /// By [`Purpose`].
     clusters: [Mutex<Option<Cluster>>; 2],
     /// Shared, because each producer opens connections and leaves state on the brokers.
@@ -67,13 +71,26 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    fn new(credentials: Option<Credentials>, config: ClientConfig) -> Rc<Self> {
+    fn new(
+        credentials: Option<Credentials>,
+        config: ClientConfig,
+        password_version: u64,
+    ) -> Rc<Self> {
         Rc::new(Self {
+            password_version,
+            ends: Cell::default(),
             credentials,
             config,
             clusters: Default::default(),
             producer: RefCell::default(),
         })
+    }
+
+    /// Whether the session has ended, the password has changed, or the user was deleted.
+    pub(crate) fn is_revoked(&self, settings: &Settings) -> bool {
+        let version = self.credentials.as_ref().map(|it| settings.password_versions.of(&it.user));
+        version.is_some_and(|it| it != self.password_version)
+            || self.ends.get().is_some_and(|end| Instant::now() >= end)
     }
 
     pub(crate) async fn cluster(self: &Rc<Self>) -> Result<Cluster, Error> {
@@ -126,6 +143,13 @@ struct Session {
     began: Instant,
 }
 
+impl Drop for Session {
+    /// Ends a browser's open streams.
+    fn drop(&mut self) {
+        self.client.ends.set(self.client.ends.get().map(|_| Instant::now()));
+    }
+}
+
 pub(crate) struct Sessions {
     /// The client of all requests, if the console has no login.
     anonymous: Option<Rc<Client>>,
@@ -136,7 +160,7 @@ pub(crate) struct Sessions {
 impl Sessions {
     pub(crate) fn new(settings: &Settings) -> Self {
         let anonymous =
-            (!settings.needs_login()).then(|| Client::new(None, settings.client.clone()));
+            (!settings.needs_login()).then(|| Client::new(None, settings.client.clone(), 0));
         Self { anonymous, open: RefCell::default(), attempts: Attempts::default() }
     }
 
@@ -154,7 +178,8 @@ impl Sessions {
         let Some(key) = basic.map(Key::Basic).or_else(|| cookie(head)) else { return Ok(None) };
         let known = self.open.borrow().get(&key).map(|it| (it.client.clone(), it.began));
         if let Some((client, began)) = known {
-            let is_revoked = matches!(client.cluster().await, Err(Error::Authentication { .. }));
+            let is_revoked = client.is_revoked(settings)
+                || matches!(client.cluster().await, Err(Error::Authentication { .. }));
             if !is_revoked && began.elapsed() < SESSION_AGE {
                 return Ok(Some(client));
             }
@@ -176,6 +201,7 @@ impl Sessions {
     ) -> Result<String, Problem> {
         let client = authenticate(&self.attempts, credentials, peer, settings).await?;
         let token = random_token()?;
+        client.ends.set(Some(Instant::now() + SESSION_AGE));
         self.log_out(head);
         self.insert(Key::Cookie(token.clone()), client);
         Ok(set_cookie(head, &token, SESSION_AGE))
@@ -216,13 +242,15 @@ async fn authenticate(
 ) -> Result<Rc<Client>, Problem> {
     let Credentials { user, password } = &credentials;
     let attempt = attempts.begin(peer).await;
+    let version = settings.password_versions.of(user);
     for mechanism in &settings.mechanisms {
         let sasl = match mechanism {
             Mechanism::Plain => Sasl::plain(user, password),
             Mechanism::Scram(scram) => Sasl::scram(*scram, user, password),
             Mechanism::OAuthBearer => continue,
         };
-        let client = Client::new(Some(credentials.clone()), settings.client.clone().sasl(sasl));
+        let client =
+            Client::new(Some(credentials.clone()), settings.client.clone().sasl(sasl), version);
         match client.cluster().await {
             Ok(_) => {
                 tracing::info!(?user, %peer, "a user authenticated to the console");

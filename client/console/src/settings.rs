@@ -1,5 +1,8 @@
 //! The console's settings.
 
+use std::fmt;
+use std::sync::Arc;
+
 use synod_client::ClientConfig;
 use synod_client::security::Mechanism;
 
@@ -19,6 +22,29 @@ pub struct Settings {
     pub hosts: Vec<String>,
     /// The URL of a Confluent-compatible schema registry.
     pub registry_url: Option<String>,
+    /// Ends the sessions and streams of a user whose password has changed.
+    pub password_versions: PasswordVersions,
+}
+
+/// Maps a user's name to a number that changes when the password is set or the user is deleted.
+#[derive(Clone)]
+pub struct PasswordVersions(Arc<dyn Fn(&str) -> u64 + Send + Sync>);
+
+impl PasswordVersions {
+    /// `version_of` runs for each request and each chunk of a stream, so it must be quick.
+    pub fn new(version_of: impl Fn(&str) -> u64 + Send + Sync + 'static) -> Self {
+        Self(Arc::new(version_of))
+    }
+
+    pub(crate) fn of(&self, user: &str) -> u64 {
+        (self.0)(user)
+    }
+}
+
+impl fmt::Debug for PasswordVersions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("PasswordVersions")
+    }
 }
 
 impl Settings {
@@ -30,6 +56,7 @@ impl Settings {
             read_only: false,
             hosts: Vec::new(),
             registry_url: None,
+            password_versions: PasswordVersions::new(|_| 0),
         }
     }
 

@@ -3,7 +3,7 @@
 
 use std::convert::Infallible;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
@@ -13,6 +13,7 @@ use http_body_util::combinators::UnsyncBoxBody;
 use hyper::body::Incoming;
 use hyper::{Request, StatusCode, header};
 use synod_node::config::Config;
+use synod_node::metadata::MetadataImage;
 
 use super::{Health, Readiness};
 
@@ -23,8 +24,11 @@ pub type ConsoleResponse = hyper::Response<UnsyncBoxBody<Bytes, Infallible>>;
 pub type Console =
     Box<dyn Fn(Request<Incoming>, IpAddr) -> BoxFuture<'static, ConsoleResponse> + Send + Sync>;
 
+/// Returns the metadata that this broker has now.
+pub type CurrentImage = Box<dyn Fn() -> Arc<MetadataImage> + Send + Sync>;
+
 /// Makes the console of a broker whose Kafka listeners have these addresses, or says why it is off.
-pub type MakeConsole = fn(&Config, &[SocketAddr]) -> Result<Console, String>;
+pub type MakeConsole = fn(&Config, &[SocketAddr], CurrentImage) -> Result<Console, String>;
 
 /// The console, once the broker is ready.
 pub(super) struct ConsoleSlot {

@@ -9,7 +9,7 @@ mod console;
 mod health;
 mod routes;
 
-pub use console::{Console, ConsoleResponse, MakeConsole};
+pub use console::{Console, ConsoleResponse, CurrentImage, MakeConsole};
 pub use health::{Health, Probe, Readiness};
 
 use crate::metrics::Metrics;
