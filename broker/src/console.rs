@@ -53,9 +53,11 @@ fn settings(config: &Config, addresses: &[SocketAddr]) -> Result<Settings, Strin
     settings.mechanisms.sort_by_key(|it| (*it == Mechanism::Plain) != prefers_plain);
     settings.read_only = own.read_only;
     if let Some(url) = &own.registry_url {
-        Registry::new(url).map_err(|error| format!("console.registry_url: {error}"))?;
+        let url = Registry::url_with_password(url, own.registry_password_file.as_deref())
+            .map_err(|error| format!("console.registry_password_file: {error}"))?;
+        Registry::new(&url).map_err(|error| format!("console.registry_url: {error}"))?;
+        settings.registry_url = Some(url);
     }
-    settings.registry_url = own.registry_url.as_deref().map(Into::into);
     let advertised = listeners.iter().map(|it| &it.advertise).chain([&config.peer_advertise]);
     let known = advertised.flatten().chain([&config.http_listen]).map(|it| it.host());
     let configured = own.hosts.iter().flat_map(|hosts| hosts.split(',')).map(str::trim);

@@ -3,6 +3,7 @@
 use super::error::{nearest, quoted};
 use super::kafka::{self, Entry, Outcome, Status, UNRESOLVED, environment};
 use super::listeners::{self, LISTS, Listeners};
+use super::secrets::redacted;
 use super::settings::{self, ALIASES, GROUP_DEFAULTS, SETTINGS, TOPIC_DEFAULTS};
 use super::{ByteSize, Config, ConfigError, HostPort, Problem};
 use std::collections::BTreeMap;
@@ -288,7 +289,7 @@ impl Merge {
     }
 
     fn bad_value(&mut self, key: &str, value: &str, expected: String, at: Source) {
-        let (key, value) = (key.to_owned(), quoted(value));
+        let (key, value) = (key.to_owned(), quoted(&redacted(key, value)));
         self.problems.push(Problem::BadValue { at, key, value, expected });
     }
 

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use synod_wire::security::Protocol;
 
 use super::layers::PREFIX;
+use super::secrets::redacted;
 use super::settings::{self, Setting};
 use super::{ClientAuth, Config, ListenerConfig, Problem, Source};
 
@@ -35,6 +36,7 @@ struct Written {
 impl Written {
     fn refuse(&self, expected: impl Into<String>) -> Problem {
         let Written { key, value, at } = self.clone();
+        let value = redacted(&key, &value);
         Problem::BadValue { at, key, value, expected: expected.into() }
     }
 

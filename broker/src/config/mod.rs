@@ -9,6 +9,7 @@ mod kafka;
 mod layers;
 mod listeners;
 mod memory;
+mod secrets;
 mod settings;
 mod show;
 mod values;

@@ -580,6 +580,7 @@ pub(super) static SETTINGS: &[Setting] = &[
         console.registry_url,
         "URL of the schema registry by which the console decodes records."
     ),
+    setting!(console.registry_password_file, "File with the password of registry_url's user."),
     setting!(audit.file, "File that the audit log is appended to. Unset: stderr."),
     setting!(
         audit.level,

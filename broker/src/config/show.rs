@@ -1,5 +1,6 @@
 //! Shows configurations: the commented defaults, and the effective one with its sources.
 
+use super::secrets::redacted;
 use super::settings::{ALIASES, GROUP_DEFAULTS, KAFKA_KEYS, SETTINGS, Setting, TOPIC_DEFAULTS};
 use super::{ByteSize, Config, ListenerConfig, Loaded, Source, listeners};
 use std::fmt::Write;
@@ -125,7 +126,7 @@ pub fn show_json(loaded: &Loaded) -> serde_json::Value {
     entries.into()
 }
 
-/// A key, the value in force, and where that comes from.
+/// A key, the value in force without its secrets, and where that comes from.
 type Row<'a> = (String, Option<toml::Value>, &'a Source);
 
 fn rows(loaded @ Loaded { config, sources, .. }: &Loaded) -> impl Iterator<Item = Row<'_>> {
@@ -149,6 +150,10 @@ fn rows(loaded @ Loaded { config, sources, .. }: &Loaded) -> impl Iterator<Item 
     let named = listeners::shown(config).into_iter().chain(defaults);
     plain.chain(named.map(|(key, text)| (key, Some(text.into())))).map(|(key, value)| {
         let source = sources.get(&key).unwrap_or(&Source::Default);
+        let value = value.map(|value| match value {
+            toml::Value::String(text) => redacted(&key, &text).into(),
+            other => other,
+        });
         (key, value, source)
     })
 }

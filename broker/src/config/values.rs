@@ -136,7 +136,9 @@ impl Value for PathBuf {
     const EXPECTED: &'static str = "a path";
 
     fn read(text: &str) -> Result<PathBuf, NotAValue> {
-        if text.is_empty() || text.contains('\0') { Err(NotAValue) } else { Ok(text.into()) }
+        // An error about a missing file would print a private key that is given as its path.
+        let is_path = !text.is_empty() && !text.contains('\0') && !text.contains("-----BEGIN");
+        is_path.then(|| text.into()).ok_or(NotAValue)
     }
 
     fn show(&self) -> Option<toml::Value> {

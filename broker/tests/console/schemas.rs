@@ -104,3 +104,22 @@ fn framed_records_are_decoded_through_a_registry() {
     assert!(group[0]["partitions"][0]["committed_offset"].as_i64() <= Some(0), "{group}");
     assert_eq!(refused(&broker, &["consume", "typed", "--schema-registry", "host:8081"]).0, 2);
 }
+
+#[test]
+fn registry_password_is_read_from_a_file() {
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    std::fs::write(&file, "\u{feff}secret\r\n").expect("it is written");
+    let (url, path) = (format!("http://me@{}/prefix", start_registry()), file.path().display());
+    let broker = Broker::start_with(&[
+        &format!("--set=console.registry_url={url}"),
+        &format!("--set=console.registry_password_file={path}"),
+    ]);
+    let http = Http::new(broker.http());
+    produce(&http, "typed", [json!({"value": framed(3, b"[1]")})]);
+    assert_eq!(http.get("/api/v1/topics/typed/records?decode=true").json()["value"], "[1]");
+    let flag = format!("--schema-registry-password-file={path}");
+    let consume = ["consume", "typed", "-e", "--schema-registry", &url, &flag];
+    assert_eq!(run(&broker, &consume).stdout, b"[1]\n");
+    std::fs::write(&file, "me\nsecret\n").expect("it is written");
+    assert!(refused(&broker, &consume).1.contains("expected a single line"));
+}

@@ -138,3 +138,23 @@ fn without_a_cluster_the_bundle_has_the_local_files_and_lists_the_rest() {
         assert!(said.contains(reason) && said.ends_with("exit 2\n"), "{said}");
     }
 }
+
+#[test]
+fn config_check_prints_no_secret_of_a_valid_or_invalid_value() {
+    let site = Site::new();
+    for setting in [
+        "console.registry_url=https://me:planted@registry.invalid",
+        "console.registry_url=me:planted@registry.invalid",
+        "oauth.jwks=https://issuer.invalid/keys?key=planted",
+        "listener.plaintext.oauth.jwks=https://me:planted@issuer.invalid",
+        "tls.key=-----BEGIN PRIVATE KEY-----planted",
+        "listener.plaintext.tls.key=-----BEGIN PRIVATE KEY-----planted",
+    ] {
+        for format in ["", "--json"] {
+            let flags =
+                format!("--set listeners=PLAINTEXT://127.0.0.1:0 --set '{setting}' {format}");
+            let shown = site.run(&format!("synod config check {flags} 2>&1 || true"));
+            assert!(shown.contains("[redacted]") && !shown.contains("planted"), "{shown}");
+        }
+    }
+}

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufWriter, IsTerminal, Write};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
@@ -111,6 +112,9 @@ pub struct ConsumeArgs {
     /// schema registry: http://HOST:PORT, or https://USER:PASSWORD@HOST
     #[arg(long, value_name = "URL")]
     pub schema_registry: Option<String>,
+    /// Read the schema registry's password from this file; its URL is then https://USER@HOST
+    #[arg(long, value_name = "FILE", requires = "schema_registry")]
+    pub schema_registry_password_file: Option<PathBuf>,
     /// Isolation level: whether to read records of open and aborted transactions
     #[arg(long, alias = "isolation-level", value_enum, default_value = "read-committed")]
     pub isolation: Isolation,
@@ -386,7 +390,9 @@ enum Style {
 
 impl Printer {
     fn new(args: &ConsumeArgs) -> Result<Self, Failure> {
-        let registry = args.schema_registry.as_deref().map(Registry::new).transpose();
+        let file = args.schema_registry_password_file.as_deref();
+        let open = |url| Registry::new(&Registry::url_with_password(url, file)?);
+        let registry = args.schema_registry.as_deref().map(open).transpose();
         let registry = registry.map_err(Failure::Usage)?;
         Ok(Self { style: Style::new(args)?, registry, has_warned: false })
     }

@@ -404,10 +404,15 @@ impl Config {
     }
 
     fn check_console(&self) -> Option<(&'static str, String)> {
-        let ConsoleConfig { listener, registry_url, .. } = &self.console;
+        let ConsoleConfig { listener, registry_url, registry_password_file, .. } = &self.console;
         let names: Vec<_> = self.client_listeners().into_iter().map(|it| it.name).collect();
         if listener.as_ref().is_some_and(|it| !names.contains(&it.to_ascii_uppercase())) {
             return Some(("console.listener", format!("one of {}", names.join(", "))));
+        }
+        let has_user = registry_url.as_ref().is_some_and(|url| url.contains('@'));
+        if registry_password_file.is_some() && !has_user {
+            let expected = "a URL such as https://USER@HOST, for console.registry_password_file";
+            return Some(("console.registry_url", expected.into()));
         }
         let is_url = |url: &str| url.starts_with("http://") || url.starts_with("https://");
         let expected = "a URL that begins with http:// or https://";

@@ -102,6 +102,7 @@ pub struct ConsoleConfig {
     /// The CAs of that listener's certificates. `None`: `tls.ca_file`, or those of the system.
     pub ca_file: Option<PathBuf>,
     pub registry_url: Option<Box<str>>,
+    pub registry_password_file: Option<PathBuf>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

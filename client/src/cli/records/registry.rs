@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -13,6 +14,7 @@ use serde_json::Value;
 use synod_schemas::{Schema, Source, split};
 use tokio::time::{Instant, timeout};
 
+use crate::cli::access::settings;
 use crate::cli::http;
 use crate::consumer::ConsumerRecord;
 use crate::security::Tls;
@@ -91,6 +93,19 @@ impl Registry {
         let authorization = user.map(|it| format!("Basic {it}"));
         let prefix = url.path().trim_end_matches('/').into();
         Ok(Self { address, prefix, tls, authorization, cache: Mutex::default() })
+    }
+
+    /// Completes `http[s]://USER@HOST` with the password in `file`, if there is one.
+    ///
+    /// # Errors
+    /// The file does not hold one line, or the URL has no user or already a password.
+    pub fn url_with_password(url: &str, file: Option<&Path>) -> Result<String, String> {
+        let Some(file) = file else { return Ok(url.into()) };
+        let parts = url.rsplit_once('@').filter(|(start, _)| start.matches(':').count() == 1);
+        let (start, host) = parts
+            .ok_or("with a password file, the schema registry URL must be http[s]://USER@HOST")?;
+        let password = settings::Source::File(file.into()).secret()?;
+        Ok(format!("{start}:{}@{host}", utf8_percent_encode(&password, NON_ALPHANUMERIC)))
     }
 
     /// Whether the key or the value of any record starts with a schema id.
