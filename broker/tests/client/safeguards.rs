@@ -1,8 +1,12 @@
 //! Safeguards against deleting data by mistake.
 
+use std::process::Command;
+use std::time::Duration;
+
 use super::topics::{assert_fails, run, words};
 use crate::support::broker::Broker;
 use crate::support::cli::{self, feed, json};
+use crate::support::process;
 
 #[test]
 fn protected_topics_are_deleted_neither_directly_nor_with_their_mirror() {
@@ -62,4 +66,61 @@ fn deletions_are_logged_without_acls_unless_they_change_nothing() {
         "topic deletion|t||done",
     ];
     assert_eq!(events, expected);
+}
+
+/// Topic `t` keeps three records of the year 2001, and a new one.
+fn start_with_old_records() -> Broker {
+    let broker = Broker::start();
+    run(&broker, "topic create t -c retention.ms=-1");
+    let old = "{\"value\": \"old\", \"timestamp\": 1000000000000}\n".repeat(3);
+    feed(&broker, &words("produce t --json"), old.as_bytes());
+    feed(&broker, &words("produce t"), b"new");
+    broker
+}
+
+#[test]
+fn shorter_retention_reports_the_records_that_it_deletes() {
+    let broker = start_with_old_records();
+    let warns = |line: &str, expected: &str| {
+        let output = cli::run(&broker, &words(line));
+        let warning = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success() && warning.contains(expected), "{line}: {warning}");
+    };
+    warns(
+        "topic alter t --set retention.ms=1h --dry-run",
+        "1h deletes up to 3 of 4 records (about",
+    );
+    warns("topic alter t --set retention.ms=7 --dry-run", "a retention of 7ms deletes");
+    warns(
+        "topic alter t --set retention.bytes=1 --dry-run",
+        "1 B per partition deletes up to 4 of 4",
+    );
+    warns("topic alter t --unset retention.ms --dry-run", "168h deletes up to 3 of 4");
+    warns("cluster config set log.retention.bytes=1 --dry-run", "up to 4 of 4");
+    let applied = json(&feed(&broker, &words("topic apply -f - --dry-run -J"), b"[topic.t]"));
+    assert_eq!(applied["topics"][0]["expiring"]["records"], 3, "{applied}");
+
+    // `run` fails on any warning.
+    run(&broker, "cluster config set log.retention.ms=2h");
+    run(&broker, "topic alter t --set retention.bytes=1GiB --set retention.ms=9223372036854775807");
+    run(&broker, "topic alter t --set cleanup.policy=compact --unset retention.ms");
+    warns(
+        "topic alter t --unset cleanup.policy",
+        "2h and 1.0 GiB per partition deletes up to 3 of 4",
+    );
+    assert!(!run(&broker, "topic describe t").contains("compact"), "a script is not asked");
+}
+
+#[test]
+#[ignore = "interop: needs script"]
+fn shorter_retention_needs_confirmation_on_a_terminal() {
+    let broker = start_with_old_records();
+    let (synod, address) = (env!("CARGO_BIN_EXE_synod"), broker.kafka());
+    let alter = format!("{synod} topic alter t --set retention.ms=7 --brokers {address}");
+    for (answer, code, value) in [(b"n\n", 1, "-1"), (b"y\n", 0, "7")] {
+        let mut script = Command::new("script");
+        script.args(["-qec", &alter, "/dev/null"]);
+        assert_eq!(process::run(script, answer, Duration::from_secs(60)).status.code(), Some(code));
+        assert_eq!(json(&run(&broker, "topic describe t -J"))[0]["configs"][0]["value"], value);
+    }
 }

@@ -90,6 +90,13 @@ fn topics_are_created_changed_and_deleted(browser: &Browser, broker: &Broker) {
     let settings = browser.open("topic-settings?name=first");
     settings.has(&["segment.ms 3600000 (1 h) Topic"]);
     browser.submit(&settings, "topic-settings?name=first&amp;setting=segment.ms&amp;reset", &[]);
+    produce(&browser.0, "first", [json!({"value": "a"})]);
+    let emptying = [("setting", "retention.bytes"), ("value", "0")];
+    let question = browser.post(&settings, "topic-settings", &emptying).body;
+    assert!(
+        question.contains("a retention of 0 B per partition deletes up to 1 of 1"),
+        "{question}"
+    );
     let retention = [("setting", "retention.ms"), ("value", "2d")];
     browser.confirm(&settings, "topic-settings", &retention, "does not retain");
     let expected = json!([{"name": "retention.ms", "value": "172800000", "default": false}]);

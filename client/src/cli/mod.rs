@@ -50,6 +50,7 @@ mod reassign;
 pub mod records;
 mod recover;
 mod replace;
+mod retention;
 mod schedule;
 mod sizes;
 mod stop;

@@ -8,6 +8,7 @@ use super::copying::ids;
 use super::output::{Failure, complain, print, print_json, print_table};
 use super::placement::Placement;
 use super::reassign::{self, Targets};
+use super::retention::{Expiring, Preview};
 use super::topic::AlterArgs;
 use super::topic_names::{self, Patterns};
 use crate::admin::{Admin, ConfigChange, ConfigResource, Reassignment};
@@ -18,6 +19,8 @@ struct Altered {
     topic: String,
     settings: usize,
     dry_run: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    expiring: Option<Expiring>,
     #[serde(flatten)]
     replication: Option<Replication>,
 }
@@ -45,10 +48,15 @@ pub(super) async fn run(args: AlterArgs) -> Result<(), Failure> {
     };
     let set = args.set.iter().cloned().map(|(name, value)| ConfigChange::Set(name, value));
     let changes: Vec<_> = set.chain(args.unset.iter().cloned().map(ConfigChange::Unset)).collect();
-    let altered = plan(&admin, &args, &names, &changes).await?;
+    let mut altered = plan(&admin, &args, &names, &changes).await?;
+    let by_topic = names.iter().map(|name| (name.as_str(), &changes[..])).collect();
+    let preview = Preview::of_topics(&admin, by_topic).await;
+    altered.iter_mut().for_each(|it| it.expiring = preview.topic(&it.topic));
     if !args.dry_run {
         if args.regex && !args.yes {
             topic_names::confirm("alter", &names)?;
+        } else if !args.yes {
+            preview.confirm()?;
         }
         apply(&admin, &args, &altered, &changes).await?;
     }
@@ -81,7 +89,13 @@ async fn plan(
             None => None,
         };
         let (topic, settings) = (name.clone(), changes.len());
-        altered.push(Altered { topic, settings, dry_run: args.dry_run, replication });
+        altered.push(Altered {
+            topic,
+            settings,
+            dry_run: args.dry_run,
+            expiring: None,
+            replication,
+        });
     }
     Ok(altered)
 }
@@ -177,7 +191,7 @@ fn without(all: &[i32], others: &[i32]) -> Vec<i32> {
 }
 
 fn print_altered(altered: &Altered, has_waited: bool) -> Result<(), Failure> {
-    let Altered { topic, settings, dry_run, replication } = altered;
+    let Altered { topic, settings, dry_run, replication, .. } = altered;
     if *settings > 0 {
         let done = if *dry_run { "would change" } else { "changed" };
         let plural = if *settings == 1 { "" } else { "s" };

@@ -11,6 +11,7 @@ use synod_security::encoding::text_of_file;
 use super::ask;
 use super::output::{Failure, all_well, complain, print, warn};
 use super::progress::Progress;
+use super::retention::Preview;
 use super::topic::ApplyArgs;
 use crate::Error;
 use crate::admin::{Admin, ConfigResource};
@@ -42,6 +43,7 @@ pub(super) async fn run(args: ApplyArgs) -> Result<(), Failure> {
     if !args.admin.json {
         print(&describe(&steps))?;
     }
+    preview_retention(&admin, &mut steps).await;
     let may = !steps.iter().any(|step| step.action == Action::Refuse);
     let is_needed = steps.iter().any(|step| step.action != Action::Keep);
     let goes =
@@ -104,6 +106,14 @@ async fn check(admin: &Admin, step: &mut Step) {
         step.action = Action::Refuse;
         step.error = Some(error.to_string());
     }
+}
+
+async fn preview_retention(admin: &Admin, steps: &mut [Step]) {
+    let changed = steps.iter().filter(|step| step.action == Action::Change);
+    let changes: Vec<_> = changed.map(|step| (&*step.topic, step.config_changes())).collect();
+    let by_topic = changes.iter().map(|(topic, changes)| (*topic, &changes[..])).collect();
+    let preview = Preview::of_topics(admin, by_topic).await;
+    steps.iter_mut().for_each(|step| step.expiring = preview.topic(&step.topic));
 }
 
 async fn change(admin: &Admin, step: &Step, validate_only: bool) -> Result<(), Error> {

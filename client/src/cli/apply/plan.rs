@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use super::file::WantedTopic;
 use crate::admin::{ConfigChange, ConfigEntry, ConfigSource, NewTopic};
+use crate::cli::retention::Expiring;
 use crate::cluster::Topic;
 
 /// What is to be done with a topic.
@@ -40,6 +41,8 @@ pub(super) struct Step {
     /// Replicas of a new topic, if the file says.
     pub(super) replicas: Option<i16>,
     pub(super) settings: Vec<SettingStep>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) expiring: Option<Expiring>,
     /// Why it is refused, or why applying it failed.
     pub(super) error: Option<String>,
 }
@@ -59,6 +62,7 @@ impl Step {
             partitions_to: wanted.partitions,
             replicas: wanted.replicas,
             settings: wanted.configs.iter().map(setting).collect(),
+            expiring: None,
             error: None,
         }
     }
@@ -81,6 +85,7 @@ impl Step {
             partitions_to: more,
             replicas: None,
             settings,
+            expiring: None,
             error,
         }
     }

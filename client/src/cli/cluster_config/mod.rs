@@ -11,6 +11,7 @@ use synod_wire::security::Escaped;
 use super::connect::AdminArgs;
 use super::each_broker::{self, Skipped};
 use super::output::{Failure, all_well, complain, print, print_table, shown};
+use super::retention::{Level, Preview};
 use super::units::{parse_setting, plain_setting_value};
 use crate::admin::{Admin, BrokerSetting, ConfigChange, ConfigResource, ConfigSource};
 pub use names::OtherSettings;
@@ -80,6 +81,9 @@ struct Scope {
     /// Change only this broker [default: all brokers, including those added later]
     #[arg(long, value_name = "ID")]
     broker: Option<i32>,
+    /// Do not ask before a shorter retention deletes data
+    #[arg(short, long)]
+    yes: bool,
     /// Validate the changes without applying them
     #[arg(long)]
     dry_run: bool,
@@ -228,6 +232,11 @@ async fn change(settings: Vec<Change>, scope: Scope, other: &OtherSettings) -> R
         None => ConfigChange::Unset(name.clone()),
     };
     let changes: Vec<_> = settings.iter().map(request).collect();
+    let level = if broker.is_some() { Level::Broker } else { Level::Cluster };
+    let preview = Preview::of_defaults(&admin, level, &changes).await;
+    if !dry_run && !scope.yes {
+        preview.confirm()?;
+    }
     match broker {
         Some(id) => admin.alter_config(&ConfigResource::Broker(id), &changes, dry_run).await?,
         None => admin.alter_cluster_config(&changes, dry_run).await?,

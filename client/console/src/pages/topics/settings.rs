@@ -91,11 +91,14 @@ pub(crate) async fn change(request: Request) -> Result<Response, Problem> {
     let (name, setting) = (params.required("name")?, params.required("setting")?.trim());
     let command = CommandLine::new("topic alter").arg(name);
     let value = params.get("value").unwrap_or_default().trim();
-    let mut action = match params.flag("reset") {
-        true => Action::new("Reset setting", command.option("unset", setting)),
-        false => Action::new("Change setting", command.option("set", format!("{setting}={value}"))),
+    let (title, command) = match params.flag("reset") {
+        true => ("Reset setting", command.option("unset", setting)),
+        false => ("Change setting", command.option("set", format!("{setting}={value}"))),
     };
-    if is_retention(setting) {
+    let mut action = Action::new(title, command.clone());
+    if is_retention(setting) && !Action::is_confirmed(&request) {
+        let estimates = request.run(&command.flag("dry-run")).await?.warnings;
+        action = action.preview(html! { @for line in &estimates { p { strong { (line) } } } });
         action = action.destructive("Records that the new setting does not retain are deleted.");
     }
     action.run(&request, topic_link("topic-settings", name)).await
