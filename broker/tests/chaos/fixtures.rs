@@ -1,6 +1,7 @@
 //! Today's brokers start on data directories that released versions wrote.
 //!
-//! `broker/tests/fixtures/write` shows what the second release was given.
+//! `broker/tests/fixtures/write` shows what the third release was given. The second got the same,
+//! without the features of cluster versions 6 and 7.
 
 use std::fs;
 use std::path::Path;
@@ -9,6 +10,8 @@ use std::process::Command;
 use serde_json::json;
 
 use super::cluster::{TestCluster, WAIT_TIMEOUT};
+use crate::support::broker::Broker;
+use crate::support::cli::feed;
 
 /// The fixtures are older than the default retention times, which apply at startup.
 const KEEP_OLD_DATA: [&str; 2] =
@@ -72,19 +75,52 @@ async fn the_second_releases_data_is_complete_after_a_kill() {
     check_second_release("244b34a-killed").await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_third_releases_data_is_complete_after_a_clean_stop() {
+    check_third_release("fb3dffb").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_third_releases_data_is_complete_after_a_kill() {
+    check_third_release("fb3dffb-killed").await;
+}
+
 async fn check_second_release(name: &str) {
     let directory = tempfile::tempdir().expect("a temporary directory");
+    check_kv_store(&start_and_check(directory.path(), name).await, 2);
+}
+
+async fn check_third_release(name: &str) {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let mut cluster = start_and_check(directory.path(), name).await;
+    // After a restore, revisions continue from the time in microseconds.
+    assert_eq!(cluster.ask("kv get restored")["keys"][0]["value"], "yes");
+    let revision = cluster.ask("kv get colour")["keys"][0]["create_revision"].as_u64();
+    check_kv_store(&cluster, revision.filter(|it| *it > 1 << 50).expect("a restored revision"));
+    assert_eq!(cluster.ask("group describe modern")[0]["partitions"][0]["committed_offset"], 200);
+    check_queue(&cluster);
+    check_schedules(&mut cluster);
+    check_mirror(&cluster, &directory.path().join("brokers/source"));
+
+    let protect = "topic alter numbers --set deletion.protection=true";
+    cluster.refused(protect, "synod cluster upgrade");
+    cluster.run("cluster upgrade");
+    cluster.run(protect);
+}
+
+/// Checks the data that the second and the third release have in common.
+async fn start_and_check(directory: &Path, name: &str) -> TestCluster {
     let args = [
         "--kv-listen=127.0.0.1:0",
         "--set=kv.protocol=PLAINTEXT",
         "--set=acl.enabled=true",
         "--set=acl.super_users=User:ANONYMOUS",
     ];
-    let mut cluster = start_on_fixture(directory.path(), name, &args).await;
+    let mut cluster = start_on_fixture(directory, name, &args).await;
     cluster.run("cluster health --wait=60");
     check_records(&mut cluster);
     check_security(&cluster);
-    check_kv_store(&cluster);
+    cluster
 }
 
 fn check_records(cluster: &mut TestCluster) {
@@ -125,12 +161,40 @@ fn check_security(cluster: &TestCluster) {
     assert_eq!(cluster.ask("quota list"), json!([quota]));
 }
 
-fn check_kv_store(cluster: &TestCluster) {
+fn check_kv_store(cluster: &TestCluster, first_revision: u64) {
     assert_eq!(cluster.ask("kv get colour")["keys"][0]["value"], "green");
-    assert_eq!(cluster.ask("kv get colour --revision 2")["keys"][0]["value"], "red");
+    let first = cluster.ask(&format!("kv get colour --revision {first_revision}"));
+    assert_eq!(first["keys"][0]["value"], "red");
     cluster.refused("kv get deleted", "deleted");
     let leased = cluster.ask("kv get leased");
     assert_eq!(cluster.ask("lease list"), json!([leased["keys"][0]["lease"]]));
     cluster.run("kv put colour blue");
-    assert_eq!(cluster.ask("kv get colour")["keys"][0]["mod_revision"], 7);
+    assert_eq!(cluster.ask("kv get colour")["keys"][0]["mod_revision"], first_revision + 5);
+}
+
+fn check_queue(cluster: &TestCluster) {
+    let limit = json!({ "name": "share.delivery.count.limit", "value": "7", "default": false });
+    let configs = cluster.ask("group config jobs");
+    assert!(configs.as_array().is_some_and(|all| all.contains(&limit)), "{configs}");
+    let (_, jobs, errors) = cluster.attempt("queue work jobs --group jobs --until-empty -- cat");
+    assert_eq!(jobs, "thirdfourth", "{errors}");
+    assert_eq!(cluster.read("dlq.jobs"), "65\n");
+}
+
+fn check_schedules(cluster: &mut TestCluster) {
+    cluster.until("one record is pending", |it| {
+        let schedule = &it.ask("topic describe later")[0]["partitions"][0]["schedule"];
+        schedule["pending"] == 1 && schedule["next_due_ms"] == 2_111_702_400_000_i64
+    });
+    assert_eq!(cluster.read("due"), "delivered\n");
+}
+
+fn check_mirror(cluster: &TestCluster, source: &Path) {
+    assert_eq!(cluster.read("copied"), "1\n2\n3\n4\n5\n");
+    let source = Broker::start_in(source);
+    feed(&source, &["produce", "copied"], b"6");
+    cluster.run(&format!("mirror alter old --source {}", source.kafka()));
+    cluster.run("mirror resume old");
+    cluster.run("mirror status old --wait=60");
+    assert_eq!(cluster.read("copied"), "1\n2\n3\n4\n5\n6\n");
 }
