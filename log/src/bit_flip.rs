@@ -14,6 +14,7 @@ use crate::epochs::{EpochHistory, LEADER_EPOCH};
 use crate::epochs_file::EpochsFile;
 use crate::file_names::{LOG_SUFFIX, file_name, parse_file_name};
 use crate::log_error::{LogError, LogResult};
+use crate::rewrite::patch;
 use crate::storage::{Access, Storage, read_file};
 
 /// The polynomial of CRC-32C, reflected.
@@ -39,8 +40,8 @@ pub fn correct(storage: &Arc<dyn Storage>, dir: &Path, mark: u64) -> LogResult<b
         return Ok(false);
     };
     let file = storage.open_file(&path, Access::ReadWrite).map_err(LogError::io(&path))?;
-    let written = file.write_at(&[IoSlice::new(&[byte])], position).and_then(|()| file.sync());
-    written.map_err(LogError::io(&path))?;
+    let write = || file.write_at(&[IoSlice::new(&[byte])], position).and_then(|()| file.sync());
+    patch(&**storage, &path, write).map_err(LogError::io(&path))?;
     tracing::warn!(
         path = %path.display(), position,
         "corrected a flipped bit; no record is lost, but check the disk"

@@ -10,7 +10,7 @@
 //! partitions/          one directory per partition, named by its key
 //!   ….deleted          on the way out, whole or in parts
 //!   ….corrupt          was not readable from its first record on; its peers were asked instead
-//! suspect              there after a failed write or sync: do not trust the page cache
+//! suspect              why a write or sync failed, if that could be stored
 //! ```
 //!
 //! `meta` is what makes a directory a data directory. Until it is there, a first start that was cut
@@ -390,7 +390,7 @@ impl DataDir {
     }
 
     /// Why the last run ended with a failed write or sync, if it did: then what memory holds of the
-    /// files may not be on the device, and has to be evicted before it is trusted.
+    /// files may not be on the device. Recovery does not depend on this note.
     #[must_use]
     pub fn suspect(&self) -> Option<&str> {
         self.suspect.as_deref()

@@ -350,14 +350,12 @@ impl Index {
         Ok(last)
     }
 
+    /// The block is valid again only after the sync. If that fails, the next startup wipes again.
     fn wipe_from(&self, file: &dyn File, number: u32, entries: &[IndexEntry]) -> io::Result<()> {
         let position = u64::from(number) * BLOCK_SIZE;
-        file.write_at(&[IoSlice::new(&encode_block(self.base, number, entries))], position)?;
-        let rest = position + BLOCK_SIZE..file.size();
-        if !rest.is_empty() {
-            file.zero(rest)?;
-        }
-        file.sync()
+        file.zero(position..file.size())?;
+        file.sync()?;
+        file.write_at(&[IoSlice::new(&encode_block(self.base, number, entries))], position)
     }
 
     /// Forgets the entries of batches at or beyond `end` and the whole file: what it holds may be

@@ -55,6 +55,7 @@ mod planted;
 pub mod producers;
 pub mod random;
 mod reader;
+mod rewrite;
 mod segment;
 mod snapshots;
 mod start;

@@ -26,11 +26,13 @@ pub enum PlantedBug {
     StagedForAnother,
     /// A segment is synced without the batches in its buffer.
     BufferNotSynced,
+    /// Recovery syncs the batches beyond the mark without writing them again.
+    PageCacheTrusted,
 }
 
 impl PlantedBug {
     /// Every bug there is.
-    pub const ALL: [PlantedBug; 10] = [
+    pub const ALL: [PlantedBug; 11] = [
         PlantedBug::DedupForgotten,
         PlantedBug::TornTailBelowMark,
         PlantedBug::CutNotZeroed,
@@ -41,6 +43,7 @@ impl PlantedBug {
         PlantedBug::CorruptFrameEnds,
         PlantedBug::StagedForAnother,
         PlantedBug::BufferNotSynced,
+        PlantedBug::PageCacheTrusted,
     ];
 }
 

@@ -22,6 +22,7 @@ use crate::index::Index;
 use crate::log_error::LogResult;
 use crate::mutex::lock;
 use crate::planted::{PlantedBug, is_planted};
+use crate::rewrite::patch;
 use crate::storage::{Access, File, Stay, Storage};
 
 pub(crate) use buffered_file::BufferedFile;
@@ -489,8 +490,10 @@ impl Segment {
     /// Writes over corrupt bytes, and makes that durable.
     pub(crate) fn overwrite(&self, position: u64, bytes: &[u8]) -> io::Result<()> {
         let opened = self.open(Access::ReadWrite)?;
-        opened.file.write_at(&[IoSlice::new(bytes)], position)?;
-        self.sync_file(&*opened.file)
+        patch(&*self.storage, &self.path, || {
+            opened.file.write_at(&[IoSlice::new(bytes)], position)?;
+            self.sync_file(&*opened.file)
+        })
     }
 
     /// Zeroes the range, as far as the file goes, and makes that durable.
@@ -503,7 +506,13 @@ impl Segment {
         assert!(range.start >= self.size(), "no batch is wiped that readers may see");
         let range = range.start..range.end.min(opened.file.size());
         if !range.is_empty() && !is_planted(PlantedBug::CutNotZeroed) {
-            opened.file.zero(range)?;
+            // Recovery takes zeros for a clean end, even if only the page cache has them. So the
+            // header is invalid until the batches are durably gone, and recovery wipes them again.
+            let _preparing = lock(&self.preparing);
+            opened.file.write_at(&[IoSlice::new(&[0xff])], range.start)?;
+            opened.file.zero(range.start + 1..range.end)?;
+            self.sync_file(&*opened.file)?;
+            opened.file.zero(range.start..range.start + 1)?;
         }
         self.sync_file(&*opened.file)
     }

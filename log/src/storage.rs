@@ -16,7 +16,7 @@
 //!   needs no more of it. No failed sync is reported as one.
 //! * Any other failed write and every failed sync is final. The kernel reports such a failure once
 //!   and forgets it, so a retry that "succeeds" proves nothing. The caller stops using the file,
-//!   marks the data directory suspect and ends the process.
+//!   and ends the process. Reads may go on to return bytes that the device lacks.
 
 use std::fmt;
 use std::io::{self, IoSlice, Read as _};
@@ -260,8 +260,8 @@ pub trait File: fmt::Debug + Send + Sync {
         let _ = range;
     }
 
-    /// Drops clean cached pages of the range, so that the next read asks the device. Used on a
-    /// data directory that is suspect, where memory and device may disagree. A hint.
+    /// Drops clean cached pages of the range. Only a hint: the kernel keeps pages that are mapped,
+    /// and large folios that reach beyond the range.
     fn evict(&self, range: Range<u64>);
 
     /// Gives the space of a range that holds only zeros back to the device; length and content

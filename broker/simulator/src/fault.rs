@@ -75,6 +75,8 @@ pub(crate) enum Fault {
     SlowDisk { broker: usize, factor: u64, lasts: Micros },
     /// The next sync, write or read fails.
     Storage { broker: usize, fault: StorageFault },
+    /// Every sync on these machines fails. Their processes restart with the page cache kept.
+    FailingDisk { brokers: Vec<usize>, lasts: Micros },
     /// No space is left.
     DiskFull { broker: usize, lasts: Micros },
     /// The machine loses power, and something below a durability mark has been corrupted when it
@@ -145,7 +147,22 @@ pub(crate) fn plan(seed: u64, options: &Options) -> Vec<Planned> {
         }
     }
     planned.extend(older_copy(seed, options));
+    planned.extend(failing_disk(seed, options).into_iter().flatten());
     planned
+}
+
+/// One disk or all of them fail briefly, in some runs. A later power cut shows what they hold.
+fn failing_disk(seed: u64, options: &Options) -> Option<[Planned; 2]> {
+    let mut random = Random::of(seed, 0xfa11);
+    let (at, lasts) = (random.range(SECOND, options.horizon / 2), random.range(20 * MS, 400 * MS));
+    let count = options.broker_count;
+    let brokers = if random.chance(70) { (0..count).collect() } else { vec![random.index(count)] };
+    let faults = [
+        Planned { at, fault: Fault::FailingDisk { brokers, lasts } },
+        Planned { at: at + lasts + SECOND, fault: Fault::Blackout { down: 20 * MS } },
+    ];
+    let fits = options.faults.contains(&FaultKind::SyncError) && faults[1].at < options.horizon;
+    (fits && random.chance(40)).then_some(faults)
 }
 
 /// A disk that is set back, in some runs. All others need time to learn that it is.

@@ -25,6 +25,8 @@ pub(crate) enum Undo {
     Restore(Vec<(usize, usize)>),
     /// There is space again.
     Space(usize),
+    /// Syncs succeed again.
+    Syncs(Vec<usize>),
     /// The disk with the data is back.
     Disk(usize),
     /// The disk is set back to an older copy.
@@ -68,17 +70,10 @@ impl World {
             Fault::SlowDisk { broker, factor, lasts } => {
                 self.machines[broker].slow_disk = (factor, now + lasts);
             }
-            Fault::Storage { broker, fault } => {
-                let fault = match fault {
-                    StorageFault::Sync => DeviceFault::SyncError,
-                    StorageFault::Write => DeviceFault::WriteError,
-                    StorageFault::Read => {
-                        self.invariants.corruption.note_refused(node(broker));
-                        DeviceFault::ReadError
-                    }
-                };
-                let storage = &self.machines[broker].storage;
-                storage.schedule(storage.operation_count(), fault);
+            Fault::Storage { broker, fault } => self.fail_once(broker, fault),
+            Fault::FailingDisk { brokers, lasts } => {
+                self.set_failing(&brokers, true);
+                self.agenda.add(now + lasts, Event::Undo(Undo::Syncs(brokers)));
             }
             Fault::DiskFull { broker, lasts } => {
                 // Not a byte more than there is.
@@ -196,6 +191,7 @@ impl World {
                     disk.set_capacity(None);
                 }
             }
+            Undo::Syncs(brokers) => self.set_failing(&brokers, false),
             Undo::Disk(broker) => self.return_disk(broker),
             Undo::Copy(broker) => self.restore_copy(broker),
             Undo::Power { broker, pid } => {
@@ -306,6 +302,26 @@ impl World {
     }
 
     // ---- disks -------------------------------------------------------------------------------
+
+    fn fail_once(&mut self, broker: usize, fault: StorageFault) {
+        let fault = match fault {
+            StorageFault::Sync => DeviceFault::SyncError,
+            StorageFault::Write => DeviceFault::WriteError,
+            StorageFault::Read => {
+                self.invariants.corruption.note_refused(node(broker));
+                DeviceFault::ReadError
+            }
+        };
+        let storage = &self.machines[broker].storage;
+        storage.schedule(storage.operation_count(), fault);
+    }
+
+    fn set_failing(&self, brokers: &[usize], failing: bool) {
+        for machine in brokers.iter().map(|broker| &self.machines[*broker]) {
+            let disks = machine.put_aside.iter().chain([&machine.storage]);
+            disks.for_each(|disk| disk.set_failing(failing));
+        }
+    }
 
     /// The disk is lost: the machine starts with an empty one. Later the old one is found again.
     fn empty_disk(&mut self, broker: usize, lasts: Micros) {

@@ -203,6 +203,38 @@ fn corruption_of_every_replica_or_of_the_metadata_log_is_repaired() {
     }
 }
 
+/// Runs in which the disks of all brokers fail briefly.
+fn with_failing_disks() -> impl Iterator<Item = Run> {
+    let fails_everywhere = |run: &Run| {
+        let count = run.options().broker_count;
+        let is_all =
+            |it| matches!(it, Fault::FailingDisk { brokers, .. } if brokers.len() == count);
+        run.faults().into_iter().any(|planned| is_all(planned.fault))
+    };
+    (0..).map(|seed| Run::new(seed, Scale::Small)).filter(fails_everywhere)
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_restart_after_failed_syncs_on_all_brokers_loses_nothing() {
+    let runs = with_failing_disks().take(WORKLOAD_SEED_COUNT as usize);
+    all_hold(runs.map(|run| Run { wal: run.seed % 2 == 0, governed: run.seed % 3 == 0, ..run }));
+}
+
+#[test]
+#[ignore = "slow"]
+fn planted_bugs_of_syncs_are_found() {
+    let runs = (0..1_000).map(|seed| Run::new(seed, Scale::Small));
+    let runs = runs.filter(|run| run.options().faults.contains(&FaultKind::SyncError));
+    for name in ["page-cache-trusted", "directory-not-synced", "sync-retried"] {
+        let bug = Bug::by_name(name);
+        let fails = |run: &Run| Run { bug, ..run.clone() }.execute().violation.is_some();
+        let run = runs.clone().find(fails).unwrap_or_else(|| panic!("{name} is not found"));
+        println!("seed {} finds {name}", run.seed);
+        holds(&run);
+    }
+}
+
 #[test]
 #[ignore = "slow"]
 fn three_brokers_become_forty_and_heal() {

@@ -417,6 +417,10 @@ fn repair(
             "discarding an incomplete write at the end of the journal"
         );
     }
+    // As in `rewrite`: new pages have the file system look up their blocks again.
+    if !recovered.state.closed {
+        file.evict(0..file.size());
+    }
     file.zero(recovered.position..content.len() as u64)?;
     if let Some(last) = &recovered.last {
         let frame = IoSlice::new(&content[last.clone()]);

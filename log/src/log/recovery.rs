@@ -7,7 +7,8 @@
 //! The cost does not grow with the log. Sealed segments are trusted by their footers. The last
 //! segment is entered at the last index entry below the mark; from there headers are hopped over up
 //! to the mark, the last [`TAIL_CHECK_SIZE`] bytes before the mark are checked in full, and so is
-//! everything beyond it.
+//! everything beyond it. Batches beyond the mark may be only in the page cache, so they are written
+//! again first.
 //!
 //! What is cut is wiped here if it lies close behind the end. Whatever older bytes may lie further
 //! behind count as unprepared space: [`Segment::reserve`] zeroes and syncs it before a batch comes
@@ -23,13 +24,14 @@ use self::scan::Recovery;
 use crate::compaction::progress::ProgressFile;
 use crate::config::LogConfig;
 use crate::epochs_file::EpochsFile;
-use crate::file_names::{LOG_SUFFIX, parse_file_name};
+use crate::file_names::{LOG_SUFFIX, file_name, parse_file_name};
 use crate::jobs::DELETED_EXTENSION;
 use crate::log::Log;
 use crate::log::maintenance::Maintenance;
 use crate::log::unsynced::Unsynced;
 use crate::log_error::{Corruption, LogError, LogResult};
 use crate::planted::{PlantedBug, is_planted};
+use crate::rewrite::{PATCHING_EXTENSION, finish_patch};
 use crate::segment::Segment;
 use crate::segment::seal;
 use crate::snapshots::{SNAPSHOT_SUFFIX, Snapshots};
@@ -86,6 +88,8 @@ struct Found {
     leftovers: Vec<String>,
     /// Base offsets of segments that were being deleted, ascending.
     deleted: Vec<u64>,
+    /// Base offsets of segments that were being repaired.
+    patched: Vec<u64>,
     /// Entries of any kind, segments included.
     entry_count: usize,
 }
@@ -110,6 +114,10 @@ pub(crate) fn open(
 ) -> LogResult<(Log, RecoveryReport)> {
     let mark = if is_planted(PlantedBug::TornTailBelowMark) { 0 } else { mark };
     let found = find(&*storage, dir)?;
+    for base in &found.patched {
+        let path = dir.join(file_name(*base, LOG_SUFFIX));
+        finish_patch(&*storage, &path).map_err(LogError::io(&path))?;
+    }
     if mark > 0 || !found.is_blank() {
         return recover(storage, dir, config, mark, found);
     }
@@ -144,6 +152,7 @@ fn recover(
         segments: Vec::new(),
         unsealed: Vec::new(),
         tail_faulty: None,
+        is_dir_synced: false,
     };
     recovery.drop_joined(&mut found, &progress.get().joined)?;
     recovery.remove_leftovers(&found)?;
@@ -239,6 +248,8 @@ fn find(storage: &dyn Storage, dir: &Path) -> LogResult<Found> {
             found.snapshots.push(offset);
         } else if let Some(base) = parse_file_name(name, &format!(".{DELETED_EXTENSION}")) {
             found.deleted.push(base);
+        } else if let Some(base) = parse_file_name(name, &format!(".{PATCHING_EXTENSION}")) {
+            found.patched.push(base);
         } else if name.ends_with(".tmp") {
             found.leftovers.push(entry.name);
         }

@@ -18,6 +18,9 @@ pub(super) const SECTOR_SIZE: u64 = 512;
 /// Zeros of this length stay unwritten when an eviction reads the device.
 const EVICTION_SIZE: usize = 4096;
 
+/// The page cache evicts only whole folios, which are this large at worst.
+const FOLIO_SIZE: u64 = 2 << 20;
+
 pub(super) type NodeId = u64;
 const ROOT: NodeId = 0;
 
@@ -95,6 +98,8 @@ pub(super) struct FileNode {
     pending: Vec<Write>,
     /// Sectors whose reads fail until they are overwritten.
     pub(super) unreadable: BTreeSet<u64>,
+    /// Its pages cannot be evicted, as if another process had them mapped.
+    pub(super) is_pinned: bool,
     handle_count: u32,
     /// No name can lead here again, not even after a crash.
     dead: bool,
@@ -143,8 +148,9 @@ impl FileNode {
     /// Reads see the device again, but for writes that are still on their way to it.
     pub(super) fn evict(&mut self, range: Range<u64>) {
         let size = self.current.size();
-        let range = range.start..range.end.min(size);
-        if range.is_empty() {
+        let end = if range.end >= size { size } else { range.end - range.end % FOLIO_SIZE };
+        let range = range.start.next_multiple_of(FOLIO_SIZE)..end;
+        if range.is_empty() || self.is_pinned {
             return;
         }
         let mut bytes = vec![0; (range.end - range.start) as usize];
@@ -169,6 +175,7 @@ impl FileNode {
         self.fail_sync(random);
         self.current = self.durable.clone();
         self.handle_count = 0;
+        self.is_pinned = false;
     }
 }
 

@@ -95,6 +95,7 @@ impl File for MemoryFile {
         let file = disk.file(self.node)?;
         if fault == Some(Fault::SyncError) {
             file.fail_sync(random);
+            file.is_pinned = random.below(3) == 0;
             return Err(io::Error::other("injected: sync failed"));
         }
         file.sync();

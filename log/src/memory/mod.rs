@@ -51,6 +51,7 @@ struct World {
     powered: bool,
     capacity: Option<u64>,
     read_only: bool,
+    failing: bool,
     locks: BTreeSet<PathBuf>,
     resident: bool,
     slowness: u64,
@@ -70,6 +71,7 @@ impl MemoryStorage {
             powered: true,
             capacity: None,
             read_only: false,
+            failing: false,
             locks: BTreeSet::new(),
             resident: true,
             slowness: 1,
@@ -84,6 +86,7 @@ impl MemoryStorage {
         let mut world = self.world().clone();
         world.random = Random::new(seed);
         world.plan = Plan::default();
+        world.failing = false;
         world.end_process();
         Self(Arc::new(Mutex::new(world)))
     }
@@ -148,6 +151,11 @@ impl MemoryStorage {
     /// Mounts the disk for reading only, or for writing again.
     pub fn set_read_only(&self, read_only: bool) {
         self.world().read_only = read_only;
+    }
+
+    /// While set, every sync is a [`Fault::SyncError`], also for the next process.
+    pub fn set_failing(&self, failing: bool) {
+        self.world().failing = failing;
     }
 
     /// Whether reads count as resident in memory.
@@ -309,7 +317,7 @@ impl World {
                 return Err(io::Error::other("the power went off"));
             }
         }
-        Ok(fault)
+        Ok(fault.or((self.failing && operation == Operation::Sync).then_some(Fault::SyncError)))
     }
 
     fn free_size(&self) -> u64 {

@@ -69,6 +69,8 @@ pub fn replay(
     if !storage.exists(&dir).map_err(io_error(&dir))? {
         return Ok(report);
     }
+    // A file that the last process removed must not come back after a power loss.
+    storage.sync_dir(&dir).map_err(io_error(&dir))?;
     let mut outdated = Vec::new();
     let mut marks = Vec::new();
     for paths in file_pairs(storage, &dir)? {

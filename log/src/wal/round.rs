@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use super::parity::BLOCK_SIZE;
 use crate::log_error::{LogError, LogResult};
-use crate::storage::{File, Storage, ZEROS};
+use crate::storage::{Access, File, Storage, ZEROS};
 
 /// From this size on, a frame takes less CPU time if it bypasses the page cache.
 pub(super) const MIN_DIRECT_SIZE: usize = 32 << 10;
@@ -87,8 +87,11 @@ impl WalPreparation {
             Some(file) => file.clone(),
             None => create(storage, dir, &self.path)?,
         };
+        // A lost write is reported once for each descriptor. On the shared one this sync could take
+        // the error of a round that runs meanwhile, whose batches would then be acknowledged.
+        let descriptor = storage.open_file(&self.path, Access::ReadWrite)?;
         file.zero(self.range.clone())?;
-        file.sync()?;
+        descriptor.sync()?;
         if self.file.is_none() {
             storage.sync_dir(dir)?;
         }

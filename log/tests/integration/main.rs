@@ -12,6 +12,7 @@ mod combined;
 mod compaction;
 mod corruption;
 mod crash;
+mod failed_sync;
 mod fixtures;
 mod fuzz_replay;
 mod journal;

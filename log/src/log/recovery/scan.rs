@@ -14,7 +14,8 @@ use crate::epochs_file::EpochsFile;
 use crate::file_names::{INDEX_SUFFIX, LOG_SUFFIX, file_name};
 use crate::jobs::DELETED_EXTENSION;
 use crate::log_error::{Corruption, LogError, LogResult};
-use crate::segment::{PREPARE_UNIT, Segment, SegmentExtent};
+use crate::rewrite::rewrite;
+use crate::segment::{Segment, SegmentExtent};
 use crate::start::StartFile;
 use crate::storage::{File, Storage, find_nonzero, remove_if_there};
 use crate::walk::{Frame, Walker};
@@ -41,11 +42,12 @@ pub(super) struct Recovery<'a> {
     pub(super) unsealed: Vec<Arc<Segment>>,
     /// Set where the last segment's batches end in bytes below the mark that are not readable.
     pub(super) tail_faulty: Option<Range<u64>>,
+    pub(super) is_dir_synced: bool,
 }
 
 impl Recovery<'_> {
     /// Ends what a crash interrupted: segments that are joined in the one before them are removed.
-    pub(super) fn drop_joined(&self, found: &mut Found, joined: &Range<u64>) -> LogResult<()> {
+    pub(super) fn drop_joined(&mut self, found: &mut Found, joined: &Range<u64>) -> LogResult<()> {
         let is_inside = |base: u64| joined.start < base && base < joined.end;
         let first = found.segments.iter().find(|(base, _)| *base == joined.start);
         let are_left = found.segments.iter().any(|(base, _)| is_inside(*base));
@@ -75,7 +77,7 @@ impl Recovery<'_> {
 
     /// Removes segments that lie wholly before the log's start. Returns the start as far as known.
     pub(super) fn drop_before_start(
-        &self,
+        &mut self,
         found: &mut Found,
         start_file: &StartFile,
     ) -> LogResult<u64> {
@@ -87,6 +89,7 @@ impl Recovery<'_> {
             start = start.max(next.map_or(*deleted, |(base, _)| *base));
             match start_file.raise(start) {
                 Ok(()) => {
+                    self.sync_before_removal()?;
                     for base in &found.deleted {
                         let name = file_name(*base, &format!(".{DELETED_EXTENSION}"));
                         let path = self.dir.join(name);
@@ -118,7 +121,16 @@ impl Recovery<'_> {
         Ok(())
     }
 
-    fn remove_segment(&self, base: u64) -> LogResult<()> {
+    /// The last process may not have synced the rename that makes a segment obsolete.
+    fn sync_before_removal(&mut self) -> LogResult<()> {
+        if !std::mem::replace(&mut self.is_dir_synced, true) {
+            self.storage.sync_dir(self.dir).map_err(LogError::io(self.dir))?;
+        }
+        Ok(())
+    }
+
+    fn remove_segment(&mut self, base: u64) -> LogResult<()> {
+        self.sync_before_removal()?;
         for suffix in [INDEX_SUFFIX, LOG_SUFFIX] {
             let path = self.dir.join(file_name(base, suffix));
             remove_if_there(&**self.storage, &path).map_err(LogError::io(&path))?;
@@ -149,6 +161,7 @@ impl Recovery<'_> {
                     return self.cut_segments(&found[i..]);
                 }
                 if end != base {
+                    self.rewrite_faulty(previous, base)?;
                     self.report.faulty.push(end..base);
                 }
             }
@@ -166,12 +179,23 @@ impl Recovery<'_> {
             if last.end() < self.mark && last.end() >= start {
                 let seen_end =
                     last_intact_end(last, self.mark).map_err(LogError::io(last.path()))?;
+                self.rewrite_faulty(last, seen_end)?;
                 let faulty = last.end()..seen_end;
                 self.report.faulty.push(faulty.clone());
                 self.tail_faulty = Some(faulty);
             }
         }
         Ok(())
+    }
+
+    /// Rewrites the batches that follow a corrupt header and end at `end`, if that is beyond the
+    /// mark. They will count as durable once the header is repaired.
+    fn rewrite_faulty(&self, segment: &Segment, end: u64) -> LogResult<()> {
+        if end <= self.mark {
+            return Ok(());
+        }
+        let rewritten = segment.file().and_then(|it| rewrite(&*it, segment.size()..it.size()));
+        rewritten.map_err(LogError::io(segment.path()))
     }
 
     /// Takes a sealed segment's footer for the truth, if it fits what surrounds it.
@@ -210,17 +234,10 @@ impl Recovery<'_> {
         let (mut walker, mut max_timestamp) = entered;
         let from = walker.position();
         let mut tail: VecDeque<(u64, BatchHeader)> = VecDeque::new();
-        let mut is_memory_believed = true;
+        let mut rewritten_end = 0;
         let bad = loop {
             if next_base == Some(walker.offset()) {
                 break None;
-            }
-            if is_memory_believed && !self.is_below_mark(&mut walker).map_err(io)? {
-                // A sync may have failed without anybody left to note it, and then memory holds
-                // what no later sync makes durable: from here on the device is read.
-                file.evict(walker.position() / PREPARE_UNIT * PREPARE_UNIT..file_size);
-                walker.forget();
-                is_memory_believed = false;
             }
             let header = match self.step(&mut walker, next_base).map_err(io)? {
                 Frame::Batch(header) => header,
@@ -228,6 +245,10 @@ impl Recovery<'_> {
                 Frame::Bad(corruption) => break Some(corruption),
             };
             let at = walker.position();
+            if header.end_offset() > self.mark && at + header.size() as u64 > rewritten_end {
+                rewritten_end = rewrite_batches(&*file, &mut walker, header).map_err(io)?;
+                continue;
+            }
             // Deleted records need no repair, and no peer could send them.
             if (start + 1..=self.mark).contains(&header.end_offset()) {
                 let is_far =
@@ -259,6 +280,8 @@ impl Recovery<'_> {
             // If the last batch's length is corrupt, what follows is the rest of that batch.
             if self.report.faulty.last().is_none_or(|faulty| faulty.end != end) {
                 self.wipe(segment, size..file_size, bad)?;
+                // Appends get new pages, not those of a zero-fill that may have failed.
+                file.evict(size..file_size);
             }
         } else if next_base.is_some() {
             segment.set_sealed(true);
@@ -284,15 +307,8 @@ impl Recovery<'_> {
                 return Ok((walker, entry.max_timestamp_before));
             }
             segment.index.truncate(segment.base())?;
-            file.evict(0..file_size);
         }
         Ok((Walker::new(file, 0, segment.base(), file_size), -1))
-    }
-
-    /// Whether a batch follows that a sync was reported for.
-    fn is_below_mark(&self, walker: &mut Walker<'_>) -> io::Result<bool> {
-        let frame = walker.peek()?;
-        Ok(matches!(frame, Frame::Batch(header) if header.end_offset() <= self.mark))
     }
 
     /// Looks at the next frame: beyond the mark in full, below it at what the header tells.
@@ -494,6 +510,25 @@ impl Recovery<'_> {
         }
         Ok(())
     }
+}
+
+/// Rewrites the walker's next batch and all that follow it, and returns the position of their end.
+/// The walker then reads them again.
+fn rewrite_batches(
+    file: &dyn File,
+    walker: &mut Walker<'_>,
+    first: BatchHeader,
+) -> io::Result<u64> {
+    let start = walker.position();
+    walker.advance(&first);
+    while let Frame::Batch(header) = walker.peek()? {
+        walker.advance(&header);
+    }
+    let end = walker.position();
+    rewrite(file, start..end)?;
+    walker.seek(start, first.base_offset());
+    walker.forget();
+    Ok(end)
 }
 
 /// Notes the next batch's epoch in a history whose first `known_count` entries are intact. Returns

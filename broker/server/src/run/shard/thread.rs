@@ -158,13 +158,13 @@ impl TaskTimer {
 }
 
 /// Ends the process at once. A failed write or sync, or a bug in a shard, leaves unknown what is
-/// durable; the next start finds the note and reads everything from the device.
+/// durable; the next startup logs the note, but recovers safely without it.
 fn die(storage: &Storage, reason: &str) -> ! {
     if let Err(error) = storage.data_dir.mark_suspect(reason) {
         tracing::error!(
             %error,
-            "cannot record the failure in the data directory; reboot the machine before restarting \
-             the broker, so that it does not read unsynced data from the page cache"
+            "cannot record the failure in the data directory; exiting; check the disk before you \
+             restart the broker"
         );
     }
     end(reason)
