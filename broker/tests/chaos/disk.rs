@@ -71,6 +71,15 @@ impl Disk {
         run(Command::new("python3").args(["-c", SHUTDOWN]).arg(self.path()));
     }
 
+    /// Has the device reject every write until the result is dropped. A loop device cannot write to
+    /// an immutable image, if that lies on ext4.
+    pub(crate) fn fail_writes(&self) -> Failing {
+        // A failed commit of its own journal would stop the file system for good.
+        run(Command::new("sync").arg("-f").arg(self.path()));
+        run(Command::new("chattr").arg("+i").arg(self.image()));
+        Failing(self.image())
+    }
+
     /// Brings the power back, after everybody who used the file system has ended.
     pub(crate) fn restore(&self) {
         assert!(self.unmount(), "{} stays busy", self.path().display());
@@ -86,6 +95,15 @@ impl Drop for Disk {
         if is_mounted(&self.path()) && !self.unmount() {
             println!("{} could not be unmounted", self.path().display());
         }
+    }
+}
+
+/// The image of a device that rejects writes.
+pub(crate) struct Failing(PathBuf);
+
+impl Drop for Failing {
+    fn drop(&mut self) {
+        run(Command::new("chattr").arg("-i").arg(&self.0));
     }
 }
 

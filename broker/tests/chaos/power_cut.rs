@@ -7,9 +7,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use synod_broker::demo::clients::Load;
+use synod_client::cluster::TopicPartition;
+use synod_client::consumer::{Consumer, ConsumerConfig, Start};
 use synod_client::history::Guarantee;
-use synod_client::producer::ProducerConfig;
-use tokio::time::{Instant, sleep};
+use synod_client::producer::{Producer, ProducerConfig, ProducerRecord};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::chaos::cluster::{TestCluster, WAIT_TIMEOUT};
 use crate::chaos::disk::Disk;
@@ -104,4 +106,46 @@ async fn power_cut_of_three_brokers() {
 #[ignore = "root: needs loop devices, mkfs.ext4 and python3"]
 async fn power_cut_of_three_brokers_with_overlapping_syncs() {
     run(3, true).await;
+}
+
+/// The broker exits because a sync fails, and restarts with the page cache kept.
+async fn fail_a_sync_before_the_cut(args: &[&str]) {
+    // By then the log zero-fills whole chunks, which the page cache keeps in large folios.
+    const FAILED: u8 = 60;
+    let disk = Disk::new();
+    let mut cluster = TestCluster::start_in(&disk.path(), 1, args).await;
+    cluster.create(&[("t", 1)], 1).await;
+    let client = cluster.admin().await.cluster().clone();
+    let config = ProducerConfig::default().delivery_timeout(WAIT_TIMEOUT);
+    let producer = Producer::new(client.clone(), config).expect("a producer");
+    let value = |number: u8| vec![number; 12_000];
+    let write = |number| producer.write(ProducerRecord::new("t").value(value(number)));
+    for number in 0..FAILED {
+        write(number).await.expect("acknowledged");
+    }
+    let failing = disk.fail_writes();
+    let (retried, ()) = tokio::join!(write(FAILED), async {
+        until("the broker exits (is TMPDIR on ext4?)", || !cluster.is_running(1)).await;
+        drop(failing);
+        assert!(!cluster.data_dir(1).join("suspect").exists(), "the disk took no marker");
+        cluster.restart(1);
+    });
+    retried.expect("the retry is acknowledged");
+    disk.cut();
+    cluster.kill_all();
+    disk.restore();
+    cluster.restart(1);
+    let mut consumer = Consumer::new(client, ConsumerConfig::default()).expect("a consumer");
+    consumer.assign([(TopicPartition::new("t", 0), Start::Beginning)]).await.expect("assigned");
+    for number in 0..=FAILED {
+        let record = timeout(WAIT_TIMEOUT, consumer.next()).await.expect("in time").expect("read");
+        assert!(record.value.as_deref() == Some(&value(number)), "record {number} differs");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "root: needs loop devices, mkfs.ext4, chattr and python3"]
+async fn a_retry_after_a_failed_sync_survives_a_power_cut() {
+    fail_a_sync_before_the_cut(&["--set=storage.wal_size=0"]).await;
+    fail_a_sync_before_the_cut(&[]).await;
 }
