@@ -109,11 +109,9 @@ struct Place<'a>(&'a AtomicUsize);
 
 impl Place<'_> {
     fn take(count: &AtomicUsize, limit: usize) -> Option<Place<'_>> {
-        let place = (count.fetch_add(1, Ordering::Relaxed) < limit).then_some(Place(count));
-        if place.is_none() {
-            count.fetch_sub(1, Ordering::Relaxed);
-        }
-        place
+        let increment = |taken| (taken < limit).then_some(taken + 1);
+        count.fetch_update(Ordering::Relaxed, Ordering::Relaxed, increment).ok()?;
+        Some(Place(count))
     }
 }
 
@@ -290,6 +288,7 @@ mod tests {
         let first = Place::take(&count, 2).expect("free");
         let _second = Place::take(&count, 2).expect("free");
         assert!(Place::take(&count, 2).is_none());
+        assert_eq!(count.load(Ordering::Relaxed), 2, "a rejection frees no place");
         drop(first);
         assert!(Place::take(&count, 2).is_some());
     }
