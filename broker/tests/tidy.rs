@@ -211,6 +211,7 @@ const MODULES: [(&str, &[&str]); 4] = [
         &[
             "batch config error fields file_names identity index_block key mmap mutex planted sync",
             "log_error pieces random storage transactions",
+            "idle_files",
             "descriptors epochs index journal memory producers rewrite start walk",
             "snapshots",
             "data_dir epochs_file os segment",

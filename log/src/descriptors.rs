@@ -5,12 +5,14 @@
 //!
 //! | descriptors | for |
 //! |---|---|
-//! | the first half | everybody |
+//! | the first quarter | every use, including files that are only read |
+//! | the second quarter | connections, and files that are written to |
 //! | the third quarter | files that are written to |
 //! | the seventh eighth | those for which there is none left, each until its next sync |
 //! | the last eighth | some connections, and what is open for a moment only |
 //!
 //! So neither connections nor files can take all, and a sync of a directory always finds one.
+//! Files that are only read are closed soon, so they do not count against connections.
 
 use std::io;
 use std::os::fd::{AsFd, AsRawFd as _};
@@ -18,6 +20,7 @@ use std::sync::Once;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
+use crate::idle_files;
 use crate::storage::Stay;
 
 /// How many descriptors this process may have at once.
@@ -41,14 +44,15 @@ pub fn raise_limit() -> io::Result<u64> {
 /// Whether a connection may stay that has this descriptor, beside `count` others.
 pub fn may_keep_connection(descriptor: impl AsFd, count: usize) -> bool {
     let limit = limit();
-    (count as u64) < limit / 8 || number(descriptor) < limit / 2
+    (count as u64) < limit / 8 || number(descriptor) < limit / 2 + idle_files::read_count()
 }
 
 /// Whether a file may stay open that has this descriptor.
 pub(crate) fn may_keep_file(descriptor: impl AsFd, stay: Stay) -> bool {
     let limit = limit();
     let end = match stay {
-        Stay::ForReads => limit / 2,
+        Stay::ForReads => limit / 4,
+        Stay::BetweenWrites => limit / 2,
         Stay::ForWrites => limit / 4 * 3,
         Stay::ForSync => limit / 8 * 7,
     };

@@ -12,6 +12,7 @@ use bytes::Bytes;
 
 use crate::error::is_resource_exhausted;
 use crate::file_names::{INDEX_SUFFIX, file_name, join};
+use crate::idle_files::CachedFile;
 use crate::index_block::{
     BLOCK_ENTRY_COUNT, BLOCK_SIZE, FOOTER_SIZE, Footer, IndexEntry, decode_block, encode_block,
     first_entry,
@@ -32,7 +33,8 @@ pub(crate) struct Index {
 struct Inner {
     /// Entries that are read from the file: whole blocks, and the last block once sealed.
     stored_count: u32,
-    file: Option<Arc<dyn File>>,
+    cached: CachedFile,
+    pinned: Option<Arc<dyn File>>,
     /// The entries behind the stored ones.
     tail: Vec<IndexEntry>,
     /// Position of the newest entry, 0 if there is none.
@@ -49,7 +51,15 @@ impl Inner {
 
     /// Has the file stay open if there are descriptors to spare.
     fn keep(&mut self, file: &Arc<dyn File>) {
-        self.file = file.keep(Stay::ForReads).then(|| file.clone());
+        self.cached = CachedFile::new(file.clone(), Stay::ForReads);
+    }
+
+    fn file(&self) -> Option<Arc<dyn File>> {
+        self.pinned.clone().or_else(|| self.cached.get())
+    }
+
+    fn close(&mut self) {
+        (self.pinned, self.cached) = (None, CachedFile::default());
     }
 }
 
@@ -128,27 +138,29 @@ impl Index {
     fn stored_file(&self) -> Option<(Arc<dyn File>, u32)> {
         {
             let inner = self.read();
-            if let Some(file) = &inner.file {
-                return Some((file.clone(), inner.stored_count));
+            if let Some(file) = inner.file() {
+                return Some((file, inner.stored_count));
             }
         }
         let mut inner = self.write();
-        if inner.file.is_none() {
-            match self.storage.open_file(&self.path, Access::ReadWrite) {
-                Ok(file) => {
-                    inner.keep(&file);
-                    return Some((file, inner.stored_count));
-                }
-                Err(error) => {
-                    tracing::warn!(
-                        path = %self.path.display(), %error,
-                        "cannot open a segment's index; continuing without it"
-                    );
-                    inner.corrupted |= !is_resource_exhausted(&error);
-                }
+        match self.open(&inner) {
+            Ok(file) => {
+                inner.keep(&file);
+                Some((file, inner.stored_count))
+            }
+            Err(error) => {
+                tracing::warn!(
+                    path = %self.path.display(), %error,
+                    "cannot open a segment's index; continuing without it"
+                );
+                inner.corrupted |= !is_resource_exhausted(&error);
+                None
             }
         }
-        inner.file.clone().map(|file| (file, inner.stored_count))
+    }
+
+    fn open(&self, inner: &Inner) -> io::Result<Arc<dyn File>> {
+        inner.file().map_or_else(|| self.storage.open_file(&self.path, Access::ReadWrite), Ok)
     }
 
     fn last_block_where(
@@ -195,7 +207,7 @@ impl Index {
     pub(crate) fn store(&self, partial: bool) -> io::Result<()> {
         let (stored_count, tail, file) = {
             let inner = self.read();
-            (inner.stored_count, inner.tail.clone(), inner.file.clone())
+            (inner.stored_count, inner.tail.clone(), inner.file())
         };
         let first = stored_count / BLOCK_ENTRY_COUNT;
         if self.is_corrupt() || (tail.is_empty() && !partial) {
@@ -255,7 +267,7 @@ impl Index {
         let newer: Vec<_> = inner.tail.iter().filter(|e| e.position > kept_from).copied().collect();
         inner.tail = entries[whole..].iter().copied().chain(newer).collect();
         inner.stored_count = whole as u32;
-        inner.file = None;
+        inner.close();
         inner.corrupted = false;
         inner.last_position = inner
             .tail
@@ -270,8 +282,8 @@ impl Index {
     /// Has lookups keep to the file that there is, though another may take over its name.
     pub(crate) fn pin(&self) -> io::Result<()> {
         let mut inner = self.write();
-        if inner.file.is_none() && inner.stored_count > 0 {
-            inner.file = Some(self.storage.open_file(&self.path, Access::ReadWrite)?);
+        if inner.stored_count > 0 {
+            inner.pinned = Some(self.open(&inner)?);
         }
         Ok(())
     }
@@ -342,10 +354,9 @@ impl Index {
         assert!(last.as_ref().is_none_or(intact), "what a crash may have lost has no entry");
         *self.write() = Inner {
             stored_count: count.saturating_sub(1) * BLOCK_ENTRY_COUNT,
-            file: None,
             tail: kept,
             last_position: last.map_or(0, |e| u64::from(e.position)),
-            corrupted: false,
+            ..Inner::default()
         };
         Ok(last)
     }
@@ -366,7 +377,7 @@ impl Index {
         inner.tail.retain(|e| self.base + u64::from(e.offset_delta) < end);
         inner.corrupted |= inner.stored_count > 0;
         inner.stored_count = 0;
-        inner.file = None;
+        inner.close();
         inner.last_position = inner.tail.last().map_or(0, |e| u64::from(e.position));
         drop(inner);
         match self.storage.remove_file(&self.path) {

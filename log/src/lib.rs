@@ -36,6 +36,7 @@ pub mod error;
 mod fields;
 mod file_names;
 pub mod identity;
+mod idle_files;
 mod index;
 mod index_block;
 pub mod jobs;

@@ -18,6 +18,7 @@ use smallvec::SmallVec;
 use crate::batch::{Batch, HEADER_SIZE};
 use crate::error::is_resource_exhausted;
 use crate::file_names::{LOG_SUFFIX, file_name, join};
+use crate::idle_files::CachedFile;
 use crate::index::Index;
 use crate::log_error::LogResult;
 use crate::mutex::lock;
@@ -88,10 +89,12 @@ pub(crate) struct Segment {
 /// A segment's file, opened when first needed: an idle partition holds no descriptor.
 #[derive(Debug, Default)]
 struct OpenFile {
-    /// The file that stays open for whoever comes next.
+    /// The file, if it must stay open: it is being written to, or pinned.
     kept: Option<Arc<BufferedFile>>,
     /// It does so until all that was written is synced.
     until_synced: bool,
+    /// Otherwise it stays open until it is idle.
+    cached: CachedFile,
     /// The one that is in use. There is never a second: it would not know what this one has
     /// written.
     used: Option<Weak<BufferedFile>>,
@@ -246,11 +249,13 @@ impl Segment {
                 file
             }
         };
-        if open.kept.is_none() {
-            let writes = access == Access::ReadWrite;
-            let stays = file.keep(if writes { Stay::ForWrites } else { Stay::ForReads });
-            open.until_synced = !stays && writes && file.keep(Stay::ForSync);
+        if open.kept.is_none() && access == Access::ReadWrite {
+            let stays = file.keep(Stay::ForWrites);
+            open.until_synced = !stays && file.keep(Stay::ForSync);
             open.kept = (stays || open.until_synced).then(|| file.clone());
+            open.cached = CachedFile::default();
+        } else if open.kept.is_none() && open.cached.get().is_none() {
+            open.cached = CachedFile::new(file.clone(), Stay::ForReads);
         }
         Ok(Opened { file, stays: open.kept.is_some() })
     }
@@ -285,12 +290,16 @@ impl Segment {
     pub(crate) fn close(&self) {
         let synced_size = self.synced_size().max(self.found_size());
         assert!(self.size() <= synced_size, "nobody hears of a failure once a file is closed");
-        lock(&self.file).kept = None;
+        let mut open = lock(&self.file);
+        (open.kept, open.cached) = (None, CachedFile::default());
     }
 
-    /// The same if its descriptor is one of those that others may wait for.
-    pub(crate) fn close_if_scarce(&self) {
-        lock(&self.file).kept.take_if(|file| !file.keep(Stay::ForReads));
+    /// The same once it is idle, or now if descriptors are scarce.
+    pub(crate) fn close_when_idle(&self) {
+        let mut open = lock(&self.file);
+        if let Some(file) = open.kept.take() {
+            open.cached = CachedFile::new(file, Stay::BetweenWrites);
+        }
     }
 
     /// Whether the file is open only until all that was written is synced.
@@ -347,6 +356,9 @@ impl Segment {
     /// what is written takes it along. Run by a background job.
     pub(crate) fn prepare(&self, target: u64) -> io::Result<()> {
         assert!(target.is_multiple_of(PREPARE_UNIT), "space is prepared in whole units");
+        if self.is_sealed() {
+            return Ok(());
+        }
         let opened = self.open(Access::ReadWrite)?;
         loop {
             let chunk = {

@@ -45,6 +45,8 @@ pub enum Access {
 pub enum Stay {
     /// As long as it may be read.
     ForReads,
+    /// While all of it is synced, and more writes are likely.
+    BetweenWrites,
     /// As long as it may be written to.
     ForWrites,
     /// Until what was written is synced.
@@ -169,6 +171,11 @@ pub trait File: fmt::Debug + Send + Sync {
     /// closed soon; reads of it are copies.
     fn keep(&self, stay: Stay) -> bool {
         let _ = stay;
+        true
+    }
+
+    /// Whether it takes one of the process's file descriptors, unlike a simulated file.
+    fn has_descriptor(&self) -> bool {
         true
     }
 

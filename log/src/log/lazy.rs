@@ -44,8 +44,11 @@ impl LazyLog {
         LazyLog { log: OnceLock::new(), unloaded: Some(Box::new(unloaded)) }
     }
 
-    /// Frees the log's memory if nothing was ever written to it.
+    /// Frees the log's memory if nothing was ever written to it, and lets its file close.
     pub fn unload(&mut self) {
+        if let Some(log) = self.log.get() {
+            log.close_file_when_idle();
+        }
         if self.log.get().is_some_and(|log| log.is_blank && log.end() == 0 && !log.poisoned)
             && let Some(log) = self.log.take()
         {

@@ -314,9 +314,7 @@ impl Log {
         self.maintenance.short = false;
         self.maintenance.sync_waits = false;
         self.maintenance.snapshot_since_tick = false;
-        if self.segment_synced_end == self.end() {
-            self.active.close_if_scarce();
-        }
+        self.close_file_when_idle();
         self.maintenance.now_ms = now_ms;
         let base = self.active.base();
         if self.active.size() == 0 {

@@ -125,6 +125,13 @@ impl Log {
         }
     }
 
+    /// Lets the active segment's file close, unless a sync has yet to report on a write to it.
+    pub(crate) fn close_file_when_idle(&self) {
+        if self.segment_synced_end == self.end() && self.staged.is_none() {
+            self.active.close_when_idle();
+        }
+    }
+
     /// Takes in what a sync did. Returns the durable end.
     ///
     /// # Errors

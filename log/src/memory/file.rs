@@ -62,6 +62,10 @@ impl Drop for MemoryFile {
 }
 
 impl File for MemoryFile {
+    fn has_descriptor(&self) -> bool {
+        false
+    }
+
     fn overwrites_in_place(&self) -> bool {
         true
     }

@@ -86,6 +86,10 @@ impl File for BufferedFile {
         self.file.keep(stay)
     }
 
+    fn has_descriptor(&self) -> bool {
+        self.file.has_descriptor()
+    }
+
     fn overwrites_in_place(&self) -> bool {
         *self.overwrites_in_place.get_or_init(|| self.file.overwrites_in_place())
     }
