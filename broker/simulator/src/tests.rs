@@ -223,20 +223,6 @@ fn a_restart_after_failed_syncs_on_all_brokers_loses_nothing() {
 
 #[test]
 #[ignore = "slow"]
-fn planted_bugs_of_syncs_are_found() {
-    let runs = (0..1_000).map(|seed| Run::new(seed, Scale::Small));
-    let runs = runs.filter(|run| run.options().faults.contains(&FaultKind::SyncError));
-    for name in ["page-cache-trusted", "directory-not-synced", "sync-retried"] {
-        let bug = Bug::by_name(name);
-        let fails = |run: &Run| Run { bug, ..run.clone() }.execute().violation.is_some();
-        let run = runs.clone().find(fails).unwrap_or_else(|| panic!("{name} is not found"));
-        println!("seed {} finds {name}", run.seed);
-        holds(&run);
-    }
-}
-
-#[test]
-#[ignore = "slow"]
 fn three_brokers_become_forty_and_heal() {
     super::operator::grow(1, 40).unwrap_or_else(|violation| panic!("{violation}"));
 }
@@ -256,6 +242,9 @@ const FIRST_SEEDS: &[(&str, u64)] = &[
     ("orphan-directory-deleted", 12),
     ("round-assigned-twice", 1),
     ("wal-reused-early", 24),
+    ("page-cache-trusted", 12),
+    ("directory-not-synced", 1),
+    ("sync-retried", 21),
     ("buffer-not-synced", 2),
     ("deleted-by-leader-alone", 97),
     ("answered-before-decided", 16),
