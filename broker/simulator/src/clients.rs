@@ -154,6 +154,12 @@ impl Clients {
         self.producers.iter().all(|producer| producer.open.is_empty())
     }
 
+    /// How far each consumer has read.
+    #[cfg(test)]
+    pub(crate) fn positions(&self) -> Vec<u64> {
+        self.consumers.iter().map(|consumer| consumer.position).collect()
+    }
+
     /// The batches that are neither acked nor given up, for the report of a failed run.
     pub(crate) fn open_batches(&self) -> String {
         let open = self.producers.iter().flat_map(|producer| &producer.open);

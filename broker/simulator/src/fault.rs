@@ -73,6 +73,8 @@ pub(crate) enum Fault {
     Slow { broker: usize, factor: u64, lasts: Micros },
     /// The device takes that many times as long.
     SlowDisk { broker: usize, factor: u64, lasts: Micros },
+    /// No sync and no background work ends.
+    HungDisk { broker: usize, lasts: Micros },
     /// The next sync, write or read fails.
     Storage { broker: usize, fault: StorageFault },
     /// Every sync on these machines fails. Their processes restart with the page cache kept.
@@ -148,6 +150,7 @@ pub(crate) fn plan(seed: u64, options: &Options) -> Vec<Planned> {
     }
     planned.extend(older_copy(seed, options));
     planned.extend(failing_disk(seed, options).into_iter().flatten());
+    planned.extend(hung_disk(seed, options));
     planned
 }
 
@@ -172,6 +175,14 @@ fn older_copy(seed: u64, options: &Options) -> Option<Planned> {
     let lasts = random.range(800 * MS, 2 * SECOND);
     let fault = Fault::OlderCopy { broker: random.index(options.broker_count), lasts };
     random.chance(30).then_some(Planned { at, fault })
+}
+
+/// A disk that hangs, in some runs. It begins early, because brokers take seconds to react.
+fn hung_disk(seed: u64, options: &Options) -> Option<Planned> {
+    let mut random = Random::of(seed, 41);
+    let (at, lasts) = (random.range(SECOND, options.horizon / 2), random.range(SECOND, 4 * SECOND));
+    let fault = Fault::HungDisk { broker: random.index(options.broker_count), lasts };
+    random.chance(15).then_some(Planned { at, fault })
 }
 
 fn draw(kind: FaultKind, options: &Options, random: &mut Random) -> Fault {

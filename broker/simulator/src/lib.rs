@@ -55,6 +55,8 @@ mod network;
 mod observe;
 mod operator;
 mod options;
+#[cfg(test)]
+mod partial_outage;
 mod process;
 mod queues;
 mod request;

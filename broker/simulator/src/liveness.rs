@@ -68,6 +68,7 @@ impl World {
             let machine = &mut self.machines[broker];
             machine.paused_until = machine.paused_until.min(self.now);
             machine.busy_until = machine.busy_until.min(self.now);
+            machine.hung_until = 0;
             machine.slow = (1, 0);
             machine.slow_disk = (1, 0);
             machine.storage.set_capacity(None);

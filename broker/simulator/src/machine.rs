@@ -72,6 +72,8 @@ pub(crate) struct Machine {
     pub(crate) inbox: VecDeque<Input>,
     pub(crate) paused_until: Micros,
     pub(crate) busy_until: Micros,
+    /// Until then its disk completes nothing.
+    pub(crate) hung_until: Micros,
     /// A wake-up is on the agenda.
     pub(crate) will_wake: bool,
     /// How many times as long as usual everything takes, and until when.
@@ -107,6 +109,7 @@ impl Machine {
             inbox: VecDeque::new(),
             paused_until: 0,
             busy_until: 0,
+            hung_until: 0,
             will_wake: false,
             slow: (1, 0),
             slow_disk: (1, 0),

@@ -41,6 +41,9 @@ const SCRUB_TICKS: u64 = 4;
 /// The size that a disk reports. It is either empty or full.
 const DISK_SIZE: u64 = 1 << 40;
 
+/// The shortest `storage.stall_timeout`, so that short runs see a failover.
+const STALL_TIMEOUT_MS: u64 = 1_000;
+
 /// What happens to a process.
 #[derive(Debug)]
 pub(crate) enum Input {
@@ -169,6 +172,8 @@ pub(crate) struct Process {
     next_job: u64,
     /// In a lean run: an [`Input::More`] is on the agenda.
     pub(crate) is_turn_due: bool,
+    /// Since when a job has waited for a hung disk.
+    pub(crate) blocked_since_ms: Option<u64>,
     tick_count: u64,
     pub(crate) scrubs_rarely: bool,
     /// When other brokers were heard from, in milliseconds.
@@ -204,6 +209,7 @@ impl Process {
             jobs: BTreeMap::new(),
             next_job: 0,
             is_turn_due: false,
+            blocked_since_ms: None,
             tick_count: 0,
             scrubs_rarely: false,
             contacts: BTreeMap::new(),
@@ -316,6 +322,7 @@ impl Process {
             free_size,
             total_size: DISK_SIZE,
             is_full: free_size < REOPEN_FREE_SIZE,
+            is_stalled: self.blocked_since_ms.is_some_and(|it| now.mono_ms > it + STALL_TIMEOUT_MS),
             ..BrokerStatus::default()
         });
     }

@@ -70,6 +70,7 @@ impl World {
             Fault::SlowDisk { broker, factor, lasts } => {
                 self.machines[broker].slow_disk = (factor, now + lasts);
             }
+            Fault::HungDisk { broker, lasts } => self.machines[broker].hung_until = now + lasts,
             Fault::Storage { broker, fault } => self.fail_once(broker, fault),
             Fault::FailingDisk { brokers, lasts } => {
                 self.set_failing(&brokers, true);

@@ -263,6 +263,14 @@ impl World {
             }
             return Ok(());
         }
+        if let (Input::Job(_) | Input::Journal, Some(process)) = (&input, &mut machine.process) {
+            if machine.hung_until > self.now {
+                process.blocked_since_ms.get_or_insert(self.now / MS);
+                self.agenda.add(self.now + TICK, Event::Input { broker, pid, input });
+                return Ok(());
+            }
+            process.blocked_since_ms = None;
+        }
         let ready_at = machine.paused_until.max(machine.busy_until);
         if ready_at > self.now || !machine.inbox.is_empty() {
             machine.inbox.push_back(input);
