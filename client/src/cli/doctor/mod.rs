@@ -90,6 +90,11 @@ pub(super) async fn run(args: &DoctorArgs) -> Result<(), Failure> {
             Err(other) => return Err(other),
         }
     }
+    if let Some(port) = args.http_port.filter(|_| reached.is_empty()) {
+        for (host, _) in config.brokers.iter().filter_map(|it| it.rsplit_once(':')) {
+            findings.extend(probe::cause(&http, host.into(), &format!("{host}:{port}")).await);
+        }
+    }
     let problems = findings.iter().filter(|found| found.status == Status::Problem).count();
     let diagnosis = Diagnosis { healthy: problems == 0, findings };
     args.admin.show(&diagnosis, print_diagnosis)?;
@@ -170,8 +175,13 @@ async fn examine(
             format!("{count} fully replicated"),
         ));
     }
+    let gone: Vec<_> = registered.iter().filter(|it| survey.is_gone(it.id)).collect();
     findings.extend(survey.warnings.into_iter().map(|it| finding_of(it, Status::Warning)));
     put_causes_first(problems, findings);
+    let gone = gone.into_iter().filter_map(|it| {
+        Some(probe::cause(http, format!("broker {}", it.id), it.http.as_deref()?))
+    });
+    findings.splice(0..0, join_all(gone).await.into_iter().flatten());
 }
 
 /// Puts what is wrong on top, once for each cause.
@@ -180,8 +190,9 @@ fn put_causes_first(problems: Vec<Problem>, findings: &mut Vec<Finding>) {
     let causes = problems.into_iter().filter(|problem| problem.check != "address");
     let causes: Vec<Finding> = causes.map(|it| finding_of(it, Status::Problem)).collect();
     if !causes.is_empty() {
-        // Brokers that are not ready say the same again.
-        let repeats = findings.iter_mut().filter(|it| it.detail.starts_with("impaired: "));
+        // Brokers that are not ready say the same again, but only they know of a stalled disk.
+        let is_repeat = |it: &str| it.starts_with("impaired: ") && !it.contains("disk is stalled");
+        let repeats = findings.iter_mut().filter(|it| is_repeat(&it.detail));
         for finding in repeats {
             (finding.status, finding.detail) = (Status::Warning, "not ready, see above".into());
         }

@@ -150,6 +150,13 @@ pub(super) async fn examine(
     examined
 }
 
+/// Why a broker serves no clients, if its HTTP port still responds.
+pub(super) async fn cause(http: &Http, subject: String, address: &str) -> Option<Finding> {
+    let page = http.get(address, "/readyz").await.ok()?;
+    let detail = page.body.trim().strip_prefix("impaired: ")?.to_owned();
+    Some(Finding { check: "state", subject, status: Status::Problem, detail })
+}
+
 /// Whether who answers is the broker that should.
 async fn identify(reached: &Reached, id: i32, cluster_id: Option<&str>) -> Result<(), String> {
     if let (Some(other), Some(ours)) = (reached.cluster_id.as_deref(), cluster_id)
