@@ -9,7 +9,7 @@ use crate::support::broker::Broker;
 use crate::support::cli;
 
 /// The details of the findings of one check.
-fn findings<'a>(diagnosis: &'a Value, check: &str) -> Vec<&'a str> {
+pub(super) fn findings<'a>(diagnosis: &'a Value, check: &str) -> Vec<&'a str> {
     let all = diagnosis["findings"].as_array().expect("a list").iter();
     all.filter(|it| it["check"] == check).filter_map(|it| it["detail"].as_str()).collect()
 }
@@ -58,6 +58,21 @@ async fn cluster_survives_the_next_loss_once_it_is_healthy_after_a_replace() {
     cluster.run("cluster health --wait=60");
     cluster.kill(1);
     cluster.until("the other two decide", |it| it.attempt("topic create t --replicas 1").0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
+async fn cluster_survives_the_next_loss_once_the_isr_is_full_after_a_replace() {
+    let mut cluster = TestCluster::start(3).await;
+    cluster.create_on("t", &[1, 2, 3]).await;
+    cluster.run("cluster health --wait=60");
+    cluster.lose_disk(2);
+    cluster.wait_lost("2");
+    cluster.run("cluster replace 2");
+    cluster.restart(2);
+    cluster.wait_whole(cluster.admin().await.cluster(), "t").await;
+    cluster.kill(1);
+    cluster.until("the other two decide", |it| it.attempt("topic create u --replicas 1").0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

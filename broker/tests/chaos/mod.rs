@@ -30,6 +30,7 @@ mod probe;
 mod schedules;
 mod scrape;
 mod soak;
+mod stalled_disk;
 mod suite;
 mod tamper;
 mod window;

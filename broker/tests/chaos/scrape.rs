@@ -28,6 +28,11 @@ pub(crate) fn readiness(address: &str) -> String {
     get(address, "/readyz")
 }
 
+/// The response of `/healthz`.
+pub(crate) fn liveness(address: &str) -> String {
+    get(address, "/healthz")
+}
+
 /// The sum of all samples of a family whose labels contain `label`.
 pub(crate) fn metric(cluster: &TestCluster, node: u32, family: &str, label: &str) -> u64 {
     let text = get(cluster.http(node).expect("a broker that is ready"), "/metrics");
