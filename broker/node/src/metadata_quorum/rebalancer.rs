@@ -27,7 +27,7 @@ const SURVEY_TICKS: u64 = 30;
 const SKEW_TICKS: u64 = 12_000;
 
 /// Time for which a disk is full before its broker loses its leaderships: 1 s. Disks that fill
-/// together have all reported it by then.
+/// or get space together have all reported it by then.
 const FULL_TICKS: u64 = 20;
 
 /// Time between two checks of the free disk space: 5 s.
@@ -47,7 +47,8 @@ pub(super) struct Rebalancer {
     giving: BTreeSet<BrokerId>,
     survey: Arc<Survey>,
     lost_since: BTreeMap<BrokerId, u64>,
-    full_since: BTreeMap<BrokerId, u64>,
+    /// The brokers whose disks are full, and the tick at which that last changed.
+    full: (BTreeSet<BrokerId>, u64),
     /// Since when all brokers know a newer version than the cluster has.
     upgraded_since: Option<u64>,
     /// Moves that have not begun.
@@ -223,7 +224,7 @@ impl Rebalancer {
         }
     }
 
-    /// The brokers that have been full for [`FULL_TICKS`].
+    /// The full brokers, if they have been the same for [`FULL_TICKS`].
     fn note_full(
         &mut self,
         tick: u64,
@@ -231,9 +232,11 @@ impl Rebalancer {
         connectivity: &Connectivity,
     ) -> BTreeSet<BrokerId> {
         let full = image.brokers().map(|it| it.id).filter(|id| connectivity.is_full(*id));
-        self.full_since = full.map(|id| (id, *self.full_since.get(&id).unwrap_or(&tick))).collect();
-        let lasting = self.full_since.iter().filter(|(_, since)| tick - **since >= FULL_TICKS);
-        lasting.map(|(id, _)| *id).collect()
+        let full: BTreeSet<BrokerId> = full.collect();
+        if full != self.full.0 {
+            self.full = (full.clone(), tick);
+        }
+        if tick - self.full.1 >= FULL_TICKS { full } else { BTreeSet::new() }
     }
 
     fn upgrade(
