@@ -87,7 +87,15 @@ pub(super) fn recover(files: Vec<Content>) -> Result<(Pieces, Vec<Content>), Wal
         Scan { file, seal: header.seal, next, at: FRAMES_START as usize, found: &mut found }
             .run(header)?;
     }
-    let Found { mut pieces, floor, gone } = found;
+    let Found { mut pieces, floor, gone, corrupt } = found;
+    // A frame below the floor may have been partly erased.
+    for (sequence, path, entries) in corrupt.into_iter().filter(|it| it.0 >= floor) {
+        tracing::error!(
+            path = %path.display(), sequence, entries,
+            "a frame of the shared WAL is corrupt; its records are lost on this broker unless \
+             they were synced to their segments; check the disk"
+        );
+    }
     if let Some((_, error)) = gone.into_iter().find(|(sequence, _)| *sequence >= floor) {
         return Err(error);
     }
@@ -106,6 +114,8 @@ struct Found {
     floor: u64,
     /// Corrupt frames of which nothing tells what they held.
     gone: Vec<(u64, WalError)>,
+    /// The other corrupt frames, with their files and their numbers of entries.
+    corrupt: Vec<(u64, PathBuf, usize)>,
 }
 
 struct Scan<'a> {
@@ -208,11 +218,7 @@ impl Scan<'_> {
                 continue;
             };
             self.found.floor = self.found.floor.max(summary.floor);
-            tracing::error!(
-                path = %self.file.path.display(), sequence, entries = summary.lines.len(),
-                "a frame of the shared WAL is corrupt; its records are lost on this broker unless \
-                 they were synced to their segments; check the disk"
-            );
+            self.found.corrupt.push((sequence, self.file.path.clone(), summary.lines.len()));
             for line in &summary.lines {
                 self.note(sequence, *line, None);
             }

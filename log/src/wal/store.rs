@@ -2,6 +2,7 @@
 //! again.
 
 mod encoding;
+mod erasing;
 mod freeing;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -59,6 +60,10 @@ enum Item {
 struct Slot {
     file: Option<Arc<dyn File>>,
     prepared_end: u64,
+    /// Where the batches end that were written since the last [`Wal::erase`].
+    batches_end: u64,
+    /// The frames before this position are still to be zeroed.
+    erase_end: u64,
     generation: u64,
     /// Number of its first frame.
     first: u64,
@@ -260,6 +265,7 @@ impl Wal {
     /// is corrupted or overwritten there afterwards is no loss. One also follows a last frame that
     /// has a single copy after a tick, to show that it was synced.
     pub fn poll_round(&mut self) -> Option<WalRound> {
+        self.turn_to_erase();
         let last_filled = self.last_filled.max(1);
         let is_news = |floor: u64| self.floor >= floor && self.told_floor < floor;
         let slot = &self.slots[self.current];
@@ -395,6 +401,7 @@ impl Wal {
         let is_free = other.needed.is_empty() && self.told_floor >= self.slots[self.current].first;
         (is_free || is_planted(PlantedBug::WalReusedEarly))
             && other.prepared_end >= FRAMES_START + need
+            && self.preparing != Some(1 - self.current)
     }
 
     fn turn(&mut self) {
@@ -454,14 +461,15 @@ impl Wal {
         }
         let step = PREPARE_STEP.min(self.file_size);
         let left = self.slots[self.current].prepared_end.saturating_sub(self.place.position);
-        let is_half_full = self.place.position >= self.file_size / 2;
+        let turns_soon =
+            self.place.position >= self.file_size / 2 || self.needs_erasing(self.current);
         let lacks = |slot: usize| self.slots[slot].prepared_end < self.file_size;
         let at = if lacks(self.current) && left < self.invalidation_reserve() + step / 2 {
             self.current
-        } else if is_half_full && self.slots[1 - self.current].prepared_end == 0 {
+        } else if turns_soon && self.slots[1 - self.current].prepared_end == 0 {
             1 - self.current
         } else {
-            return None;
+            return self.poll_erasure();
         };
         let slot = &self.slots[at];
         let end = (slot.prepared_end + step + self.invalidation_reserve()).min(self.file_size);
@@ -486,16 +494,19 @@ impl Wal {
     pub fn handle_prepared(&mut self, prepared: WalPrepared) -> LogResult<()> {
         let at = self.preparing.take();
         assert!(at.is_some(), "only the preparation that is out comes back");
+        let slot = &mut self.slots[at.unwrap_or_default()];
+        let is_erasure = prepared.end <= slot.prepared_end;
         let file = match prepared.result {
             Err(LogError::Shortage { .. }) => {
                 self.disk_full = true;
+                if is_erasure {
+                    slot.erase_end = slot.erase_end.max(prepared.end);
+                }
                 return Ok(());
             }
+            Ok(_) if is_erasure => return Ok(()),
             result => result?,
         };
-        let at = at.unwrap_or_default();
-        let slot = &mut self.slots[at];
-        assert!(prepared.end > slot.prepared_end, "prepared space grows");
         assert!(prepared.end <= self.file_size, "a file has a limit");
         slot.file = Some(file);
         slot.prepared_end = prepared.end;

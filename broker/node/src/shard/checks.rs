@@ -58,6 +58,10 @@ impl Shard {
         self.delete_again();
         let retain = now.mono_ms >= self.checks.retention_due_ms;
         if retain {
+            // At the first check the WAL has nothing old.
+            if self.checks.retention_due_ms > 0 {
+                self.wal.erase();
+            }
             let interval = self.configs.broker.storage.retention_check_interval;
             self.checks.retention_due_ms = now.mono_ms.saturating_add(interval.as_millis() as u64);
         }

@@ -47,6 +47,9 @@ impl Wal {
         });
         let end = from + bytes.len() as u64;
         assert!(end <= slot.prepared_end, "a frame lies in prepared space");
+        if batches_size > 0 {
+            slot.batches_end = slot.batches_end.max(end);
+        }
 
         let path = self.paths[self.current].clone();
         let Some(file) = slot.file.clone() else { unreachable!("a prepared slot has a file") };

@@ -1,0 +1,47 @@
+//! Zeroing old frames, so that a quiet WAL does not keep copies of deleted records.
+//!
+//! Only the file that is free for reuse is zeroed, except for its header. Recovery ignores its
+//! frames, since they lie below the floor. The WAL turns early to make the current file free.
+
+use super::{PREPARE_STEP, Wal};
+use crate::wal::frame::{FRAMES_START, most_size};
+use crate::wal::round::WalPreparation;
+
+impl Wal {
+    /// Has all batches written so far zeroed, as soon as they are synced to their segments.
+    pub fn erase(&mut self) {
+        for slot in &mut self.slots {
+            slot.erase_end = slot.erase_end.max(std::mem::take(&mut slot.batches_end));
+        }
+    }
+
+    pub(super) fn needs_erasing(&self, slot: usize) -> bool {
+        self.slots[slot].erase_end > FRAMES_START
+    }
+
+    /// Leaves the current file if it is the next to be erased.
+    pub(super) fn turn_to_erase(&mut self) {
+        if self.needs_erasing(self.current)
+            && !self.needs_erasing(1 - self.current)
+            && self.in_flight.is_none()
+            && self.place.position > FRAMES_START
+            && self.may_turn(self.invalidation_reserve() + most_size(1, 0, 2))
+        {
+            self.turn();
+        }
+    }
+
+    /// The next range to zero. It begins at the end, which a reuse of the file overwrites last.
+    pub(super) fn poll_erasure(&mut self) -> Option<WalPreparation> {
+        let at = 1 - self.current;
+        // The frame in flight may be the one that frees the file.
+        if !self.needs_erasing(at) || self.in_flight.is_some() || !self.may_turn(0) {
+            return None;
+        }
+        let slot = &mut self.slots[at];
+        let range = slot.erase_end.saturating_sub(PREPARE_STEP).max(FRAMES_START)..slot.erase_end;
+        (slot.erase_end, self.preparing) = (range.start, Some(at));
+        let (storage, path) = (self.storage.clone(), self.paths[at].clone());
+        Some(WalPreparation { storage, path, file: slot.file.clone(), range })
+    }
+}
