@@ -2,13 +2,14 @@
 
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use crate::epochs::{DecodedEpochs, ENTRY_SIZE, EpochHistory};
 use crate::error::is_resource_exhausted;
 use crate::file_names::join;
 use crate::log_error::{LogError, LogResult};
-use crate::mutex::lock;
+use crate::mutex::{lock, lock_for_sync};
 use crate::storage::{Access, Storage, read_file, replace_file};
 
 const NAME: &str = "leader-epochs";
@@ -22,9 +23,10 @@ const MAX_SIZE: u64 = 1 << 30;
 pub(crate) struct EpochsFile {
     storage: Arc<dyn Storage>,
     path: PathBuf,
-    /// Counts replacements: an extension prepared before one is void. Locked while the file is
-    /// written, which is rare: it does not stay open.
-    generation: Mutex<u64>,
+    /// Counts replacements: an extension prepared before one is void.
+    generation: AtomicU64,
+    /// Locked while the file is written, which is rare: it does not stay open.
+    writing: Mutex<()>,
 }
 
 /// New entries that a sync job has to make durable together with their batches.
@@ -37,7 +39,12 @@ pub(crate) struct EpochsExtension {
 
 impl EpochsFile {
     pub(crate) fn at(storage: &Arc<dyn Storage>, dir: &Path) -> Self {
-        Self { storage: storage.clone(), path: join(dir, NAME), generation: Mutex::default() }
+        Self {
+            storage: storage.clone(),
+            path: join(dir, NAME),
+            generation: 0.into(),
+            writing: Mutex::default(),
+        }
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -65,7 +72,7 @@ impl EpochsFile {
     /// What has to be written for the entries from index `from` on.
     pub(crate) fn extension(&self, history: &EpochHistory, from: usize) -> EpochsExtension {
         EpochsExtension {
-            generation: *lock(&self.generation),
+            generation: self.generation.load(Ordering::Acquire),
             position: (from * ENTRY_SIZE) as u64,
             bytes: history.encode_from(from),
         }
@@ -74,7 +81,6 @@ impl EpochsFile {
     /// Preallocates space for `entry_count` entries, so that [`extend`](Self::extend) cannot meet a
     /// full disk. Returns whether the file was created; the next sync then covers the directory.
     pub(crate) fn reserve(&self, entry_count: usize) -> io::Result<bool> {
-        let _writing = lock(&self.generation);
         let exists = self.storage.exists(&self.path)?;
         let file = match exists {
             true => self.storage.open_file(&self.path, Access::ReadWrite)?,
@@ -82,6 +88,10 @@ impl EpochsFile {
         };
         let end = (entry_count * ENTRY_SIZE) as u64;
         if end > file.size() {
+            // An extension that is in flight may grow the file too.
+            let _writing = lock(&self.writing);
+            let file =
+                if exists { self.storage.open_file(&self.path, Access::ReadWrite)? } else { file };
             file.zero(file.size()..end.next_multiple_of(GROW_SIZE))?;
         }
         Ok(!exists)
@@ -89,8 +99,8 @@ impl EpochsFile {
 
     /// Writes and syncs new entries, unless the history was replaced since they were prepared.
     pub(crate) fn extend(&self, extension: &EpochsExtension) -> io::Result<()> {
-        let generation = lock(&self.generation);
-        if *generation != extension.generation {
+        let _writing = lock_for_sync(&self.writing);
+        if self.generation.load(Ordering::Acquire) != extension.generation {
             return Ok(());
         }
         let file = self.storage.open_file(&self.path, Access::ReadWrite)?;
@@ -100,8 +110,8 @@ impl EpochsFile {
 
     /// Replaces the file durably.
     pub(crate) fn replace(&self, history: &EpochHistory) -> io::Result<()> {
-        let mut generation = lock(&self.generation);
-        *generation += 1;
+        let _writing = lock_for_sync(&self.writing);
+        self.generation.fetch_add(1, Ordering::AcqRel);
         let mut image = history.encode_from(0);
         image.resize(image.len().next_multiple_of(GROW_SIZE as usize), 0);
         replace_file(&*self.storage, &self.path, &image)

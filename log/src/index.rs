@@ -101,8 +101,27 @@ impl Index {
 
     /// The last entry at or before `offset`; `None` means the segment's beginning.
     pub(crate) fn find_offset(&self, offset: u64) -> Option<IndexEntry> {
-        let delta = offset.checked_sub(self.base)?;
+        let delta = offset.checked_sub(self.base).filter(|delta| *delta > 0)?;
         self.find(|e| u64::from(e.offset_delta) <= delta)
+    }
+
+    /// Whether [`Index::find_offset`] finds a nearby entry without waiting for the disk.
+    pub(crate) fn is_resident(&self, offset: u64) -> bool {
+        let holds = |it: &IndexEntry| self.base + u64::from(it.offset_delta) <= offset;
+        match &*self.read() {
+            inner if offset <= self.base || inner.tail.first().is_some_and(holds) => return true,
+            inner if inner.corrupted || inner.stored_count == 0 => return !inner.corrupted,
+            _ => {}
+        }
+        let Some((file, count)) = self.stored_file() else { return false };
+        let mut is_resident = true;
+        let read_block = |number| {
+            let from = u64::from(number) * BLOCK_SIZE;
+            is_resident = is_resident && file.is_resident(from..from + BLOCK_SIZE);
+            is_resident.then(|| self.block_bytes(&*file, number))?
+        };
+        Self::last_block_where(read_block, count, holds);
+        is_resident
     }
 
     /// The last entry before which every timestamp is smaller than `timestamp`.
@@ -123,7 +142,7 @@ impl Index {
             }
         }
         let (file, count) = self.stored_file()?;
-        let mut number = self.last_block_where(&*file, count, &holds)?;
+        let mut number = Self::last_block_where(|it| self.block_bytes(&*file, it), count, &holds)?;
         loop {
             if let Some(entries) = self.stored_block(&*file, number) {
                 let after = entries.partition_point(&holds);
@@ -164,15 +183,14 @@ impl Index {
     }
 
     fn last_block_where(
-        &self,
-        file: &dyn File,
+        mut read_block: impl FnMut(u32) -> Option<Bytes>,
         stored_count: u32,
         holds: impl Fn(&IndexEntry) -> bool,
     ) -> Option<u32> {
         let (mut low, mut high) = (0, stored_count.div_ceil(BLOCK_ENTRY_COUNT));
         while low < high {
             let middle = low + (high - low) / 2;
-            let begins = self.block_bytes(file, middle).and_then(|b| first_entry(&b));
+            let begins = read_block(middle).and_then(|b| first_entry(&b));
             if begins.is_some_and(|e| holds(&e)) {
                 low = middle + 1;
             } else {

@@ -345,7 +345,7 @@ fn remove(
     paths: &[PathBuf],
 ) -> LogResult<()> {
     debug_assert!(paths.is_sorted(), "the last one can stand for all of them");
-    let Some((last, others)) = paths.split_last() else { return Ok(()) };
+    let Some((last, others)) = paths.split_last() else { return note() };
     match note() {
         Ok(()) => remove_segments(storage, paths),
         Err(LogError::Shortage { .. }) => {

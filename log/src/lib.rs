@@ -64,6 +64,7 @@ pub mod storage;
 pub mod sync;
 pub mod transactions;
 pub mod view;
+pub mod waiting;
 pub mod wal;
 mod walk;
 
@@ -84,7 +85,7 @@ pub use crate::log::recovery::RecoveryReport;
 pub use crate::log::{LazyLog, Log};
 pub use crate::log_error::{Corruption, LogError};
 pub use crate::memory::MemoryStorage;
-pub use crate::mmap::merge_freed_memory_at_once;
+pub use crate::mmap::{is_resident, merge_freed_memory_at_once, populate};
 pub use crate::os::OsStorage;
 pub use crate::producers::{ProducerBatch, ProducerCheck, ProducerState, ProducerStates};
 pub use crate::storage::{File, Storage};

@@ -25,11 +25,15 @@
 //! 4. makes a *lower* mark durable before it truncates below the last one, since whatever is
 //!    missing below the mark after a crash is taken for corruption, never for a truncation;
 //! 5. calls [`Log::tick`] about once a second and [`Log::retain`] every few minutes.
+//!
+//! An owner that must not wait for the disk [lends](Log::lend) the log to another thread for the
+//! methods that sync, such as [`Log::truncate`] and [`Log::roll`].
 
 mod append;
 mod compact;
 mod cut;
 mod lazy;
+mod loan;
 mod maintenance;
 pub mod recovery;
 mod repair;
@@ -43,6 +47,7 @@ mod unsynced;
 
 pub use compact::Dirt;
 pub use lazy::LazyLog;
+pub use loan::Loan;
 pub use salvage::Salvaged;
 
 use std::io;
@@ -255,6 +260,7 @@ impl Log {
     /// # Errors
     /// As [`Log::handle_synced`].
     pub fn close(mut self) -> LogResult<u64> {
+        self.take_back();
         self.refuse_if_poisoned()?;
         self.sync_all()?;
         if !self.is_repaired {

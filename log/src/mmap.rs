@@ -15,7 +15,7 @@ use memmap2::{Advice, MmapOptions, MmapRaw};
 use rustix::io::Errno;
 use rustix::thread::{disable_transparent_huge_pages, transparent_huge_pages_are_disabled};
 
-/// Pages that one call of [`is_resident`] looks at; a longer range is judged by its beginning.
+/// Pages that one system call of [`is_resident`] looks at.
 const RESIDENCY_PAGE_COUNT: usize = 1024;
 
 /// `F_SETSIG` of `fcntl(2)`.
@@ -195,11 +195,12 @@ impl AsRef<[u8]> for Part {
     }
 }
 
-/// Whether all pages that hold `bytes`, a slice of a [`Map`], are in memory. `false` when unknown.
-pub(crate) fn is_resident(bytes: &[u8]) -> bool {
-    if bytes.is_empty() {
-        return true;
-    }
+/// Whether all pages that hold `bytes`, a slice of a mapping, are in memory. `false` when unknown.
+pub fn is_resident(bytes: &[u8]) -> bool {
+    bytes.chunks((RESIDENCY_PAGE_COUNT - 1) * rustix::param::page_size()).all(is_chunk_resident)
+}
+
+fn is_chunk_resident(bytes: &[u8]) -> bool {
     let page_size = rustix::param::page_size();
     let misaligned = bytes.as_ptr() as usize % page_size;
     let size = (bytes.len() + misaligned).min(RESIDENCY_PAGE_COUNT * page_size);
@@ -214,10 +215,10 @@ pub(crate) fn is_resident(bytes: &[u8]) -> bool {
     status == 0 && pages[..page_count].iter().all(|page| page & 1 == 1)
 }
 
-/// Brings all pages that hold `bytes`, a slice of a [`Map`], into memory and into the page tables.
+/// Brings all pages that hold `bytes`, a slice of a mapping, into memory and into the page tables.
 /// `false` if some cannot be read, where touching them would end the process, or if the system
 /// (Linux before 5.14) does not do that.
-pub(crate) fn populate(bytes: &[u8]) -> bool {
+pub fn populate(bytes: &[u8]) -> bool {
     let misaligned = bytes.as_ptr() as usize % rustix::param::page_size();
     let start = bytes.as_ptr().wrapping_sub(misaligned).cast_mut().cast();
     // SAFETY: this advice changes no memory, and fails for addresses that are not mapped.

@@ -223,6 +223,11 @@ impl Segment {
         self.prepared_end.load(Ordering::Acquire)
     }
 
+    /// Where the old bytes after the prepared space end, if there are any.
+    pub(crate) fn stale_end(&self) -> Option<u64> {
+        Some(self.stale_end.load(Ordering::Acquire)).filter(|end| *end > self.prepared_end())
+    }
+
     /// The file, to be read. It stays open if there are descriptors to spare.
     pub(crate) fn file(&self) -> io::Result<Arc<dyn File>> {
         Ok(self.buffered_file()?)

@@ -2,11 +2,12 @@
 
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use crate::error::is_resource_exhausted;
 use crate::file_names::file_name;
-use crate::mutex::lock;
+use crate::mutex::lock_for_sync;
 use crate::producers::{ProducerSnapshot, ProducerStates};
 use crate::storage::{Storage, read_file, remove_if_there, replace_file, temporary_path};
 use crate::transactions::Transactions;
@@ -27,14 +28,14 @@ pub(crate) struct Snapshots {
     storage: Arc<dyn Storage>,
     dir: PathBuf,
     held: Mutex<Held>,
+    /// Counts truncations: a snapshot encoded before one is void.
+    generation: AtomicU64,
 }
 
 #[derive(Debug)]
 struct Held {
     /// Ascending.
     offsets: Vec<u64>,
-    /// Counts truncations: a snapshot encoded before one is void.
-    generation: u64,
 }
 
 /// An encoded snapshot that a background job installs.
@@ -55,8 +56,8 @@ impl Snapshots {
     /// The directory holds snapshots at these offsets.
     pub(crate) fn new(storage: &Arc<dyn Storage>, dir: &Path, mut offsets: Vec<u64>) -> Self {
         offsets.sort_unstable();
-        let held = Mutex::new(Held { offsets, generation: 0 });
-        Self { storage: storage.clone(), dir: dir.to_owned(), held }
+        let held = Mutex::new(Held { offsets });
+        Self { storage: storage.clone(), dir: dir.to_owned(), held, generation: 0.into() }
     }
 
     /// Encodes a snapshot of the states at `offset`.
@@ -67,15 +68,17 @@ impl Snapshots {
         leader_epoch: Option<i32>,
         transactions: &Transactions,
     ) -> NewSnapshot {
-        let generation = lock(&self.held).generation;
+        let generation = self.generation.load(Ordering::Acquire);
         NewSnapshot { generation, offset, image: states.encode(offset, leader_epoch, transactions) }
     }
 
     /// Writes a snapshot file and drops the oldest ones. Nothing is synced: it is a hint, whole or
     /// found to be corrupt.
     pub(crate) fn install(&self, new: &NewSnapshot) -> io::Result<()> {
-        let mut held = lock(&self.held);
-        if held.generation != new.generation || held.offsets.contains(&new.offset) {
+        let mut held = lock_for_sync(&self.held);
+        if self.generation.load(Ordering::Acquire) != new.generation
+            || held.offsets.contains(&new.offset)
+        {
             return Ok(());
         }
         let path = self.path(new.offset);
@@ -105,7 +108,7 @@ impl Snapshots {
         }
         let is_of = |image| ProducerStates::image_offset(image) == Some(offset);
         debug_assert!(is_of(image), "an image belongs to one offset");
-        let mut held = lock(&self.held);
+        let mut held = lock_for_sync(&self.held);
         replace_file(&*self.storage, &self.path(offset), image)?;
         if let Err(at) = held.offsets.binary_search(&offset) {
             held.offsets.insert(at, offset);
@@ -116,7 +119,7 @@ impl Snapshots {
 
     /// Removes the snapshots before `offset`, where the log begins now.
     pub(crate) fn trim(&self, offset: u64) -> io::Result<()> {
-        let mut held = lock(&self.held);
+        let mut held = lock_for_sync(&self.held);
         let count = held.offsets.partition_point(|at| *at < offset);
         let mut before = held.offsets.drain(..count);
         before.try_for_each(|at| remove_if_there(&*self.storage, &self.path(at)))
@@ -124,7 +127,7 @@ impl Snapshots {
 
     /// As [`Snapshots::trim`], of a log that begins again: one that is being written is void.
     pub(crate) fn restart(&self, offset: u64) -> io::Result<()> {
-        lock(&self.held).generation += 1;
+        self.generation.fetch_add(1, Ordering::AcqRel);
         self.trim(offset)
     }
 
@@ -133,7 +136,7 @@ impl Snapshots {
     /// # Errors
     /// Resource exhaustion: what cannot be read for now is not corrupt.
     pub(crate) fn newest(&self, end: u64) -> io::Result<Option<ProducerSnapshot>> {
-        let offsets = lock(&self.held).offsets.clone();
+        let offsets = lock_for_sync(&self.held).offsets.clone();
         for offset in offsets.into_iter().rev().filter(|o| *o <= end) {
             let path = self.path(offset);
             let image = match read_file(&*self.storage, &path, MAX_SIZE) {
@@ -155,8 +158,8 @@ impl Snapshots {
     /// Removes the snapshots beyond `end`. Returns whether there were any; the caller then syncs
     /// the directory.
     pub(crate) fn truncate(&self, end: u64) -> io::Result<bool> {
-        let mut held = lock(&self.held);
-        held.generation += 1;
+        let mut held = lock_for_sync(&self.held);
+        self.generation.fetch_add(1, Ordering::AcqRel);
         let keep = held.offsets.partition_point(|o| *o <= end);
         let cut = held.offsets.split_off(keep);
         for offset in &cut {

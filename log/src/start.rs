@@ -7,12 +7,13 @@
 //! Replaced as a whole, so a crash leaves the old file or the new one. No file means 0.
 
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use crate::fields::{Fields, decode_either, encode_twice};
 use crate::file_names::join;
 use crate::log_error::{LogError, LogResult};
-use crate::mutex::lock;
+use crate::mutex::lock_for_sync;
 use crate::storage::{Storage, read_file, replace_file};
 
 const NAME: &str = "log-start";
@@ -23,13 +24,19 @@ const FIELDS_SIZE: usize = 12;
 pub(crate) struct StartFile {
     storage: Arc<dyn Storage>,
     path: PathBuf,
-    durable: Mutex<u64>,
+    durable: AtomicU64,
+    writing: Mutex<()>,
 }
 
 impl StartFile {
     /// For a directory that has no such file.
     pub(crate) fn absent(storage: &Arc<dyn Storage>, dir: &Path) -> Self {
-        Self { storage: storage.clone(), path: join(dir, NAME), durable: Mutex::default() }
+        Self {
+            storage: storage.clone(),
+            path: join(dir, NAME),
+            durable: 0.into(),
+            writing: Mutex::default(),
+        }
     }
 
     /// Reads the file.
@@ -48,20 +55,25 @@ impl StartFile {
                 }
             }
         };
-        Ok(Self { storage: storage.clone(), path, durable: Mutex::new(start) })
+        Ok(Self {
+            storage: storage.clone(),
+            path,
+            durable: start.into(),
+            writing: Mutex::default(),
+        })
     }
 
     /// The durable start.
     pub(crate) fn get(&self) -> u64 {
-        *lock(&self.durable)
+        self.durable.load(Ordering::Acquire)
     }
 
     /// Makes `start` durable unless a later one is.
     pub(crate) fn raise(&self, start: u64) -> LogResult<()> {
-        let mut durable = lock(&self.durable);
-        if start > *durable {
+        let _writing = lock_for_sync(&self.writing);
+        if start > self.get() {
             self.write(start)?;
-            *durable = start;
+            self.durable.store(start, Ordering::Release);
         }
         Ok(())
     }

@@ -317,11 +317,22 @@ impl LogView {
 
     /// Whether [`LogView::read`] with these arguments would most likely not wait for the device.
     pub fn is_resident(&self, from: u64, max_size: usize) -> bool {
-        file_ranges(&self.shared.segments(), from, max_size).all(|(segment, range)| {
-            // Asking the system would cost a tailing consumer more than its read.
-            segment.is_unsynced(range.start)
-                || segment.file().is_ok_and(|file| file.is_resident(range))
-        })
+        let segments = self.shared.segments();
+        let Some(first) = segments_from(&segments, from).next() else { return true };
+        if !first.index.is_resident(from) {
+            return false;
+        }
+        let mut reaches_end = false;
+        let is_resident = file_ranges(&segments, from, max_size).all(|(segment, range)| {
+            reaches_end |= range.end == segment.size() || segment.is_unsynced(range.start);
+            is_range_resident(segment, range)
+        });
+        if !is_resident || reaches_end {
+            return is_resident;
+        }
+        let size = first_batch_size(first, from);
+        size <= max_size
+            || file_ranges(&segments, from, size).all(|(it, range)| is_range_resident(it, range))
     }
 
     /// Asks the system to read ahead what [`LogView::read`] with these arguments would need.
@@ -336,6 +347,15 @@ impl LogView {
     /// Brings what [`LogView::read`] with these arguments needs into memory, and waits for the
     /// device. What that cannot read shows itself to the read that follows.
     pub fn load(&self, from: u64, max_size: usize) {
+        self.load_ranges(from, max_size);
+        let segments = self.shared.segments();
+        let size = segments_from(&segments, from).next().map_or(0, |it| first_batch_size(it, from));
+        if size > max_size {
+            self.load_ranges(from, size);
+        }
+    }
+
+    fn load_ranges(&self, from: u64, max_size: usize) {
         for (segment, range) in file_ranges(&self.shared.segments(), from, max_size) {
             if let Err(error) = segment.file().and_then(|file| file.load(range)) {
                 tracing::warn!(
@@ -451,17 +471,34 @@ fn segments_from(segments: &[Arc<Segment>], from: u64) -> impl Iterator<Item = &
     segments[after.saturating_sub(1)..].iter()
 }
 
+fn is_range_resident(segment: &Segment, range: Range<u64>) -> bool {
+    // Asking the system would cost a tailing consumer more than its read.
+    segment.is_unsynced(range.start) || segment.file().is_ok_and(|file| file.is_resident(range))
+}
+
+/// The size of the batch that contains `from`, which a read returns whatever its limit is.
+fn first_batch_size(segment: &Segment, from: u64) -> usize {
+    match Reader::at(segment, from.max(segment.base())).and_then(|mut it| it.next(u64::MAX)) {
+        Ok(Next::Batch(header)) => header.size(),
+        Ok(Next::End) | Err(_) => 0,
+    }
+}
+
 /// Where in which files a read from `from` on finds up to `max_size` bytes.
 fn file_ranges(
     segments: &[Arc<Segment>],
     from: u64,
     max_size: usize,
 ) -> impl Iterator<Item = (&Arc<Segment>, Range<u64>)> {
-    let mut left = max_size as u64;
+    // A read also looks at the header of the batch that does not fit.
+    let mut left = Some(max_size.saturating_add(HEADER_SIZE) as u64);
     segments_from(segments, from).map_while(move |segment| {
+        let (wanted, size) = (left?, segment.size());
         let start = segment.index.find_offset(from).map_or(0, |entry| u64::from(entry.position));
-        let end = segment.size().min(start + segment.index.interval() + left);
-        left = left.saturating_sub(end.saturating_sub(start));
+        let skipped = if from > segment.base() { segment.index.interval() } else { 0 };
+        let end = (start + skipped).saturating_add(wanted);
+        left = end.checked_sub(size);
+        let end = end.min(size);
         (start < end).then_some((segment, start..end))
     })
 }

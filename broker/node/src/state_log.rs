@@ -79,6 +79,12 @@ pub trait StateMachine: Clone + Default + Send + 'static {
     /// For a state that may be too large to rebuild at each startup.
     const CHECKPOINTING: Option<checkpoint::Checkpointing<Self>> = None;
 
+    /// Whether using the state may wait for the disk. Requests and records then go to another
+    /// thread.
+    fn is_cold(&self) -> bool {
+        false
+    }
+
     /// A proposal stops gathering requests once it holds this many records.
     const PROPOSAL_RECORDS: usize = PROPOSAL_RECORDS;
 

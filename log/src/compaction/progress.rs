@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex};
 use crate::fields::{Fields, decode_either, encode_twice};
 use crate::file_names::join;
 use crate::log_error::{LogError, LogResult};
-use crate::mutex::lock;
+use crate::mutex::{lock, lock_for_sync};
 use crate::storage::{Storage, read_file, replace_file};
 
 const NAME: &str = "compaction";
@@ -37,12 +37,18 @@ pub(crate) struct ProgressFile {
     storage: Arc<dyn Storage>,
     path: PathBuf,
     durable: Mutex<Progress>,
+    writing: Mutex<()>,
 }
 
 impl ProgressFile {
     /// For a directory that has no such file.
     pub(crate) fn absent(storage: &Arc<dyn Storage>, dir: &Path) -> Self {
-        Self { storage: storage.clone(), path: join(dir, NAME), durable: Mutex::default() }
+        Self {
+            storage: storage.clone(),
+            path: join(dir, NAME),
+            durable: Mutex::default(),
+            writing: Mutex::default(),
+        }
     }
 
     /// Reads the file. Also returns whether it is there and corrupt.
@@ -54,7 +60,10 @@ impl ProgressFile {
         };
         let is_corrupt = decoded.is_none();
         let durable = Mutex::new(decoded.unwrap_or_default());
-        Ok((Self { storage: storage.clone(), path, durable }, is_corrupt))
+        Ok((
+            Self { storage: storage.clone(), path, durable, writing: Mutex::default() },
+            is_corrupt,
+        ))
     }
 
     pub(crate) fn get(&self) -> Progress {
@@ -63,14 +72,15 @@ impl ProgressFile {
 
     /// Changes the progress durably.
     pub(crate) fn change(&self, change: impl FnOnce(&mut Progress)) -> LogResult<()> {
-        let mut durable = lock(&self.durable);
+        let _writing = lock_for_sync(&self.writing);
+        let durable = self.get();
         let mut progress = durable.clone();
         change(&mut progress);
         assert!(progress.removed_end >= durable.removed_end, "what is removed does not come back");
-        if progress != *durable {
+        if progress != durable {
             let written = replace_file(&*self.storage, &self.path, &encode(&progress));
             written.map_err(LogError::io(&self.path))?;
-            *durable = progress;
+            *lock(&self.durable) = progress;
         }
         Ok(())
     }

@@ -172,6 +172,8 @@ impl Starts {
     }
 
     fn write_notes(&self, notes: &Notes) -> io::Result<()> {
+        // The first shard does this twice at startup, when it registers the broker.
+        let _exception = crate::waiting::allow();
         let content = notes.encode();
         match open(&*self.storage, &self.path, Access::ReadWrite)? {
             Some(file) => {

@@ -7,11 +7,12 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 
-use crate::batch::{Batch, Marker};
+use crate::batch::{Batch, HEADER_SIZE, Marker};
 use crate::error::is_resource_exhausted;
 use crate::log::Log;
 use crate::log_error::{LogError, LogResult};
 use crate::segment::{Opened, Segment};
+use crate::waiting;
 
 /// One element for each segment of an append, which nearly always has only one.
 type PerSegment<T> = SmallVec<[T; 1]>;
@@ -34,6 +35,8 @@ impl Log {
     pub fn append(&mut self, batches: &[Batch]) -> LogResult<()> {
         self.refuse_if_unwritable()?;
         self.check_continues(batches)?;
+        // On a full disk the log may not have been prepared.
+        let _exception = self.is_short().then(waiting::allow);
         let Some(first) = batches.first() else { return Ok(()) };
         let mut staged_size = self.staged_size(first);
         if staged_size == 0 {
@@ -71,6 +74,33 @@ impl Log {
         self.unsynced.note(batches, self.config.carry_max_size);
         self.check();
         Ok(())
+    }
+
+    /// Whether the next append, of `batch` if it is known, would wait for the disk unless the log
+    /// is [prepared](Log::prepare_appends). That happens after a startup and after a truncation.
+    #[inline]
+    pub fn needs_preparation(&self, batch: Option<&Batch>) -> bool {
+        let unstages = self.staged.is_some() && batch.is_none_or(|it| self.staged_size(it) == 0);
+        (self.sync_before_append || unstages || self.active.stale_end().is_some())
+            && self.faulty.is_none()
+            && !self.is_short()
+    }
+
+    /// Durably zeroes the old bytes after the log's end. Waits for the disk.
+    ///
+    /// # Errors
+    /// As [`Log::append`].
+    pub fn prepare_appends(&mut self) -> LogResult<()> {
+        self.refuse_if_unwritable()?;
+        self.unstage();
+        let active = self.active.clone();
+        if let Some(end) = active.stale_end() {
+            let size = end.saturating_sub(active.size() + HEADER_SIZE as u64);
+            let (_, has_synced) =
+                active.reserve(size).map_err(|error| self.refused(error, active.path()))?;
+            self.sync_before_append &= !has_synced;
+        }
+        self.sync_before_first_append()
     }
 
     fn check_continues(&self, batches: &[Batch]) -> LogResult<()> {
@@ -249,6 +279,7 @@ impl Log {
             return self.poison(error, &path);
         }
         let from = self.active.size();
+        let _exception = waiting::allow();
         if let Err(error) = self.active.wipe_in(file, from..from + parts[0].size) {
             return self.poison(error, &path);
         }

@@ -66,6 +66,22 @@ impl Log {
         dirt
     }
 
+    /// Requests a roll if the active segment begins before `upto`, and returns whether it does. If
+    /// not, [`Log::compact`] does not wait for the disk.
+    pub fn want_roll_before(&mut self, upto: u64) -> bool {
+        let begins_before = self.active.base() < upto;
+        self.maintenance.roll_wanted |= begins_before && self.active.size() > 0;
+        begins_before
+    }
+
+    /// The age of the active segment's first batch: by its timestamp, or for how long this process
+    /// has had it if that is more.
+    pub fn active_age_ms(&self, now_ms: i64) -> u64 {
+        let first_ms = self.active.first_timestamp().filter(|time| *time >= 0);
+        let age_ms = first_ms.and_then(|time| u64::try_from(now_ms.saturating_sub(time)).ok());
+        age_ms.unwrap_or(0).max(self.maintenance.age_ms(self.active.base()))
+    }
+
     /// Begins to write all segments again that begin before `upto`; `None` if that has to wait: for
     /// more to be decided than `decided_end`, for syncs, or for a new active segment. Transaction
     /// markers before `removed_end` may go then.
@@ -114,7 +130,7 @@ impl Log {
             epochs: self.shared.epochs(),
             progress: self.progress.clone(),
             fence: self.fence.clone(),
-            generation: *lock(&self.fence),
+            generation: self.maintenance.generation,
             removed_end,
             sources: sources.to_vec(),
             end,
@@ -152,6 +168,7 @@ impl Log {
     /// The compaction that was out is over, however it ended.
     pub fn end_compaction(&mut self) {
         assert!(self.is_compacting, "a compaction ends once");
+        self.take_rewritten();
         self.is_compacting = false;
         self.drop_segments_before(self.start());
     }
@@ -163,9 +180,6 @@ impl Log {
             self.maintenance.roll_wanted = true;
             return Ok(());
         }
-        match self.active.size() {
-            0 => Ok(()),
-            _ => self.roll(),
-        }
+        self.roll()
     }
 }

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use crate::log::Log;
 use crate::log::unsynced::Unsynced;
 use crate::log_error::{LogError, LogResult};
-use crate::mutex::lock;
+use crate::mutex::lock_for_sync;
 use crate::producers::ProducerStates;
 use crate::segment::{Segment, SegmentExtent};
 use crate::snapshots;
@@ -35,7 +35,7 @@ impl Log {
             return Ok(());
         }
         let fence = self.fence.clone();
-        let mut generation = lock(&fence);
+        let mut generation = lock_for_sync(&fence);
         // From here on no compaction replaces a segment, and those that it has are known.
         self.take_rewritten();
         let segments = self.shared.segments();
@@ -43,6 +43,7 @@ impl Log {
         let at = segments.partition_point(|s| s.base() <= end).saturating_sub(1);
         let extent = extent_until(&segments[at], end)?;
         *generation += 1;
+        self.maintenance.generation = *generation;
         drop(generation);
         self.shared.note_truncation();
         self.cancel_syncs();
@@ -116,6 +117,12 @@ impl Log {
         Ok(())
     }
 
+    /// Keeps the jobs that are in flight from changing any more files.
+    pub(super) fn cancel_jobs(&mut self) {
+        self.maintenance.generation += 1;
+        *lock_for_sync(&self.fence) = self.maintenance.generation;
+    }
+
     /// Everything up to the new end is durable, and nothing is in progress.
     fn note_cut(&mut self, end: u64) {
         self.segment_synced_end = end;
@@ -164,8 +171,24 @@ impl Log {
         Ok(())
     }
 
+    /// As [`Log::trim`], but a background job makes it durable.
+    ///
+    /// # Panics
+    /// If `new_start` lies before the start or beyond the segment-synced end.
+    pub fn advance_start(&mut self, new_start: u64) {
+        self.drop_segments_before(new_start);
+        self.maintenance.start = new_start;
+        self.check();
+    }
+
+    /// Whether a segment begins at `offset`, or the log ends there.
+    pub fn is_segment_boundary(&self, offset: u64) -> bool {
+        offset == self.end()
+            || self.shared.segments().binary_search_by_key(&offset, |it| it.base()).is_ok()
+    }
+
     /// Forgets the aborted transactions that no reader can come to any more: those before the
-    /// durable start, for a later one may be forgotten itself. Waits for a removal in progress.
+    /// durable start, for a later one may be forgotten itself.
     pub(crate) fn trim_transactions(&self) {
         self.shared.transactions_mut().trim(self.start_file.get());
     }
@@ -233,7 +256,7 @@ impl Log {
             other => other?,
         }
         // From here on the old content is gone, whatever happens.
-        *lock(&self.fence) += 1;
+        self.cancel_jobs();
         self.cancel_syncs();
         self.producers = inherited.map(|it| it.states).unwrap_or_default();
         *self.shared.transactions_mut() = Transactions::default();

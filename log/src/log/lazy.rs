@@ -119,6 +119,17 @@ impl LazyLog {
         self.log.get().is_some_and(|log| log.is_removing())
     }
 
+    /// As [`Log::is_lent`].
+    #[inline]
+    pub fn is_lent(&self) -> bool {
+        self.log.get().is_some_and(|log| log.is_lent())
+    }
+
+    /// As [`Log::is_roll_due`].
+    pub fn is_roll_due(&self) -> bool {
+        self.log.get().is_some_and(|log| log.is_roll_due())
+    }
+
     /// As [`Log::set_config`].
     pub fn set_config(&mut self, config: LogConfig) {
         match (self.log.get_mut(), &mut self.unloaded) {

@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use crate::config::LogConfig;
 use crate::jobs::{BackgroundDone, BackgroundJob, Work, WorkKind};
-use crate::log::Log;
 use crate::log::syncing::Covered;
+use crate::log::{Loan, Log};
 use crate::log_error::{LogError, LogResult};
-use crate::mutex::lock;
+use crate::mutex::lock_for_sync;
 use crate::segment::seal;
 use crate::segment::{PREPARE_CHUNK_SIZE, PREPARE_UNIT, Segment};
 use crate::snapshots::{self, NewSnapshot};
@@ -38,11 +38,16 @@ const EVICTION_SIZE: u64 = 8 << 20;
 /// What the background has to do, is doing, or could not do.
 #[derive(Debug)]
 pub(crate) struct Maintenance {
+    pub(crate) loan: Option<Loan>,
+    /// The owner's copy of the fence's count. Jobs hold the fence while they sync.
+    pub(crate) generation: u64,
     in_flight: Vec<WorkKind>,
     seals: VecDeque<Arc<Segment>>,
     /// Files of dropped segments, oldest first, and how many of them the job in progress removes.
     removals: Vec<PathBuf>,
     removing_count: usize,
+    /// The log start offset that a removal has to store.
+    pub(crate) start: u64,
     scrub: Option<Arc<Segment>>,
     /// Base offset of the segment that was scrubbed last.
     scrubbed: Option<u64>,
@@ -61,7 +66,7 @@ pub(crate) struct Maintenance {
     /// The next append begins a new segment.
     pub(crate) roll_wanted: bool,
     /// A resource was exhausted: nothing that can wait is tried before the next tick.
-    short: bool,
+    pub(crate) short: bool,
     /// The same of the last sync, which could not begin.
     pub(crate) sync_waits: bool,
     appended_since_snapshot: u64,
@@ -80,10 +85,13 @@ pub(crate) struct Maintenance {
 impl Default for Maintenance {
     fn default() -> Self {
         Self {
+            loan: None,
+            generation: 0,
             in_flight: Vec::new(),
             seals: VecDeque::new(),
             removals: Vec::new(),
             removing_count: 0,
+            start: 0,
             scrub: None,
             scrubbed: None,
             step: PREPARE_UNIT as u32,
@@ -396,7 +404,7 @@ impl Log {
             return None;
         }
         let (segment, fence) = (self.active.clone(), self.fence.clone());
-        let generation = *lock(&fence);
+        let generation = self.maintenance.generation;
         Some(Work::Evict { segment, size, end, fence, generation })
     }
 
@@ -410,14 +418,16 @@ impl Log {
             segment,
             epochs: self.shared.epochs(),
             fence: self.fence.clone(),
-            generation: *lock(&self.fence),
+            generation: self.maintenance.generation,
         })
     }
 
     /// Whether the removal of dropped segments is unfinished. On a full disk it is tried again
     /// after each [tick](Log::tick), until the log's start and its earlier producers are stored.
     pub fn is_removing(&self) -> bool {
-        !self.maintenance.removals.is_empty()
+        // A compaction keeps its segments, and a stored start must not lie beyond the first one.
+        let is_start_new = !self.is_compacting && self.start_file.get() < self.maintenance.start;
+        is_start_new || !self.maintenance.removals.is_empty()
     }
 
     fn next_removal(&mut self) -> Option<Work> {
@@ -435,7 +445,10 @@ impl Log {
             storage: self.storage.clone(),
             snapshots: self.snapshots.clone(),
             first,
-            producers: self.producers.image_at(first, snapshots::MAX_SIZE as usize),
+            producers: match paths.is_empty() {
+                true => Vec::new(),
+                false => self.producers.image_at(first, snapshots::MAX_SIZE as usize),
+            },
             start_file: self.start_file.clone(),
             start: self.start(),
             paths,
@@ -490,7 +503,7 @@ impl Log {
         let work = Work::StoreIndex {
             segment: self.active.clone(),
             fence: self.fence.clone(),
-            generation: *lock(&self.fence),
+            generation: self.maintenance.generation,
         };
         Some(work)
     }
@@ -512,7 +525,7 @@ impl Log {
             segment,
             is_sealed,
             fence: self.fence.clone(),
-            generation: *lock(&self.fence),
+            generation: self.maintenance.generation,
         };
         Some(work)
     }
@@ -565,7 +578,7 @@ impl Log {
         }
         if self.active.size() > WORTH_SIZE {
             // A job may be at the same work.
-            let _fence = lock(&self.fence);
+            let _fence = lock_for_sync(&self.fence);
             if let Err(error) = self.active.index.store(true) {
                 tracing::warn!(
                     dir = %self.dir.display(), %error,

@@ -19,7 +19,6 @@ use crate::epochs::{EpochHistory, LEADER_EPOCH};
 use crate::log::Log;
 use crate::log::cut::extent_until;
 use crate::log_error::LogResult;
-use crate::mutex::lock;
 use crate::segment::Segment;
 
 /// Consecutive batches that replace corrupt bytes. They are written at once: a device can overwrite
@@ -100,9 +99,9 @@ impl Log {
         Some(join(&differing[..proved_count]))
     }
 
-    fn write_patches(&self, from: u64, patches: &[Patch]) -> std::io::Result<()> {
+    fn write_patches(&mut self, from: u64, patches: &[Patch]) -> std::io::Result<()> {
         // Snapshots and indexes may have been built from the corrupt bytes.
-        *lock(&self.fence) += 1;
+        self.cancel_jobs();
         self.snapshots.truncate(from)?;
         for Patch { segment, .. } in patches {
             if segment.index.read_footer().is_none() {

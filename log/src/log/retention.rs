@@ -17,6 +17,19 @@ impl Log {
     /// [`LogError::Io`] poisons the log. A full disk is no error.
     pub fn retain(&mut self, now_ms: i64, upto: u64) -> LogResult<Option<u64>> {
         self.refuse_if_poisoned()?;
+        let Some(new_start) = self.retention_start(now_ms, upto) else { return Ok(None) };
+        if new_start == self.end() {
+            match self.roll() {
+                Err(LogError::Shortage { .. }) => return Ok(None),
+                rolled => rolled?,
+            }
+        }
+        self.advance_start(new_start);
+        Ok(Some(new_start))
+    }
+
+    /// Where the log would start after [`Log::retain`], if that drops anything.
+    pub fn retention_start(&self, now_ms: i64, upto: u64) -> Option<u64> {
         let limit = upto.min(self.segment_synced_end);
         let segments = self.shared.segments();
         let expired = segments
@@ -33,23 +46,8 @@ impl Log {
                     && self.config.retention_size.is_some_and(|size| total >= size)
             })
             .count();
-        let count = expired.max(surplus);
-        if count == 0 {
-            return Ok(None);
-        }
-        if count == segments.len()
-            && let Err(error) = self.roll()
-        {
-            return match error {
-                LogError::Shortage { .. } => Ok(None),
-                other => Err(other),
-            };
-        }
-        let new_start = segments[count - 1].end().max(self.start());
-        assert!(new_start <= limit.max(self.start()), "only what is decided is dropped");
-        self.drop_segments_before(new_start);
-        self.check();
-        Ok(Some(new_start))
+        let last = expired.max(surplus).checked_sub(1)?;
+        Some(segments[last].end().max(self.start()))
     }
 
     fn is_expired(&self, segment: &Segment, now_ms: i64) -> bool {
@@ -65,10 +63,26 @@ impl Log {
         newest.or_else(|| self.storage.modified_ms(segment.path()).ok().flatten())
     }
 
-    /// Begins a new, empty active segment. The old one is wholly durable.
-    pub(super) fn roll(&mut self) -> LogResult<()> {
-        assert!(self.active.size() > 0, "an empty segment is not rolled");
-        assert!(self.segment_synced_end == self.end(), "what is rolled here is durable");
+    /// Whether the active segment should be [rolled](Log::roll) without waiting for an append: all
+    /// its records are deleted, or a compaction needs it.
+    pub fn is_roll_due(&self) -> bool {
+        (self.maintenance.roll_wanted || self.start() == self.end())
+            && self.active.size() > 0
+            && self.durable_end == self.end()
+            && self.syncs.is_empty()
+            && self.faulty.is_none()
+    }
+
+    /// Begins a new active segment, unless it is empty, and drops the old one if all its records
+    /// are deleted. Waits for the disk.
+    ///
+    /// # Errors
+    /// [`LogError::Io`] poisons the log; [`LogError::Shortage`] leaves it as it was.
+    pub fn roll(&mut self) -> LogResult<()> {
+        if self.active.size() == 0 {
+            return Ok(());
+        }
+        self.sync_segments()?;
         let dir = self.dir.clone();
         let segment = self.create_segment(self.end()).map_err(|error| self.refused(error, &dir))?;
         if let Err(error) = self.storage.sync_dir(&self.dir) {
@@ -78,6 +92,7 @@ impl Log {
         self.begin_segment(segment);
         // No sync is owed, and none may come for long.
         self.rolled.drain(..).for_each(|segment| self.maintenance.queue_seal(&segment));
+        self.drop_segments_before(self.start());
         Ok(())
     }
 }

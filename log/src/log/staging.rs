@@ -12,6 +12,7 @@ use crate::log::Log;
 use crate::log_error::LogResult;
 use crate::planted::{PlantedBug, is_planted};
 use crate::segment::Segment;
+use crate::waiting;
 
 /// What of a batch lies behind the log's end.
 #[derive(Debug)]
@@ -50,6 +51,7 @@ impl Log {
             return Ok(true);
         }
         self.refuse_if_unwritable()?;
+        let _exception = self.is_short().then(waiting::allow);
         if staged_size == 0 {
             self.unstage();
             self.sync_before_first_append()?;

@@ -95,7 +95,7 @@ pub(super) struct FileNode {
     pub(super) current: Content,
     /// What the device holds.
     pub(super) durable: Content,
-    pending: Vec<Write>,
+    pub(super) pending: Vec<Write>,
     /// Sectors whose reads fail until they are overwritten.
     pub(super) unreadable: BTreeSet<u64>,
     /// Its pages cannot be evicted, as if another process had them mapped.

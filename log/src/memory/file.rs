@@ -132,7 +132,8 @@ impl File for MemoryFile {
     }
 
     fn is_resident(&self, _range: Range<u64>) -> bool {
-        self.storage.world().resident
+        let mut world = self.storage.world();
+        world.resident && world.is_cached(self.node)
     }
 
     fn load(&self, range: Range<u64>) -> io::Result<()> {

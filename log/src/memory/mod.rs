@@ -29,6 +29,7 @@ use self::file::MemoryFile;
 use crate::error::LockError;
 use crate::random::Random;
 use crate::storage::{Access, Entry, File, Lock, Storage, check_same_dir};
+use crate::waiting::assert_allowed;
 
 /// What an operation takes on a healthy device, in nanoseconds of virtual time.
 const READ_NS: u64 = 2_000;
@@ -54,6 +55,8 @@ struct World {
     failing: bool,
     locks: BTreeSet<PathBuf>,
     resident: bool,
+    /// The files that were read or written since the page cache was dropped, if it ever was.
+    cached: Option<BTreeSet<NodeId>>,
     slowness: u64,
     elapsed_ns: u64,
 }
@@ -74,6 +77,7 @@ impl MemoryStorage {
             failing: false,
             locks: BTreeSet::new(),
             resident: true,
+            cached: None,
             slowness: 1,
             elapsed_ns: 0,
         })))
@@ -161,6 +165,11 @@ impl MemoryStorage {
     /// Whether reads count as resident in memory.
     pub fn set_resident(&self, resident: bool) {
         self.world().resident = resident;
+    }
+
+    /// Makes each fully synced file count as not resident, until it is next read or written.
+    pub fn drop_page_cache(&self) {
+        self.world().cached = Some(BTreeSet::new());
     }
 
     /// Makes every operation take `slowness` times its usual virtual time.
@@ -300,6 +309,12 @@ impl World {
         if !self.powered {
             return Err(io::Error::other("the power is off"));
         }
+        match (operation, node) {
+            (Operation::Sync, _) => assert_allowed("a sync"),
+            (Operation::Read, Some(node)) if !self.is_cached(node) => assert_allowed("a cold read"),
+            _ => {}
+        }
+        self.cached.iter_mut().for_each(|cached| cached.extend(node));
         let number = self.operation_count;
         self.operation_count += 1;
         let cost_ns = match operation {
@@ -318,6 +333,11 @@ impl World {
             }
         }
         Ok(fault.or((self.failing && operation == Operation::Sync).then_some(Fault::SyncError)))
+    }
+
+    fn is_cached(&mut self, node: NodeId) -> bool {
+        self.cached.as_ref().is_none_or(|cached| cached.contains(&node))
+            || self.disk.file(node).is_ok_and(|file| !file.pending.is_empty())
     }
 
     fn free_size(&self) -> u64 {

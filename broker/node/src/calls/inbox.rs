@@ -35,7 +35,7 @@ pub enum Job {
 }
 
 /// Slow work for another thread.
-pub struct Task(pub(super) Box<dyn FnOnce() + Send>);
+pub struct Task(pub(crate) Box<dyn FnOnce() + Send>);
 
 impl Task {
     /// Blocks.

@@ -55,6 +55,9 @@ pub struct Host<S: Service> {
     saving: Saving<S::State>,
     /// Whether a replay may begin with a checkpoint: not once one was found corrupt.
     may_restore: bool,
+    /// The last replay applied nothing. The next records are applied here, which shows any error.
+    is_replay_stuck: bool,
+    cache_check: LoadState,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,13 +65,31 @@ enum LoadState {
     None,
     Wanted,
     InProgress,
+    /// The next records are not in the page cache.
+    Cold,
+    /// They have just been loaded, and are read even if they still look cold.
+    Cached,
+}
+
+/// What another thread has done with the page cache.
+enum CacheWork {
+    Loaded,
+    Checked,
 }
 
 impl<S: Service> Host<S> {
     pub fn new(service: S) -> Host<S> {
         let may_restore = S::State::CHECKPOINTING.is_some();
         let load = if may_restore { LoadState::Wanted } else { LoadState::None };
-        Host { service, round: None, load, saving: Saving::Idle, may_restore }
+        Host {
+            service,
+            round: None,
+            load,
+            saving: Saving::Idle,
+            may_restore,
+            is_replay_stuck: false,
+            cache_check: LoadState::None,
+        }
     }
 
     pub fn service(&self) -> &S {
@@ -140,13 +161,23 @@ impl<S: Service> Host<S> {
     }
 
     fn apply_decided(&mut self, partition: &mut Partition) -> Result<(), PartitionError> {
-        while self.load == LoadState::None {
+        // Another thread may be moving the log's start.
+        if partition.log().is_lent() && partition.is_being_cut() {
+            return Ok(());
+        }
+        while matches!(self.load, LoadState::None | LoadState::Cached) {
+            let is_cached = std::mem::replace(&mut self.load, LoadState::None) == LoadState::Cached;
             let (end, decided_end) = (self.service.log().end(), partition.decided_end());
             let start = partition.view().log().start();
             if end.max(start) >= decided_end {
                 break;
             }
-            let batches = match load::read(partition.view(), end.max(start), step_size(READ_SIZE)) {
+            let (from, size) = (end.max(start), step_size(READ_SIZE));
+            if !is_cached && !partition.view().log().is_resident(from, size) {
+                self.load = LoadState::Cold;
+                break;
+            }
+            let batches = match load::read(partition.view(), from, size) {
                 Ok(batches) => batches,
                 // The others have it: what is applied so far holds, and goes on once it is
                 // repaired.
@@ -170,6 +201,12 @@ impl<S: Service> Host<S> {
                 self.load = LoadState::Wanted;
                 break;
             }
+            let is_stuck = std::mem::take(&mut self.is_replay_stuck);
+            // A leader has just read the same for its proposal.
+            if self.round.is_none() && self.service.log().state().is_cold() && !is_stuck {
+                self.load = LoadState::Wanted;
+                break;
+            }
             for bytes in batches {
                 load::each_run(bytes, |run| self.service.handle_run(&run))
                     .map_err(PartitionError::State)?;
@@ -185,6 +222,27 @@ impl<S: Service> Host<S> {
     pub fn poll_load(&mut self, partition: &Partition) -> Option<Load> {
         if self.load == LoadState::InProgress {
             return None;
+        }
+        if self.load == LoadState::Cold {
+            self.load = LoadState::InProgress;
+            let (log, end) = (partition.view().log().clone(), self.service.log().end());
+            return Some(Load::of(move || {
+                log.load(end.max(log.start()), step_size(READ_SIZE));
+                CacheWork::Loaded
+            }));
+        }
+        if let Some(work) = self.service.log_mut().poll_handling() {
+            return Some(Load::of(work));
+        }
+        if let Some(checkpointing) = S::State::CHECKPOINTING
+            && self.cache_check == LoadState::Wanted
+        {
+            self.cache_check = LoadState::InProgress;
+            let state = self.service.log().state().clone();
+            return Some(Load::of(move || {
+                (checkpointing.check_cache)(&state);
+                CacheWork::Checked
+            }));
         }
         let saving = self.saving.poll(self.service.log_mut(), partition);
         let is_due = self.load == LoadState::Wanted && !self.saving.is_behind(self.service.log());
@@ -206,11 +264,20 @@ impl<S: Service> Host<S> {
         let applied = match loaded.take::<AppliedState<S::State>>().map_err(Loaded::take) {
             Ok(applied) => applied,
             Err(Ok(saving)) => return self.saving = saving,
-            Err(Err(_)) => return,
+            Err(Err(other)) => {
+                return match other.take() {
+                    Ok(CacheWork::Loaded) if self.load == LoadState::InProgress => {
+                        self.load = LoadState::Cached
+                    }
+                    Ok(CacheWork::Checked) => self.cache_check = LoadState::None,
+                    Ok(CacheWork::Loaded) | Err(_) => {}
+                };
+            }
         };
         self.load = LoadState::None;
         // One that was begun for an earlier leadership may come late.
         let is_news = applied.end() > self.service.log().end() && !applied.is_empty();
+        self.is_replay_stuck = !is_news;
         if self.round.is_none() && is_news {
             self.service.log_mut().handle_loaded(applied);
             self.service.handle_applied(None);
@@ -230,6 +297,7 @@ impl<S: Service> Host<S> {
     ) -> Result<(), PartitionError> {
         let has_majority = !matches!(partition.role(), Role::Leader { quorum: false, .. });
         while (has_majority || !self.service.waits_for_majority())
+            && (!partition.is_ready() || partition.prepare_append(None, effects))
             && let Some(proposal) = self.service.poll_proposal()
         {
             let proposed = match encode(&proposal, now.wall_ms) {
@@ -287,6 +355,9 @@ impl<S: Service> Host<S> {
         effects: &mut Effects,
     ) -> Result<(), PartitionError> {
         self.saving.handle_maintenance();
+        if self.cache_check == LoadState::None {
+            self.cache_check = LoadState::Wanted;
+        }
         if self.round.is_none() {
             return Ok(());
         }

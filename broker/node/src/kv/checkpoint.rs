@@ -17,8 +17,13 @@ synod_etcd::messages! {
     Note { 1 end: u64, 2 epoch: i64, 3 totals: Totals, 4 quotas: Vec<Quota> }
 }
 
-pub(super) const CHECKPOINTING: Checkpointing<Store> =
-    Checkpointing { restore, begin, status, attach: |store, log| store.log = Some(log) };
+pub(super) const CHECKPOINTING: Checkpointing<Store> = Checkpointing {
+    restore,
+    begin,
+    status,
+    attach: |store, log| store.log = Some(log),
+    check_cache: |store| store.tree.check_cache(),
+};
 
 fn restore(dir: &CheckpointDir) -> io::Result<(Store, Prefix)> {
     let (tree, note) = Tree::open(dir)?;

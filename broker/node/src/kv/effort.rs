@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use synod_etcd::Error;
 use synod_etcd::messages::KeyValue;
-use synod_log::LogView;
+use synod_log::waiting;
 use synod_wire::batch::Batches;
 
 use super::Store;
@@ -73,7 +73,7 @@ impl Effort {
             return Ok(value.clone());
         }
         if self.record(version.offset).is_none() {
-            self.read_batch(store.log.as_ref().ok_or(Error::UNREADABLE)?, version)?;
+            self.read_batch(store, version)?;
         }
         // A long read may find that compaction has removed what its snapshot still has.
         match self.record(version.offset).map(Record::decode) {
@@ -90,12 +90,16 @@ impl Effort {
     }
 
     /// Corruption that this meets is repaired from peers, as for any reader of the log.
-    fn read_batch(&mut self, log: &LogView, version: &Version) -> Result<(), Error> {
+    fn read_batch(&mut self, store: &Store, version: &Version) -> Result<(), Error> {
+        let log = store.log.as_ref().ok_or(Error::UNREADABLE)?;
         let (offset, size) = (version.offset, PROPOSAL_SIZE + version.value_size);
         if !log.is_resident(offset, size) {
             if !self.may_wait {
                 return Err(Error::TOO_MANY_KEYS);
             }
+            // This may be a write on the shard. The following ones go to another thread.
+            let _exception = waiting::allow();
+            store.tree.note_cache_miss();
             log.load(offset, size);
         }
         let read = || -> Result<_, StateError> {

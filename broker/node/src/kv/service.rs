@@ -134,9 +134,15 @@ impl KvService {
     ) -> Outcome {
         let answer = |result: Result<R, Error>| result.map_or_else(Answer::from, Into::into);
         let read = move |store: &Store, effort| store.vouch(read(store, effort));
-        match read(self.log.state(), Effort::brief()) {
+        let store = self.log.state();
+        let brief = if store.tree.is_cold() {
+            Err(Error::TOO_MANY_KEYS)
+        } else {
+            read(store, Effort::brief())
+        };
+        match brief {
             Err(error) if error == Error::TOO_MANY_KEYS => {
-                let store = self.log.state().clone();
+                let store = store.clone();
                 Outcome::Long(Box::new(move || answer(read(&store, Effort::new(LONG_READ_KEYS)))))
             }
             result => Outcome::Ready(answer(result)),

@@ -278,6 +278,10 @@ impl StateMachine for Store {
 
     const CHECKPOINTING: Option<Checkpointing<Store>> = Some(CHECKPOINTING);
 
+    fn is_cold(&self) -> bool {
+        self.tree.is_cold()
+    }
+
     fn apply(&mut self, offset: u64, record: &Record) -> Result<(), StateError> {
         match record {
             // It only waits to be rebuilt from the log.

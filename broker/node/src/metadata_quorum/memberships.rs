@@ -49,6 +49,8 @@ impl Memberships {
 
     /// Keeps a decided membership if it is newer and the disk has space. Tells whether it did.
     pub(super) fn keep(&mut self, membership: &Arc<Membership>) -> Result<bool, PartitionError> {
+        // The shard waits for the disk here, only when brokers or voters change.
+        let _exception = synod_log::waiting::allow();
         let is_kept =
             membership.version > self.kept.version && is_noted((self.keep.0)(membership))?;
         if is_kept {

@@ -3,8 +3,9 @@
 use synod_log::LogError;
 use synod_log::log::Dirt;
 
-use super::Partition;
+use super::change::JobResult;
 use super::status::CompactionStatus;
+use super::{Partition, PartitionError};
 use crate::compaction::{Goal, Pass};
 
 impl Partition {
@@ -49,12 +50,28 @@ impl Partition {
         (dirt.dirty_size > 0 && (is_dirty || (age_ms > 0 && is_old))).then_some(dirt.end)
     }
 
+    /// Has the active segment rolled when its first record has reached `max.compaction.lag.ms`.
+    /// Followers roll theirs when the compaction is decided.
+    pub(super) fn enforce_compaction_lag(&mut self, now_ms: i64) {
+        let config = self.view.config();
+        if config.compact
+            && self.is_ready()
+            && self.log.is_loaded()
+            && u128::from(self.log.active_age_ms(now_ms)) > config.compaction.lag_max.as_millis()
+        {
+            self.log.want_roll_before(u64::MAX);
+        }
+    }
+
     /// Begins a pass over the log; `None` if it has to wait.
     ///
     /// # Errors
     /// [`LogError::Io`] is a failure of the device; all others harm nothing.
     pub fn begin_compaction(&mut self, goal: Goal, now_ms: i64) -> Result<Option<Pass>, LogError> {
         if self.ended.is_some() || self.durability.writes.has_cut() || self.has_new_corruption() {
+            return Ok(None);
+        }
+        if self.log.is_lent() || self.log.want_roll_before(goal.end) {
             return Ok(None);
         }
         let stable_end = self.compactable_end();
@@ -66,13 +83,18 @@ impl Partition {
 
     /// Takes in what a step of the pass did. Returns whether the next one makes sense.
     pub fn handle_compacted(&mut self, pass: &mut Pass) -> bool {
-        pass.report(&mut self.log);
+        // Otherwise the log takes it in after the next step, or at the end.
+        if !self.log.is_lent() {
+            pass.report(&mut self.log);
+        }
         self.ended.is_none()
     }
 
     /// The pass is over, however it ended.
-    pub fn end_compaction(&mut self) {
-        self.jobs_out -= 1;
-        self.log.end_compaction();
+    ///
+    /// # Errors
+    /// The log failed for good.
+    pub fn end_compaction(&mut self) -> Result<(), PartitionError> {
+        self.take_result(JobResult::CompactionEnd)
     }
 }

@@ -3,9 +3,9 @@
 //! The core agrees with the other replicas how much is deleted, and the journal keeps it. The log
 //! follows: it is trimmed once nothing here is in the way, on a leader before anybody is served.
 
-use synod_log::LogError;
 use synod_log::journal::JournalRecord;
 
+use super::change::Change;
 use super::maintenance::first_batch_base;
 use super::{Effects, Partition, PartitionError};
 use crate::metadata::named;
@@ -60,24 +60,27 @@ impl Partition {
     }
 
     /// Trims the log as far as it is deleted, unless that has to wait for something.
-    pub(super) fn trim_deleted(&mut self) -> Result<(), PartitionError> {
+    pub(super) fn trim_deleted(&mut self, effects: &mut Effects) -> Result<(), PartitionError> {
         let (end, start) = (self.replica.deleted_end(), self.log.start());
         let reached_end = self.log.durable_end().min(self.replica.decided_end());
-        if end <= start || end > reached_end || self.durability.writes.has_cut() {
+        if end <= start || end > reached_end || self.is_being_cut() || self.log.is_lent() {
             return Ok(());
         }
-        match self.log.trim(end) {
-            // The next step tries again.
-            Err(LogError::Shortage { .. }) => return Ok(()),
-            trimmed => trimmed?,
+        if end > self.log.segment_synced_end() {
+            if !self.log.is_short() {
+                self.begin_change(Change::SyncSegments, effects);
+            }
+        } else if self.log.is_segment_boundary(end) || self.prepare_read(end, 0, effects) {
+            self.advance_start(end)?;
         }
-        self.note_trimmed(start)
+        Ok(())
     }
 
-    /// Tells the core that the log begins later than it did.
-    pub(super) fn note_trimmed(&mut self, before: u64) -> Result<(), PartitionError> {
-        let start = self.log.start();
+    /// Moves the log's start, and tells the core.
+    pub(super) fn advance_start(&mut self, start: u64) -> Result<(), PartitionError> {
+        let before = self.log.start();
         if start > before {
+            self.log.advance_start(start);
             tracing::info!(
                 partition = %named(self.key), from = before, to = start,
                 "advanced the log start offset"

@@ -7,6 +7,7 @@ use synod_log::journal::JournalRecord;
 use synod_log::key::PartitionKey;
 use synod_paxos::NodeId;
 
+use super::{ChangeJob, ReadJob};
 use crate::controller::request::ResignReason;
 use crate::messages::PartitionMessage;
 
@@ -19,6 +20,12 @@ pub struct Effects {
     pub lazy_marks: Vec<(PartitionKey, u64)>,
     /// Syncs to start.
     pub syncs: Vec<(PartitionKey, SyncJob)>,
+    /// Changes of logs that wait for the disk.
+    pub changes: Vec<(PartitionKey, ChangeJob)>,
+    /// Partitions that wait for their turn to [roll](super::Partition::roll_if_due).
+    pub rolls: BTreeSet<PartitionKey>,
+    /// Records to load into the page cache.
+    pub reads: Vec<(PartitionKey, ReadJob)>,
     /// Partitions whose earlier WAL entries must not be replayed.
     pub invalidations: Vec<PartitionKey>,
     /// Maintenance to do where it does not block.

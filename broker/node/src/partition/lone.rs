@@ -119,12 +119,20 @@ impl Harness {
         let mut run = vec![Produced { item, acks, slot }];
         while !run.is_empty() {
             run = self.partition.append(run, 5, &mut self.effects).expect("log");
+            self.change();
         }
         answer
     }
 
+    fn change(&mut self) {
+        while let Some((_, job)) = self.effects.changes.pop() {
+            self.partition.handle_changed(job.run(), &mut self.effects).expect("changed");
+        }
+    }
+
     /// Runs the syncs that are due; their marks go to the journal's queue.
     pub fn sync(&mut self) {
+        self.change();
         for (_, job) in std::mem::take(&mut self.effects.syncs) {
             self.partition.handle_synced(job.run(), &mut self.effects).expect("synced");
         }
@@ -139,7 +147,10 @@ impl Harness {
     }
 
     pub fn quiesce(&mut self) {
-        while !self.effects.syncs.is_empty() || !self.effects.journal.is_empty() {
+        while !self.effects.syncs.is_empty()
+            || !self.effects.changes.is_empty()
+            || !self.effects.journal.is_empty()
+        {
             self.sync();
             self.journal();
         }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use synod_log::{Log, LogConfig, LogError};
 use synod_paxos::{NodeId, ReplicaConfig};
 
+use super::change::Change;
 use super::{Effects, EndReason, Marks, OnDemand, Partition, PartitionError};
 use crate::config::Config;
 use crate::kafka_config::{SharedConfig, TopicConfig};
@@ -65,6 +66,8 @@ impl Partition {
             && self.held.is_empty()
             && self.durability.writes.is_idle()
             && !self.log.is_removing()
+            && !self.log.is_roll_due()
+            && self.transit.cold_reads.is_idle()
             && self.log.segment_synced_end() == self.log.end()
             && (self.log.end() == self.log.start() || !self.view.config().compact)
     }
@@ -94,6 +97,14 @@ impl Partition {
         self.missed_retention |= missed_retention;
     }
 
+    /// Begins a new active segment, if retention or compaction needs the present one.
+    pub fn roll_if_due(&mut self, effects: &mut Effects) {
+        let is_intact = self.ended.is_none() && self.unreadable_from.is_none();
+        if is_intact && self.log.is_roll_due() && self.durability.writes.is_idle() {
+            self.begin_change(Change::Roll, effects);
+        }
+    }
+
     /// Forgets rejected batches that will not be retried any more.
     pub fn expire_rejections(&self) {
         let expiration = self.view.config().producer_expiration.as_millis();
@@ -111,7 +122,8 @@ impl Partition {
         retain: bool,
         effects: &mut Effects,
     ) -> Result<(), PartitionError> {
-        if self.ended.is_some() {
+        self.missed_retention |= retain;
+        if self.ended.is_some() || self.log.is_lent() {
             return Ok(());
         }
         if self.log.is_loaded() {
@@ -124,13 +136,18 @@ impl Partition {
         if self.has_new_corruption() && self.has_peers() {
             self.end(EndReason::Corrupt);
         }
-        let retain = std::mem::take(&mut self.missed_retention) || retain;
+        let retain = std::mem::take(&mut self.missed_retention);
         if retain && self.is_ready() && self.log.is_loaded() {
-            let before = self.log.start();
-            self.log.retain(now_ms, self.replica.decided_end().min(self.view.retention_floor()))?;
-            self.note_trimmed(before)?;
+            let upto = self.replica.decided_end().min(self.view.retention_floor());
+            if let Some(start) = self.log.retention_start(now_ms, upto) {
+                self.advance_start(start)?;
+            }
             // The others follow, and whoever leads next. One that cannot tell them now does later.
             let _ = self.replica.handle_delete(self.log.start());
+        }
+        self.enforce_compaction_lag(now_ms);
+        if self.log.is_roll_due() {
+            effects.rolls.insert(self.key);
         }
         if std::mem::take(&mut self.missed_probe) {
             self.replica.handle_probe();
@@ -149,6 +166,9 @@ impl Partition {
 /// Resource exhaustion.
 pub fn first_batch_base(log: &Log) -> Result<u64, LogError> {
     let start = log.start();
+    if log.is_segment_boundary(start) {
+        return Ok(start);
+    }
     for _ in 0..READ_TRIES {
         match log.view().read(start, 0, true, log.durable_end()) {
             Ok(slice) => return Ok(slice.first_offset),

@@ -9,6 +9,8 @@
 //! of the shard by [`Effects`], and reported by `handle_*`.
 mod answers;
 mod append;
+mod change;
+mod cold_reads;
 mod compaction;
 mod confirm;
 mod copying;
@@ -67,6 +69,8 @@ pub use append::{
     Acks, AppendError, AppendItem, AppendOutcome, AppendReply, AppendRequest, AppendSlot, Appended,
     MemoryShare, PendingAppend, Produced,
 };
+pub use change::{ChangeDone, ChangeJob};
+pub use cold_reads::ReadJob;
 pub use deletion::{DeleteReply, DeletionError};
 use durability::Durability;
 pub use effects::{Effects, Outgoing, Resignation};
@@ -263,10 +267,15 @@ impl Partition {
         self.unreadable_from.unwrap_or(u64::MAX).min(self.log.end())
     }
 
+    /// Whether the log is being truncated, restarted or repaired, or waits for that.
+    pub fn is_being_cut(&self) -> bool {
+        self.durability.writes.has_cut() || (self.unreadable_from.is_some() && self.log.is_lent())
+    }
+
     /// Shows what is decided once it stands in the log. The core knows earlier: while its writes
     /// wait for their turn, the log still holds what they overrule.
     fn show_decided(&mut self) {
-        if !self.durability.writes.has_cut() {
+        if !self.is_being_cut() {
             let end = self.replica.decided_end().min(self.readable_end());
             let end = end.max(self.view.high_watermark());
             let is_hasty = is_planted(PlantedBug::StableOffsetFalls);
@@ -301,7 +310,7 @@ impl Partition {
                 return Ok(());
             }
         }
-        if !self.handle_repair(from, &message, effects)?
+        if !self.handle_repair(from, &message, effects)
             && let Err(error) = self.replica.handle_message(from, message)
         {
             self.warn_of(from, &error.to_string());
@@ -355,7 +364,7 @@ impl Partition {
             }
             self.watch_followers();
         } else {
-            self.sync_ended_log(effects)?;
+            self.sync_ended_log(effects);
         }
         self.check_leader_assignment(effects);
         Ok(())
@@ -373,11 +382,11 @@ impl Partition {
     fn step(&mut self, effects: &mut Effects) -> Result<(), PartitionError> {
         while self.ended.is_none() {
             while let Some(output) = self.replica.poll_output() {
-                self.carry_out(output, effects)?;
+                self.carry_out(output, effects);
             }
             self.start_writes(effects)?;
             self.show_decided();
-            self.trim_deleted()?;
+            self.trim_deleted(effects)?;
             self.raise_mark(effects);
             let synced_end = self.synced_end();
             let Some(write) = self.durability.writes.complete(synced_end) else { break };

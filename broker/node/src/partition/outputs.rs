@@ -3,35 +3,24 @@
 use std::ops::Range;
 
 use synod_log::LogError;
-use synod_paxos::{Message, NodeId, Output, ReadId, Role, WriteId};
+use synod_paxos::{Ballot, Entries, Message, NodeId, Output, Role, WriteId};
 
+use super::cold_reads::{Read, Reader};
 use super::writes::{Cut, Write};
-use super::{
-    Effects, EndReason, Outgoing, Partition, PartitionError, PersistedPromise, journal_ballot,
-    payload,
-};
+use super::{Effects, EndReason, Outgoing, Partition, PersistedPromise, journal_ballot, payload};
 use crate::limits::{HELD_MESSAGES, PRODUCERS_SIZE};
 use crate::messages::PartitionMessage;
 use crate::metadata::{BrokerId, named};
 use crate::planted::{PlantedBug, is_planted};
 
 impl Partition {
-    pub(super) fn carry_out(
-        &mut self,
-        output: Output,
-        effects: &mut Effects,
-    ) -> Result<(), PartitionError> {
+    pub(super) fn carry_out(&mut self, output: Output, effects: &mut Effects) {
         match output {
             Output::Vow { write, promised, accepted_ballot } => {
                 let promise = PersistedPromise {
                     promised: journal_ballot(promised),
                     accepted: journal_ballot(accepted_ballot),
                 };
-                if promise.accepted != self.durability.promise.unwrap_or_default().accepted {
-                    // What lies behind the corruption was not accepted under this ballot. It goes
-                    // first, or a repair could bring it back after a crash.
-                    self.cut_unreadable()?;
-                }
                 self.durability.writes.push(write, Write::Promise(promise));
             }
             Output::Append { write, batches } => self.take_append(write, &batches),
@@ -67,11 +56,10 @@ impl Partition {
             }
             Output::Send { to, message, after: Some(write) } => self.hold(write, to, message),
             Output::Read { read, from, end, max_size } => {
-                self.answer_read(read, from, end, max_size);
+                self.answer_read(Read { reader: Reader::Core(read), from, end, max_size }, effects);
             }
             Output::Delete { end } => self.journal_deletion(end, effects),
         }
-        Ok(())
     }
 
     /// Notes an append that a proposal put into the log already, or gives it the batches that came
@@ -113,7 +101,17 @@ impl Partition {
     /// Sends a message with the batches that it describes: those in hand, else as they stand in the
     /// own log. If the log holds them no longer, nobody needs the message.
     pub(super) fn send(&mut self, to: NodeId, message: Message, effects: &mut Effects) {
-        let payload = match self.transit.in_hand.payload(message.batches()) {
+        if self.transit.cold_reads.would_overtake(to, &message) {
+            return self.transit.cold_reads.defer_message(to, message);
+        }
+        let in_hand = self.transit.in_hand.payload(message.batches());
+        if let Some(first) = message.batches().first().filter(|_| in_hand.is_none()) {
+            let size = message.batches().iter().map(|it| u64::from(it.size)).sum();
+            if !self.prepare_read(first.base, size, effects) {
+                return self.transit.cold_reads.defer_message(to, message);
+            }
+        }
+        let payload = match in_hand {
             Some(payload) => payload,
             None if message.batches().last().is_some_and(|it| it.end > self.readable_end()) => {
                 tracing::debug!(
@@ -146,9 +144,21 @@ impl Partition {
         effects.messages.push(Outgoing { to, message });
     }
 
-    /// Tells the core what its log holds.
-    fn answer_read(&mut self, read: ReadId, from: u64, end: u64, max_size: u64) {
+    /// Tells the core, or a peer that needs a repair, which batches the log holds.
+    pub(super) fn answer_read(&mut self, read: Read, effects: &mut Effects) {
+        let Read { reader, from, end, max_size } = read;
+        if !self.prepare_read(from, max_size, effects) {
+            return self.transit.cold_reads.defer_read(read);
+        }
         let batches = self.describe(from, end, max_size);
+        let read = match reader {
+            Reader::Core(read) => read,
+            Reader::Repair(_) if batches.is_empty() => return,
+            Reader::Repair(peer) => {
+                let entries = Entries { ballot: Ballot::ZERO, from, batches };
+                return self.send(peer, Message::Entries(entries), effects);
+            }
+        };
         if let Err(error) = self.replica.handle_read(read, batches) {
             tracing::error!(
                 partition = %named(self.key), %error, from,
@@ -160,12 +170,7 @@ impl Partition {
 
     /// The readable batches from an offset on. None while a cut is in progress, or due: the disk
     /// does not hold the core's log then, and the request is repeated.
-    pub(super) fn describe(
-        &mut self,
-        from: u64,
-        end: u64,
-        max_size: u64,
-    ) -> Vec<synod_paxos::Batch> {
+    fn describe(&mut self, from: u64, end: u64, max_size: u64) -> Vec<synod_paxos::Batch> {
         let end = end.min(self.readable_end());
         let held = if self.durability.writes.has_cut() || from >= end {
             Ok(Vec::new())

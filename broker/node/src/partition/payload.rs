@@ -10,6 +10,8 @@ use synod_log::pieces::pieces;
 use synod_log::{LogError, LogView};
 use synod_paxos as paxos;
 
+use super::change::JobResult;
+use super::cold_reads::ColdReads;
 use super::producer_snapshots::ProducerSnapshots;
 use crate::planted::{PlantedBug, is_planted};
 
@@ -92,6 +94,9 @@ pub(super) struct InTransit {
     /// Batches that came beside the message being handled.
     pub(super) incoming: VecDeque<Batch>,
     pub(super) producer_snapshots: ProducerSnapshots,
+    pub(super) cold_reads: ColdReads,
+    /// Results that arrived while the log was lent.
+    pub(super) held_results: Vec<JobResult>,
 }
 
 /// The batches of a payload: exactly those described, each intact, as far as that was not checked

@@ -24,7 +24,7 @@ impl Partition {
     /// `acks` asks. They are proposed together: one message to each follower tells of all.
     ///
     /// Returns those that are to be handed in again with the next turn: a large batch is written in
-    /// pieces, so that other partitions do not wait for it.
+    /// pieces, so that other partitions do not wait for it. All wait while the log is lent.
     ///
     /// # Errors
     /// The log failed for good. Refusals go to the slots instead.
@@ -40,13 +40,15 @@ impl Partition {
         let mut rest = Vec::new();
         while let Some(produced) = run.next() {
             let batch = &produced.item.batch;
-            if self.is_large(batch) && self.would_append(batch) {
+            let is_staged = self.is_large(batch) && self.would_append(batch);
+            if is_staged {
                 // Where it goes depends on those before it.
                 self.propose_written(std::mem::take(&mut written), effects)?;
-                if !self.stage(&produced.item.batch)? {
-                    rest = iter::once(produced).chain(run).collect();
-                    break;
-                }
+            }
+            let must_wait = self.is_ready() && !self.prepare_append(Some(batch), effects);
+            if must_wait || (is_staged && self.is_ready() && !self.stage(batch)?) {
+                rest = iter::once(produced).chain(run).collect();
+                break;
             }
             size += produced.item.batch.size();
             self.append_one(produced, now_ms, &mut written)?;

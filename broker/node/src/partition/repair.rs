@@ -9,11 +9,12 @@
 //! A repair request is a `Read`, and its response `Entries`, with [`Ballot::ZERO`], which no
 //! candidate has. Brokers without repair by range decode and drop them.
 
-use synod_paxos::{Ballot, Entries, Message, NodeId, Read};
+use synod_paxos::{Ballot, Message, NodeId, Read};
 
-use super::{Effects, EndReason, Partition, PartitionError};
+use super::change::Change;
+use super::cold_reads::{self, Reader};
+use super::{Effects, EndReason, Partition};
 use crate::limits::REPAIR_TICKS;
-use crate::metadata::{BrokerId, named};
 
 impl Partition {
     /// Requests the first corrupt batch from the other replicas, if there is one and it is time.
@@ -39,40 +40,28 @@ impl Partition {
         from: NodeId,
         message: &Message,
         effects: &mut Effects,
-    ) -> Result<bool, PartitionError> {
-        match message {
-            Message::Read(request) if request.ballot == Ballot::ZERO => {
-                let size = self.replica.config().message_size;
-                let batches = self.describe(request.from, request.end, size);
-                if !batches.is_empty() {
-                    let entries = Entries { ballot: Ballot::ZERO, from: request.from, batches };
-                    self.send(from, Message::Entries(entries), effects);
-                }
-                return Ok(true);
-            }
-            _ => self.repair_in_place(from)?,
+    ) -> bool {
+        if let Message::Read(request) = message
+            && request.ballot == Ballot::ZERO
+        {
+            let (reader, max_size) = (Reader::Repair(from), self.replica.config().message_size);
+            let read = cold_reads::Read { reader, from: request.from, end: request.end, max_size };
+            self.answer_read(read, effects);
+            return true;
         }
-        Ok(self.ended.is_some())
-    }
-
-    fn repair_in_place(&mut self, peer: NodeId) -> Result<(), PartitionError> {
-        let Some((from, end)) = self.repairable() else { return Ok(()) };
-        let copies = self.transit.incoming.make_contiguous();
-        let Some(first) = copies.iter().position(|copy| copy.base_offset() == from) else {
-            return Ok(());
-        };
-        match self.log.repair(&copies[first..], end) {
-            Ok(false) => {}
-            Ok(true) => {
-                tracing::info!(
-                    partition = %named(self.key), peer = %BrokerId(peer.0), from,
-                    "repaired corrupt batches with a peer's copies; reopening the replica"
-                );
-                self.end(EndReason::Corrupt);
-            }
-            Err(error) => self.end_if_short(error)?,
+        let Some((first, end)) = self.repairable() else { return false };
+        let copies = self.transit.incoming.iter().skip_while(|copy| copy.base_offset() != first);
+        let copies: Vec<_> = copies.cloned().collect();
+        if copies.is_empty() {
+            return false;
         }
-        Ok(())
+        if self.log.is_lent() {
+            // The core must not overwrite the log before these copies are tried. They come again.
+            return true;
+        }
+        // The core's writes wait for the result, and are never made if the repair succeeds.
+        self.begin_change(Change::Repair { peer: from, copies, end }, effects);
+        false
     }
 
     /// The first corrupt offset and the end of what is faulty, while the files still hold it.

@@ -6,6 +6,7 @@ use synod_log::jobs::{BackgroundDone, SyncDone, SyncJob};
 use synod_log::journal::{JournalRecord, PersistedPromise};
 use synod_log::key::PartitionKey;
 
+use super::change::{Change, JobResult};
 use super::writes::{Cut, Write};
 use super::{Effects, EndReason, Marks, Partition, PartitionError};
 use crate::metadata::named;
@@ -70,16 +71,7 @@ impl Partition {
         done: SyncDone,
         effects: &mut Effects,
     ) -> Result<(), PartitionError> {
-        self.jobs_out -= 1;
-        match self.log.handle_synced(done) {
-            Err(error @ LogError::Shortage { .. }) => {
-                tracing::warn!(
-                    partition = %named(self.key), %error,
-                    "cannot sync the log: out of disk space or file descriptors; retrying"
-                );
-            }
-            synced => drop(synced?),
-        }
+        self.take_result(JobResult::Sync(done))?;
         self.step(effects)
     }
 
@@ -90,6 +82,7 @@ impl Partition {
         if durable_end <= self.durability.mark.wanted
             || self.durability.cut.is_some()
             || self.ended.is_some()
+            || self.log.is_lent()
         {
             return;
         }
@@ -116,7 +109,7 @@ impl Partition {
                 self.durability.promise = Some(*promise);
                 self.durability.writes.promise_durable();
             }
-            JournalRecord::Mark { durable_end, .. } => self.mark_durable(*durable_end, effects)?,
+            JournalRecord::Mark { durable_end, .. } => self.mark_durable(*durable_end, effects),
             JournalRecord::Start { offset, .. } => {
                 self.durability.journaled_start = self.durability.journaled_start.max(*offset);
                 self.replica.handle_deleted(*offset);
@@ -128,25 +121,19 @@ impl Partition {
         self.step(effects)
     }
 
-    fn mark_durable(
-        &mut self,
-        durable_end: u64,
-        effects: &mut Effects,
-    ) -> Result<(), PartitionError> {
+    fn mark_durable(&mut self, durable_end: u64, effects: &mut Effects) {
         self.durability.mark.durable = durable_end;
-        match self.durability.cut.as_deref_mut() {
-            Some(WaitingCut { waits_for, .. }) if durable_end == self.durability.mark.wanted => {
-                match waits_for {
-                    Wait::Mark => self.end_wait(),
-                    Wait::MarkThenInvalidation => {
-                        *waits_for = Wait::Invalidation;
-                        effects.invalidations.push(self.key);
-                        Ok(())
-                    }
-                    Wait::Invalidation => Ok(()),
+        if let Some(WaitingCut { waits_for, .. }) = self.durability.cut.as_deref_mut()
+            && durable_end == self.durability.mark.wanted
+        {
+            match waits_for {
+                Wait::Mark => self.end_wait(effects),
+                Wait::MarkThenInvalidation => {
+                    *waits_for = Wait::Invalidation;
+                    effects.invalidations.push(self.key);
                 }
+                Wait::Invalidation => {}
             }
-            _ => Ok(()),
         }
     }
 
@@ -157,15 +144,16 @@ impl Partition {
     pub fn handle_invalidated(&mut self, effects: &mut Effects) -> Result<(), PartitionError> {
         self.durability.may_be_in_wal = false;
         if self.durability.cut.as_ref().is_some_and(|it| it.waits_for == Wait::Invalidation) {
-            self.end_wait()?;
+            self.end_wait(effects);
         }
         self.step(effects)
     }
 
-    fn end_wait(&mut self) -> Result<(), PartitionError> {
-        match self.durability.cut.take() {
-            Some(waiting) if self.ended.is_none() => self.cut_log(waiting.cut),
-            _ => Ok(()),
+    fn end_wait(&mut self, effects: &mut Effects) {
+        if let Some(waiting) = self.durability.cut.take()
+            && self.ended.is_none()
+        {
+            self.cut_log(waiting.cut, effects);
         }
     }
 
@@ -178,17 +166,17 @@ impl Partition {
         done: BackgroundDone,
         effects: &mut Effects,
     ) -> Result<(), PartitionError> {
-        self.jobs_out -= 1;
-        self.log.handle_background(done)?;
-        if self.has_new_corruption() && self.has_peers() {
-            self.end(EndReason::Corrupt);
-        }
+        self.take_result(JobResult::Background(done))?;
         self.step(effects)
     }
 
     /// Starts all writes whose turn has come.
     pub(super) fn start_writes(&mut self, effects: &mut Effects) -> Result<(), PartitionError> {
-        while self.ended.is_none() {
+        while self.ended.is_none() && !self.log.is_lent() {
+            if let Some(change) = self.change_before_next_write() {
+                self.begin_change(change, effects);
+                break;
+            }
             if !self.stage_next()? {
                 effects.unfinished.insert(self.key);
                 return Ok(());
@@ -196,28 +184,46 @@ impl Partition {
             let Some(write) = self.durability.writes.start_next() else { return Ok(()) };
             match write {
                 Write::Promise(promise) => self.write_promise(promise, effects),
-                Write::Append { end, batches } => {
-                    if !self.cut_unreadable()? {
-                        return Ok(());
-                    }
-                    match self.log.append(&batches) {
-                        Ok(()) => assert_eq!(self.log.end(), end, "core and log agree"),
-                        Err(error) => self.end_if_short(error)?,
-                    }
-                }
-                Write::Cut(cut) => self.begin_cut(cut, effects)?,
+                Write::Append { end, batches } => match self.log.append(&batches) {
+                    Ok(()) => assert_eq!(self.log.end(), end, "core and log agree"),
+                    Err(error) => self.end_if_short(error)?,
+                },
+                Write::Cut(cut) => self.begin_cut(cut, effects),
             }
         }
         Ok(())
     }
 
+    /// The change that the log needs before the next write can start.
+    ///
+    /// Unreadable records are given up before the first write of this incarnation to the log. The
+    /// mark stays, so a crash does not make this replica forget that it lost something.
+    fn change_before_next_write(&self) -> Option<Change> {
+        let drop_unreadable = || self.unreadable_from.map(Change::DropUnreadable);
+        match self.durability.writes.next()? {
+            // What lies behind the corruption was not accepted under a new ballot. It goes first,
+            // or a repair could bring it back after a crash.
+            Write::Promise(promise) => {
+                let accepted = self.durability.promise.unwrap_or_default().accepted;
+                drop_unreadable().filter(|_| promise.accepted != accepted)
+            }
+            Write::Append { batches, .. } => drop_unreadable().or_else(|| {
+                self.log.needs_preparation(batches.first()).then_some(Change::PrepareAppends)
+            }),
+            Write::Cut(_) => {
+                let is_unsynced = self.log.segment_synced_end() < self.log.end();
+                (self.durability.may_be_in_wal && is_unsynced).then_some(Change::SyncSegments)
+            }
+        }
+    }
+
     /// As [`Partition::stage`] for what a peer sent.
     fn stage_next(&mut self) -> Result<bool, PartitionError> {
-        match self.durability.writes.next_batch() {
-            Some(batch) if self.is_large(batch) => {
-                let batch = batch.clone();
-                Ok(self.cut_unreadable()? && self.stage(&batch)?)
-            }
+        let Some(Write::Append { batches, .. }) = self.durability.writes.next() else {
+            return Ok(true);
+        };
+        match batches.first() {
+            Some(batch) if self.is_large(batch) => self.stage(&batch.clone()),
             _ => Ok(true),
         }
     }
@@ -245,7 +251,7 @@ impl Partition {
 
     /// Cuts at once where the journal's mark allows it, else has the mark lowered first: what is
     /// missing below a mark after a crash would be taken for corruption.
-    fn begin_cut(&mut self, cut: Cut, effects: &mut Effects) -> Result<(), PartitionError> {
+    fn begin_cut(&mut self, cut: Cut, effects: &mut Effects) {
         if self.durability.may_be_in_wal {
             return self.begin_cut_with_wal(cut, effects);
         }
@@ -255,26 +261,18 @@ impl Partition {
             {
                 self.set_mark(end, effects);
                 self.durability.cut = Some(Box::new(WaitingCut { cut, waits_for: Wait::Mark }));
-                Ok(())
             }
             // A restart does not lower the mark: until the truncation that follows it where it is
             // needed, what the mark tells of counts as faulty.
-            _ => self.cut_log(cut),
+            _ => self.cut_log(cut, effects),
         }
     }
 
     /// What a WAL holds of the log would come back with the next start. So the log's own files take
     /// all of it over first, and vouch for what stays of it; then the WAL's entries are
     /// invalidated.
-    fn begin_cut_with_wal(
-        &mut self,
-        cut: Cut,
-        effects: &mut Effects,
-    ) -> Result<(), PartitionError> {
-        let segment_synced_end = match self.log.sync_segments() {
-            Ok(segment_synced_end) => segment_synced_end,
-            Err(error) => return self.end_if_short(error),
-        };
+    fn begin_cut_with_wal(&mut self, cut: Cut, effects: &mut Effects) {
+        let segment_synced_end = self.log.segment_synced_end();
         let waits_for = match cut {
             Cut::Truncate { .. } if is_planted(PlantedBug::MarkNotLowered) => {
                 effects.invalidations.push(self.key);
@@ -290,88 +288,21 @@ impl Partition {
             }
         };
         self.durability.cut = Some(Box::new(WaitingCut { cut, waits_for }));
-        Ok(())
     }
 
-    fn set_mark(&mut self, durable_end: u64, effects: &mut Effects) {
+    pub(super) fn set_mark(&mut self, durable_end: u64, effects: &mut Effects) {
         effects.lazy_marks.retain(|(key, _)| *key != self.key);
         effects.journal.push(JournalRecord::Mark { key: self.key, durable_end });
         self.durability.mark.wanted = durable_end;
     }
 
-    fn cut_log(&mut self, cut: Cut) -> Result<(), PartitionError> {
-        if !self.cut_unreadable()? {
-            return Ok(());
-        }
-        let before = self.log.start()..self.log.end();
-        let done = match cut {
-            Cut::Truncate { end } => self.log.truncate(end),
-            Cut::Restart { at } => self.restart_log(at),
+    fn cut_log(&mut self, cut: Cut, effects: &mut Effects) {
+        let producers = match cut {
+            Cut::Truncate { .. } => Default::default(),
+            Cut::Restart { at } => self.transit.producer_snapshots.take(at),
         };
-        match done {
-            Ok(()) => {}
-            Err(error @ LogError::Corrupt { .. }) if self.has_peers() => {
-                self.note_unreadable(error);
-                return Ok(());
-            }
-            // Only a peer that is wrong about its log asks for that. Nothing was cut.
-            Err(error @ LogError::InsideBatch { .. }) => {
-                tracing::error!(
-                    partition = %named(self.key), %error,
-                    "a peer requested a truncation inside a batch; reopening the replica without \
-                     truncating"
-                );
-                self.end(EndReason::Misled);
-                return Ok(());
-            }
-            Err(error) => return self.end_if_short(error),
-        }
-        let now = self.log.start()..self.log.end();
-        tracing::info!(
-            partition = %named(self.key), ?before, ?now,
-            "truncated the log to match the leader's"
-        );
-        self.durability.writes.cut_done();
-        Ok(())
-    }
-
-    /// Begins an empty log. What diverges from there on goes first, so that a crash in between
-    /// leaves a log that ends early, never one that begins in the middle of an overruled batch.
-    fn restart_log(&mut self, at: u64) -> Result<(), LogError> {
-        if self.log.end() > at {
-            let end = self.first_boundary()?;
-            self.log.truncate(end)?;
-        }
-        let producers = self.transit.producer_snapshots.take(at);
-        self.log.restart_at(at, &producers)
-    }
-
-    /// The first batch boundary that is not before the log's start.
-    fn first_boundary(&self) -> Result<u64, LogError> {
-        let start = self.log.start();
-        let first = self.log.view().read(start, 0, true, self.log.end())?;
-        Ok(if first.first_offset == start { start } else { first.next_offset })
-    }
-
-    /// Gives up what cannot be read, before the first write of this incarnation to the log. The
-    /// mark stays, so a crash does not make this replica forget that it lost something.
-    ///
-    /// False where even more turns out to be unreadable, which ends this incarnation: the next one
-    /// gives up that, too.
-    pub(super) fn cut_unreadable(&mut self) -> Result<bool, PartitionError> {
-        let Some(end) = self.unreadable_from.take() else { return Ok(true) };
-        tracing::warn!(
-            partition = %named(self.key), end,
-            "truncating unreadable records from the log to replicate them again"
-        );
-        match self.log.truncate(end) {
-            Ok(()) => Ok(true),
-            Err(error @ LogError::Corrupt { .. }) if self.has_peers() => {
-                self.note_unreadable(error);
-                Ok(false)
-            }
-            Err(error) => self.end_if_short(error).map(|()| false),
-        }
+        let unreadable_from = self.unreadable_from;
+        self.begin_change(Change::Cut { unreadable_from, cut, producers }, effects);
     }
 
     /// Ends this incarnation because a resource is exhausted, which is temporary: the next one
@@ -420,7 +351,9 @@ impl Partition {
     /// if nothing is left to be done.
     pub fn sync_segments_to(&mut self, end: u64, effects: &mut Effects) -> bool {
         let segment_synced_end = self.log.segment_synced_end();
+        // The WAL asks again after its next tick.
         if self.ended.is_some()
+            || self.log.is_lent()
             || segment_synced_end >= end
             || segment_synced_end == self.log.durable_end()
         {
@@ -433,16 +366,10 @@ impl Partition {
 
     /// The log of an incarnation that ended is opened again while a WAL holds some of it. So its
     /// own files take that over, and the mark tells of it.
-    pub(super) fn sync_ended_log(&mut self, effects: &mut Effects) -> Result<(), PartitionError> {
-        if self.durability.cut.is_none() && !self.are_segments_synced() {
-            let segment_synced_end = match self.log.sync_segments() {
-                // The next tick tries again.
-                Err(LogError::Shortage { .. }) => return Ok(()),
-                synced => synced?,
-            };
-            self.set_mark(self.durability.mark.wanted.max(segment_synced_end), effects);
+    pub(super) fn sync_ended_log(&mut self, effects: &mut Effects) {
+        if self.durability.cut.is_none() && !self.are_segments_synced() && !self.log.is_lent() {
+            self.begin_change(Change::SyncSegments, effects);
         }
-        Ok(())
     }
 
     pub(super) fn are_segments_synced(&self) -> bool {

@@ -92,37 +92,28 @@ impl WriteStream {
         promises.count() > self.promises_durable
     }
 
-    /// The first batch of the next write, if that is an append whose turn has come.
-    pub(super) fn next_batch(&self) -> Option<&Batch> {
-        match self.waiting.front() {
-            Some((_, Write::Append { batches, .. }))
-                if self.started.back().is_none_or(|(_, last)| is_append(*last)) =>
-            {
-                batches.first()
-            }
-            _ => None,
-        }
+    /// The next write, if its turn has come.
+    pub(super) fn next(&self) -> Option<&Write> {
+        let (_, write) = self.waiting.front()?;
+        let may_start = match self.started.back() {
+            None => true,
+            Some((_, Started::Promise)) => matches!(write, Write::Promise(_)),
+            Some((_, Started::Append { .. })) => matches!(write, Write::Append { .. }),
+            Some((_, Started::Cut)) => false,
+        };
+        may_start.then_some(write)
     }
 
     /// The next write whose turn has come; it counts as in flight from here on.
     pub(super) fn start_next(&mut self) -> Option<Write> {
-        let (id, write) = self.waiting.front()?;
-        let started = match write {
+        let started = match self.next()? {
             Write::Promise(_) => Started::Promise,
             Write::Append { end, .. } => Started::Append { end: *end },
             Write::Cut(_) => Started::Cut,
         };
-        let may_start = match self.started.back() {
-            None => true,
-            Some((_, Started::Promise)) => started == Started::Promise,
-            Some((_, Started::Append { .. })) => is_append(started),
-            Some((_, Started::Cut)) => false,
-        };
-        if !may_start {
-            return None;
-        }
-        self.started.push_back((*id, started));
-        self.waiting.pop_front().map(|(_, write)| write)
+        let (id, write) = self.waiting.pop_front()?;
+        self.started.push_back((id, started));
+        Some(write)
     }
 
     /// The oldest promise write that was in flight is durable.

@@ -8,6 +8,7 @@ use synod_log::key::PartitionKey;
 
 use super::leadership::InFlight;
 use super::{Shard, Work};
+use crate::calls::Task;
 use crate::compaction::{Goal, Pass, PassStep};
 use crate::controller::Ask;
 use crate::controller::request::{CompactionReport, DueCompaction, LedPartition};
@@ -272,6 +273,7 @@ impl Shard {
             round.current = None;
             return Ok(());
         };
+        let is_done = matches!(step, Ok(PassStep::Done));
         let goes_on = partition.handle_compacted(&mut pass);
         match step {
             Ok(PassStep::More) if goes_on => {
@@ -283,8 +285,11 @@ impl Shard {
             Ok(_) => {}
             Err(error) => round.put_off(key, error)?,
         }
-        drop(pass);
-        partition.end_compaction();
+        partition.end_compaction()?;
+        if is_done {
+            // Closing the replaced segments frees their space, which takes long.
+            self.outputs.work.push(Work::Run(Task(Box::new(move || drop(pass)))));
+        }
         round.current = None;
         Ok(())
     }

@@ -12,7 +12,7 @@ use super::Shard;
 use crate::kafka_config::topic_config::CopyRate;
 use crate::messages::PartitionMessage;
 use crate::metadata::{GROWTH_LEVEL, MetadataImage, PartitionImage, ReplicaChange, TopicId};
-use crate::partition::PartitionError;
+use crate::partition::{Outgoing, PartitionError};
 use crate::state_log::Now;
 
 /// Questions of one shard that may wait for their answers.
@@ -213,6 +213,15 @@ impl Shard {
     /// Returns when the budget allows more, if anybody waits for that.
     fn give(&mut self, now: Now) -> Result<Option<u64>, PartitionError> {
         let (budgets, mut again_ms) = (&self.copier.budgets.0, None);
+        // Responses that had to wait for the disk are charged when they are sent.
+        for Outgoing { message, .. } in &self.effects.messages {
+            if let Message::Learned(_) = message.message
+                && let Some(partition) = self.partitions.get(&message.key)
+            {
+                let pace = budgets.pace(&budgets.giving, partition.view().config().giving, now);
+                pace.charge(message.payload_size(), now);
+            }
+        }
         for (from, mut message) in std::mem::take(&mut self.copier.questions) {
             let Some(partition) = self.partitions.activate(&message.key) else { continue };
             let pace = budgets.pace(&budgets.giving, partition.view().config().giving, now);

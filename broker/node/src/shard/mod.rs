@@ -27,6 +27,7 @@ mod blank;
 mod checks;
 mod compaction;
 mod copying;
+mod disk_jobs;
 mod faults;
 mod leadership;
 mod outputs;
@@ -157,6 +158,7 @@ pub struct Shard {
     overlapped: Option<PartitionKey>,
     compactor: Compactor,
     copier: copying::Copier,
+    disk_jobs: disk_jobs::DiskJobs,
     sizes: sizes::Sizes,
     /// Journal records that found the disk full.
     unwritten: Unwritten,
@@ -191,6 +193,7 @@ impl Shard {
             overlapped: None,
             compactor: Compactor::new(parts.compaction_turn),
             copier: copying::Copier::new(parts.copy_budgets),
+            disk_jobs: disk_jobs::DiskJobs::default(),
             sizes: sizes::Sizes::default(),
             unwritten: Unwritten::default(),
             clock: Clock::default(),
@@ -242,6 +245,8 @@ impl Shard {
                     partition.handle_synced(done, effects)?;
                 }
             }
+            Done::Changed(key, done) => self.handle_changed(key, *done)?,
+            Done::Read(key) => self.handle_read_done(key)?,
             Done::Wal(done) => self.handle_wal_done(done)?,
             Done::Prepared(prepared) => self.wal.handle_prepared(prepared)?,
             Done::Maintenance(key, done) => {
@@ -340,7 +345,9 @@ impl Shard {
     /// Whether this turn has left something to do: the next one follows at once, with whatever
     /// has arrived.
     pub fn has_more(&self) -> bool {
-        let waits = |key| self.partitions.get(key).is_some_and(Partition::is_taking_over);
+        let waits = |key| {
+            self.partitions.get(key).is_some_and(|it| it.is_taking_over() || it.log().is_lent())
+        };
         !self.appends.iter().map(|it| &it.item.key).all(waits)
             || !self.effects.unfinished.is_empty()
             || !self.inbox.is_empty()

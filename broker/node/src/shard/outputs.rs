@@ -50,6 +50,8 @@ impl Shard {
         if !self.outputs.syncs.is_empty() {
             self.compactor.turn().note_sync(now);
         }
+        self.start_changes();
+        self.start_reads();
         self.resign(now);
         let effects = &mut self.effects;
         let outputs = &mut self.outputs;

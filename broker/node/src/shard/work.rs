@@ -14,6 +14,7 @@ use crate::compaction::{Pass, PassStep};
 use crate::host::{Load, Loaded};
 use crate::metadata_quorum::{MetadataConfig, OpenedMetadata, open_metadata};
 use crate::partition::open::{OpenError, Opened, Past, ToOpen, open_partitions};
+use crate::partition::{ChangeDone, ChangeJob, ReadJob};
 
 /// A sync.
 #[derive(Debug)]
@@ -22,6 +23,8 @@ pub enum Sync {
     Log(PartitionKey, SyncJob),
     /// Of appends that share one WAL sync.
     Round(WalRound),
+    /// A change of one log that syncs, such as a truncation.
+    Change(PartitionKey, ChangeJob),
 }
 
 /// What may take as long as it likes.
@@ -29,6 +32,8 @@ pub enum Sync {
 pub enum Work {
     /// Maintenance of a partition's log.
     Maintenance(PartitionKey, BackgroundJob),
+    /// Loading records into the page cache for a replica.
+    Read(PartitionKey, ReadJob),
     /// Preparing space in the WAL.
     Prepare(WalPreparation),
     /// Replaying the log of a replicated state.
@@ -54,6 +59,8 @@ pub enum Work {
 pub enum Done {
     Synced(PartitionKey, SyncDone),
     Wal(WalDone),
+    Changed(PartitionKey, Box<ChangeDone>),
+    Read(PartitionKey),
     Maintenance(PartitionKey, BackgroundDone),
     Prepared(WalPrepared),
     Loaded(PartitionKey, Loaded),
@@ -73,6 +80,8 @@ impl Sync {
         match self {
             Sync::Log(_, job) => job.size(),
             Sync::Round(_) => 0,
+            // Not known, so it counts as large.
+            Sync::Change(..) => 1 << 30,
         }
     }
 
@@ -81,6 +90,7 @@ impl Sync {
         match self {
             Sync::Log(key, job) => Done::Synced(key, job.run()),
             Sync::Round(round) => Done::Wal(round.run()),
+            Sync::Change(key, job) => Done::Changed(key, Box::new(job.run())),
         }
     }
 }
@@ -94,6 +104,10 @@ impl Work {
     ) -> Done {
         match self {
             Work::Maintenance(key, job) => Done::Maintenance(key, job.run()),
+            Work::Read(key, job) => {
+                job.run();
+                Done::Read(key)
+            }
             Work::Prepare(job) => Done::Prepared(job.run()),
             Work::Load(key, load) => Done::Loaded(key, load.run()),
             Work::FindBlank(mut keys) => {

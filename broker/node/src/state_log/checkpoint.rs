@@ -76,6 +76,8 @@ pub struct Checkpointing<S> {
     pub status: fn(&S) -> CheckpointStatus,
     /// Gives it the log, for what its checkpoints leave there.
     pub attach: fn(&mut S, LogView),
+    /// Checks whether its files are in the page cache; called about once a second. Blocks.
+    pub check_cache: fn(&S),
 }
 
 /// How a state stands to its checkpoints.

@@ -1,5 +1,6 @@
 //! The live state of one log and the requests on their way into it.
 
+use std::sync::mpsc;
 use std::{collections::VecDeque, fmt};
 
 use super::reads::{Reads, Reply, Responses};
@@ -74,6 +75,10 @@ pub struct StateLog<S: StateMachine> {
     leading: bool,
     waiting: VecDeque<Box<dyn Waiting<S>>>,
     in_flight: Option<InFlight>,
+    /// Requests that another thread handles: how many, and where their result arrives.
+    handling: Option<(usize, mpsc::Receiver<Handled<S>>)>,
+    /// The waiting requests were left to another thread.
+    is_deferred: bool,
     reads: Reads,
     snapshot: Option<Snapshot<S>>,
     /// The last proposal was the snapshot's.
@@ -90,6 +95,8 @@ impl<S: StateMachine> StateLog<S> {
             leading: false,
             waiting: VecDeque::new(),
             in_flight: None,
+            handling: None,
+            is_deferred: false,
             reads: Reads::default(),
             snapshot: None,
             snapshot_had_turn: false,
@@ -138,7 +145,8 @@ impl<S: StateMachine> StateLog<S> {
     /// Whether [`StateLog::submit`] would take another request rather than refuse it as busy.
     #[must_use]
     pub fn has_capacity(&self) -> bool {
-        self.waiting.len() + self.reads.fresh.0.len() < WAITING_REQUESTS
+        let handling = self.handling.as_ref().map_or(0, |(count, _)| *count);
+        handling + self.waiting.len() + self.reads.fresh.0.len() < WAITING_REQUESTS
     }
 
     /// Takes a request: `handler` makes its records and response from the state, `reply` is called
@@ -184,6 +192,7 @@ impl<S: StateMachine> StateLog<S> {
     /// happen.
     pub fn handle_lost_leadership(&mut self) {
         self.leading = false;
+        self.handling = None;
         self.snapshot = None;
         if let Some(in_flight) = self.in_flight.take() {
             in_flight.parked.finish(Err(NotDone::Unknown));
@@ -255,7 +264,7 @@ impl<S: StateMachine> StateLog<S> {
 
     /// The snapshot's next records, if one is being written.
     fn next_of_snapshot(&mut self) -> Option<(Vec<EncodedRecord>, Responses)> {
-        let mut snapshot = self.snapshot.take()?;
+        let mut snapshot = self.snapshot.take_if(|_| self.handling.is_none())?;
         let records = match snapshot.next_records(&mut self.applied) {
             Ok(records) => records,
             Err(useless_before) => {
@@ -279,19 +288,33 @@ impl<S: StateMachine> StateLog<S> {
         Some((records, Responses::default()))
     }
 
-    /// Handles the requests that wait.
-    fn gather(&mut self) -> Option<(Vec<EncodedRecord>, Responses)> {
-        if self.waiting.is_empty() {
+    /// While the state [is cold](StateMachine::is_cold): work for another thread that handles the
+    /// waiting requests. [`StateLog::poll_proposal`] has the result afterwards.
+    pub fn poll_handling(&mut self) -> Option<impl FnOnce() + Send + use<S>> {
+        let is_busy = self.in_flight.is_some() || self.handling.is_some();
+        if is_busy || self.waiting.is_empty() || !self.is_deferred {
             return None;
         }
-        let mut gathered = Gathered::new(&self.applied);
-        while gathered.has_capacity()
-            && let Some(request) = self.waiting.pop_front()
-        {
-            gathered.add(request);
-        }
-        let Gathered { encoded: records, parked, reads, .. } = gathered;
-        self.reads.fresh.0.extend(reads);
+        let (applied, waiting) = (self.applied.clone(), std::mem::take(&mut self.waiting));
+        let (sender, receiver) = mpsc::channel();
+        self.handling = Some((waiting.len(), receiver));
+        Some(move || drop(sender.send(Handled::new(&applied, waiting))))
+    }
+
+    /// Handles the requests that wait.
+    fn gather(&mut self) -> Option<(Vec<EncodedRecord>, Responses)> {
+        self.is_deferred = self.handling.is_some() || self.applied.state.is_cold();
+        let mut handled = match &self.handling {
+            Some((_, receiver)) => receiver.try_recv().ok()?,
+            None if self.waiting.is_empty() || self.is_deferred => return None,
+            None => Handled::new(&self.applied, std::mem::take(&mut self.waiting)),
+        };
+        self.handling = None;
+        handled.rest.append(&mut self.waiting);
+        self.waiting = std::mem::take(&mut handled.rest);
+        self.reads.fresh.0.append(&mut handled.reads);
+        let (records, parked) =
+            (std::mem::take(&mut handled.records), std::mem::take(&mut handled.parked));
         if records.is_empty() {
             assert!(parked.0.is_empty(), "a response is parked behind no record");
             return None;
@@ -331,6 +354,36 @@ impl<S: StateMachine> StateLog<S> {
         }
         let responses = self.in_flight.take().map(|in_flight| in_flight.parked).unwrap_or_default();
         Ok(Decided { records: seen, responses })
+    }
+}
+
+/// The result of handling requests. Dropping it fails them: the leadership has ended meanwhile.
+struct Handled<S: StateMachine> {
+    records: Vec<EncodedRecord>,
+    parked: Responses,
+    reads: Vec<Reply>,
+    /// The requests that did not fit into the proposal.
+    rest: VecDeque<Box<dyn Waiting<S>>>,
+}
+
+impl<S: StateMachine> Handled<S> {
+    fn new(applied: &AppliedState<S>, mut rest: VecDeque<Box<dyn Waiting<S>>>) -> Self {
+        let mut gathered = Gathered::new(applied);
+        while gathered.has_capacity()
+            && let Some(request) = rest.pop_front()
+        {
+            gathered.add(request);
+        }
+        let Gathered { encoded: records, parked, reads, .. } = gathered;
+        Handled { records, parked, reads, rest }
+    }
+}
+
+impl<S: StateMachine> Drop for Handled<S> {
+    fn drop(&mut self) {
+        let replies = self.reads.drain(..).chain(self.parked.0.drain(..));
+        replies.for_each(|reply| reply(Err(NotDone::NotLeading)));
+        self.rest.drain(..).for_each(|request| request.fail(NotDone::NotLeading));
     }
 }
 

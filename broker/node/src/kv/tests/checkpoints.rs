@@ -232,3 +232,30 @@ fn a_checkpoint_fits_only_its_own_records_and_nothing_compacted_behind_it() {
     assert!(!Prefix { epoch: prefix.epoch + 1, ..prefix }.fits(log, 0));
     assert!(!Prefix { end: log.end() + 1, ..prefix }.fits(log, 0));
 }
+
+#[test]
+fn cold_store_handles_requests_on_another_thread() {
+    let mut hosted = Hosted::new();
+    hosted.fill();
+    (0..3).for_each(|_| hosted.turn());
+    let storage = hosted.cluster.node(1).storage.clone();
+    storage.set_resident(false);
+    hosted.cluster.node(1).with(|it, effects| hosted.host.keep_short(it, effects).unwrap());
+    (0..2).for_each(|_| hosted.turn());
+
+    let operations = storage.operation_count();
+    let outcomes =
+        [put("key/1", 40, 0).into(), RangeRequest::from(KeyRange::ALL).into()].map(|ask| {
+            let (reply, outcome) = Reply::channel();
+            hosted.host.service_mut().handle(KvRequest { ask, reply }, Now::default());
+            outcome
+        });
+    hosted
+        .cluster
+        .node(1)
+        .with(|it, effects| hosted.host.propose(it, Now::default(), effects).unwrap());
+    assert_eq!(storage.operation_count(), operations, "the shard has read nothing");
+    (0..5).for_each(|_| hosted.turn());
+    let answers = outcomes.map(|it| it.try_recv().unwrap().into_answer());
+    assert!(matches!(answers, [Answer::Put(_), Answer::Range(_)]), "{answers:?}");
+}

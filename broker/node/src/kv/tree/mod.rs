@@ -16,7 +16,7 @@ use std::io;
 use std::iter::{self, Peekable};
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 
 use bytes::Bytes;
 use rpds::RedBlackTreeMapSync as Map;
@@ -36,6 +36,9 @@ pub(super) type Entry = (Key, Option<Bytes>);
 /// Bytes that an entry takes in memory beside its key and value, more or less.
 const NODE_SIZE: usize = 128;
 
+/// A tree stays cold for this many checks after a cache miss.
+const COLD_CHECKS: u8 = 5;
+
 #[derive(Clone, Default)]
 pub(super) struct Tree {
     active: Memtable,
@@ -43,6 +46,8 @@ pub(super) struct Tree {
     /// The newest first.
     tables: Arc<[Arc<Table>]>,
     is_corrupt: Arc<AtomicBool>,
+    /// For how many more checks of the page cache the tree counts as cold.
+    cold_checks: Arc<AtomicU8>,
 }
 
 #[derive(Clone, Default)]
@@ -76,11 +81,29 @@ impl Tree {
             tables.push(Arc::new(Table::open(dir, &String::from_utf8_lossy(below))?));
         }
         let note = tables[0].footer.note.clone();
-        Ok((Tree { tables: tables.into(), ..Tree::default() }, note))
+        let tree = Tree { tables: tables.into(), ..Tree::default() };
+        tree.check_cache();
+        Ok((tree, note))
     }
 
     pub(super) fn is_corrupt(&self) -> bool {
         self.is_corrupt.load(Ordering::Acquire)
+    }
+
+    /// Whether a part of the store was recently found missing from the page cache.
+    pub(super) fn is_cold(&self) -> bool {
+        self.cold_checks.load(Ordering::Relaxed) > 0
+    }
+
+    pub(super) fn note_cache_miss(&self) {
+        self.cold_checks.store(COLD_CHECKS, Ordering::Relaxed);
+    }
+
+    /// Checks whether the tables are in the page cache, and loads a little more of them if not.
+    pub(super) fn check_cache(&self) {
+        let left = self.cold_checks.load(Ordering::Relaxed).saturating_sub(1);
+        let is_missing = self.tables.iter().any(|table| table.load_some());
+        self.cold_checks.store(if is_missing { COLD_CHECKS } else { left }, Ordering::Relaxed);
     }
 
     /// Bytes that are in no table.

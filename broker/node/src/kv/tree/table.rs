@@ -104,6 +104,15 @@ impl Table {
         self.file.size()
     }
 
+    /// Loads the first part of the file that is not in the page cache. False if there is none.
+    pub(super) fn load_some(&self) -> bool {
+        let starts = (0..self.size()).step_by(WRITE_SIZE);
+        let mut parts = starts.map(|from| from..self.size().min(from + WRITE_SIZE as u64));
+        let missing = parts.find(|part| !self.file.is_resident(part.clone()));
+        // An error is reported by the read that needs the block.
+        missing.map(|part| read(&*self.file, part.start, part.end - part.start)).is_some()
+    }
+
     pub(super) fn get(&self, key: &[u8], probe: Probe) -> io::Result<Option<Entry>> {
         if !probe.may_be_in(&self.footer.filter) {
             return Ok(None);
@@ -134,6 +143,8 @@ impl Table {
     /// A block's entries from a key on.
     fn block(&self, number: usize, from: &[u8]) -> io::Result<Bytes> {
         let Some(block) = self.footer.blocks.get(number) else { return Ok(Bytes::new()) };
+        // Lease timers read here on the shard, and so do requests until the tree is found cold.
+        let _exception = synod_log::waiting::allow();
         let bytes = read(&*self.file, block.position, block.size)?;
         if u64::from(crc32fast::hash(&bytes)) != block.checksum {
             return Err(corrupted(&self.name));

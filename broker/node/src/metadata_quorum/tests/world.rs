@@ -308,6 +308,8 @@ impl World {
             let effects = std::mem::take(&mut node.effects);
             assert!(effects.messages.is_empty() && effects.resignations.is_empty());
             let idle = effects.syncs.is_empty()
+                && effects.changes.is_empty()
+                && effects.reads.is_empty()
                 && effects.journal.is_empty()
                 && effects.invalidations.is_empty();
             for _ in effects.invalidations {
@@ -315,6 +317,13 @@ impl World {
             }
             for (_, job) in effects.background {
                 node.group.partition().handle_background(job.run(), &mut node.effects).unwrap();
+            }
+            for (_, job) in effects.changes {
+                node.group.partition().handle_changed(job.run(), &mut node.effects).unwrap();
+            }
+            for (_, job) in effects.reads {
+                job.run();
+                node.group.partition().handle_read_done(&mut node.effects).unwrap();
             }
             for (_, job) in effects.syncs {
                 node.group.partition().handle_synced(job.run(), &mut node.effects).unwrap();

@@ -86,13 +86,26 @@ impl Node {
 
     pub(crate) fn with(&mut self, act: impl FnOnce(&mut Partition, &mut Effects)) {
         let Some(partition) = &mut self.partition else { return };
+        let _turn = synod_log::waiting::forbid();
         act(partition, &mut self.effects);
         while !std::mem::take(&mut self.effects.unfinished).is_empty() {
             partition.resume(&mut self.effects).expect("log");
         }
     }
 
+    pub(crate) fn change(&mut self) {
+        while let Some((_, job)) = self.effects.changes.pop() {
+            let done = job.run();
+            self.with(|it, effects| it.handle_changed(done, effects).expect("changed"));
+        }
+    }
+
     pub(crate) fn sync(&mut self) {
+        self.change();
+        for (_, job) in std::mem::take(&mut self.effects.reads) {
+            job.run();
+            self.with(|partition, effects| partition.handle_read_done(effects).expect("read"));
+        }
         for (_, job) in std::mem::take(&mut self.effects.syncs) {
             let done = job.run();
             self.with(|partition, effects| partition.handle_synced(done, effects).expect("synced"));
@@ -165,12 +178,12 @@ impl Node {
             (Produced { item, acks, slot }, answer)
         };
         let (run, answers): (Vec<_>, _) = batches.into_iter().map(&mut produce).unzip();
-        self.with(|partition, effects| {
-            let mut rest = run;
-            while !rest.is_empty() {
-                rest = partition.append(rest, 5, effects).expect("log");
-            }
-        });
+        let mut rest = run;
+        while !rest.is_empty() {
+            let run = std::mem::take(&mut rest);
+            self.with(|partition, effects| rest = partition.append(run, 5, effects).expect("log"));
+            self.change();
+        }
         answers
     }
 
@@ -283,6 +296,8 @@ impl Cluster {
             self.deliver_all();
             let idle = |node: &Node| {
                 node.effects.syncs.is_empty()
+                    && node.effects.changes.is_empty()
+                    && node.effects.reads.is_empty()
                     && node.effects.journal.is_empty()
                     && node.effects.invalidations.is_empty()
                     && node.effects.messages.is_empty()

@@ -67,7 +67,7 @@ fn last_values_expire_only_where_the_policy_has_delete_too() {
         let mut pass = partition.begin_compaction(goal, 9_000).expect("log").expect("sealed");
         while pass.step().expect("log") == PassStep::More {}
         partition.handle_compacted(&mut pass);
-        partition.end_compaction();
+        partition.end_compaction().expect("log");
         assert_eq!(partition.compacted_end(), 2);
         partition.maintain(9_000, true, &mut effects).expect("log");
         assert_eq!(partition.log().start(), start);

@@ -2,6 +2,7 @@
 
 pub(crate) mod cluster;
 mod compaction;
+mod disk_waits;
 mod leader_change;
 pub(crate) mod lone;
 mod producers;

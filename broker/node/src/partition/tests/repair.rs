@@ -143,6 +143,7 @@ fn an_overruled_tail_is_not_repaired_under_a_later_ballot_whenever_the_power_fai
         for _ in 0..crash_at {
             cluster.deliver_all();
             cluster.nodes.iter_mut().for_each(Node::write_journal);
+            cluster.nodes.iter_mut().for_each(Node::change);
         }
         cluster.node(1).crash();
         cluster.node(1).start();

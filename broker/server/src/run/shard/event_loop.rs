@@ -316,6 +316,7 @@ impl EventLoop {
             | Work::Open(_)
             | Work::OpenMetadata(_)
             | Work::Compact(..)
+            | Work::Read(..)
             | Work::Run(_)
             | Work::Delete(_) => {
                 tokio::task::spawn_blocking(move || {
