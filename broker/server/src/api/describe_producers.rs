@@ -47,10 +47,10 @@ async fn producers(
     topic: Result<&str, ErrorCode>,
     partition: i32,
 ) -> Result<Vec<ProducerState>, ErrorCode> {
-    let view = lookup.hosted(topic?, partition)?;
+    let view = std::sync::Arc::clone(&lookup.hosted(topic?, partition)?);
     let producers = context.broker().producers(view.key()).await;
     let producers = producers.ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?.into_iter();
-    let producers = producers.map(|(producer_id, state)| ProducerState {
+    let producers = producers.map(move |(producer_id, state)| ProducerState {
         producer_id,
         producer_epoch: state.producer_epoch.into(),
         last_sequence: state.last_sequence().unwrap_or(-1),
@@ -61,5 +61,8 @@ async fn producers(
             .map_or(-1, |it| it.coordinator_epoch),
         current_txn_start_offset: view.log().open_transaction(producer_id).map_or(-1, wire_offset),
     });
-    Ok(producers.collect())
+    // Old markers may have to be read from the disk.
+    tokio::task::spawn_blocking(|| producers.collect())
+        .await
+        .or(Err(ErrorCode::UNKNOWN_SERVER_ERROR))
 }

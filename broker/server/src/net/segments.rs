@@ -1,14 +1,21 @@
 //! Writing many pieces of memory as one stream of bytes.
 
+use std::future::poll_fn;
 use std::io::{self, IoSlice};
+use std::pin::Pin;
+use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
 use smallvec::SmallVec;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
+use tokio::time::Instant;
 
 use super::Pace;
 use crate::limits::{SOCKET_WRITE_SIZE, WRITE_SLICES};
+
+/// After waiting this long for the receiver, mapped records may have left the page cache.
+const EVICTION_TIME: Duration = Duration::from_millis(200);
 
 /// Pieces that are to be written one behind the other, and how far that has come.
 #[derive(Debug)]
@@ -16,11 +23,13 @@ pub(crate) struct Segments<'a> {
     rest: &'a [Bytes],
     /// Bytes of the first piece that are written.
     skip: usize,
+    /// When the socket was first full.
+    blocked_at: Option<Instant>,
 }
 
 impl<'a> Segments<'a> {
     pub(crate) fn new(segments: &'a [Bytes]) -> Segments<'a> {
-        Segments { rest: segments, skip: 0 }
+        Segments { rest: segments, skip: 0, blocked_at: None }
     }
 
     /// Writes everything, in as few vectored writes as the socket takes.
@@ -37,7 +46,7 @@ impl<'a> Segments<'a> {
             let slices = self.slices();
             let is_empty = slices.iter().all(|slice| slice.is_empty());
             let write = async {
-                let written = socket.write_vectored(&slices).await?;
+                let written = self.write_some(socket, &slices).await?;
                 socket.flush().await.map(|()| written)
             };
             let written = match stall {
@@ -51,6 +60,36 @@ impl<'a> Segments<'a> {
             pace.moved(written).await;
         }
         Ok(())
+    }
+
+    /// One write. Pages that were evicted meanwhile are first loaded by another thread.
+    async fn write_some(
+        &mut self,
+        socket: &mut (impl AsyncWrite + Unpin),
+        slices: &[IoSlice<'_>],
+    ) -> io::Result<usize> {
+        let mut is_loaded = false;
+        loop {
+            let written = poll_fn(|cx| {
+                let may_be_evicted = !std::mem::take(&mut is_loaded)
+                    && self.blocked_at.is_some_and(|it| it.elapsed() >= EVICTION_TIME);
+                if may_be_evicted && !slices.iter().all(|slice| synod_log::is_resident(slice)) {
+                    return Poll::Ready(None);
+                }
+                let written = Pin::new(&mut *socket).poll_write_vectored(cx, slices);
+                if written.is_pending() {
+                    self.blocked_at.get_or_insert_with(Instant::now);
+                }
+                written.map(Some)
+            });
+            if let Some(written) = written.await {
+                return written;
+            }
+            let pieces = self.rest[..slices.len()].to_vec();
+            let load = move || pieces.iter().for_each(|piece| _ = synod_log::populate(piece));
+            tokio::task::spawn_blocking(load).await?;
+            is_loaded = true;
+        }
     }
 
     /// What the next write may take.
@@ -85,6 +124,19 @@ mod tests {
     use std::task::{Context, Waker};
 
     use super::*;
+
+    #[tokio::test]
+    async fn pages_are_loaded_before_they_are_written_to_a_slow_receiver() {
+        // Memory that was never touched is not resident either.
+        let pieces = [Bytes::from(vec![0; 64 << 20])];
+        let slice = &pieces[0][32 << 20..][..4096];
+        for (blocked_at, is_loaded) in [(None, false), (Some(Instant::now() - EVICTION_TIME), true)]
+        {
+            let mut segments = Segments { blocked_at, ..Segments::new(&pieces) };
+            segments.write_some(&mut tokio::io::sink(), &[IoSlice::new(slice)]).await.unwrap();
+            assert_eq!(synod_log::is_resident(slice), is_loaded);
+        }
+    }
 
     #[test]
     fn a_socket_that_takes_everything_leaves_others_their_turns() {
