@@ -64,6 +64,8 @@ pub(crate) struct Options {
     pub(crate) mirrors: bool,
     /// Brokers take no spurious turns, and scrub an intact disk less often.
     pub(crate) is_lean: bool,
+    /// Brokers lose their page cache at every tick.
+    pub(crate) drops_page_cache: bool,
     /// Partitions get other replicas; with the real controller only.
     pub(crate) moves: bool,
     /// A log of a replicated state that is larger than this may be written again.
@@ -141,6 +143,7 @@ impl Options {
             scheduled: false,
             mirrors: false,
             is_lean: false,
+            drops_page_cache: false,
             moves: false,
             passing_topics: false,
             trims: false,
@@ -208,6 +211,7 @@ impl Options {
             horizon,
             weather: weather(&mut random),
             tls: seed % 17 == 1,
+            drops_page_cache: seed % 5 < 2,
             load: load(&mut random),
             device: device(&mut random),
             tuning: tuning(&mut random, replica_count),

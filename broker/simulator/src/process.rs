@@ -9,6 +9,7 @@ use std::sync::mpsc::{self, TryRecvError};
 
 use synod_log::data_dir::DataDir;
 use synod_log::key::PartitionKey;
+use synod_log::waiting;
 use synod_node::reply::Reply;
 use synod_paxos::{Durable, NodeId};
 
@@ -242,6 +243,7 @@ impl Process {
     /// # Errors
     /// The process has to end.
     pub(crate) fn handle(&mut self, input: Input, now: Now) -> Result<(), PartitionError> {
+        let _turn = waiting::forbid();
         self.outbox.set_wall_ms(now.wall_ms);
         match input {
             Input::Packet((from, _), packet) => self.handle_packet(from, packet, now),
@@ -260,7 +262,11 @@ impl Process {
             }
             Input::Job(job) => self.finish_job(job),
             Input::Journal => {
-                for (records, result) in self.journal.finish()? {
+                let finished = {
+                    let _other_thread = waiting::allow();
+                    self.journal.finish()?
+                };
+                for (records, result) in finished {
                     self.shard.handle_journaled(records, result)?;
                 }
                 Ok(())
@@ -371,6 +377,7 @@ impl Process {
     /// # Errors
     /// The process has to end.
     pub(crate) fn conclude(&mut self, now: Now) -> Result<(), PartitionError> {
+        let _turn = waiting::forbid();
         loop {
             self.shard.end_turn(now)?;
             let image = self.image();
@@ -427,6 +434,7 @@ impl Process {
     }
 
     fn run(&mut self, job: Job) -> Done {
+        let _other_thread = waiting::allow();
         match job {
             Job::Sync(sync) => sync.run(),
             Job::Work(work) => {

@@ -307,6 +307,9 @@ impl World {
         if matches!(inputs.first(), Some(Input::Tick)) {
             // It may close a replica that had not quite ended before.
             machine.note_held();
+            if self.options.drops_page_cache {
+                machine.storage.drop_page_cache();
+            }
         }
         let Some(process) = &mut machine.process else { return Ok(()) };
         let count = inputs.len() as u64;
