@@ -7,6 +7,7 @@ mod cluster_config;
 mod cluster_identity;
 mod connections;
 mod deploy;
+mod erasure;
 pub(crate) mod http;
 mod kafka_config;
 mod kubernetes;
