@@ -99,6 +99,11 @@ groups:
         for: 5m
         annotations:
           summary: "The clock of {{ $labels.instance }} differs from the clock of Prometheus by {{ $value }} s"
+      - alert: SynodClockDistrusted
+        expr: abs(synod_clock_offset_seconds) > 2
+        for: 1m
+        annotations:
+          summary: "The clock of {{ $labels.instance }} has jumped, or differs from the other brokers' clocks, by {{ $value }} s"
       - alert: SynodSecurityFileRefused
         expr: synod_security_files_refused > 0
         for: 1m

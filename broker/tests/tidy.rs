@@ -227,7 +227,7 @@ const MODULES: [(&str, &[&str]); 4] = [
         &[
             "limits planted reply text topic_metrics",
             "config security state_log",
-            "memory messages metadata",
+            "clock memory messages metadata",
             "failure_detection kafka_config",
             "compaction controller",
             "partition",

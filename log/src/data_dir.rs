@@ -6,6 +6,7 @@
 //! starts               the same count, safe from a full disk, and the incarnation history
 //! meta                 format, cluster id, node id, checksum; written last on a first start
 //! journal              persisted promises and durability marks
+//! clock                a recent time, to detect a jump of the clock across a restart
 //! carrier/             the shared WAL: small appends that are not yet synced in their segments
 //! partitions/          one directory per partition, named by its key
 //!   ….deleted          on the way out, whole or in parts
@@ -41,6 +42,9 @@ use crate::identity::{ClusterId, Identity};
 use crate::journal::{Journal, JournalConfig, JournalOpenError, JournalStore, OpenedJournal};
 use crate::key::PartitionKey;
 use crate::storage::{Access, EntryKind, Lock, Storage, read_file, remove_tree, replace_file};
+
+/// Where the broker saves the time.
+pub const CLOCK: &str = "clock";
 
 /// Where an operator leaves users for the next start, before the first one too.
 pub const NEW_USERS: &str = "new-users";
@@ -496,7 +500,7 @@ fn check_unformatted(storage: &dyn Storage, path: &Path) -> Result<(), DataDirEr
     let lost_meta = || DataDirError::Incomplete { path: path.to_owned(), missing: META };
     for entry in storage.list(path).map_err(fail)? {
         match entry.name.as_str() {
-            LOCK | PARTITIONS | JOURNAL | NODE_IDENTITY | STARTS | NEW_USERS => {}
+            LOCK | PARTITIONS | JOURNAL | NODE_IDENTITY | STARTS | NEW_USERS | CLOCK => {}
             "journal.tmp" | "meta.tmp" | "enrolment.tmp" | "starts.tmp" | "lost+found" => {}
             WAL_DIRECTORY => return Err(lost_meta()),
             _ => {

@@ -27,6 +27,7 @@
 //! | [`security`] | users, access rules and quotas |
 //! | [`state_log`] | turns requests into records, and answers when they are decided |
 //! | [`messages`] | what brokers say to each other |
+//! | [`clock`] | the time, checked against the peers' clocks and guarded against jumps |
 //! | [`memory`] | memory budgets for state that clients create |
 //! | [`config`] | what an operator can set |
 
@@ -34,6 +35,7 @@
 
 pub mod attached;
 pub mod calls;
+pub mod clock;
 pub mod compaction;
 pub mod config;
 pub mod controller;

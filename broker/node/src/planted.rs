@@ -100,7 +100,7 @@ pub enum PlantedBug {
     PlainBatchInTransaction,
     /// A request starts while an earlier one of its connection still waits.
     RequestsOvertake,
-    /// A scheduler believes a wall clock that has just jumped ahead.
+    /// A broker believes its system clock, even against its peers or just after a jump.
     ClockJumpBelieved,
     /// A record that arrives overdue counts as delivered.
     OverdueRecordSkipped,

@@ -24,6 +24,7 @@ mod report;
 mod runtime;
 mod shard;
 mod storage;
+mod timekeeping;
 mod timeline;
 mod watchdog;
 
@@ -157,11 +158,13 @@ async fn take_part(
     let kafka = entry.listeners.kafka.clone();
     let kv = entry.listeners.kv.clone();
     let mut turning_away = Box::pin(turn_away(entry.waits(), kafka.iter().chain(&kv)));
+    timekeeping::resume(&entry.config.data_dir);
     let server = Server::start(entry)?;
     watchdog::start(&server.broker);
     mirrors::start(&server.broker, program.mirrors);
     let ready = async {
         server.wait_ready().await?;
+        timekeeping::start(&server.broker.config().data_dir).await;
         drain::drain_if_configured(&server.broker).await;
         new_users.create(&server.broker).await.map_err(ServeError::Security)
     };

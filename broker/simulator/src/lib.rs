@@ -33,6 +33,7 @@ mod bug;
 mod calls;
 mod cli;
 mod clients;
+mod clocks;
 mod compaction;
 mod consumer_groups;
 mod controller;

@@ -150,6 +150,12 @@ impl Options {
         }
     }
 
+    /// Whether topics have a retention of a week, which only a wrong clock can reach.
+    /// The records of the additional workloads are dated 1970.
+    pub(crate) fn has_retention(&self) -> bool {
+        self.faults.contains(&FaultKind::Clock) && !self.is_lean && !self.transacts
+    }
+
     /// The same with at most three founders, few clients and no TLS, for runs about a service. They
     /// take less time, and more of their faults hit the brokers that the service runs on.
     pub(crate) fn focused(self) -> Options {

@@ -20,6 +20,7 @@ use super::markers::Outgoing;
 use super::request::{Answered, Produce};
 use super::snapshot::Snapshots;
 use synod_node::calls::Calls;
+use synod_node::clock::Clock;
 use synod_node::controller::{Answer, Ask, ControllerRequest};
 use synod_node::failure_detection::status::BrokerStatus;
 use synod_node::kv;
@@ -158,6 +159,10 @@ pub(crate) struct Process {
     pub(crate) journal: Journal,
     pub(crate) shard: Shard,
     pub(crate) calls: Calls,
+    /// From the first turn on.
+    pub(crate) clock: Option<Clock>,
+    /// The machine's wall clock in this turn.
+    pub(crate) system_ms: i64,
     source: Source,
     outbox: Outbox,
     /// Up to where the shard has followed the image.
@@ -202,6 +207,8 @@ impl Process {
             shard,
             source,
             outbox,
+            clock: None,
+            system_ms: 0,
             followed_end: 0,
             observed_end: 0,
             snapshots: Snapshots::default(),
@@ -255,7 +262,7 @@ impl Process {
                     false => self.shard.replicas().count() / 2 + 1,
                 };
                 (0..count).for_each(|_| self.shard.scrub());
-                self.report_status(now);
+                self.report_status();
                 let contacts = &self.contacts;
                 let heard = |peer, since| contacts.get(&peer).is_some_and(|at| *at >= since);
                 self.shard.handle_tick(now, &heard)
@@ -320,11 +327,11 @@ impl Process {
         }
     }
 
-    fn report_status(&mut self, now: Now) {
+    fn report_status(&mut self) {
         let Some(control) = self.shard.control() else { return };
         let free_size = self.data_dir.free_size().unwrap_or_default().min(DISK_SIZE);
         control.handle_status(BrokerStatus {
-            wall_ms: now.wall_ms,
+            wall_ms: self.system_ms,
             free_size,
             total_size: DISK_SIZE,
             is_full: free_size < REOPEN_FREE_SIZE,

@@ -3,14 +3,13 @@
 //! seeds an operator deletes pending records.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_log::key::PartitionKey;
 use synod_log::random::Random;
 use synod_node::controller::Ask;
 use synod_node::controller::request::TopicRef;
-use synod_node::memory::Charge;
 use synod_node::metadata::{QUEUE_LEVEL, TopicId};
 use synod_node::partition::PartitionView;
 use synod_wire::Str;
@@ -68,8 +67,6 @@ pub(crate) struct Scheduled {
     creation_count: u8,
     /// When DeleteRecords is sent next.
     trim: Micros,
-    /// Identifies the scheduler that was last seen on each broker.
-    schedulers: BTreeMap<usize, Weak<Charge>>,
     /// The replicas of targets that each broker had after its last turn.
     targets: BTreeMap<usize, Vec<Arc<PartitionView>>>,
 }
@@ -83,7 +80,6 @@ impl Scheduled {
             writers: KeyWriters::new(random, u64::from(NAMED_KEYS) + 2, 60 * MS),
             creation_count: 0,
             trim: if seed.is_multiple_of(3) { SECOND } else { Micros::MAX },
-            schedulers: BTreeMap::new(),
             targets: BTreeMap::new(),
         }
     }
@@ -131,7 +127,6 @@ impl World {
         if !self.options.scheduled {
             return Ok(());
         }
-        self.observe_scheduler(broker);
         let Some(process) = &self.machines[broker].process else { return Ok(()) };
         let is_target = |key| key != SOURCE_KEY && is_of_schedules(key);
         let targets = process.shard.replicas().filter(|it| is_target(it.key()));
@@ -148,17 +143,5 @@ impl World {
             }
         }
         Ok(())
-    }
-
-    /// Notes the error of a broker's clock if a scheduler has just started there.
-    fn observe_scheduler(&mut self, broker: usize) {
-        let machine = &self.machines[broker];
-        let replica = machine.process.as_ref().and_then(|process| process.replica(SOURCE_KEY));
-        let Some(schedule) = replica.and_then(|it| it.view().schedule().clone()) else { return };
-        let scheduler = Arc::downgrade(&schedule.charge);
-        let before = self.scheduled.schedulers.insert(broker, scheduler.clone());
-        if before.is_none_or(|before| !before.ptr_eq(&scheduler)) {
-            self.invariants.schedules.note_clock_error(machine.clock_ms - FIRST_TIMESTAMP);
-        }
     }
 }

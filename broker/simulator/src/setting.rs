@@ -64,13 +64,13 @@ impl Setting {
             config.group_defaults.insert(format!("group.consumer.{name}.ms"), ms.into());
         }
         config.storage.carrier_size.0 = u64::from(options.wal);
-        if options.scheduled {
+        if options.scheduled || options.has_retention() {
             config.storage.retention_check_interval = Duration::from_millis(500);
         }
         let config = Arc::new(config);
         let topic_config = Arc::new(topic_config(&config, options));
         let mut compacted_topic =
-            TopicConfig { compact: true, ..TopicConfig::clone(&topic_config) };
+            TopicConfig { compact: true, retention: None, ..TopicConfig::clone(&topic_config) };
         compacted_topic.segment_size = compacted_topic.segment_size.min(2_000);
         compacted_topic.compaction.dirty_share = 100_000;
         (compacted_topic.compaction.memory_size, compacted_topic.compaction.step_size) =
@@ -212,8 +212,8 @@ fn topic_config(config: &Config, options: &Options) -> TopicConfig {
     let mut topic = metadata_topic(config);
     topic.delete = true;
     topic.compact = false;
-    // Only clients delete, so that what is missing is missed.
-    topic.retention = None;
+    // No record gets this old, so only clients may delete.
+    topic.retention = options.has_retention().then_some(Duration::from_secs(7 * 24 * 3600));
     topic.retention_size = None;
     topic.segment_age = Duration::from_secs(1 << 40);
     topic.segment_size = options.tuning.segment_size;

@@ -9,7 +9,6 @@ use super::agenda::{MS, Micros, SECOND};
 use super::controller::Controller;
 use super::corruption::Target;
 use super::fault::{Fault, StorageFault, around};
-use super::history::FIRST_TIMESTAMP;
 use super::machine::Machine;
 use super::process::machine_of;
 use super::process::{Input, Process, node};
@@ -95,14 +94,7 @@ impl World {
             }
             Fault::EmptyDisk { broker, lasts } => self.empty_disk(broker, lasts),
             Fault::OlderCopy { broker, lasts } => self.copy_disk(broker, lasts),
-            // A record whose delay counts from a time years ahead would outlast the run.
-            Fault::Clock { broker, by_ms } if self.options.scheduled => {
-                self.machines[broker].clock_ms = FIRST_TIMESTAMP + by_ms % 4 * 1_000;
-            }
-            Fault::Clock { broker, by_ms } => {
-                let clock = &mut self.machines[broker].clock_ms;
-                *clock = clock.saturating_add(by_ms);
-            }
+            Fault::Clock { broker, by_ms } => self.shift_clock(broker, by_ms),
             Fault::AssignLeader { partition, voter, repeats } => {
                 if self.options.scripted && self.options.errs && self.healed_at.is_none() {
                     self.assign_leader_needlessly(partition, voter, repeats);

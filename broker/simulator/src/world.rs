@@ -42,7 +42,7 @@ use synod_node::controller::request::{Resign, ResignReason};
 use synod_node::messages::ControlMessage;
 use synod_node::metadata::named;
 use synod_node::partition::PartitionError;
-use synod_node::state_log::{Now, set_small_log_size};
+use synod_node::state_log::set_small_log_size;
 use synod_server::simulation::{Budget, BudgetShare};
 
 const TICK: Micros = REPLICA_TICK.as_micros() as Micros;
@@ -300,10 +300,10 @@ impl World {
 
     /// One turn of a broker's loop: handles all inputs, then starts what they ask for.
     pub(crate) fn turn(&mut self, broker: usize, inputs: Vec<Input>) -> Checked {
+        let time = self.read_clock(broker, inputs.iter().any(|it| matches!(it, Input::Tick)));
         let now = self.now;
         let machine = &mut self.machines[broker];
         let slowness = machine.slowness(now);
-        let time = Now { mono_ms: now / 1_000, wall_ms: machine.wall_ms(now), ..Now::default() };
         if matches!(inputs.first(), Some(Input::Tick)) {
             // It may close a replica that had not quite ended before.
             machine.note_held();

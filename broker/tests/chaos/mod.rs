@@ -7,6 +7,7 @@
 
 mod aimed;
 mod answers;
+mod clocks;
 pub(crate) mod cluster;
 mod corruption;
 mod costs;
@@ -22,6 +23,7 @@ mod groups;
 mod growth;
 mod health;
 pub(crate) mod look;
+mod low_disk;
 mod moves;
 mod operator;
 mod outage;

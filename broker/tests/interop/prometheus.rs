@@ -225,6 +225,7 @@ fn dashboard_and_alerts_tell_of_a_cluster_what_is_so() {
     // Without a value an alert would be silent, too.
     for query in [
         "abs(synod_time_seconds - timestamp(synod_time_seconds))",
+        "abs(synod_clock_offset_seconds)",
         "synod_disk_free_bytes / synod_disk_size_bytes",
         r#"process_open_fds{job="synod"} / process_max_fds{job="synod"}"#,
     ] {

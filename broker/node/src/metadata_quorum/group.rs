@@ -384,6 +384,11 @@ impl Group {
         if is_only { Copies::One } else { Copies::Several }
     }
 
+    pub(super) fn peer_clocks(&self) -> crate::clock::PeerClocks {
+        let incarnation = IncarnationId(self.registering.incarnation().random);
+        self.host.service().peer_clocks(incarnation, self.copies() == Copies::One)
+    }
+
     /// What is to be sent to other brokers.
     pub fn take_messages(&mut self) -> Vec<(NodeId, ControlMessage)> {
         std::mem::take(&mut self.host.service_mut().out)

@@ -26,6 +26,7 @@ use synod_log::LogError;
 use synod_log::key::PartitionKey;
 use synod_paxos::NodeId;
 
+use crate::clock::PeerClocks;
 use crate::controller::ControllerRequest;
 use crate::failure_detection::status::BrokerStatus;
 use crate::host::{Load, Loaded};
@@ -80,6 +81,11 @@ impl Control {
     /// busy.
     pub fn has_capacity(&self) -> bool {
         self.group.has_capacity()
+    }
+
+    /// The other brokers' clocks, for this broker's [`Clock`](crate::clock::Clock).
+    pub fn peer_clocks(&self) -> PeerClocks {
+        self.group.peer_clocks()
     }
 
     /// Takes a request of this broker.

@@ -13,6 +13,7 @@ use super::released::{Origin, Released};
 use super::requests::{Controller, Out, Requests};
 use super::served::{Known, Served};
 use super::supervisor::Supervisor;
+use crate::clock::PeerClocks;
 use crate::controller::disks::Disks;
 use crate::controller::{
     Answer, Ask, BeginControl, ControllerContext, ControllerRequest, RegisterBroker,
@@ -20,7 +21,10 @@ use crate::controller::{
 use crate::failure_detection::connectivity::Connectivity;
 use crate::limits::CONTROL_BODY_SIZE;
 use crate::messages::ControlMessage;
-use crate::metadata::{BrokerId, MetadataImage, MetadataRecord, learn_names, note_name};
+use crate::metadata::record::STATUS_LEVEL;
+use crate::metadata::{
+    BrokerId, IncarnationId, MetadataImage, MetadataRecord, learn_names, note_name,
+};
 use crate::reply::Reply;
 use crate::state_log::{AppliedState, NotDone, Now, Service, StateLog, StateMachine};
 
@@ -78,6 +82,18 @@ impl MetadataService {
         }
         self.served.handle_tick();
         self.requests.handle_tick(controller, &mut self.out);
+    }
+
+    /// The clocks in the recent heartbeats. `is_alone`: no other broker is a voter.
+    pub(super) fn peer_clocks(&self, incarnation: IncarnationId, is_alone: bool) -> PeerClocks {
+        let (image, connectivity) = (self.log.state(), &self.connectivity);
+        // Before this incarnation is registered, the image may have an outdated cluster version.
+        let is_current = image.broker(self.me).is_some_and(|it| it.incarnation == incarnation);
+        let statuses = connectivity.heard().filter_map(|it| connectivity.status(it));
+        PeerClocks {
+            times_ms: statuses.map(|it| it.wall_ms).collect(),
+            are_expected: !is_alone && (!is_current || image.has_level(STATUS_LEVEL)),
+        }
     }
 
     /// Hands this broker's requests to the controller, and does what the state of the cluster asks

@@ -9,7 +9,6 @@ use super::Partition;
 use crate::kafka_config::TopicConfig;
 use crate::memory::Charge;
 use crate::metadata::named;
-use crate::state_log::Now;
 
 /// Least memory of a pending record.
 const RECORD_SIZE: u64 = 8;
@@ -18,8 +17,6 @@ const RECORD_SIZE: u64 = 8;
 pub struct Schedule {
     /// The memory of the pending records.
     pub charge: Arc<Charge>,
-    /// Wall time minus monotonic time, from before any recent jump of the wall clock.
-    pub clock_offset_ms: i64,
     /// Only on the leader.
     pub status: Option<ScheduleStatus>,
 }
@@ -39,12 +36,6 @@ pub struct ScheduleStatus {
 }
 
 impl Partition {
-    /// The log append time. Delays count from it, so it ignores a clock that has just jumped back.
-    pub fn append_time_ms(&self, now: Now) -> i64 {
-        let steady = |it: &Arc<Schedule>| it.clock_offset_ms.saturating_add_unsigned(now.mono_ms);
-        self.view.schedule().as_ref().map_or(now.wall_ms, |it| now.wall_ms.max(steady(it)))
-    }
-
     /// Whether there is memory to schedule a batch's records. Markers always pass.
     pub(super) fn admit_scheduled(&self, header: &BatchHeader, config: &TopicConfig) -> bool {
         let growth = u64::from(header.record_count().unsigned_abs()) * RECORD_SIZE;

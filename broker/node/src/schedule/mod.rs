@@ -14,7 +14,6 @@
 //!
 //! | module | owns |
 //! |---|---|
-//! | `clock` | the wall clock, guarded against jumps |
 //! | `progress` | the durable state: cursor and outbox |
 //! | `index`, `ids` | the pending records, by due time and by schedule id |
 //! | `reader` | reading the log, off the shard |
@@ -26,7 +25,6 @@
 //! | `service` | the attached service on every replica |
 
 mod batches;
-mod clock;
 mod ids;
 mod index;
 mod leader;

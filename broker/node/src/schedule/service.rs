@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use super::clock::Clock;
 use super::leader::Leader;
 use super::tail::Tail;
 use crate::attached::{Attached, AttachedKind, Context, Next, NoRequest};
@@ -27,7 +26,6 @@ pub fn kind(budget: Arc<Budget>) -> AttachedKind {
             view: context.view.clone(),
             tail: Tail::new(port.clone(), Charge::new(&budget)),
             port,
-            clock: Clock::new(context.now),
             leader: None,
             is_blocked: false,
         },
@@ -38,7 +36,6 @@ pub fn kind(budget: Arc<Budget>) -> AttachedKind {
 struct Scheduler {
     view: Arc<PartitionView>,
     port: Port,
-    clock: Clock,
     tail: Tail,
     leader: Option<Leader>,
     is_blocked: bool,
@@ -50,7 +47,8 @@ impl Attached for Scheduler {
     fn handle(&mut self, _: NoRequest, _: &Context<'_>) {}
 
     fn step(&mut self, context: &Context<'_>) -> Next {
-        let (now_ms, time_ms) = (context.now.mono_ms, self.clock.read(context.now));
+        let (now_ms, time_ms) =
+            (context.now.mono_ms, context.now.earliest_ms().max(0).cast_unsigned());
         if self.leader.as_ref().map(Leader::round) != context.round {
             self.leader = context.round.map(|round| Leader::new(&self.port, round));
         }
@@ -112,7 +110,6 @@ impl Scheduler {
             _ => {}
         }
         self.is_blocked = blocked.is_some();
-        let (charge, clock_offset_ms) = (charge.clone(), self.clock.offset_ms);
-        self.view.set_schedule(Some(Schedule { charge, clock_offset_ms, status }));
+        self.view.set_schedule(Some(Schedule { charge: charge.clone(), status }));
     }
 }

@@ -10,7 +10,6 @@ use synod_wire::partition_for_key;
 use synod_wire::schedule::{DELAY, DELIVER_AT, SCHEDULE_ID};
 
 use super::batches::{Source, Target};
-use super::clock::Clock;
 use super::ids::IdHash;
 use super::index::{Index, Scanned};
 use super::progress::{Bound, Cursor, Delivery, Position, Progress};
@@ -18,7 +17,6 @@ use super::reader::{Reader, scan};
 use crate::partition::Acks;
 use crate::partition::ScheduleHeaders;
 use crate::partition::lone::Harness;
-use crate::state_log::Now;
 
 const NOW: i64 = 1_800_000_000_000;
 
@@ -53,20 +51,6 @@ fn malformed_and_absurd_headers_are_rejected_with_the_reason() {
         assert!(message.contains(name) && message.contains(reason), "{message}");
     }
     assert_eq!(headers(&[(DELIVER_AT, "0"), (DELAY, "500w")]).check(NOW), Ok(()));
-}
-
-#[test]
-fn clock_follows_a_jump_back_at_once_and_a_jump_ahead_after_five_minutes() {
-    let mut clock = Clock::new(Now { mono_ms: 0, wall_ms: NOW, ..Now::default() });
-    let mut error_at = |mono_ms: u64, error: i64| {
-        let true_ms = NOW + mono_ms as i64;
-        clock.read(Now { mono_ms, wall_ms: true_ms + error, ..Now::default() }) as i64 - true_ms
-    };
-    assert_eq!([error_at(1, 60), error_at(2, 0)], [60, 0], "drift");
-    assert_eq!([error_at(3, -5000), error_at(4, 0)], [-5000, 0]);
-    assert_eq!([error_at(5, 5000), error_at(300_004, 5000)], [0, 0]);
-    assert_eq!(error_at(300_005, 9000), 0, "another jump starts another five minutes");
-    assert_eq!(error_at(600_005, 9000), 9000);
 }
 
 /// A leader delivers in steps of any size while its clock goes back and forth. A follower that

@@ -110,8 +110,7 @@ impl Shard {
                 None => batches.for_each(|it| it.slot.fill(Err(AppendError::NotHosted))),
                 Some(partition) if partition.is_taking_over() => rest.extend(batches),
                 Some(partition) => {
-                    let time_ms = partition.append_time_ms(now);
-                    rest.extend(partition.append(batches, time_ms, &mut self.effects)?);
+                    rest.extend(partition.append(batches, now.wall_ms, &mut self.effects)?);
                 }
             }
         }

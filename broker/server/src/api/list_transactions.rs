@@ -9,7 +9,7 @@ use synod_wire::{ErrorCode, RequestHeader, Str};
 
 use super::coordinator::{ask_service, hosted};
 use super::topic_regex;
-use crate::clock::unix_time_ms;
+use crate::clock;
 use crate::context::Context;
 use synod_node::transactions::{
     TRANSACTIONS_TOPIC, Transaction, TransactionError, TransactionRequest,
@@ -39,7 +39,7 @@ pub(super) async fn handle(
         Ok(pattern) => pattern,
         Err(_) => return failed(ErrorCode::INVALID_REGULAR_EXPRESSION),
     };
-    let now_ms = unix_time_ms();
+    let now_ms = clock::now().wall_ms;
     let is_wanted = |id: &Str, transaction: &Transaction| {
         let (states, producers) = (&request.state_filters, &request.producer_id_filters);
         let age_ms = transaction.started_ms.map(|began_ms| now_ms.saturating_sub(began_ms));

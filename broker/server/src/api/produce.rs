@@ -24,7 +24,7 @@ use super::current_leaders::CurrentLeaders;
 use super::lookup::Lookup;
 use super::succession::taken_over;
 use super::{Answer, ApiError, Call, Pending};
-use crate::clock::unix_time_ms;
+use crate::clock;
 use crate::context::Rights;
 use crate::fetch_sessions::TopicKey;
 use crate::handles::response::answer;
@@ -270,7 +270,7 @@ async fn look_at(
 ) -> Result<(Batch, bool), Refusal> {
     let index = partition.index;
     let mut received = parse(partition.records.unwrap_or_default())?;
-    let now = unix_time_ms();
+    let now = clock::now().wall_ms;
     let brief = validate(&mut received, config, version, (topic, index), Effort::Brief, now)?;
     if let Some(valid) = brief {
         return Ok(valid);

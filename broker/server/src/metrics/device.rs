@@ -36,4 +36,7 @@ pub(super) fn clock(out: &mut Encoder) {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let help = "The broker's clock, in seconds since the Unix epoch.";
     out.single("synod_time_seconds", Kind::Gauge, help, now.as_secs_f64());
+    let help = "How far the broker's clock is ahead of the time that the broker trusts.";
+    let offset = crate::clock::error_ms() as f64 / 1000.0;
+    out.single("synod_clock_offset_seconds", Kind::Gauge, help, offset);
 }

@@ -207,7 +207,7 @@ fn full() -> Metrics {
 fn exposition_matches_the_golden_file() {
     let text = full().exposition();
     parse(&text);
-    let varies = ["process_", "synod_build_info", "synod_time_seconds"];
+    let varies = ["process_", "synod_build_info", "synod_time_seconds", "synod_clock_offset"];
     let is_fixed = |line: &&str| !varies.iter().any(|name| line.contains(name));
     let fixed: String = text.lines().filter(is_fixed).map(|line| format!("{line}\n")).collect();
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/src/metrics/golden.prom");

@@ -8,7 +8,7 @@ use synod_node::metadata::MetadataImage;
 use synod_paxos::NodeId;
 
 use super::ControlLinks;
-use crate::clock::unix_time_ms;
+use crate::clock;
 use crate::handles::image::ImageReader;
 
 #[derive(Debug)]
@@ -28,6 +28,6 @@ impl Transport for PeerTransport {
     }
 
     fn wall_ms(&self) -> i64 {
-        unix_time_ms()
+        clock::now().wall_ms
     }
 }

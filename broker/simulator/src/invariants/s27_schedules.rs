@@ -41,7 +41,7 @@ pub(crate) struct Schedules {
     /// Places in `records`, by number.
     places: BTreeMap<i64, usize>,
     ends: BTreeMap<PartitionKey, i64>,
-    /// The most by which a clock was ahead, and behind, when a scheduler started. Such an error
+    /// The most by which a clock was ahead, and behind, when a broker started. Such an error
     /// cannot be detected.
     clock_errors_ms: (i64, i64),
     /// The highest offset that DeleteRecords has named.

@@ -4,7 +4,7 @@
 use std::future::{pending, poll_fn};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::stream::{Stream, StreamExt, unfold};
@@ -21,7 +21,7 @@ use super::events::{Event, Events};
 use super::kinds::{attached, kinds};
 use super::syncs::Syncs;
 use crate::broker::Broker;
-use crate::clock::unix_time_ms;
+use crate::clock::{self, STARTED, time_at, unix_time_ms};
 use crate::handles::image::ImageReader;
 use crate::handles::shard::ToShard;
 use crate::health::watchdog::ShardProgress;
@@ -37,9 +37,6 @@ use synod_node::metadata_quorum::Control;
 use synod_node::partition::{PartitionError, replica_config};
 use synod_node::shard::{Configs, Done, Place, Shard, ShardParts, Work};
 use synod_node::state_log::Now;
-
-/// From when monotonic time counts. Shards share budgets, so they share the clock.
-static STARTED: LazyLock<Instant> = LazyLock::new(Instant::now);
 
 /// What an event loop is made of.
 #[derive(Debug)]
@@ -150,7 +147,7 @@ impl EventLoop {
         let mut only_follows = false;
         let (mut turn_began, mut busy) = (Instant::now(), Duration::ZERO);
         loop {
-            self.shard.end_turn(self.time_at(Instant::now()))?;
+            self.shard.end_turn(time_at(Instant::now()))?;
             self.carry_out();
             if self.sync_here(std::mem::take(&mut only_follows)).await? {
                 continue;
@@ -185,7 +182,7 @@ impl EventLoop {
             for event in events.drain(..) {
                 self.handle_event(event)?;
             }
-            let now = self.time_at(turn_began);
+            let now = time_at(turn_began);
             for message in messages.drain(..) {
                 match message {
                     ToShard::Request(request) => self.shard.handle_request(request, now)?,
@@ -220,6 +217,7 @@ impl EventLoop {
         self.progress.note_tick();
         if let Some(control) = self.shard.control() {
             let status = *self.broker.watchdog().status();
+            clock::set_peers(control.peer_clocks());
             control.handle_status(BrokerStatus { wall_ms: unix_time_ms(), ..status });
         }
         let (contacts, started) = (&self.contacts, self.started);
@@ -243,11 +241,6 @@ impl EventLoop {
             message_count += count(&next);
             taken.push(next);
         }
-    }
-
-    fn time_at(&self, now: Instant) -> Now {
-        let mono_ms = u64::try_from((now - self.started).as_millis()).unwrap_or(u64::MAX);
-        Now { mono_ms, wall_ms: unix_time_ms(), ..Now::default() }
     }
 
     pub(super) fn handle_event(&mut self, event: Event) -> Result<(), PartitionError> {
