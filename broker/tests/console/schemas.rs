@@ -108,7 +108,7 @@ fn framed_records_are_decoded_through_a_registry() {
 #[test]
 fn registry_password_is_read_from_a_file() {
     let file = tempfile::NamedTempFile::new().expect("a file");
-    std::fs::write(&file, "\u{feff}secret\r\n").expect("it is written");
+    std::fs::write(&file, "\u{feff}secret\r\n  \r\n").expect("it is written");
     let (url, path) = (format!("http://me@{}/prefix", start_registry()), file.path().display());
     let broker = Broker::start_with(&[
         &format!("--set=console.registry_url={url}"),

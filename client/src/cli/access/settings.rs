@@ -234,12 +234,17 @@ impl Source {
     }
 }
 
-/// The one line of a file. Spaces are part of it, the ends of lines are not.
+/// The one line of a file. Spaces are part of it, line ends and other blank lines are not.
 pub(in crate::cli) fn secret(file: &[u8]) -> Result<String, String> {
-    match text_of_file(file).map_err(|error| error.to_string())?.trim_matches(['\r', '\n']) {
-        "" => Err("it is empty".into()),
-        text if text.contains(['\r', '\n', '\0']) => Err("expected a single line of text".into()),
-        line => Ok(line.to_owned()),
+    let text = text_of_file(file).map_err(|error| error.to_string())?;
+    let mut lines: Vec<_> = text.split(['\r', '\n']).filter(|it| !it.is_empty()).collect();
+    if lines.len() > 1 {
+        lines.retain(|it| !it.trim().is_empty());
+    }
+    match lines[..] {
+        [] => Err("it is empty".into()),
+        [line] if !line.contains('\0') => Ok(line.to_owned()),
+        _ => Err("expected a single line of text".into()),
     }
 }
 
