@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use kafka_protocol::messages::TransactionalId;
 use kafka_protocol::messages::add_partitions_to_txn_request::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnTopic,
 };
@@ -14,11 +13,13 @@ use kafka_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
 use kafka_protocol::messages::init_producer_id_request::InitProducerIdRequest;
 use kafka_protocol::messages::metadata_request::MetadataRequest;
 use kafka_protocol::messages::produce_request::ProduceRequest;
+use kafka_protocol::messages::{InitProducerIdResponse, TransactionalId};
 
 use crate::bad_input::Watched;
 use crate::support::batch::Batch;
 use crate::support::wire::{
-    fetch_request, frame, new_topic_request, produce_request, read_partition, text, topic_name,
+    Connection, fetch_request, frame, new_topic_request, produce_request, read_partition, text,
+    topic_name,
 };
 
 /// A wait in ms that no test sits out: something must end it.
@@ -187,11 +188,11 @@ fn requests_sent_at_once_see_the_effects_of_those_before_them() {
     assert_eq!(fetched.responses[0].partitions[0].high_watermark, 1);
 }
 
-/// As librdkafka does when the application aborts right after `produce()`.
-#[test]
-fn abort_waits_for_the_add_partitions_before_it() {
-    let watched = Watched::start();
-    let (mut connection, id) = (watched.connect(), TransactionalId(text("pipelined")));
+/// Starts a transactional producer. Returns it with the request that adds `watched-0`.
+fn init_producer(
+    connection: &mut Connection,
+    id: &TransactionalId,
+) -> (InitProducerIdResponse, AddPartitionsToTxnRequest) {
     let find = FindCoordinatorRequest::default().with_key_type(1).with_key(id.0.clone());
     let init = InitProducerIdRequest::default()
         .with_transactional_id(Some(id.clone()))
@@ -204,6 +205,33 @@ fn abort_waits_for_the_add_partitions_before_it() {
         .with_v3_and_below_producer_id(who.producer_id)
         .with_v3_and_below_producer_epoch(who.producer_epoch)
         .with_v3_and_below_topics(vec![topic.with_partitions(vec![0])]);
+    (who, add)
+}
+
+#[test]
+fn batch_behind_one_that_got_invalid_txn_state_is_out_of_order() {
+    let watched = Watched::start();
+    let (mut connection, id) = (watched.connect(), TransactionalId(text("early")));
+    let (who, add) = init_producer(&mut connection, &id);
+    let write = |connection: &mut Connection, sequence| {
+        let batch =
+            Batch::of(&["x"]).with_producer(who.producer_id.0, who.producer_epoch, sequence);
+        let request =
+            produce_request("watched", 0, -1, Batch { attributes: 1 << 4, ..batch }.encode());
+        let response = connection.call(9, &request.with_transactional_id(Some(id.clone())));
+        response.responses[0].partition_responses[0].error_code
+    };
+    assert_eq!(write(&mut connection, 0), 48);
+    connection.call(0, &add);
+    assert_eq!([1, 1, 0, 1].map(|it| write(&mut connection, it)), [45, 45, 0, 0]);
+}
+
+/// As librdkafka does when the application aborts right after `produce()`.
+#[test]
+fn abort_waits_for_the_add_partitions_before_it() {
+    let watched = Watched::start();
+    let (mut connection, id) = (watched.connect(), TransactionalId(text("pipelined")));
+    let (who, add) = init_producer(&mut connection, &id);
     let end = EndTxnRequest::default()
         .with_transactional_id(id)
         .with_producer_id(who.producer_id)
