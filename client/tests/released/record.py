@@ -28,6 +28,7 @@ FOREIGN = {
     "futures_core": "futures_util",
     "toml": "toml::de",
     "CryptoProvider": "rustls::crypto::CryptoProvider",
+    "Instant": "tokio::time::Instant",
     "Value": "serde_json::Value",
 }
 # Traits that programs cannot name, or do not depend on.
@@ -141,7 +142,10 @@ class Api:
             case "dyn_trait":
                 return f"(dyn {' + '.join(self.path(each['trait']) for each in it['traits'])})"
             case "qualified_path":
-                return f"{self.type(it['self_type'])}::{it['name']}"
+                owner = self.type(it["self_type"])
+                if "::" in owner:
+                    owner = f"<{owner} as {self.path(it['trait'])}>"
+                return f"{owner}::{it['name']}"
             case "function_pointer":
                 inputs = ", ".join(self.type(each) for _, each in it["sig"]["inputs"])
                 return f"fn({inputs}) -> {self.type(it['sig']['output'] or {'tuple': []})}"
