@@ -1,4 +1,4 @@
-//! Safeguards against deleting data by mistake.
+//! Safeguards against deleting data by accident.
 
 use std::process::Command;
 use std::time::Duration;
