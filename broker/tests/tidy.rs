@@ -227,9 +227,9 @@ const MODULES: [(&str, &[&str]); 4] = [
         &[
             "limits planted reply text topic_metrics",
             "config security state_log",
-            "clock memory messages metadata",
+            "clock memory metadata",
             "failure_detection kafka_config",
-            "compaction controller",
+            "compaction controller messages",
             "partition",
             "directory",
             "calls",

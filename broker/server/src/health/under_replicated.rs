@@ -24,7 +24,7 @@ enum Since {
 }
 
 impl Behind {
-    /// Takes the replicas that are not in sync `now`. Returns those to be told of. While a partition
+    /// Takes the replicas that are not in sync `now`. Returns those to report. While a partition
     /// `awaits_leader`, nothing is known of its replica, which therefore stays as it was. At first
     /// all `hosted` replicas count as lagging.
     pub(crate) fn look(
