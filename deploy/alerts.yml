@@ -10,7 +10,7 @@ groups:
         expr: synod_majority_lost == 1
         for: 15s
         annotations:
-          summary: "{{ $labels.instance }} cannot reach a majority of the brokers; writes are unavailable"
+          summary: "{{ $labels.instance }} cannot reach a majority of the brokers: it is cut off, or they are down and writes are unavailable"
       - alert: SynodRestarting
         expr: changes(process_start_time_seconds{job="synod"}[15m]) > 2
         annotations:
@@ -22,11 +22,16 @@ groups:
         for: 10m
         annotations:
           summary: "1 % of syncs on {{ $labels.instance }} take more than 100 ms"
+      - alert: SynodDiskStalled
+        expr: synod_disk_stalled == 1
+        for: 15s
+        annotations:
+          summary: "The disk of {{ $labels.instance }} does not respond"
       - alert: SynodDiskFull
-        expr: synod_impaired_replicas{cause="shortage"} > 0
+        expr: synod_disk_full == 1 or on (instance) synod_impaired_replicas{cause="shortage"} > 0
         for: 1m
         annotations:
-          summary: "{{ $value }} replicas on {{ $labels.instance }} are stopped: out of disk space or file descriptors"
+          summary: "{{ $labels.instance }} is out of disk space or file descriptors"
       - alert: SynodDamaged
         expr: synod_impaired_replicas{cause="damaged"} > 0
         for: 15m

@@ -1,4 +1,4 @@
-# A test for promtool: of two queues and of two mirrors, only `failing` raises alerts.
+# A test for promtool: of two queues, mirrors or brokers, only `failing` raises alerts.
 rule_files: [../../../deploy/alerts.yml]
 tests:
   - interval: 1m
@@ -27,3 +27,13 @@ tests:
       - expr: count by (mirror) (ALERTS{alertstate="firing"})
         eval_time: 20m
         exp_samples: [{labels: '{mirror="failing"}', value: 3}]
+  - interval: 1m
+    input_series:
+      - {series: 'synod_disk_stalled{instance="failing"}', values: 1x20}
+      - {series: 'synod_disk_stalled{instance="healthy"}', values: 0x20}
+      - {series: 'synod_disk_full{instance="failing"}', values: 1x20}
+      - {series: 'synod_disk_full{instance="healthy"}', values: 0x20}
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{instance="failing"}', value: 2}]
