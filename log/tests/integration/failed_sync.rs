@@ -94,12 +94,14 @@ fn batches_that_a_restart_keeps_are_durable() {
 
 #[test]
 fn a_second_failure_during_recovery_loses_nothing() {
-    let disk = disk_with(14);
-    let mut log = open(&disk, 14).expect("opened");
-    log.append(&batches(14..17)).expect("appended");
-    disk.aim(FIRST_SEGMENT.as_ref(), Fault::SyncError).expect("a segment");
-    log.sync_segments().expect_err("injected");
-    assert_restart_is_durable(&disk, 14, |disk| open(disk, 14)?.sync_segments());
+    for seed in 0..6 {
+        let disk = disk_with(14).fork(seed);
+        let mut log = open(&disk, 14).expect("opened");
+        log.append(&batches(14..17)).expect("appended");
+        disk.aim(FIRST_SEGMENT.as_ref(), Fault::SyncError).expect("a segment");
+        log.sync_segments().expect_err("injected");
+        assert_restart_is_durable(&disk, 14, |disk| open(disk, 14)?.sync_segments());
+    }
 }
 
 #[test]
