@@ -4,6 +4,8 @@ use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, PoisonError, RwLock};
 
+use crate::metadata::{TopicId, TopicImage};
+
 /// A number that only grows. Wraps after 2^64.
 #[derive(Debug, Default)]
 pub struct Counter(AtomicU64);
@@ -39,26 +41,43 @@ pub struct TopicMetrics {
     pub fetch_requests: Counter,
 }
 
-/// The counters of all topics, by name.
+/// The counters of all topics.
 #[derive(Debug, Default)]
-pub struct TopicsMetrics(RwLock<HashMap<Arc<str>, Arc<TopicMetrics>>>);
+pub struct TopicsMetrics(RwLock<HashMap<TopicId, Entry>>);
+
+#[derive(Debug, Default)]
+struct Entry {
+    /// `None` while the topic is soft-deleted.
+    name: Option<Arc<str>>,
+    counters: Arc<TopicMetrics>,
+}
 
 impl TopicsMetrics {
     /// The counters of a topic, made at the first call. Keep the `Arc`: the lookup locks.
     ///
-    /// Call it for topics that exist only: each name is kept until [`TopicsMetrics::forget`].
-    pub fn topic(&self, name: impl Into<Arc<str>>) -> Arc<TopicMetrics> {
+    /// Call it for topics that exist only: each is kept until [`TopicsMetrics::forget`].
+    pub fn topic(&self, topic: &TopicImage) -> Arc<TopicMetrics> {
         let mut topics = self.0.write().unwrap_or_else(PoisonError::into_inner);
-        topics.entry(name.into()).or_default().clone()
+        let entry = topics.entry(topic.id).or_default();
+        entry.name = (!topic.is_deleted()).then(|| topic.name.clone());
+        entry.counters.clone()
     }
 
-    /// Drops the counters of a deleted topic.
-    pub fn forget(&self, name: &str) {
-        self.0.write().unwrap_or_else(PoisonError::into_inner).remove(name);
+    /// Hides the counters of a soft-deleted topic, and shows those of a restored one.
+    pub fn follow(&self, topic: &TopicImage) {
+        if self.0.read().unwrap_or_else(PoisonError::into_inner).contains_key(&topic.id) {
+            self.topic(topic);
+        }
     }
 
-    /// All of them, in no particular order.
+    /// Drops the counters of a purged topic.
+    pub fn forget(&self, id: TopicId) {
+        self.0.write().unwrap_or_else(PoisonError::into_inner).remove(&id);
+    }
+
+    /// All of them by name, in no particular order.
     pub fn all(&self) -> HashMap<Arc<str>, Arc<TopicMetrics>> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
+        let topics = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        topics.values().filter_map(|it| Some((it.name.clone()?, it.counters.clone()))).collect()
     }
 }

@@ -2,8 +2,7 @@
 
 use super::values::Value;
 use super::{ByteSize, Config, NotAValue, Seed};
-use std::ops::RangeInclusive;
-use std::time::Duration;
+use std::{ops::RangeInclusive, time::Duration};
 
 /// One setting.
 pub(super) struct Setting {
@@ -261,6 +260,11 @@ pub(super) static SETTINGS: &[Setting] = &[
         idle_after_decommission,
         "Whether a decommissioned broker stays idle and serves its health endpoints instead of \
          exiting. Set it if the supervisor restarts every process that exits, as Kubernetes does."
+    ),
+    setting!(
+        deleted_topic_retention,
+        Duration::ZERO..=DAY * 365,
+        "How long `synod topic undelete` can restore a deleted topic. 0 erases its data at once."
     ),
     setting!(
         upgrade_delay,

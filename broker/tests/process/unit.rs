@@ -64,7 +64,7 @@ fn a_broker_lives_under_the_units_system_calls() {
     // Whatever a thread starts has its filter.
     let filtered = thread::spawn(move || {
         apply_filter(&filter).expect("a filter for this thread");
-        let mut broker = Broker::start();
+        let mut broker = Broker::start_with(&["--set=deleted_topic_retention=0s"]);
         let mut random = Random::new(1);
         let connection = &mut Connection::open(broker.kafka());
         create_topic(connection, "calls", 2, &[("segment.bytes", "1048576")]);

@@ -149,7 +149,11 @@ impl Attachments {
         has_request: bool,
     ) -> Option<&mut Slot> {
         let Context { view, image, round, .. } = *context;
-        let is_wanted = self.kinds[id.1].is_wanted.map(|is_wanted| is_wanted(&view.config()));
+        let config = view.config();
+        let is_wanted = match config.is_deleted {
+            true => Some(false),
+            false => self.kinds[id.1].is_wanted.map(|is_wanted| is_wanted(&config)),
+        };
         let goes_on =
             |slot: &Slot| Arc::ptr_eq(&slot.view, view) && is_wanted.unwrap_or(slot.round == round);
         if !self.slots.get(&id).is_some_and(goes_on) {

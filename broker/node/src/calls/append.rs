@@ -28,7 +28,9 @@ type AppendedReply = Reply<Result<u64, ErrorCode>>;
 impl Calls {
     /// As [`Calls::call`], with the failures of the call as the codes that a producer would get.
     pub fn append(&self, key: PartitionKey, call: Append, reply: AppendedReply) {
-        if self.image().partition(TopicId::of(key), key.partition).is_none() {
+        let image = self.image();
+        if image.topic_by_id(TopicId::of(key)).and_then(|it| it.partition(key.partition)).is_none()
+        {
             return reply.send(Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
         }
         let reply = reply.map(|result: Result<Result<u64, i16>, CallError>| match result {

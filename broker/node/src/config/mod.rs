@@ -83,6 +83,8 @@ pub struct Config {
     pub idle_after_decommission: bool,
     /// How long all brokers run a newer version before the cluster uses it. Zero: for ever.
     pub upgrade_delay: Duration,
+    /// How long a deleted topic can be restored. Zero: it is purged at once.
+    pub deleted_topic_retention: Duration,
     /// Whether this broker drains itself at every startup.
     pub start_drained: bool,
     /// Whether this broker stands in for Kafka's container image.
@@ -188,6 +190,7 @@ impl Default for Config {
             auto_rebalance: true,
             idle_after_decommission: false,
             upgrade_delay: DAY,
+            deleted_topic_retention: DAY,
             start_drained: false,
             kafka_environment: false,
             chosen: Vec::new(),

@@ -67,7 +67,7 @@ fn retention_ms(
     context: &ControllerContext,
     topic: crate::metadata::TopicId,
 ) -> i64 {
-    let (key, topic) = (topic_key("delete.retention.ms"), image.topic_by_id(topic));
+    let (key, topic) = (topic_key("delete.retention.ms"), image.stored_topic(topic));
     let value = key.zip(topic).and_then(|(key, topic)| {
         context.configs(image).topic_setting(key, topic).value?.parse().ok()
     });

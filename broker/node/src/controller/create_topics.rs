@@ -78,7 +78,7 @@ fn topic_records(
     Ok((records, partition_count))
 }
 
-fn check_name(image: &MetadataImage, name: &str) -> Result<(), AdminError> {
+pub(super) fn check_name(image: &MetadataImage, name: &str) -> Result<(), AdminError> {
     validate_topic_name(name)?;
     if name == METADATA_TOPIC {
         let message = format!("Creation of internal topic {METADATA_TOPIC} is prohibited.");

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use super::ControllerContext;
 use super::deletion_protection::check_deletable;
 use super::draft::Draft;
 use super::mirrors::exclusions;
+use super::undelete::deletion;
 use crate::controller::request::{DeletedTopic, Outcomes, TopicRef};
 use crate::metadata::{
     MetadataImage, MetadataRecord,
@@ -16,6 +18,7 @@ use crate::metadata::{
 pub fn delete_topics(
     image: &MetadataImage,
     topics: &[TopicRef],
+    context: &ControllerContext,
 ) -> (Vec<MetadataRecord>, Outcomes<DeletedTopic>) {
     let mut draft = Draft::new(image);
     let mut deleted = BTreeSet::new();
@@ -28,7 +31,7 @@ pub fn delete_topics(
                 let known = image.topic_by_id(found.id);
                 let mut records =
                     Vec::from_iter(known.and_then(|it| exclusions(draft.image(), it)));
-                records.push(MetadataRecord::TopicDeleted { topic: found.id });
+                records.extend(known.map(|it| deletion(image, it, context)));
                 draft.add(records)?;
             }
             Ok(found)

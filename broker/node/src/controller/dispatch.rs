@@ -17,6 +17,7 @@ use super::{
         ElectionOutcome, Operate, Outcomes, ProducerIdBlock, RegisterBroker, Resign,
         ReturnLeadership, ShutDown, TopicRef,
     },
+    undelete,
 };
 use crate::failure_detection::connectivity::Connectivity;
 use crate::metadata::ids::TopicId;
@@ -68,6 +69,10 @@ pub enum Ask {
     NoteSizes(Vec<(TopicId, u32, u64)>),
     /// To change mirrors.
     Mirrors(MirrorRequest),
+    /// To restore a soft-deleted topic, and to delete the one that has taken its name.
+    UndeleteTopic { topic: TopicId, replaced: Option<TopicId> },
+    /// To erase a soft-deleted topic.
+    PurgeTopic(TopicId),
 }
 
 /// What the controller answers to an [`Ask`].
@@ -114,7 +119,13 @@ impl Ask {
             Self::CreateTopics(it) => {
                 with(super::create_topics(image, it, context), Answer::TopicsCreated)
             }
-            Self::DeleteTopics(it) => with(super::delete_topics(image, it), Answer::TopicsDeleted),
+            Self::DeleteTopics(it) => {
+                with(super::delete_topics(image, it, context), Answer::TopicsDeleted)
+            }
+            Self::UndeleteTopic { topic, replaced } => {
+                all_or_none(undelete::undelete(image, *topic, *replaced, context))
+            }
+            Self::PurgeTopic(topic) => all_or_none(undelete::purge(image, *topic)),
             Self::CreatePartitions(it) => {
                 with(super::create_partitions(image, it, context), Answer::Items)
             }
@@ -171,6 +182,8 @@ impl Ask {
             Self::BeginControl(_)
             | Self::CreateTopics(_)
             | Self::DeleteTopics(_)
+            | Self::UndeleteTopic { .. }
+            | Self::PurgeTopic(_)
             | Self::CreatePartitions(_)
             | Self::AlterConfigs(_)
             | Self::AlterSecurity(_)
@@ -193,6 +206,8 @@ impl Ask {
             Self::ChangeReplicas(_)
             | Self::CreateTopics(_)
             | Self::DeleteTopics(_)
+            | Self::UndeleteTopic { .. }
+            | Self::PurgeTopic(_)
             | Self::CreatePartitions(_)
             | Self::AlterConfigs(_)
             | Self::AlterSecurity(_)
@@ -202,6 +217,13 @@ impl Ask {
             | Self::NoteSizes(_)
             | Self::ElectLeaders(_) => true,
         }
+    }
+}
+
+fn all_or_none(records: Result<Vec<MetadataRecord>, AdminError>) -> (Vec<MetadataRecord>, Answer) {
+    match records {
+        Ok(records) => (records, Answer::Done(Ok(()))),
+        Err(error) => (Vec::new(), Answer::Done(Err(error))),
     }
 }
 

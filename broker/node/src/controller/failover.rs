@@ -63,7 +63,7 @@ pub fn failover(
     }
     let mut leadership = None;
     let first_assignment = records.len();
-    for topic in ahead.topics() {
+    for topic in ahead.stored_topics() {
         for (index, partition) in (0u32..).zip(&topic.partitions) {
             let key = topic.id.partition(index);
             let resigned = resignations.get(&key).filter(|resigned| resigned.is_of(partition));

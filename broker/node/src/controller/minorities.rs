@@ -30,7 +30,7 @@ pub fn unblock(
 ) -> Vec<MetadataRecord> {
     let leadership = Leadership::new(image, connectivity);
     let needs_both = |key| {
-        let topic = image.topic_by_id(TopicId::of(key));
+        let topic = image.stored_topic(TopicId::of(key));
         topic
             .is_none_or(|it| TopicConfig::new(it, &context.configs(image)).min_in_sync_replicas > 1)
     };
@@ -122,7 +122,7 @@ fn recover(
 pub fn losses(image: &MetadataImage) -> Vec<(PartitionKey, Loss)> {
     let losses = image.partitions().filter_map(|(key, known)| {
         let survivors = remains(image, known)?.into_iter().map(BrokerId::as_wire).collect();
-        let topic = image.topic_by_id(TopicId::of(key))?.name.to_string();
+        let topic = image.stored_topic(TopicId::of(key))?.label().to_string();
         Some((key, Loss { topic, partition: key.partition.cast_signed(), survivors }))
     });
     losses.collect()

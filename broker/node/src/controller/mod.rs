@@ -30,6 +30,7 @@ mod replicas;
 pub mod request;
 mod schedules;
 mod security;
+pub mod undelete;
 mod voters;
 mod yielding;
 
@@ -42,6 +43,7 @@ use crate::metadata::internal_topics::replication_factors;
 use crate::metadata::membership::Membership;
 use crate::metadata::record::LEVEL;
 use crate::metadata::{BrokerId, error::AdminError, image::MetadataImage};
+use crate::state_log::Now;
 
 pub use admission::admit;
 pub use census::Census;
@@ -90,6 +92,10 @@ pub struct ControllerContext {
     pub replacement_delay: Option<Duration>,
     /// After so long with newer brokers only the cluster's version is raised, if ever.
     pub upgrade_delay: Option<Duration>,
+    /// How long soft-deleted topics are kept.
+    pub deleted_topic_retention: Duration,
+    /// The time of the controller's latest turn.
+    pub now: Now,
     /// Whether load is evened out without being asked.
     pub rebalances: bool,
     /// The newest version that this broker knows.
@@ -116,6 +122,8 @@ impl ControllerContext {
             acls_limit: config.memory.acls.0,
             replacement_delay: Some(config.broker_replacement_delay).filter(|it| !it.is_zero()),
             upgrade_delay: Some(config.upgrade_delay).filter(|it| !it.is_zero()),
+            deleted_topic_retention: config.deleted_topic_retention,
+            now: Now::default(),
             rebalances: config.auto_rebalance,
             level: LEVEL,
             grown_replication_factor: config.grown_replicas("default_replication_factor"),

@@ -133,7 +133,7 @@ pub fn outlook(image: &MetadataImage, survey: &Survey) -> Outlook {
         };
         let adding = wire(&without(&to, &known.origin()));
         Some(PlannedMove {
-            topic: image.topic_by_id(TopicId::of(key))?.name.to_string(),
+            topic: image.stored_topic(TopicId::of(key))?.label().to_string(),
             partition: key.partition.cast_signed(),
             from: wire(&known.origin()),
             to: wire(&to),

@@ -8,6 +8,7 @@ mod lifecycle;
 mod replay;
 mod replicas;
 mod topics;
+mod undelete;
 
 use std::collections::BTreeMap;
 

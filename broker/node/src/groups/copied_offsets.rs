@@ -7,6 +7,7 @@ use synod_log::key::PartitionKey;
 use synod_wire::{Str, Uuid};
 
 use super::coordinator::Coordinator;
+use super::deleted_topics::move_aside;
 use super::error::GroupError;
 use super::group::Phase;
 use super::modern::GroupType;
@@ -14,6 +15,7 @@ use super::record::{CommittedOffset, GroupRecord, TopicPartition};
 use super::request::{GroupRequest, Reply};
 use super::state::GroupFacts;
 use crate::calls::{Call, Calls};
+use crate::metadata::MetadataImage;
 use crate::planted::{PlantedBug, is_planted};
 
 /// A call to a group's coordinator.
@@ -71,9 +73,10 @@ impl Coordinator {
         let (is_live, is_joining) =
             (live.is_some(), live.is_some_and(|it| it.phase != Phase::Empty));
         let (memory, commit_ms) = (self.context.memory.clone(), self.context.stamp_ms);
+        let image = self.modern.image.clone();
         self.context.submit(reply, move |state| {
             let facts = state.group(&group).cloned().unwrap_or_default();
-            let is_in_use = is_joining || is_in_use(&facts, &copy.offsets);
+            let is_in_use = is_joining || is_in_use(&facts, &image, &copy.offsets);
             if is_in_use && !is_planted(PlantedBug::CopiedOverLiveGroup) {
                 return (Vec::new(), CopyOutcome::InUse);
             }
@@ -84,11 +87,12 @@ impl Coordinator {
                     0 => known.offset < offset.offset,
                     number => number < copy.number,
                 };
-                let (group, is_newer) =
-                    (group.clone(), facts.offsets.get(&partition).is_none_or(is_newer));
+                let known = facts.visible_offset(&image, &partition).map(|(_, it)| it);
+                let (group, is_newer) = (group.clone(), known.is_none_or(is_newer));
                 is_newer.then(|| GroupRecord::Committed { group, partition, offset: offset.into() })
             });
-            let records: Vec<_> = records.collect();
+            let mut records: Vec<_> = records.collect();
+            move_aside(state, &image, &mut records);
             match memory.admit_records(state, (&group, is_live), &records) {
                 Ok(()) => (records, CopyOutcome::Copied),
                 Err(error) => (Vec::new(), CopyOutcome::Failed(error.to_string())),
@@ -97,9 +101,10 @@ impl Coordinator {
     }
 }
 
-fn is_in_use(facts: &GroupFacts, offsets: &[SourceOffset]) -> bool {
+fn is_in_use(facts: &GroupFacts, image: &MetadataImage, offsets: &[SourceOffset]) -> bool {
     let has_own_commit = |source: &SourceOffset| {
-        let own = facts.offsets.get(&source.partition()).filter(|it| it.copy_number == 0);
+        let own = facts.visible_offset(image, &source.partition()).map(|(_, it)| it);
+        let own = own.filter(|it| it.copy_number == 0);
         own.is_some_and(|own| source.shared_end.is_none_or(|end| own.offset > end.cast_signed()))
     };
     facts.has_members()

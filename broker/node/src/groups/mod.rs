@@ -19,6 +19,7 @@ mod context;
 mod coordinator;
 mod copied_offsets;
 mod counters;
+mod deleted_topics;
 mod error;
 mod group;
 mod join;

@@ -6,6 +6,7 @@ use synod_wire::Str;
 
 use super::config::RECORDS_SIZE;
 use super::coordinator::Coordinator;
+use super::deleted_topics::move_aside;
 use super::error::GroupError;
 use super::group::Phase;
 use super::modern::GroupType;
@@ -47,6 +48,7 @@ impl Coordinator {
             return;
         }
         let (memory, is_live) = (self.context.memory.clone(), self.groups.contains_key(&group));
+        let image = self.modern.image.clone();
         self.context.submit(reply, move |state| {
             let facts = state.group(&group).cloned().unwrap_or_default();
             let mut records = Vec::with_capacity(committed.len());
@@ -64,6 +66,7 @@ impl Coordinator {
                 }));
                 records.push(GroupRecord::Committed { group, partition, offset });
             }
+            move_aside(state, &image, &mut records);
             // Membership in a consumer group is checked in the order of the log.
             let checked = match &facts.modern {
                 _ if !is_modern => Ok(()),
@@ -85,6 +88,7 @@ impl Coordinator {
         reply: Reply<Result<(), GroupError>>,
     ) {
         let EndTransaction { producer_id, is_commit, marker } = end;
+        let image = self.modern.image.clone();
         self.context.submit(reply, move |state| {
             let mut records = Vec::new();
             for group in state.waiting_for(producer_id) {
@@ -103,6 +107,7 @@ impl Coordinator {
                     records.push(GroupRecord::Pending { group, partition, producer_id, offset });
                 }
             }
+            move_aside(state, &image, &mut records);
             (records, ())
         });
     }
@@ -155,25 +160,26 @@ impl Coordinator {
             group.check_fetch(member, *epoch)?;
         }
         let facts = self.state().group(&fetch.group);
-        let offsets = facts.map(|facts| &facts.offsets);
+        let image = &self.modern.image;
         let is_unstable = |partition: &TopicPartition| {
             facts.is_some_and(|facts| facts.pending_of(partition).next().is_some())
         };
         Ok(match fetch.partitions {
             Some(partitions) => {
                 let fetched = partitions.into_iter().map(|partition| {
-                    let offset = offsets.and_then(|offsets| offsets.get(&partition)).cloned();
+                    let offset =
+                        facts.and_then(|it| Some(it.visible_offset(image, &partition)?.1.clone()));
                     Fetched { is_unstable: is_unstable(&partition), partition, offset }
                 });
                 fetched.collect()
             }
             None => {
-                let all = offsets.into_iter().flat_map(|offsets| offsets.iter());
+                let all = facts.into_iter().flat_map(|facts| facts.visible_offsets(image));
                 let mut fetched: Vec<Fetched> = all
                     .map(|(partition, offset)| Fetched {
-                        partition: partition.clone(),
                         offset: Some(offset.clone()),
-                        is_unstable: is_unstable(partition),
+                        is_unstable: is_unstable(&partition),
+                        partition,
                     })
                     .collect();
                 fetched.sort_by(|a, b| a.partition.cmp(&b.partition));
@@ -211,15 +217,18 @@ impl Coordinator {
             .iter()
             .map(|one| if subscribed(&one.topic) { Err(GroupError::Subscribed) } else { Ok(()) })
             .collect();
+        let image = self.modern.image.clone();
         self.context.submit(reply, move |state| {
-            let offsets = state.group(&id).map(|facts| &facts.offsets);
+            let facts = state.group(&id);
             let wanted =
                 partitions.into_iter().zip(&outcomes).filter(|(_, outcome)| outcome.is_ok());
             let mut records: Vec<GroupRecord> = Vec::new();
             let mut seen = std::collections::BTreeSet::new();
             for (partition, _) in wanted {
-                let exists = offsets.is_some_and(|offsets| offsets.get(&partition).is_some());
-                if exists && seen.insert(partition.clone()) {
+                if let Some((key, _)) = facts.and_then(|it| it.visible_offset(&image, &partition))
+                    && seen.insert(key)
+                {
+                    let partition = key.clone();
                     records.push(GroupRecord::Forgotten { group: id.clone(), partition });
                 }
             }

@@ -1,5 +1,5 @@
 //! Forgetting offsets that nobody needs any more: those older than the retention, and those of
-//! deleted topics.
+//! purged topics.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use super::modern::GroupType;
 use super::partition_state::deletions;
 use super::record::{CommittedOffset, GroupRecord};
 use super::state::{GroupFacts, GroupsState};
-use crate::metadata::TopicId;
+use crate::metadata::{MetadataImage, TopicId};
 use crate::state_log::Now;
 
 /// When offsets are looked at, and how old they are.
@@ -86,7 +86,7 @@ impl Coordinator {
             let mut records = Vec::new();
             for (id, age) in looked_at {
                 if let Some(facts) = state.group(&id) {
-                    expire(&id, facts, &age, now_ms, retention_ms, &mut records);
+                    expire(&id, facts, &image, &age, now_ms, retention_ms, &mut records);
                     // A topic may have been deleted while the group had no coordinator.
                     records.extend(deletions(&id, &facts.partitions, |it| image.has_deleted(it)));
                 }
@@ -136,6 +136,7 @@ impl Coordinator {
 fn expire(
     id: &Str,
     facts: &GroupFacts,
+    image: &MetadataImage,
     age: &Age,
     now_ms: i64,
     retention_ms: i64,
@@ -153,6 +154,8 @@ fn expire(
     }
     let is_old = |topic: &Str, offset: &CommittedOffset| {
         let since_ms = match age {
+            _ if image.deleted_topic(offset.topic()).is_some() => return false,
+            _ if !offset.topic_id.is_zero() && image.has_deleted(offset.topic()) => return true,
             Age::None => return false,
             _ if offset.copy_number > 0 => return false,
             Age::SinceCommit(used) if used.contains(topic) => return false,
@@ -167,11 +170,11 @@ fn expire(
             None => now_ms.saturating_sub(since_ms) >= retention_ms,
         }
     };
-    let all_old = facts.offsets.iter().all(|(one, offset)| is_old(&one.topic, offset));
+    let all_old = facts.offsets.iter().all(|(one, offset)| is_old(&one.topic_name(), offset));
     if all_old && !facts.has_members() && matches!(age, Age::SinceEmpty) {
         return delete_records(id, facts, records);
     }
-    let old = facts.offsets.iter().filter(|(one, offset)| is_old(&one.topic, offset));
+    let old = facts.offsets.iter().filter(|(one, offset)| is_old(&one.topic_name(), offset));
     records.extend(old.map(|(partition, _)| GroupRecord::Forgotten {
         group: id.clone(),
         partition: partition.clone(),

@@ -377,6 +377,7 @@ mod tests {
             beside_clients: 100 << 20,
         };
         let expected = TopicConfig {
+            is_deleted: false,
             giving: rate,
             taking: rate,
             is_internal: false,

@@ -16,6 +16,8 @@ use crate::metadata::{TopicImage, internal_topics::is_internal};
 pub struct TopicConfig {
     /// The broker keeps its own state in it.
     pub is_internal: bool,
+    /// It is soft-deleted: it takes only transaction markers, and runs no attached service.
+    pub is_deleted: bool,
     /// Old segments are dropped by age and size.
     pub delete: bool,
     /// The last record of each key is kept; records without a key are refused.
@@ -118,8 +120,9 @@ impl TopicConfig {
         };
         let longest = if is_internal { INTERNAL_SEGMENT_SIZE } else { u32::MAX };
         let schedule_target = Some(text("schedule.target")).filter(|it| !it.is_empty());
-        Self {
+        let config = Self {
             is_internal,
+            is_deleted: false,
             delete: has_policy("delete") && !is_internal,
             compact: (has_policy("compact") && schedule_target.is_none()) || is_internal,
             compression: compression_of(&text("compression.type")),
@@ -165,7 +168,15 @@ impl TopicConfig {
                     as u64,
                 step_size: COMPACTION_STEP_SIZE,
             },
-        }
+        };
+        if topic.is_deleted() { config.soft_deleted() } else { config }
+    }
+
+    /// The settings of the same topic while it is soft-deleted. Retention pauses, because no
+    /// attached service holds it back. A majority is enough to end an open transaction.
+    #[must_use]
+    pub fn soft_deleted(self) -> Self {
+        Self { is_deleted: true, delete: false, min_in_sync_replicas: 1, ..self }
     }
 }
 

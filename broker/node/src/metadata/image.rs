@@ -5,13 +5,14 @@
 //! copied only where they change.
 
 mod brokers;
+mod deleted;
 mod group_configs;
 mod loads;
 mod mirrors;
 mod salvage;
 mod state_machine;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -19,6 +20,7 @@ use rpds::RedBlackTreeMapSync;
 use serde::{Deserialize, Serialize};
 use synod_log::key::PartitionKey;
 
+pub(super) use self::deleted::DELETED_SUFFIX;
 use self::group_configs::GroupConfigs;
 pub use self::loads::Load;
 use self::loads::Loads;
@@ -49,6 +51,8 @@ pub struct MetadataImage {
     brokers: Arc<BTreeMap<BrokerId, BrokerImage>>,
     topics: TopicMap<TopicImage>,
     names: RedBlackTreeMapSync<Arc<str>, TopicId>,
+    /// The soft-deleted topics of each name. They are in `topics` too.
+    deleted_names: RedBlackTreeMapSync<Arc<str>, BTreeSet<TopicId>>,
     broker_configs: Arc<BTreeMap<BrokerId, ConfigMap>>,
     default_configs: Arc<ConfigMap>,
     groups: GroupConfigs,
@@ -81,13 +85,17 @@ pub struct TopicImage {
     /// Set if it is or was copied from another cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mirror: Option<Arc<MirroredTopic>>,
+    /// When it was soft-deleted, in ms since 1970.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deleted_ms: Option<i64>,
 }
 
 impl TopicImage {
     /// Whether the two differ at most in their partitions.
     pub(crate) fn has_settings_of(&self, other: &TopicImage) -> bool {
-        let TopicImage { id, name, partitions: _, configs, mirror } = self;
+        let TopicImage { id, name, partitions: _, configs, mirror, deleted_ms } = self;
         (id, name, configs, mirror) == (&other.id, &other.name, &other.configs, &other.mirror)
+            && *deleted_ms == other.deleted_ms
     }
 
     /// The metadata group's own log as a topic, for what asks for a topic's settings. It sets
@@ -111,6 +119,7 @@ impl TopicImage {
             partitions: Vec::new(),
             configs: own.into_iter().map(|(name, value)| (name.into(), value.into())).collect(),
             mirror: None,
+            deleted_ms: None,
         }
     }
 
@@ -188,10 +197,10 @@ impl MetadataImage {
         self.names.get(name).and_then(|id| self.topics.get(*id))
     }
 
-    /// The topic of that id.
+    /// The topic of that id, unless it is soft-deleted.
     #[must_use]
     pub fn topic_by_id(&self, id: TopicId) -> Option<&Arc<TopicImage>> {
-        self.topics.get(id)
+        self.topics.get(id).filter(|it| !it.is_deleted())
     }
 
     /// The id of the topic of that name.
@@ -205,7 +214,7 @@ impl MetadataImage {
         self.names.values().filter_map(|id| self.topics.get(*id))
     }
 
-    /// All topics, ordered by id, which is several times faster than by name.
+    /// All topics, soft-deleted ones included, by id. That is several times faster than by name.
     pub fn topics_by_id(&self) -> impl Iterator<Item = &Arc<TopicImage>> {
         self.topics.values()
     }
@@ -218,9 +227,9 @@ impl MetadataImage {
         self.topics.changes_since(&other.topics)
     }
 
-    /// All partitions of all topics.
+    /// All partitions of all topics, soft-deleted ones included.
     pub fn partitions(&self) -> impl Iterator<Item = (PartitionKey, &PartitionImage)> {
-        self.topics()
+        self.stored_topics()
             .flat_map(|topic| (0..).map(|index| topic.id.partition(index)).zip(&topic.partitions))
     }
 
@@ -237,7 +246,7 @@ impl MetadataImage {
         later.next().is_some_and(|(name, _)| name.starts_with(prefix))
     }
 
-    /// The partition of that topic and index.
+    /// The partition of that topic, which may be soft-deleted, and index.
     #[must_use]
     pub fn partition(&self, topic: TopicId, index: u32) -> Option<&PartitionImage> {
         self.topics.get(topic)?.partition(index)
@@ -323,7 +332,7 @@ impl MetadataImage {
     }
 
     fn apply_record(&mut self, record: &MetadataRecord) -> Applied {
-        use MetadataRecord::{ClusterFormed, SnapshotBegun};
+        use MetadataRecord::{BrokerRegistered, ClusterFormed, SnapshotBegun};
         let begins = matches!(record, ClusterFormed { .. } | SnapshotBegun { .. });
         ensure(begins || self.cluster_id.is_some(), "the first record must form the cluster")?;
         match record {
@@ -336,14 +345,7 @@ impl MetadataImage {
                 ensure(newer, "the controller's round must increase")?;
                 self.controller = Some((*broker, *round));
             }
-            MetadataRecord::BrokerRegistered {
-                broker,
-                incarnation,
-                endpoints,
-                rack,
-                start,
-                level,
-            } => {
+            BrokerRegistered { broker, incarnation, endpoints, rack, start, level } => {
                 let image = BrokerImage {
                     id: *broker,
                     incarnation: *incarnation,
@@ -376,6 +378,10 @@ impl MetadataImage {
                 self.set_lost(*broker, *incarnation, false)?;
             }
             MetadataRecord::TopicDeleted { topic } => self.delete_topic(*topic)?,
+            MetadataRecord::TopicSoftDeleted { topic, time_ms } => {
+                self.set_deleted(*topic, Some(*time_ms))?;
+            }
+            MetadataRecord::TopicUndeleted { topic } => self.set_deleted(*topic, None)?,
             MetadataRecord::ConfigSet { resource, name, value } => {
                 self.configs_mut(*resource)?.insert(name.clone(), value.clone());
             }
@@ -404,31 +410,16 @@ impl MetadataImage {
     }
 
     fn create_topic(&mut self, id: TopicId, name: &str) -> Applied {
-        ensure(!self.names.contains_key(name), "a topic with that name already exists")?;
         ensure(!self.topics.contains(id), "a topic with that id already exists")?;
-        let name: Arc<str> = name.into();
-        let topic = TopicImage {
+        let (name, partitions, configs) = (name.into(), Vec::new(), ConfigMap::new());
+        self.insert_topic(TopicImage {
             id,
-            name: Arc::clone(&name),
-            partitions: Vec::new(),
-            configs: ConfigMap::new(),
+            name,
+            partitions,
+            configs,
             mirror: None,
-        };
-        self.names.insert_mut(name, id);
-        self.topics.insert(id, topic);
-        Ok(())
-    }
-
-    fn delete_topic(&mut self, id: TopicId) -> Applied {
-        ensure(self.topics.contains(id) || self.is_partial, NO_TOPIC)?;
-        if let Some(topic) = self.topics.remove(id) {
-            self.names.remove_mut(&topic.name);
-            topic.partitions.iter().for_each(|it| self.loads.remove(it));
-        }
-        let deleted = Arc::make_mut(&mut self.deleted);
-        deleted.truncate(DELETED_TOPICS - 1);
-        deleted.push_front(id);
-        Ok(())
+            deleted_ms: None,
+        })
     }
 
     /// What a snapshot begins with; `None` if there is no cluster.
@@ -476,11 +467,7 @@ impl MetadataImage {
             return ensure(**known == *topic, UNLIKE);
         }
         ensure(self.is_partial, NO_TOPIC)?;
-        ensure(!self.names.contains_key(&topic.name), "a topic with that name already exists")?;
-        self.names.insert_mut(topic.name.clone(), topic.id);
-        self.topics.insert(topic.id, topic.clone());
-        topic.partitions.iter().for_each(|it| self.loads.add(it));
-        Ok(())
+        self.insert_topic(topic.clone())
     }
 
     /// One round more for every partition that `broker` leads; all or none.
@@ -517,10 +504,13 @@ impl MetadataImage {
 
     fn change_partition(&mut self, topic: TopicId, index: u32, record: &MetadataRecord) -> Applied {
         let topic = self.topics.edit(topic).ok_or(NO_TOPIC)?;
+        let is_counted = !topic.is_deleted();
         let partition = topic.partitions.get_mut(index as usize).ok_or("no such partition")?;
         let old = partition.replicas.clone();
         partition.apply_record(record, self.end)?;
-        self.loads.replace(&old, &partition.replicas);
+        if is_counted {
+            self.loads.replace(&old, &partition.replicas);
+        }
         Ok(())
     }
 

@@ -10,6 +10,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use synod_log::key::PartitionKey;
 
+use super::image::DELETED_SUFFIX;
 use super::{MetadataImage, MetadataRecord, TopicId};
 
 /// The name under which the metadata group's own log is told.
@@ -23,23 +24,30 @@ static NAMES: RwLock<BTreeMap<TopicId, Arc<str>>> = RwLock::new(BTreeMap::new())
 /// Learns from a decided record which topics there are.
 pub fn note(record: &MetadataRecord) {
     let names = || NAMES.write().unwrap_or_else(PoisonError::into_inner);
+    let set_suffix = |topic, suffix: &str| {
+        if let Some(name) = names().get_mut(&topic) {
+            *name = [name.trim_end_matches(DELETED_SUFFIX), suffix].concat().into();
+        }
+    };
     match record {
         MetadataRecord::TopicCreated { topic, name } => {
             names().insert(*topic, name.as_str().into());
         }
         MetadataRecord::TopicSnapshot { topic } => {
-            names().entry(topic.id).or_insert_with(|| topic.name.clone());
+            names().entry(topic.id).or_insert_with(|| topic.label());
         }
         MetadataRecord::TopicDeleted { topic } => {
             names().remove(topic);
         }
+        MetadataRecord::TopicSoftDeleted { topic, .. } => set_suffix(*topic, DELETED_SUFFIX),
+        MetadataRecord::TopicUndeleted { topic } => set_suffix(*topic, ""),
         _ => {}
     }
 }
 
 /// Learns the names of all topics at once.
 pub fn learn(image: &MetadataImage) {
-    let mut names = image.topics_by_id().map(|topic| (topic.id, topic.name.clone())).collect();
+    let mut names = image.topics_by_id().map(|topic| (topic.id, topic.label())).collect();
     NAMES.write().unwrap_or_else(PoisonError::into_inner).append(&mut names);
 }
 

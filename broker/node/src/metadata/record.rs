@@ -225,6 +225,10 @@ pub enum MetadataRecord {
     GroupConfigured { group: String, configs: ConfigMap },
     /// A mirror, or a topic or partition that it copies, has changed.
     MirrorsChanged { change: Box<MirrorChange> },
+    /// A topic is deleted for clients, and its name is free. Its data stays until `TopicDeleted`.
+    TopicSoftDeleted { topic: TopicId, time_ms: i64 },
+    /// A soft-deleted topic has its name again.
+    TopicUndeleted { topic: TopicId },
 }
 
 impl From<Membership> for MetadataRecord {
@@ -373,7 +377,7 @@ pub enum MetadataDecodeError {
 }
 
 /// Names of all kinds, to tell a newer kind from a corrupt record.
-const KINDS: [&str; 25] = [
+const KINDS: [&str; 27] = [
     "cluster_formed",
     "controller_elected",
     "broker_registered",
@@ -399,6 +403,8 @@ const KINDS: [&str; 25] = [
     "roster_changed",
     "group_configured",
     "mirrors_changed",
+    "topic_soft_deleted",
+    "topic_undeleted",
 ];
 
 impl MetadataRecord {

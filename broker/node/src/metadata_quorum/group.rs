@@ -445,7 +445,7 @@ impl Group {
         let me = BrokerId(self.me.0);
         self.leaving |= self.stopping && self.image().broker(me).is_some_and(|it| it.lost);
         let controller = self.controller();
-        self.host.service_mut().control(controller);
+        self.host.service_mut().control(controller, now);
         if !self.is_outdated() {
             self.host.propose(&mut self.partition, now, effects)?;
         }

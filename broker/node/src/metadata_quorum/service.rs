@@ -98,7 +98,8 @@ impl MetadataService {
 
     /// Hands this broker's requests to the controller, and does what the state of the cluster asks
     /// for if that is this broker.
-    pub(super) fn control(&mut self, controller: Controller) {
+    pub(super) fn control(&mut self, controller: Controller, now: Now) {
+        Arc::make_mut(&mut self.context).now = now;
         for (id, ask) in self.requests.route(controller, &mut self.out) {
             self.submit(ask, Origin::Own(id));
         }

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use super::rebalancer::Rebalancer;
 use crate::controller::pacing::Pacing;
 use crate::controller::request::{Resign, ResignReason, Resigned};
+use crate::controller::undelete::Purger;
 use crate::controller::{Ask, ControllerContext};
 use crate::controller::{Census, Resignations, failover, should_yield};
 use crate::failure_detection::connectivity::Connectivity;
@@ -22,6 +23,7 @@ pub(super) struct Supervisor {
     pacing: Pacing,
     resignations: Resignations,
     census: Census,
+    purger: Purger,
     /// Something may have changed since the last look.
     due: bool,
     pub(super) rebalancer: Rebalancer,
@@ -127,6 +129,9 @@ impl Supervisor {
         let census = &mut self.census;
         let mut records = failover(image, connectivity, &self.pacing, &self.resignations, census);
         if records.is_empty() {
+            records = self.purger.check(tick, image, context);
+        }
+        if records.is_empty() {
             records = self.rebalancer.look(tick, image, connectivity, context, census);
         }
         if records.is_empty() {
@@ -140,6 +145,7 @@ impl Supervisor {
             move |image: &MetadataImage| {
                 let mut ahead = image.clone();
                 let mut records = records;
+                records.retain(|record| !purges_restored_topic(image, record));
                 records.retain(|record| ahead.apply(ahead.end(), record).is_ok());
                 (records, ())
             },
@@ -154,6 +160,10 @@ impl Supervisor {
             },
         );
     }
+}
+
+fn purges_restored_topic(image: &MetadataImage, record: &MetadataRecord) -> bool {
+    matches!(record, MetadataRecord::TopicDeleted { topic } if image.topic_by_id(*topic).is_some())
 }
 
 /// Tells the operator.

@@ -112,6 +112,11 @@ impl Partition {
         config: &TopicConfig,
     ) -> Result<Verdict, AppendError> {
         self.check_leads(acks)?;
+        if config.is_deleted
+            && let Some(verdict) = self.judge_deleted(item.batch.header())
+        {
+            return verdict;
+        }
         if let Some(verdict) = self.judge_mirrored(item, config) {
             return verdict;
         }

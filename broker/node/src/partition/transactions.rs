@@ -42,6 +42,21 @@ impl PartitionView {
 }
 
 impl Partition {
+    /// The verdict in a soft-deleted topic, except on the marker of a transaction that is open
+    /// here. Markers for a new topic of the same name arrive too, and are not stored.
+    pub(super) fn judge_deleted(
+        &self,
+        header: &BatchHeader,
+    ) -> Option<Result<Verdict, AppendError>> {
+        if !header.is_control() {
+            return Some(Err(AppendError::NotLeader));
+        }
+        let open = header.producer_id().and_then(|id| self.log.transactions().first_offset(id));
+        let end = self.log.end();
+        let stored = Stored { base_offset: end, end, log_append_time: None };
+        open.is_none().then_some(Ok(Verdict::Repeated(stored)))
+    }
+
     /// Rejects a non-transactional batch of a producer whose transaction is open here. With a
     /// higher epoch it would fence the marker, and the transaction would never end.
     pub(super) fn check_outside_transaction(

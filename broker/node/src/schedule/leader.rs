@@ -218,11 +218,19 @@ impl Leader {
                 let (offer, reader, plan) = *planned;
                 self.reader = reader;
                 match plan {
+                    Ok(_) if self.is_outdated(&offer, context) => self.phase = Phase::Idle,
                     Ok(plan) => self.accept(&offer, plan, tail, context),
                     Err(error) => self.fail(&format!("cannot read the log: {error}"), context),
                 }
             }
         }
+    }
+
+    /// Whether the offer is of an orphan whose topic has been restored since.
+    fn is_outdated(&self, offer: &Offer, context: &Context<'_>) -> bool {
+        let Origin::Orphan(target) = offer.origin else { return false };
+        let orphan = self.outbox.orphan(context.image);
+        orphan.is_none_or(|it| it.target() != target || it.records != offer.records)
     }
 
     /// Gives up the step. The next one begins after a pause.

@@ -129,6 +129,9 @@ impl Outbox {
         while let Some((target, number, event)) = self.caller.poll() {
             if !is_deleted(image, target) {
                 self.handle(target, number, event, now_ms);
+            } else if let Some(queue) = self.queues.get_mut(&target) {
+                // The delivery is sent again if the topic is restored.
+                queue.is_busy = false;
             }
         }
         let mut timer: Option<u64> = None;

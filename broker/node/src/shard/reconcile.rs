@@ -190,11 +190,12 @@ impl Shard {
         {
             self.configs.topic.handle_new_defaults();
         }
-        let gone = old.topics_changed_since(image).filter(|it| image.topic_by_id(it.id).is_none());
+        let gone = old.topics_changed_since(image).filter(|it| image.stored_topic(it.id).is_none());
         self.drop_topics(gone.map(|topic| &**topic));
         self.forget_deleted(image);
         self.reconciler.image = image.clone();
         for topic in image.topics_changed_since(&old) {
+            self.metrics.follow(topic);
             self.reconcile_topic(&old, topic)?;
         }
         self.continue_reconciling()?;
@@ -216,7 +217,7 @@ impl Shard {
         old: &MetadataImage,
         topic: &Arc<TopicImage>,
     ) -> Result<(), PartitionError> {
-        let same = old.topic_by_id(topic.id).filter(|old| old.has_settings_of(topic));
+        let same = old.stored_topic(topic.id).filter(|old| old.has_settings_of(topic));
         for (index, entry) in (0u32..).zip(&topic.partitions) {
             let key = topic.id.partition(index);
             if !self.place.owns(key) || same.and_then(|old| old.partition(index)) == Some(entry) {
@@ -244,7 +245,7 @@ impl Shard {
         for _ in 0..self.configs.partitions_per_turn {
             let Some(key) = self.reconciler.outdated.pop_first() else { break };
             let image = self.reconciler.image.clone();
-            let Some(topic) = image.topic_by_id(TopicId::of(key)) else { continue };
+            let Some(topic) = image.stored_topic(TopicId::of(key)) else { continue };
             let Some(entry) = topic.partition(key.partition) else { continue };
             let was_idle = self.partitions.find_active(&key).is_none();
             self.reconcile_partition(key, topic, entry)?;
@@ -293,7 +294,7 @@ impl Shard {
     /// Opens a partition, perhaps again, if it is still this broker's.
     pub(super) fn reopen(&mut self, key: PartitionKey) {
         let image = self.reconciler.image.clone();
-        let Some(topic) = image.topic_by_id(TopicId::of(key)) else { return };
+        let Some(topic) = image.stored_topic(TopicId::of(key)) else { return };
         let entry = topic.partition(key.partition);
         let Some(entry) = entry.filter(|_| self.is_kept(key)) else { return };
         self.open(key, topic, entry);
@@ -315,8 +316,7 @@ impl Shard {
         self.directory.update(views, []);
         let image = self.reconciler.image.clone();
         for key in keys {
-            let topic = image.topic_by_id(TopicId::of(key));
-            let partition = topic.and_then(|topic| topic.partition(key.partition));
+            let partition = image.partition(TopicId::of(key), key.partition);
             if let Some(partition) = partition.filter(|it| hosts(it, self.place.broker)) {
                 self.assign_leader(key, partition)?;
                 self.follow_copying(key, &image, partition);
@@ -330,7 +330,7 @@ impl Shard {
         let Opened { key, result } = opened;
         self.reconciler.opening.remove(&key);
         let image = self.reconciler.image.clone();
-        let topic = image.topic_by_id(TopicId::of(key)).filter(|_| self.is_kept(key));
+        let topic = image.stored_topic(TopicId::of(key)).filter(|_| self.is_kept(key));
         let Some(topic) = topic else {
             // Deleted, or given to others, while it was being opened, whatever came of that.
             if let Err(error) = result
@@ -374,7 +374,7 @@ impl Shard {
             }
         };
         let config = self.configs.topic.get(&image, topic);
-        let metrics = self.metrics.topic(topic.name.clone());
+        let metrics = self.metrics.topic(topic);
         let shard = self.place.shard;
         let view = PartitionView::new(key, shard, log.view(), config.clone(), metrics);
         let view = Arc::new(view);
@@ -424,13 +424,13 @@ impl Shard {
         Ok(())
     }
 
-    /// Closes the partitions of deleted topics and removes their files.
+    /// Closes the partitions of purged topics and removes their files.
     fn drop_topics<'a>(&mut self, topics: impl Iterator<Item = &'a TopicImage>) {
         let mut keys = Vec::new();
         for topic in topics {
             keys.extend((0..).zip(&topic.partitions).map(|(index, _)| topic.id.partition(index)));
             self.hosts.topic_deleted(topic.id.bytes());
-            self.metrics.forget(&topic.name);
+            self.metrics.forget(topic.id);
         }
         keys.retain(|key| self.partitions.get(key).is_some() || !self.reconciler.may_open(*key));
         if !keys.is_empty() {
@@ -508,7 +508,7 @@ impl Shard {
             let is_elsewhere = partition.is_some_and(|it| !it.is_hosted_by(self.place.broker));
             if image.has_deleted(topic) || is_elsewhere {
                 self.release(key);
-            } else if image.topic_by_id(topic).is_none() {
+            } else if image.stored_topic(topic).is_none() {
                 tracing::warn!(
                     partition = %named(key),
                     "ignoring the directory of a partition that is not in the cluster metadata"

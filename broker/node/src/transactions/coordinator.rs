@@ -416,7 +416,7 @@ impl Coordinator {
                 observe(ended.clone());
             }
             if let Some(markers) = &mut self.markers {
-                markers.add(Marking::new(ended));
+                markers.add(Marking::new(ended, transaction.started_ms));
             }
         }
         number

@@ -62,7 +62,12 @@ impl MarkerSender {
             for mut marking in self.in_flight.remove(&number).unwrap_or_default() {
                 let codes = results.next().map(codes_of).unwrap_or_default();
                 marked.extend(marking.handle_answers(&image, &codes));
-                self.retry(marking, now);
+                // Another broker may lead a soft-deleted topic of the same name.
+                let has_succeeded = !codes.is_empty() && codes.values().all(|it| it.is_none());
+                match has_succeeded && !marking.partitions().is_empty() {
+                    true => self.add(marking),
+                    false => self.retry(marking, now),
+                }
             }
         }
         let due_count = self.retries.partition_point(|(at_ms, _)| *at_ms <= now.mono_ms);
@@ -76,7 +81,7 @@ impl MarkerSender {
     fn route(&mut self, image: &MetadataImage, now: Now, marked: &mut Vec<TransactionRequest>) {
         let mut batches: BTreeMap<BrokerId, Vec<Marking>> = BTreeMap::new();
         for mut marking in std::mem::take(&mut self.unsent) {
-            // Deleted partitions never respond.
+            // Purged partitions never respond.
             marked.extend(marking.handle_answers(image, &BTreeMap::new()));
             for (leader, part) in marking.by_leader(image) {
                 match leader {
@@ -116,7 +121,7 @@ impl MarkerSender {
 fn marker(marking: &Marking) -> WritableTxnMarker {
     let marker = marking.marker();
     let mut topics: Vec<WritableTxnMarkerTopic> = Vec::new();
-    for TopicPartition { topic, partition } in marking.partitions() {
+    for TopicPartition { topic, partition } in marking.addressed() {
         match topics.last_mut() {
             Some(last) if last.name == *topic => last.partition_indexes.push(*partition),
             _ => topics.push(WritableTxnMarkerTopic {

@@ -10,6 +10,7 @@ use synod_wire::messages::write_txn_markers::{
     WritableTxnMarkerTopicResult, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
 
+use super::marker_targets::resolve;
 use crate::calls::Calls;
 use crate::groups::request::EndTransaction;
 use crate::groups::{GroupError, GroupRequest, OFFSETS_TOPIC};
@@ -63,7 +64,7 @@ pub fn write_markers(
         for (topic_at, topic) in marker.topics.iter().enumerate() {
             for (partition_at, index) in topic.partition_indexes.iter().enumerate() {
                 let place = (marker_at, topic_at, partition_at);
-                match led(calls, &image, &topic.name, *index) {
+                match led(calls, &image, marker, &topic.name, *index) {
                     Ok(view) if &*topic.name == OFFSETS_TOPIC => {
                         calls.serve(view.key(), end_offsets(marker, gathered.clone(), place));
                     }
@@ -112,13 +113,16 @@ pub fn reject_markers(
 fn led(
     calls: &Calls,
     image: &MetadataImage,
+    marker: &WritableTxnMarker,
     topic: &str,
     index: i32,
 ) -> Result<Arc<PartitionView>, ErrorCode> {
     if topic == KV_TOPIC {
         return Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED);
     }
-    let found = image.topic(topic).zip(u32::try_from(index).ok());
+    // A marker without a number is an administrator's.
+    let found = if marker.synod == 0 { image.topic(topic) } else { resolve(image, topic) };
+    let found = found.zip(u32::try_from(index).ok());
     let found = found.filter(|(topic, index)| topic.partition(*index).is_some());
     let (topic, index) = found.ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
     let view = calls.view(topic.id.partition(index)).filter(|it| it.leading_round().is_some());

@@ -24,6 +24,7 @@ mod coordinator;
 mod error;
 mod expiry;
 mod marker_sender;
+mod marker_targets;
 mod marker_writer;
 mod marking;
 mod memory;

@@ -76,11 +76,11 @@ async fn check_dead_letters(
     reading.check(Group, group).map_err(because(DEAD_LETTERS_NEED))?;
     let check = move |topic: &TopicImage| reading.check(Topic, &topic.name);
     if let Some(ids) = topics_of(context, group).await {
-        let mut topics = ids.into_iter().filter_map(|id| image.topic_by_id(id));
+        let mut topics = ids.into_iter().filter_map(|id| image.stored_topic(id));
         return topics.try_for_each(|it| check(it)).map_err(because(DEAD_LETTERS_NEED));
     }
     let all = listing::build(image.partition_count(), move || {
-        image.topics().filter(|it| !is_internal(&it.name)).try_for_each(|it| check(it))
+        image.stored_topics().filter(|it| !is_internal(&it.name)).try_for_each(|it| check(it))
     });
     all.await.map_err(because(UNKNOWN_TOPICS_NEED))
 }

@@ -20,6 +20,7 @@ mod current_leaders;
 mod delete_groups;
 mod delete_records;
 mod delete_topics;
+mod deleted_topics;
 mod deletion_log;
 mod describe_cluster;
 mod describe_configs;

@@ -18,14 +18,14 @@ use tokio::time::{Instant, sleep};
 use super::alter_security::{Refusal, check_cluster, invalid};
 use super::api_versions::finalized;
 use super::error_codes::of_admin_error;
-use super::{activity, list_connections, mirrors, rights};
+use super::{activity, deleted_topics, list_connections, mirrors, rights};
 use crate::context::Context;
 use crate::limits::{CARRY_OUT_TIMEOUT, ISR_REPORT_INTERVAL, ISR_REPORT_MAX_AGE};
 use crate::security::audit::{AUDIT, field};
 
 pub(super) async fn handle(
     context: &Context,
-    _: &RequestHeader,
+    header: &RequestHeader,
     request: OperateClusterRequest,
 ) -> OperateClusterResponse {
     let outcome = async {
@@ -40,6 +40,10 @@ pub(super) async fn handle(
         }
         if let Ok(command) = serde_json::from_str(&request.operation) {
             return Box::pin(mirrors::handle(context, &looking, command)).await;
+        }
+        if let Ok(command) = serde_json::from_str(&request.operation) {
+            return Box::pin(deleted_topics::handle(context, header, command, request.dry_run))
+                .await;
         }
         check_cluster(if request.dry_run { &looking } else { context })?;
         let operation = serde_json::from_str(&request.operation)

@@ -160,7 +160,8 @@ impl ControllerHandle {
         self.done(Ask::ShutDown(request)).await
     }
 
-    async fn done(&self, ask: Ask) -> Result<(), AdminError> {
+    /// Sends a request whose response is only its success or failure.
+    pub(crate) async fn done(&self, ask: Ask) -> Result<(), AdminError> {
         match self.ask(ask).await? {
             Answer::Done(outcome) => outcome,
             _ => Err(mismatch()),

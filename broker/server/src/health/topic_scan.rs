@@ -32,10 +32,10 @@ impl<T> TopicScan<T> {
         scan: impl Fn(&TopicImage) -> Vec<T>,
     ) {
         if image.end() != self.image.end() {
-            self.found.retain(|id, _| image.topic_by_id(*id).is_some());
+            self.found.retain(|id, _| image.stored_topic(*id).is_some());
         }
         others.extend(image.topics_changed_since(&self.image).map(|topic| topic.id));
-        for topic in others.into_iter().filter_map(|id| image.topic_by_id(id)) {
+        for topic in others.into_iter().filter_map(|id| image.stored_topic(id)) {
             match scan(topic) {
                 found if found.is_empty() => self.found.remove(&topic.id),
                 found => self.found.insert(topic.id, found),

@@ -1,5 +1,7 @@
 use super::*;
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use synod_node::metadata::{TopicId, TopicImage};
 
 /// A small reader of the text format that is stricter than Prometheus: it checks that names and
 /// labels are well formed, each family is declared once and stands together, no series repeats,
@@ -193,7 +195,7 @@ fn full() -> Metrics {
     metrics.connections.accepted.add(3);
     metrics.connections.open.add(3);
     metrics.connections.open.add(-1);
-    let topic = metrics.topics().topic("orders");
+    let topic = metrics.topics().topic(&topic_named("orders"));
     topic.received_size.add(100);
     topic.received_records.add(2);
     topic.refused_appends.add(1);
@@ -203,6 +205,12 @@ fn full() -> Metrics {
 }
 
 /// The exact text, without the families that depend on the process and the build.
+fn topic_named(name: &str) -> TopicImage {
+    let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(name);
+    let id = TopicId::from_bytes(u128::from(hash).to_le_bytes());
+    TopicImage { id, name: name.into(), ..TopicImage::metadata_log() }
+}
+
 #[test]
 fn exposition_matches_the_golden_file() {
     let text = full().exposition();
@@ -299,11 +307,11 @@ fn any_key_and_any_code_are_counted_somewhere() {
 #[test]
 fn a_topic_is_one_set_of_counters_until_forgotten() {
     let metrics = Metrics::new();
-    let first = metrics.topics().topic("a");
+    let first = metrics.topics().topic(&topic_named("a"));
     first.sent_size.add(5);
-    assert!(Arc::ptr_eq(&first, &metrics.topics().topic("a")));
-    metrics.topics().forget("a");
-    assert_eq!(metrics.topics().topic("a").sent_size.value(), 0);
+    assert!(Arc::ptr_eq(&first, &metrics.topics().topic(&topic_named("a"))));
+    metrics.topics().forget(topic_named("a").id);
+    assert_eq!(metrics.topics().topic(&topic_named("a")).sent_size.value(), 0);
 }
 
 #[test]
@@ -320,7 +328,7 @@ fn a_connection_is_open_until_its_guard_is_dropped() {
 #[test]
 fn label_values_are_escaped() {
     let metrics = Metrics::new();
-    metrics.topics().topic("a\"b\\c\nd");
+    metrics.topics().topic(&topic_named("a\"b\\c\nd"));
     let series = parse(&metrics.exposition());
     assert!(series.contains_key("synod_topic_sent_bytes_total{topic=\"a\\\"b\\\\c\\nd\"}"));
 }
@@ -334,7 +342,7 @@ fn counting_from_many_threads_loses_nothing() {
                 for _ in 0..1000 {
                     metrics.request(0, Duration::from_millis(1));
                     metrics.error(0, 7);
-                    metrics.topics().topic("t").received_records.add(3);
+                    metrics.topics().topic(&topic_named("t")).received_records.add(3);
                 }
             });
         }
@@ -356,7 +364,7 @@ fn large_exposition_keeps_its_limit_and_the_series_that_matter() {
     // Their names sort before those of the real ones.
     let names = (0..2000).map(|number| Arc::<str>::from(format!("a-{number:04}")));
     for (index, name) in names.enumerate() {
-        metrics.topics().topic(&*name);
+        metrics.topics().topic(&topic_named(&name));
         let (topic, log) = (name.clone(), Some(LogSnapshot::default()));
         snapshot
             .partitions

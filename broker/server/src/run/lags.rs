@@ -177,7 +177,7 @@ fn questions(broker: &Broker) -> Questions {
     for overview in broker.group_overviews().all() {
         let facts = overview.groups().filter_map(|(group, ..)| overview.state().group(group));
         let positions = facts.flat_map(|facts| {
-            let committed = facts.offsets.iter().filter_map(|(at, committed)| {
+            let committed = facts.visible_offsets(&image).filter_map(|(at, committed)| {
                 let key = image.topic_id(&at.topic)?.partition(at.partition.try_into().ok()?);
                 Some((key, committed.offset.try_into().ok()?))
             });

@@ -56,8 +56,9 @@ impl Look<'_> {
     fn add(&mut self, overview: &Overview, groups: &mut Vec<GroupSnapshot>) {
         for (group, state, member_count) in overview.groups() {
             let facts = overview.state().group(group);
-            let all = facts.into_iter().flat_map(|facts| facts.offsets.iter());
-            let mut offsets: Vec<_> = all.map(|(at, offset)| self.offset(at, offset)).collect();
+            let image = self.image;
+            let all = facts.into_iter().flat_map(|facts| facts.visible_offsets(image));
+            let mut offsets: Vec<_> = all.map(|(at, offset)| self.offset(&at, offset)).collect();
             offsets.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
             groups.push(GroupSnapshot {
                 group: group.as_str().into(),

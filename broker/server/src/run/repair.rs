@@ -97,13 +97,13 @@ impl Repair {
         if let Some((old, _)) = names.iter().find(|(_, new)| !plan.recovered_topics.contains(new)) {
             return Err(format!("no recovered topic is called {old}; see --dry-run").into());
         }
-        for topic in image.topics() {
+        for topic in image.stored_topics() {
             for (index, _) in (0..).zip(&topic.partitions).filter(|(_, it)| it.is_only_on(me)) {
                 let key = topic.id.partition(index);
                 let scan = repair.scan(key, drop)?;
                 repair.corrupt.extend(scan.is_corrupt.then_some(key));
                 if !scan.lost.is_empty() {
-                    plan.lost.push((format!("{}-{index}", topic.name), scan.lost));
+                    plan.lost.push((format!("{}-{index}", topic.label()), scan.lost));
                 }
             }
         }

@@ -25,6 +25,7 @@ const BROKER_ARGS: &[&str] = &[
     "--shards=2",
     "--kv-listen=127.0.0.1:0",
     "--set=auto_create_topics=false",
+    "--set=deleted_topic_retention=20s",
     "--set=producer_id_expiration=1m",
     "--set=storage.retention_check_interval=2s",
     "--set=storage.wal_size=2MiB",

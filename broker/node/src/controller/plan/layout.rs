@@ -64,6 +64,11 @@ impl<'a> Layout<'a> {
         let (disks, incoming) = (&survey.disks, BTreeMap::new());
         let mut layout = Layout { image, slots: Vec::new(), loads, disks, incoming };
         for (key, known) in image.partitions() {
+            // A soft-deleted topic carries no traffic, so it only moves off brokers that leave.
+            let may_stay = || known.target().iter().all(|it| layout.loads.contains_key(it));
+            if image.deleted_topic(TopicId::of(key)).is_some() && may_stay() {
+                continue;
+            }
             let size = LEAST_SIZE + survey.sizes.get(&key).unwrap_or(&0);
             known.target().iter().for_each(|broker| layout.count(*broker, 1.0, size));
             for broker in known.adding() {

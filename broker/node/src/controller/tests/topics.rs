@@ -226,7 +226,7 @@ fn topics_are_deleted_by_name_or_id() {
         TopicRef::Id(absent),
         TopicRef::Name("b".into()),
     ];
-    let (records, outcomes) = delete_topics(&cluster.image, &refs);
+    let (records, outcomes) = delete_topics(&cluster.image, &refs, &cluster.context);
     assert_eq!(records.len(), 2);
     let unknown = Some(Kind::UnknownTopic);
     assert_eq!(kinds(&outcomes), [None, unknown, unknown, None, Some(Kind::UnknownTopicId), None]);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::{BrokerId, MetadataImage, PartitionImage};
+use super::{BrokerId, MetadataImage, PartitionImage, TopicImage};
 
 /// The replicas of one broker.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -18,6 +18,8 @@ pub struct Load {
 pub(super) struct Loads {
     brokers: Arc<BTreeMap<BrokerId, Load>>,
     partition_count: usize,
+    /// Partitions of soft-deleted topics, which the other fields leave out.
+    deleted_count: usize,
 }
 
 impl Loads {
@@ -26,9 +28,20 @@ impl Loads {
         self.count(&partition.replicas, 1);
     }
 
-    pub(super) fn remove(&mut self, partition: &PartitionImage) {
-        self.partition_count -= 1;
-        self.count(&partition.replicas, -1);
+    pub(super) fn add_topic(&mut self, topic: &TopicImage) {
+        match topic.is_deleted() {
+            true => self.deleted_count += topic.partitions.len(),
+            false => topic.partitions.iter().for_each(|it| self.add(it)),
+        }
+    }
+
+    pub(super) fn remove_topic(&mut self, topic: &TopicImage) {
+        if topic.is_deleted() {
+            self.deleted_count -= topic.partitions.len();
+        } else {
+            self.partition_count -= topic.partitions.len();
+            topic.partitions.iter().for_each(|it| self.count(&it.replicas, -1));
+        }
     }
 
     /// A partition's replicas may have changed.
@@ -61,6 +74,12 @@ impl MetadataImage {
         self.loads.partition_count
     }
 
+    /// The same, with those of soft-deleted topics.
+    #[must_use]
+    pub fn stored_partition_count(&self) -> usize {
+        self.loads.partition_count + self.loads.deleted_count
+    }
+
     /// How many replicas a broker has.
     #[must_use]
     pub fn load(&self, broker: BrokerId) -> Load {
@@ -70,7 +89,7 @@ impl MetadataImage {
     /// The loads as counted from the partitions.
     pub(super) fn count_loads(&self) -> Loads {
         let mut loads = Loads::default();
-        self.topics.values().flat_map(|topic| &topic.partitions).for_each(|it| loads.add(it));
+        self.topics.values().for_each(|topic| loads.add_topic(topic));
         loads
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use synod_log::journal::PartitionDurable;
 use synod_log::key::PartitionKey;
 
-use super::{Applied, MetadataImage, PartitionImage, partition_image};
+use super::{Applied, MetadataImage, PartitionImage, TopicImage, partition_image};
 use crate::metadata::{BrokerId, GROWTH_LEVEL, MetadataRecord, TopicId};
 
 /// Far more producer ids than lost records can have allocated.
@@ -55,10 +55,24 @@ impl Salvage {
                 return kept.try_for_each(|topic| image.restore_topic(topic));
             }
             MetadataRecord::TopicSnapshot { topic } => {
-                image.free_name(&topic.name)?;
+                image.remove_topic(topic.id);
+                if !topic.is_deleted() {
+                    image.free_name(&topic.name)?;
+                }
                 Arc::make_mut(&mut image.deleted).retain(|id| *id != topic.id);
             }
             MetadataRecord::TopicCreated { name, .. } => image.free_name(name)?,
+            MetadataRecord::TopicUndeleted { topic } => {
+                if let Some(topic) = image.deleted_topic(*topic).cloned() {
+                    image.free_name(&topic.name)?;
+                }
+            }
+            // The record that restored the topic is lost.
+            MetadataRecord::PartitionCreated { topic, .. }
+                if image.deleted_topic(*topic).is_some() =>
+            {
+                return Ok(());
+            }
             MetadataRecord::ProducerIdsAllocated { end, .. } => {
                 image.producer_id_end = *end;
                 return Ok(());
@@ -87,13 +101,29 @@ impl Salvage {
         mut name_of: impl FnMut(TopicId) -> String,
     ) -> Result<MetadataImage, &'static str> {
         let mut image = self.image;
+        for (key, journaled) in partitions {
+            let Some(topic) = image.deleted_topic(TopicId::of(*key)).cloned() else { continue };
+            // A lost record began a round. It may have restored the topic, which must not expire.
+            let promised = journaled.vow.unwrap_or_default().promised.round;
+            if topic.partition(key.partition).is_none_or(|it| it.round < promised) {
+                let name = image
+                    .topic(&topic.name)
+                    .map_or(topic.name.clone(), |_| name_of(topic.id).into());
+                image.remove_topic(topic.id);
+                image.insert_topic(TopicImage {
+                    name,
+                    deleted_ms: None,
+                    ..TopicImage::clone(&topic)
+                })?;
+            }
+        }
         let own = |round| partition_image(&[broker], broker, round, 0);
         for (key, journaled) in partitions {
             let id = TopicId::of(*key);
             if image.deleted.contains(&id) {
                 continue;
             }
-            if image.topic_by_id(id).is_none() {
+            if image.stored_topic(id).is_none() {
                 image.create_topic(id, &name_of(id))?;
                 let unlimited =
                     ["retention.ms", "retention.bytes"].map(|it| (it.into(), "-1".into()));

@@ -44,7 +44,7 @@ impl StateMachine for MetadataImage {
         let topics: Vec<TopicId> = self.topics.iter().map(|(id, _)| id).collect();
         let topics = topics.into_iter().map(|id| -> Restate<Self> {
             Box::new(move |now| {
-                let topic = now.topic_by_id(id).map(|it| Box::new(TopicImage::clone(it)));
+                let topic = now.stored_topic(id).map(|it| Box::new(TopicImage::clone(it)));
                 topic.map(|topic| MetadataRecord::TopicSnapshot { topic }).into_iter().collect()
             })
         });
@@ -66,13 +66,16 @@ impl StateMachine for MetadataImage {
     }
 
     fn snapshot_size(&self) -> u64 {
-        let topics = self.topic_count() * TOPIC_SIZE + self.partition_count() * PARTITION_SIZE;
+        let topic_count = self.topic_count() + self.deleted_names.size();
+        let topics = topic_count * TOPIC_SIZE + self.stored_partition_count() * PARTITION_SIZE;
         topics as u64 + (self.security.size() + self.group_configs_size()) / MEMORY_FACTOR
     }
 
     fn replay_cost(&self, record: &MetadataRecord) -> u64 {
         match record {
-            MetadataRecord::LeadershipRenewed { .. } => self.partition_count() as u64 * VISIT_COST,
+            MetadataRecord::LeadershipRenewed { .. } => {
+                self.stored_partition_count() as u64 * VISIT_COST
+            }
             _ => 0,
         }
     }

@@ -22,7 +22,14 @@ fn topic_image(configs: BTreeMap<String, String>) -> TopicImage {
         mirror: None,
         change: None,
     };
-    TopicImage { id: topic(), name: "t".into(), partitions: vec![partition], configs, mirror: None }
+    TopicImage {
+        id: topic(),
+        name: "t".into(),
+        partitions: vec![partition],
+        configs,
+        mirror: None,
+        deleted_ms: None,
+    }
 }
 
 fn cluster_snapshot(endpoints: &[Endpoint], config: (String, String)) -> ClusterSnapshot {
@@ -117,6 +124,8 @@ fn every_kind() -> Vec<MetadataRecord> {
         Membership::of([(1, "d".into(), "a:1".into())]).into(),
         MetadataRecord::GroupConfigured { group: "g".into(), configs: ConfigMap::new() },
         MirrorChange::PartitionSet(topic, 0, Arc::default()).into(),
+        MetadataRecord::TopicSoftDeleted { topic, time_ms: 9 },
+        MetadataRecord::TopicUndeleted { topic },
     ]
 }
 

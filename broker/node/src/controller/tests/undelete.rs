@@ -1,0 +1,148 @@
+//! Soft-deleting, restoring and purging topics.
+
+use synod_log::journal::{Ballot, PartitionDurable, PersistedPromise};
+use synod_wire::mirror::MirrorState;
+
+use super::*;
+use crate::controller::disks::Disks;
+use crate::controller::request::TopicRef;
+use crate::controller::undelete::{Purger, purge, undelete};
+use crate::metadata::image::Salvage;
+use crate::metadata::mirror::{MirrorChange, MirroredTopic, SourceWatch};
+use crate::state_log::StateMachine;
+
+impl Cluster {
+    fn at_version(version: u16, topics: &[&str]) -> Cluster {
+        let mut cluster = topics.iter().fold(Cluster::of(1), |it, name| it.with_topic(name, 1));
+        cluster.take(vec![MetadataRecord::VersionRaised { version }]);
+        cluster
+    }
+
+    /// Deletes a topic, one millisecond after the last.
+    fn delete_named(&mut self, name: &str) -> TopicId {
+        self.context.now.wall_ms += 1;
+        let (records, mut outcomes) =
+            delete_topics(&self.image, &[TopicRef::Name(name.into())], &self.context);
+        self.take(records);
+        outcomes.remove(0).unwrap().id
+    }
+
+    /// The names of the deleted topics that a check leaves.
+    fn left_by(&mut self, purger: &mut Purger, tick: u64) -> String {
+        self.take(purger.check(tick, &self.image, &self.context));
+        self.image.deleted_topics().map(|it| &*it.name).collect()
+    }
+}
+
+#[test]
+fn deletion_is_final_before_version_8_for_internal_topics_and_on_a_low_disk() {
+    for (version, name, free, is_kept) in [
+        (8, "t", 10, true),
+        (7, "t", 10, false),
+        (8, "__consumer_offsets", 10, false),
+        (8, "t", 9, false),
+    ] {
+        let mut cluster = Cluster::at_version(version, &[name]);
+        cluster.context.disks = Disks::of(1000, &[free]);
+        let id = cluster.delete_named(name);
+        assert_eq!(cluster.image.has_deleted(id), !is_kept, "{version} {name} {free}");
+        assert!(cluster.image.topic(name).or(cluster.image.topic_by_id(id)).is_none());
+    }
+}
+
+#[test]
+fn a_topic_that_has_taken_the_name_is_replaced_only_on_request_and_never_erased() {
+    let mut cluster = Cluster::at_version(8, &["t"]);
+    let old = cluster.delete_named("t");
+    let Cluster { image, mut context, .. } = cluster.with_topic("t", 1);
+    let new = image.topic_id("t");
+    assert_eq!(
+        undelete(&image, old, None, &context).unwrap_err().kind,
+        AdminErrorKind::TopicExists
+    );
+    assert!(undelete(&image, old, new, &context).is_ok());
+    assert!(purge(&image, new.unwrap()).is_err());
+    context.disks = Disks::of(1000, &[1]);
+    assert!(undelete(&image, old, new, &context).is_err());
+}
+
+#[test]
+fn the_oldest_topics_are_purged_by_age_at_the_partition_limit_and_for_space() {
+    let names = ["f", "e", "d", "c", "b", "a"];
+    let (mut cluster, purger) = (Cluster::at_version(8, &names), &mut Purger::default());
+    for name in names {
+        cluster.delete_named(name);
+    }
+    cluster.context.now.wall_ms = 86_400_000;
+    assert_eq!(cluster.left_by(purger, 0), "abcdef");
+    cluster.context.now.wall_ms += 1;
+    assert_eq!(cluster.left_by(purger, 100), "abcde");
+    cluster.context.partition_limit = 5;
+    let mut cluster = cluster.with_topic("new", 1);
+    assert_eq!(cluster.left_by(purger, 200), "abcd");
+    cluster.context.disks = Disks::of(1000, &[5]);
+    assert_eq!([300, 301, 400].map(|tick| cluster.left_by(purger, tick)), ["abc", "abc", "a"]);
+}
+
+#[test]
+fn a_deleted_copy_is_kept_as_long_as_its_mirror() {
+    let mut cluster = Cluster::at_version(8, &["t"]);
+    let (id, state) = (cluster.image.topic_id("t").unwrap(), MirrorState::Mirroring);
+    let copy = MirroredTopic { mirror: 0, source_id: id, state, watch: SourceWatch::Unchanged };
+    cluster.take(vec![
+        MirrorChange::MirrorSet(Arc::default()).into(),
+        MirrorChange::TopicSet(id, copy).into(),
+    ]);
+    cluster.delete_named("t");
+    assert!(undelete(&cluster.image, id, None, &cluster.context).is_ok());
+    cluster.take(vec![MirrorChange::MirrorDeleted(0).into()]);
+    assert!(undelete(&cluster.image, id, None, &cluster.context).is_err());
+    assert_eq!(cluster.left_by(&mut Purger::default(), 0), "");
+}
+
+#[test]
+fn unsafe_recover_reports_the_loss_of_a_deleted_topic() {
+    let mut cluster = Cluster::at_version(8, &["t"]);
+    cluster.delete_named("t");
+    let mut membership = cluster.context.membership.next();
+    membership.write_off(1);
+    cluster.take(vec![membership.into()]);
+    assert_eq!(losses(&cluster.image)[0].1.topic, "t(deleted)");
+}
+
+#[test]
+fn a_snapshot_replays_wherever_a_replacement_interrupts_it() {
+    for position in 1..4 {
+        let mut cluster = Cluster::at_version(8, &["t"]);
+        let old = cluster.delete_named("t");
+        let mut cluster = cluster.with_topic("t", 2);
+        let (start, new) = (cluster.records.len(), cluster.image.topic_id("t"));
+        for (index, part) in cluster.image.parts().unwrap().enumerate() {
+            if index == position {
+                cluster.take(undelete(&cluster.image, old, new, &cluster.context).unwrap());
+            }
+            cluster.take(part(&cluster.image));
+        }
+        let mut replayed = MetadataImage::default();
+        for (offset, record) in (0..).zip(&cluster.records).skip(start) {
+            replayed.apply(offset, record).unwrap();
+        }
+        assert_eq!(replayed, cluster.image, "{position}");
+    }
+}
+
+#[test]
+fn log_repair_restores_a_topic_whose_undelete_record_may_be_lost() {
+    let mut cluster = Cluster::at_version(8, &["t"]);
+    let id = cluster.delete_named("t");
+    for (round, is_deleted) in [(2, true), (3, false)] {
+        let mut salvage = Salvage::new("test");
+        (0..).zip(&cluster.records).for_each(|(offset, it)| salvage.apply(offset, it));
+        let promise =
+            PersistedPromise { promised: Ballot { round, node: 1 }, ..Default::default() };
+        let found =
+            [(id.partition(0), PartitionDurable { vow: Some(promise), ..Default::default() })];
+        let image = salvage.finish(BrokerId(1), &found.into(), |_| "lost".into()).unwrap();
+        assert_eq!(image.stored_topic(id).unwrap().is_deleted(), is_deleted);
+    }
+}
