@@ -37,6 +37,8 @@ pub(crate) struct Admin {
     /// When a passing topic is created or deleted next.
     due: Micros,
     created: u64,
+    /// When a topic of a workload is deleted or restored next.
+    pub(crate) undelete_due: Micros,
     /// When a partition gets other replicas next.
     move_due: Micros,
     /// Brokers start with the newer version from now on.
@@ -56,6 +58,9 @@ impl World {
                 return;
             }
             self.admin.in_flight = None;
+        }
+        if let Some(topic) = self.topic_to_restore() {
+            return self.restore(&topic);
         }
         if self.controller.get(key_of(0)).is_none() {
             let count = self.options.partition_count as i32;
@@ -91,6 +96,9 @@ impl World {
         let ask = queues.then(|| self.set_up_queues()).flatten();
         let ask = ask.or_else(|| scheduled.then(|| self.set_up_schedules()).flatten());
         if let Some(ask) = ask.or_else(|| mirrors.then(|| self.set_up_mirror()).flatten()) {
+            return self.ask(ask);
+        }
+        if let Some(ask) = self.next_deletion() {
             return self.ask(ask);
         }
         if self.options.passing_topics && self.healed_at.is_none() && self.now >= self.admin.due {
@@ -144,7 +152,7 @@ impl World {
         Ask::ChangeReplicas(ChangeReplicas { partitions, may_change_count: true })
     }
 
-    fn ask(&mut self, ask: Ask) {
+    pub(crate) fn ask(&mut self, ask: Ask) {
         let (request, answer) = ControllerRequest::new(ask);
         self.admin.in_flight = Some(answer);
         self.hand_in(request);

@@ -66,6 +66,9 @@ pub(crate) struct Arguments {
     /// Copy a modelled source, and promote the copy, with the real controller.
     #[arg(long)]
     mirrors: bool,
+    /// Delete and restore the topics of the other workloads, with the real controller.
+    #[arg(long)]
+    undeletes: bool,
     /// Disable membership changes and reassignments. A script assigns leaders unless another flag
     /// enables the real controller.
     #[arg(long)]
@@ -142,7 +145,16 @@ fn run_as_told(arguments: &Arguments, seed: u64, scale: Scale) -> Run {
     let Arguments { governed, wal, transacts, third_party, kv, compacts, still, .. } = *arguments;
     let run = Run { third_party, queues: arguments.queues, ..Run::new(seed, scale) };
     let run = Run { scheduled: arguments.scheduled, mirrors: arguments.mirrors, ..run };
-    Run { governed, wal, transacts, kv, compacts, moves: !still, ..run }
+    Run {
+        governed,
+        wal,
+        transacts,
+        kv,
+        compacts,
+        moves: !still,
+        undeletes: arguments.undeletes,
+        ..run
+    }
 }
 
 fn run_one(run: &Run) -> bool {

@@ -80,11 +80,11 @@ impl Controller {
         if image.end() <= self.image.end() {
             return news;
         }
-        for topic in self.image.topics().filter(|it| image.topic_by_id(it.id).is_none()) {
+        for topic in self.image.stored_topics().filter(|it| image.stored_topic(it.id).is_none()) {
             news.deleted.push(topic.id.bytes());
         }
         self.assignments.retain(|key, _| !news.deleted.contains(&key.topic));
-        for topic in image.topics() {
+        for topic in image.stored_topics() {
             for (partition, entry) in (0u32..).zip(&topic.partitions) {
                 let key = topic.id.partition(partition);
                 if !self.assignments.contains_key(&key) {

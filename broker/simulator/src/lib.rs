@@ -73,6 +73,7 @@ mod tests;
 mod third_party;
 mod trace;
 mod transactions;
+mod undelete;
 mod violation;
 mod world;
 

@@ -104,7 +104,9 @@ impl World {
                 count => count / 2 + 1,
             };
             let awaits_more = self.options.tuning.min_in_sync > enough;
-            let limit = if corrupted || awaits_more { REPAIR_LIMIT } else { PROBE_LIMIT };
+            // A topic may have to be restored first.
+            let takes_longer = corrupted || awaits_more || self.options.undeletes;
+            let limit = if takes_longer { REPAIR_LIMIT } else { PROBE_LIMIT };
             demand(NAME_PROBE, since <= limit, || self.describe())?;
             // Who lags catches up only where the load leaves capacity, and a majority that keeps up
             // lets it go on.

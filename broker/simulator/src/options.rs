@@ -62,6 +62,8 @@ pub(crate) struct Options {
     pub(crate) scheduled: bool,
     /// A topic is a mirror; with the real controller only.
     pub(crate) mirrors: bool,
+    /// Topics are deleted and restored; with the real controller only.
+    pub(crate) undeletes: bool,
     /// Brokers take no spurious turns, and scrub an intact disk less often.
     pub(crate) is_lean: bool,
     /// Brokers lose their page cache at every tick.
@@ -142,6 +144,7 @@ impl Options {
             queues: false,
             scheduled: false,
             mirrors: false,
+            undeletes: false,
             is_lean: false,
             drops_page_cache: false,
             moves: false,
@@ -238,6 +241,7 @@ impl Options {
             queues: false,
             scheduled: false,
             mirrors: false,
+            undeletes: false,
             is_lean: false,
             moves: false,
         }

@@ -8,6 +8,7 @@ use std::sync::Once;
 use super::agenda::{Micros, SECOND};
 use super::bug::{Bug, Plant};
 use super::corruption::Target;
+use super::fault::FaultKind;
 use super::fault::{Planned, plan};
 use super::invariants::s26_queues::Ledger;
 use super::options::{Options, Scale};
@@ -46,6 +47,8 @@ pub(crate) struct Run {
     pub(crate) scheduled: bool,
     /// A topic is a mirror, with the real controller.
     pub(crate) mirrors: bool,
+    /// Topics are deleted and restored, with the real controller.
+    pub(crate) undeletes: bool,
     /// Brokers come and go; replicas and voters move. The real controller assigns leaders then.
     pub(crate) moves: bool,
     pub(crate) printed: bool,
@@ -62,6 +65,7 @@ pub(crate) struct Outcome {
     pub(crate) due_count: usize,
     /// Partitions whose promotion a supervisor has tried to complete.
     pub(crate) promoted_count: usize,
+    pub(crate) undeleted_count: usize,
     /// Replicas moved, and voters where there are brokers for that.
     pub(crate) has_moved: bool,
     /// The rarer kinds of corruption that took place.
@@ -87,6 +91,7 @@ impl Run {
             queues: false,
             scheduled: false,
             mirrors: false,
+            undeletes: false,
             moves: false,
             printed: false,
         }
@@ -97,7 +102,9 @@ impl Run {
         let Run { governed, wal, third_party, kv, compacts, moves, .. } = *self;
         let transacts = self.transacts || third_party;
         let mut drawn = Options::draw(self.seed, self.scale);
-        drawn.is_lean = self.queues || self.scheduled || self.mirrors;
+        drawn.is_lean = self.queues || self.scheduled || self.mirrors || self.undeletes;
+        // A full disk would purge the topics that the workloads need.
+        drawn.faults.retain(|it| !self.undeletes || *it != FaultKind::DiskFull);
         if drawn.is_lean && self.scale == Scale::Small && self.seed % 20 != 19 {
             drawn = drawn.focused();
         }
@@ -111,6 +118,7 @@ impl Run {
             queues: self.queues,
             scheduled: self.scheduled,
             mirrors: self.mirrors,
+            undeletes: self.undeletes,
             third_party,
             // They retry for longer than such brokers remember them.
             forgets_producers: drawn.forgets_producers && !third_party,
@@ -143,6 +151,7 @@ impl Run {
             outcome.due_count = world.invariants.schedules.delivered_count();
             let copies = world.invariants.mirrors.iter();
             outcome.promoted_count = copies.filter(|it| !it.source_ends.is_empty()).count();
+            outcome.undeleted_count = world.invariants.state.undeleted_count;
             outcome.has_moved = world.controller.has_moved(world.machines.len());
             outcome.struck.append(&mut world.invariants.corruption.struck);
             result
@@ -203,6 +212,9 @@ impl fmt::Display for Run {
         }
         if self.mirrors {
             f.write_str(" --mirrors")?;
+        }
+        if self.undeletes {
+            f.write_str(" --undeletes")?;
         }
         if !self.moves {
             f.write_str(" --still")?;

@@ -134,7 +134,7 @@ impl World {
         // A target may acknowledge a batch and be deleted in the same turn.
         for view in self.scheduled.targets.insert(broker, targets).unwrap_or_default() {
             let key = view.key();
-            if process.image().topic_by_id(TopicId::of(key)).is_none()
+            if process.image().stored_topic(TopicId::of(key)).is_none()
                 && let Ok(slice) = view.log().read(0, usize::MAX, true, view.high_watermark())
             {
                 for batches in slice.batches {

@@ -53,6 +53,8 @@ impl Setting {
         // Internal topics keep the replication factor that the seed chose.
         config.chosen =
             vec!["groups.offsets_replication_factor", "transactions.state_replication_factor"];
+        config.deleted_topic_retention =
+            if options.undeletes { Duration::MAX } else { Duration::ZERO };
         if options.moves {
             config.broker_replacement_delay = Duration::from_millis(500);
         }
@@ -162,7 +164,7 @@ impl Setting {
             producer_expiration: Duration::from_secs(600),
             ..(*others).clone()
         });
-        let topic = move |_: &MetadataImage, topic: &TopicImage| {
+        let by_name = move |topic: &TopicImage| {
             if &*topic.name == MIRROR_TOPIC {
                 return Arc::new(TopicConfig { mirror: topic.mirror_state(), ..(*others).clone() });
             }
@@ -173,6 +175,10 @@ impl Setting {
                 SOURCE_TOPIC => &scheduled,
                 _ => &others,
             })
+        };
+        let topic = move |_: &MetadataImage, topic: &TopicImage| match topic.is_deleted() {
+            true => Arc::new(TopicConfig::clone(&by_name(topic)).soft_deleted()),
+            false => by_name(topic),
         };
         Configs {
             broker: self.config.clone(),

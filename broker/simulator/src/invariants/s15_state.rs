@@ -25,7 +25,7 @@ pub(crate) struct ExpectedState {
     deleted: BTreeSet<[u8; 16]>,
     /// Replicas whose data may go, since others are there instead, and by which record.
     released: BTreeMap<(NodeId, PartitionKey), u64>,
-    /// How many rounds of each partition its replicas' changes took.
+    /// How many rounds of each partition its reassignments, deletions and restores took.
     steps: BTreeMap<PartitionKey, u32>,
     /// Where the snapshot begins that the log is in the middle of.
     begun: Option<u64>,
@@ -33,6 +33,7 @@ pub(crate) struct ExpectedState {
     snapshots: BTreeSet<u64>,
     /// Up to where the log is decided at least, if that could not be read.
     unseen_end: u64,
+    pub(crate) undeleted_count: usize,
 }
 
 impl ExpectedState {
@@ -60,6 +61,7 @@ impl ExpectedState {
                     matches!(
                         record,
                         MetadataRecord::MembershipChanged { .. }
+                            | MetadataRecord::TopicSoftDeleted { .. }
                             | MetadataRecord::ReplicasChanged { absent: Some(_), .. }
                     ),
                     &record,
@@ -71,6 +73,16 @@ impl ExpectedState {
                 match record {
                     MetadataRecord::ReplicasChanged { topic, partition, .. } => {
                         *self.steps.entry(topic.partition(partition)).or_default() += 1;
+                    }
+                    MetadataRecord::TopicSoftDeleted { topic, .. }
+                    | MetadataRecord::TopicUndeleted { topic } => {
+                        self.undeleted_count +=
+                            usize::from(self.newest.topic_by_id(topic).is_some());
+                        for (key, _) in
+                            self.newest.partitions().filter(|it| it.0.topic == topic.bytes())
+                        {
+                            *self.steps.entry(key).or_default() += 1;
+                        }
                     }
                     MetadataRecord::TopicDeleted { topic } => {
                         self.deleted.insert(topic.bytes());
@@ -118,7 +130,7 @@ impl ExpectedState {
 
     fn assignments(&self) -> Vec<(PartitionKey, Ballot)> {
         let mut all = Vec::new();
-        for topic in self.newest.topics() {
+        for topic in self.newest.stored_topics() {
             for (partition, entry) in (0u32..).zip(&topic.partitions) {
                 let key = topic.id.partition(partition);
                 all.push((key, Ballot::new(entry.round, NodeId(entry.leader.0))));
