@@ -36,7 +36,7 @@ impl TestCluster {
         self.until("writes go on", |_| workload.counters().written() > written + 200);
     }
 
-    fn write(&self, topic: &str, text: &str) -> bool {
+    pub(super) fn write(&self, topic: &str, text: &str) -> bool {
         let file = tempfile::NamedTempFile::new().expect("a file");
         fs::write(&file, text).expect("written");
         self.attempt(&format!("produce {topic} --file {}", file.path().display())).0

@@ -35,6 +35,7 @@ mod soak;
 mod stalled_disk;
 mod suite;
 mod tamper;
+mod undelete;
 mod window;
 
 use std::env;

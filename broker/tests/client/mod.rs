@@ -12,6 +12,7 @@ mod share;
 mod topics;
 mod transaction_faults;
 pub(crate) mod transactions;
+mod undelete;
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};

@@ -14,30 +14,30 @@ use crate::support::cli::{feed, json, printed, refused};
 use crate::support::metrics::{sample, scrape};
 use crate::support::wire::{Connection, produce_request};
 
-fn synod(broker: &Broker, line: &str) -> String {
+pub(super) fn synod(broker: &Broker, line: &str) -> String {
     printed(broker, &line.split(' ').collect::<Vec<_>>())
 }
 
-fn rejected(broker: &Broker, line: &str, words: &str) {
+pub(super) fn rejected(broker: &Broker, line: &str, words: &str) {
     let (_, error) = refused(broker, &line.split(' ').collect::<Vec<_>>());
     assert!(error.contains(words), "{line}: {error}");
 }
 
 /// Produces lines to the topic `later`.
-fn schedule(broker: &Broker, options: &str, lines: &str) {
+pub(super) fn schedule(broker: &Broker, options: &str, lines: &str) {
     let args: Vec<_> = ["produce", "later"].into_iter().chain(options.split_whitespace()).collect();
     feed(broker, &args, lines.as_bytes());
 }
 
 /// A broker with a topic `later` whose target is `due`.
-fn start(args: &[&str], target_options: &str) -> Broker {
+pub(super) fn start(args: &[&str], target_options: &str) -> Broker {
     let broker = Broker::start_with(args);
     synod(&broker, format!("topic create due {target_options}").trim());
     synod(&broker, "topic create later -c schedule.target=due");
     broker
 }
 
-fn until(what: &str, mut is_so: impl FnMut() -> bool) {
+pub(super) fn until(what: &str, mut is_so: impl FnMut() -> bool) {
     let deadline = Instant::now() + WAIT_TIMEOUT;
     while !is_so() {
         assert!(Instant::now() < deadline, "timed out waiting until {what}");
@@ -49,12 +49,12 @@ fn partition(broker: &Broker) -> Value {
     json(&synod(broker, "topic describe later --json"))[0]["partitions"][0].take()
 }
 
-fn until_pending(broker: &Broker, count: u64) {
+pub(super) fn until_pending(broker: &Broker, count: u64) {
     until(&format!("{count} are pending"), || partition(broker)["schedule"]["pending"] == count);
 }
 
 /// The values of a topic, as soon as it has `count` records.
-fn values(broker: &Broker, topic: &str, count: usize) -> String {
+pub(super) fn values(broker: &Broker, topic: &str, count: usize) -> String {
     let read = || synod(broker, &format!("consume {topic} -e -f %s,"));
     until("the records are delivered", || read().matches(',').count() >= count);
     read()

@@ -48,6 +48,10 @@ fn mirrors(api: &Api) {
     api.ok("DELETE /mirrors/old");
     assert_eq!(api.call("GET /mirrors/old").status, 404);
     api.ok("DELETE /topics/copied");
+    assert_eq!(api.ok("GET /topics?deleted=true&topics=copied")[0]["name"], "copied");
+    api.ok("POST /topics/copied/undelete");
+    api.ok("DELETE /topics/copied");
+    api.ok("POST /topics/copied/purge");
 }
 
 fn topics(api: &Api) {

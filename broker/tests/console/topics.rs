@@ -104,6 +104,14 @@ fn topics_are_created_changed_and_deleted(browser: &Browser, broker: &Broker) {
     let invalid = [("setting", "segment.ms"), ("value", "soon")];
     assert_eq!(browser.post(&settings, "topic-settings", &invalid).status, 400);
     browser.confirm(&settings, "topic-delete", &[], "synod topic delete first").has(&["No topics"]);
+    browser.submit(&browser.open("deleted-topics"), "topic-undelete", &[]);
+    assert_eq!(synod(broker, &["topic", "describe", "first"])[0]["configs"], expected);
+    synod(broker, &["topic", "delete", "first"]);
+    synod(broker, &["topic", "create", "first"]);
+    browser.confirm(&browser.open("deleted-topics"), "topic-undelete", &[], "A new topic has");
+    synod(broker, &["topic", "delete", "first", "--purge"]);
+    let deleted = browser.open("deleted-topics");
+    browser.confirm(&deleted, "topic-purge", &[], "is erased").has(&["No deleted topics"]);
 }
 
 fn pages_list_each_record_once(browser: &Browser, broker: &Broker) {

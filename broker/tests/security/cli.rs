@@ -351,3 +351,27 @@ fn certificates_of_another_time_or_host_are_explained() -> Result<(), Box<dyn st
     }
     Ok(())
 }
+
+#[test]
+fn deleted_topics_are_listed_restored_and_purged_by_the_acls_of_their_names() {
+    let (site, broker) = closed("");
+    site.run("synod user create bob < password; synod topic create a b; synod topic delete a b");
+    let allow = |operation, topic| {
+        site.run(&format!("synod acl allow bob --operation {operation} --topic {topic}"))
+    };
+    let bob = |command| format!("synod topic {command} --user bob --password-file password");
+    assert_eq!(json(&site.run(&bob("list --deleted -J"))), json!([]));
+    fails(&site, &bob("undelete a"), 1, "no such deleted topic");
+    for (operation, topic) in [("describe", "a"), ("create", "a"), ("delete", "b")] {
+        allow(operation, topic);
+    }
+    for command in ["undelete a", "undelete b", "purge a"] {
+        fails(&site, &bob(command), 1, "TOPIC_AUTHORIZATION_FAILED");
+    }
+    allow("delete", "a");
+    for (command, line) in [("undelete a", "topic undelete"), ("purge b", "topic purge")] {
+        site.run(&bob(command));
+        let log = broker.stderr();
+        assert!(log.lines().any(|it| it.contains(line) && it.contains("User:bob")), "{log}");
+    }
+}

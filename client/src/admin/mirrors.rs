@@ -1,5 +1,6 @@
 //! Mirrors: copies of another cluster's topics with the same offsets.
 
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use synod_wire::messages::operate_cluster::OperateClusterRequest;
 use synod_wire::mirror::{
@@ -59,10 +60,11 @@ impl Admin {
         self.command("users", &MirrorCommand::ImportUsers(users)).await
     }
 
-    async fn command<T: DeserializeOwned>(
+    /// Sends one of Synod's own commands to the controller.
+    pub(super) async fn command<T: DeserializeOwned>(
         &self,
         context: &str,
-        command: &MirrorCommand,
+        command: &(impl Serialize + Sync),
     ) -> Result<T, Error> {
         let request = request(command);
         let response = self.change(&request, |it| moved(it.error_code, || context.into())).await?;
@@ -71,7 +73,7 @@ impl Admin {
     }
 }
 
-fn request(command: &MirrorCommand) -> OperateClusterRequest {
+pub(super) fn request(command: &(impl Serialize + Sync)) -> OperateClusterRequest {
     let operation = serde_json::to_string(command).unwrap_or_default().into();
     OperateClusterRequest { operation, dry_run: false }
 }

@@ -20,6 +20,7 @@ mod broker_settings;
 mod cluster;
 mod compaction;
 mod configs;
+mod deleted_topics;
 mod group_configs;
 mod groups;
 mod hanging;
@@ -64,6 +65,7 @@ pub use quotas::QuotaEntity;
 pub use reassignments::Reassignment;
 pub use schedules::ScheduleStatus;
 pub use share_groups::{ShareCounts, ShareOffset};
+pub use synod_wire::deleted_topics::DeletedTopic;
 pub use synod_wire::health::{MajorityLost, MetadataFault};
 pub use synod_wire::messages::operate_cluster::{
     ClusterOperation, Loss, Outlook, PlannedMove, Remains,

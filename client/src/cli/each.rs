@@ -15,6 +15,8 @@ pub(super) enum Outcome {
     /// It was there before, which is not an error.
     Exists,
     Deleted,
+    Restored,
+    Purged,
     /// It was not there, which is not an error.
     Missing,
 }
@@ -62,6 +64,8 @@ fn sentence(outcome: Outcome, kind: &str, name: &str) -> String {
         Outcome::Created => format!("created {kind} {name}\n"),
         Outcome::Exists => format!("{kind} {name} already exists\n"),
         Outcome::Deleted => format!("deleted {kind} {name}\n"),
+        Outcome::Restored => format!("restored {kind} {name}\n"),
+        Outcome::Purged => format!("purged {kind} {name}\n"),
         Outcome::Missing => format!("{kind} {name} does not exist\n"),
     }
 }

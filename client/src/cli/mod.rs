@@ -60,6 +60,7 @@ mod time;
 mod toml_text;
 mod topic;
 mod topic_alter;
+mod topic_deleted;
 mod topic_names;
 mod topic_run;
 mod transaction;

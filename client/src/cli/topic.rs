@@ -32,6 +32,10 @@ pub enum TopicCommand {
     Move(MoveArgs),
     /// Delete topics and all their records
     Delete(DeleteArgs),
+    /// Restore deleted topics with their records, settings, group offsets, queues and schedules
+    Undelete(UndeleteArgs),
+    /// Erase deleted topics now to free their disk space; they can no longer be restored
+    Purge(PurgeArgs),
     /// Delete the records before an offset
     Trim(TrimArgs),
     /// Create and update topics from a file, after showing the changes for confirmation
@@ -88,6 +92,9 @@ pub struct ListArgs {
     /// Include internal topics
     #[arg(short, long)]
     pub internal: bool,
+    /// List the deleted topics that can still be restored
+    #[arg(long, conflicts_with = "internal")]
+    pub deleted: bool,
     #[command(flatten)]
     pub(super) admin: AdminArgs,
 }
@@ -167,6 +174,9 @@ pub struct AddPartitionsArgs {
 
 /// Arguments of `topic delete`.
 #[derive(Debug, Args)]
+#[command(after_help = "\
+Synod keeps the data for deleted_topic_retention (one day by default), unless a
+disk runs low. Until then, synod topic undelete restores the topic.")]
 pub struct DeleteArgs {
     /// Topics to delete
     #[arg(required = true, value_name = "TOPIC", add = complete::topics())]
@@ -177,7 +187,42 @@ pub struct DeleteArgs {
     /// Succeed if the topic does not exist, or if no topic matches
     #[arg(long)]
     pub if_exists: bool,
+    /// Erase the data now, so that the topic cannot be restored
+    #[arg(long)]
+    pub purge: bool,
     /// Do not ask for confirmation; required with --regex if there is no terminal
+    #[arg(short, long)]
+    pub yes: bool,
+    #[command(flatten)]
+    pub(super) admin: AdminArgs,
+}
+
+/// Arguments of `topic undelete`.
+#[derive(Debug, Args)]
+pub struct UndeleteArgs {
+    /// Deleted topics to restore
+    #[arg(required = true, value_name = "TOPIC")]
+    pub topics: Vec<String>,
+    /// Choose among deleted topics of the same name; topic list --deleted shows the ids
+    #[arg(long, allow_hyphen_values = true)]
+    pub id: Option<String>,
+    /// Delete a topic that has taken the name; it can be restored in turn
+    #[arg(long)]
+    pub replace: bool,
+    #[command(flatten)]
+    pub(super) admin: AdminArgs,
+}
+
+/// Arguments of `topic purge`.
+#[derive(Debug, Args)]
+pub struct PurgeArgs {
+    /// Deleted topics to erase. An existing topic of the same name is not affected
+    #[arg(required = true, value_name = "TOPIC")]
+    pub topics: Vec<String>,
+    /// Erase only the one with this id [default: all deleted topics of the name]
+    #[arg(long, allow_hyphen_values = true)]
+    pub id: Option<String>,
+    /// Do not ask for confirmation
     #[arg(short, long)]
     pub yes: bool,
     #[command(flatten)]

@@ -17,7 +17,7 @@ use super::topic::{
     AddPartitionsArgs, CreateArgs, DeleteArgs, DescribeArgs, ListArgs, TopicCommand, TrimArgs,
 };
 use super::topic_names::{self, Patterns, suggesting};
-use super::{consume, moves, place, produce, schedule, time, topic_alter};
+use super::{consume, moves, place, produce, schedule, time, topic_alter, topic_deleted};
 use crate::Error;
 use crate::admin::{
     Admin, ConfigEntry, ConfigResource, ConfigSource, NewTopic, ReplicaCompaction, ScheduleStatus,
@@ -30,12 +30,15 @@ use crate::consumer::{self, Start};
 pub(super) async fn run(command: TopicCommand) -> Result<(), Failure> {
     match command {
         TopicCommand::Create(args) => create(args).await,
+        TopicCommand::List(args) if args.deleted => topic_deleted::list(args).await,
         TopicCommand::List(args) => list(args).await,
         TopicCommand::Describe(args) => describe(args).await,
         TopicCommand::Alter(args) => topic_alter::run(args).await,
         TopicCommand::AddPartitions(args) => add_partitions(args).await,
         TopicCommand::Move(args) => moves::change(args).await,
         TopicCommand::Delete(args) => delete(args).await,
+        TopicCommand::Undelete(args) => topic_deleted::undelete(args).await,
+        TopicCommand::Purge(args) => topic_deleted::purge(args).await,
         TopicCommand::Trim(args) => trim(args).await,
         TopicCommand::Apply(args) => apply::run(args).await,
         TopicCommand::Produce(args) => produce::run(args).await,
@@ -78,7 +81,8 @@ async fn create(args: CreateArgs) -> Result<(), Failure> {
 
 async fn delete(args: DeleteArgs) -> Result<(), Failure> {
     let patterns = args.regex.then(|| Patterns::new(&args.topics)).transpose()?;
-    let question = format!("Delete {} and all records?", args.topics.join(", "));
+    let verb = if args.purge { "Permanently delete" } else { "Delete" };
+    let question = format!("{verb} {} and all records?", args.topics.join(", "));
     if !args.regex && !args.yes && ask::is_possible() && !ask::is_agreed(&question)? {
         return Err(Failure::failed("nothing was deleted"));
     }
@@ -94,8 +98,8 @@ async fn delete(args: DeleteArgs) -> Result<(), Failure> {
     for_each(args.admin.json, "topic", &names, |name| {
         let admin = &admin;
         async move {
-            match admin.delete_topic(&name).await {
-                Ok(()) => Ok(Outcome::Deleted),
+            match topic_deleted::delete(admin, &name, args.purge).await {
+                Ok(outcome) => Ok(outcome),
                 Err(error)
                     if args.if_exists
                         && error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) =>

@@ -36,14 +36,16 @@ const COMMANDS: [(Effect, &str); 3] = [
         Effect::Change,
         "acl allow,cluster config set,cluster config unset,cluster undrain,group config,kv put,\
          kv quota,queue alter,queue create,quota set,topic alter,topic create,topic reassign,\
-         user create,mirror alter,mirror check,mirror create,mirror pause,mirror resume",
+         user create,mirror alter,mirror check,mirror create,mirror pause,mirror resume,\
+         topic undelete",
     ),
     (
         Effect::Destructive,
         "acl delete,acl deny,cluster decommission,cluster drain,cluster maintenance,\
          cluster rebalance,group delete,group offset-delete,group reset,kv delete,lease revoke,\
          queue delete,queue redrive,queue reset,quota delete,topic add-partitions,topic delete,\
-         topic trim,transaction abort,user delete,mirror delete,mirror failover,mirror promote",
+         topic trim,transaction abort,user delete,mirror delete,mirror failover,mirror promote,\
+         topic purge",
     ),
 ];
 

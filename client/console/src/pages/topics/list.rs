@@ -31,6 +31,7 @@ pub(crate) async fn show(request: Request) -> Result<Response, Problem> {
         .row {
             (table.filter("Filter topics"))
             a .button href=(request.link_with(&[("internal", switch)])) { (label) " internal topics" }
+            a .button href="deleted-topics" { "Deleted topics" }
         }
         (ui::live("topics", table.rows(topics.iter().map(|it| row(it, &metadata)).collect())))
     };
@@ -81,7 +82,10 @@ pub(crate) async fn create(request: Request) -> Result<Response, Problem> {
 pub(crate) async fn delete(request: Request) -> Result<Response, Problem> {
     let name = request.params().required("name")?;
     Action::new("Delete topic", CommandLine::new("topic delete").arg(name))
-        .destructive(format!("The topic {name} and all its records are deleted permanently."))
+        .destructive(format!(
+            "The topic {name} and all its records are deleted. It can be restored only while it \
+             is listed under Deleted topics: by default for a day, unless a disk runs low."
+        ))
         .run(&request, "topics".into())
         .await
 }

@@ -1,6 +1,7 @@
 //! The pages of topics and their records.
 
 mod content;
+pub(crate) mod deleted;
 pub(crate) mod list;
 pub(crate) mod partitions;
 pub(crate) mod produce;
