@@ -136,7 +136,7 @@ def replace(cluster: Cluster) -> None:
         done()
         if load:
             print(f"{load}, after: {shown(cluster.run(line))}")
-        cluster.run("topic delete live --yes")
+        cluster.run("topic delete live --purge --yes")
 
 
 def roll(cluster: Cluster) -> None:

@@ -95,7 +95,7 @@ impl BenchTopic {
     /// figure.
     pub(crate) async fn close(self) {
         if self.is_temporary
-            && let Err(error) = self.admin.delete_topic(&self.name).await
+            && let Err(error) = self.admin.delete_and_purge_topic(&self.name).await
         {
             eprintln!("synod: cannot delete topic {}: {error}", self.name);
         }

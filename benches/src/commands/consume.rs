@@ -89,7 +89,7 @@ pub(crate) async fn consume(mut args: ConsumeArgs) -> Result<(), BenchError> {
     let read = read(&cluster, &name, &args).await;
     if !is_named && !args.target.keep {
         let admin = synod_client::admin::Admin::new(cluster);
-        if let Err(error) = admin.delete_topic(&name).await {
+        if let Err(error) = admin.delete_and_purge_topic(&name).await {
             eprintln!("synod: cannot delete topic {name}: {error}");
         }
     }

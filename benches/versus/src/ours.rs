@@ -21,7 +21,7 @@ pub(crate) async fn create_topic(task: &Task, partitions: i32) -> Result<(), Fai
 }
 
 pub(crate) async fn delete_topic(task: &Task) -> Result<(), Failure> {
-    Ok(Admin::new(cluster(task).await?).delete_topic(&task.topic).await?)
+    Ok(Admin::new(cluster(task).await?).delete_and_purge_topic(&task.topic).await?)
 }
 
 pub(crate) async fn produce(task: Task) -> Result<Cost, Failure> {
