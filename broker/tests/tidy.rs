@@ -225,9 +225,11 @@ const MODULES: [(&str, &[&str]); 4] = [
     (
         "broker/node/src/",
         &[
-            "limits planted reply text topic_metrics",
+            "limits planted reply text",
             "config security state_log",
-            "clock memory metadata",
+            "clock metadata",
+            "topic_metrics",
+            "memory",
             "failure_detection kafka_config",
             "compaction controller messages",
             "partition",
