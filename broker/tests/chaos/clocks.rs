@@ -12,7 +12,9 @@ const EIGHT_DAYS: i64 = 8 * 24 * 3600;
 
 /// Broker 1 has the only replica of `fresh`, with one record, and of `expiring`.
 async fn start(broker_count: u32) -> TestCluster {
-    let args = ["--shards=1", "--set=storage.retention_check_interval=1s"];
+    // Retention waits for records that are only in the WAL.
+    let args =
+        ["--shards=1", "--set=storage.wal_size=0", "--set=storage.retention_check_interval=1s"];
     let cluster = TestCluster::start_faulty(broker_count, &args).await;
     for topic in ["fresh", "expiring"] {
         cluster.create_on(topic, &[1]).await;

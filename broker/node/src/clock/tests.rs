@@ -6,6 +6,7 @@ use super::*;
 
 const START_MS: i64 = 1_800_000_000_000;
 const WEEK: i64 = 7 * 86_400_000;
+const ERRORS: &[i64] = &[0, 900, WEEK, -WEEK, i64::MAX, i64::MIN];
 const HOUR_MS: u64 = 3_600_000;
 
 /// All times in and out are errors against the true time.
@@ -93,7 +94,7 @@ proptest! {
     fn one_wrong_clock_makes_nothing_look_older(
         wrong in 0..3usize,
         steps in prop::collection::vec(
-            (0..HOUR_MS, prop::sample::select(vec![0, 900, WEEK, -WEEK, i64::MAX, i64::MIN]), 0..3usize),
+            (0..HOUR_MS, prop::sample::select(ERRORS), 0..3usize),
             1..40,
         ),
     ) {
