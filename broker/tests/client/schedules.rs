@@ -160,6 +160,8 @@ fn records_wait_for_a_missing_target_and_follow_a_changed_one() {
 fn record_is_delivered_although_a_producer_could_not_write_it_to_the_target() {
     let limits = "-c max.message.bytes=1000 -c segment.bytes=1MiB -c cleanup.policy=compact";
     let broker = start(&[], &format!("{limits} -c compression.type=uncompressed"));
+    // Compaction would drop the keyless records before they are read.
+    synod(&broker, "topic alter due --set min.compaction.lag.ms=1h");
     synod(&broker, "topic alter later --set max.message.bytes=3MiB");
     schedule(&broker, "", &format!("keyless\n{}\nlast", "x".repeat(2 << 20)));
     assert_eq!(values(&broker, "due", 3).len(), "keyless,,last,".len() + (2 << 20));
