@@ -8,7 +8,7 @@ use synod_log::key::PartitionKey;
 
 use super::lags::Lags;
 use crate::broker::Broker;
-use crate::clock::unix_time_ms;
+use crate::clock;
 use crate::metrics::{
     GroupOffsetSnapshot, GroupSnapshot, GroupsSnapshot, QueueSnapshot, RebalanceSnapshot,
 };
@@ -29,7 +29,7 @@ const CAUGHT_UP_MS: i64 = i64::MAX;
 /// The groups that this broker coordinates, as of the last second; lag in partitions without a
 /// replica here as their leaders have told it lately.
 pub(super) fn groups(broker: &Broker, image: &MetadataImage, lags: &Lags) -> GroupsSnapshot {
-    let now_ms = unix_time_ms();
+    let now_ms = clock::now().wall_ms;
     let mut look = Look { broker, image, lags, now_ms, lags_left: LAGS_IN_SECONDS };
     let mut groups = Vec::new();
     for overview in broker.group_overviews().all() {
