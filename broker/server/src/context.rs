@@ -99,6 +99,12 @@ impl Context {
         self.principal().strip_prefix(USER).unwrap_or_default()
     }
 
+    /// Whether the client is being [sent to other brokers](crate::redirects).
+    pub(crate) fn is_redirected(&self) -> bool {
+        let redirects = self.broker().redirects();
+        redirects.is_active() && redirects.rejects(self.entry(), std::time::Instant::now())
+    }
+
     /// This connection's entry in the list of open connections.
     pub(crate) fn entry(&self) -> &Arc<Client> {
         &self.connection.client

@@ -30,7 +30,7 @@ pub(crate) struct Client {
     /// The client id of the first request.
     pub(crate) id: OnceLock<String>,
     pub(crate) software: OnceLock<String>,
-    opened: Instant,
+    pub(crate) opened: Instant,
     /// Milliseconds from `opened` to the latest request.
     last_request_ms: Counter,
     /// The same for the latest request when a record was last written or read.

@@ -1,7 +1,7 @@
 //! Sends clients away from a broker that its cluster may have replaced without its knowledge.
 //!
 //! A broker that hears no majority cannot tell whether it is cut off or the only survivor, but its
-//! clients can. Error codes do not help, because clients then request metadata from the same
+//! clients can. Error codes do not suffice, because clients then request metadata from the same
 //! broker. So the broker appears to be down, for a few seconds, to each client that makes no
 //! progress. A client that returns has found no other broker, and is served for longer each time.
 
@@ -50,7 +50,14 @@ impl Redirects {
         self.is_active.load(Relaxed)
     }
 
-    /// Whether the connection must be closed.
+    /// Whether the connection is older than its client's redirect, so that a request may still be
+    /// waiting on it.
+    pub(crate) fn must_close(&self, client: &Client, now: Instant) -> bool {
+        let is_older = |it: &Redirect| client.opened + REJECTED_TIME <= it.rejected_until;
+        self.rejects(client, now) && self.clients().get(&self.key(client)).is_some_and(is_older)
+    }
+
+    /// Whether the client's requests are rejected.
     pub(crate) fn rejects(&self, client: &Client, now: Instant) -> bool {
         self.clients().get(&self.key(client)).is_some_and(|it| {
             now < it.rejected_until && (!it.is_data_only || client.stuck_time(now).is_some())
@@ -88,6 +95,17 @@ impl Redirects {
 
     fn clients(&self) -> MutexGuard<'_, HashMap<u64, Redirect>> {
         self.clients.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Whether a redirected client's request ends its connection. Requests to a coordinator or a share
+/// session get an error code instead, because franz-go would send them to the same broker again.
+pub(crate) fn ends_connection(api: ApiKey) -> bool {
+    match api {
+        ApiKey::PRODUCE | ApiKey::FETCH | ApiKey::SHARE_FETCH => true,
+        ApiKey::API_VERSIONS | ApiKey::SASL_HANDSHAKE | ApiKey::SASL_AUTHENTICATE => false,
+        ApiKey::OFFSET_FETCH | ApiKey::LEAVE_GROUP => false,
+        _ => !is_data_request(api),
     }
 }
 
@@ -139,6 +157,9 @@ mod tests {
         all[2].note_progress();
         redirects.update(all.iter(), now);
         assert_eq!(all.each_ref().map(|it| redirects.rejects(it, now)), [true, true, false, false]);
+        let mut reconnected = client("stuck", false);
+        reconnected.opened = now + PROGRESS_TIMEOUT;
+        assert!(redirects.must_close(&all[1], now) && !redirects.must_close(&reconnected, now));
         redirects.clear();
         assert!(!redirects.rejects(&all[0], now));
     }

@@ -29,7 +29,8 @@ pub(super) async fn ask<T: Send + 'static>(
     if is_reserved(group) {
         return Err(GroupError::InvalidGroup);
     }
-    let view = coordinating(context, group).ok_or(GroupError::NotCoordinator)?;
+    let view = coordinating(context, group).filter(|_| !context.is_redirected());
+    let view = view.ok_or(GroupError::NotCoordinator)?;
     taken_over(context, &view, 0).await;
     // Without an answer the shard has stopped: another broker will know the group.
     ask_service(context, &view, request).await.ok_or(GroupError::NotCoordinator)

@@ -98,7 +98,7 @@ use synod_wire::{
 use self::named::Named;
 use crate::context::{Context, Rights};
 use crate::net::InboundFrame;
-use crate::redirects::is_data_request;
+use crate::redirects::{ends_connection, is_data_request};
 
 /// What becomes of a request.
 #[derive(Debug)]
@@ -191,8 +191,7 @@ pub(crate) async fn start(context: &Context, frame: InboundFrame) -> Result<Pend
     if is_data_request(header.key()) {
         context.entry().note_data_request();
     }
-    let redirects = context.broker().redirects();
-    if redirects.is_active() && redirects.rejects(context.entry(), started) {
+    if context.is_redirected() && ends_connection(header.key()) {
         return Err(ApiError::Redirected);
     }
     let key = header.api_key;

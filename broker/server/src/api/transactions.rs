@@ -29,7 +29,7 @@ pub(super) async fn ask<T: Send + 'static>(
 ) -> Result<T, TransactionError> {
     let key = partition_key(&context.image(), TRANSACTIONS_TOPIC, id);
     let view = key.and_then(|key| context.broker().calls().view(key));
-    let view = view.ok_or(TransactionError::NotCoordinator)?;
+    let view = view.filter(|_| !context.is_redirected()).ok_or(TransactionError::NotCoordinator)?;
     taken_over(context, &view, 0).await;
     let response = ask_service(context, &view, |reply| request(id.detached(), reply)).await;
     // Without a response the shard has stopped: another broker will know the id.

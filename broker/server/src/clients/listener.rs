@@ -2,11 +2,13 @@
 
 use std::collections::HashMap;
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::os::fd::AsFd;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use rustix::io::Errno;
+use rustix::net::{Shutdown, bind, listen, shutdown};
 use synod_log::descriptors::may_keep_connection;
 use tokio::net::TcpListener;
 
@@ -102,7 +104,7 @@ impl Drop for ConnectionSlot {
 
 /// Accepts until the broker stops, spreading connections evenly over the shards.
 pub(crate) async fn accept_loop(
-    port: TcpListener,
+    mut port: TcpListener,
     listener: Arc<Listener>,
     slots: ConnectionSlots,
     threads: ConnectionThreads,
@@ -111,12 +113,19 @@ pub(crate) async fn accept_loop(
     let (metrics, mut stopping) = (broker.metrics(), broker.stopping());
     let mut fenced = broker.watchdog().fenced().subscribe();
     for turn in 0usize.. {
+        if *fenced.borrow() {
+            let paused = refuse_until(port, fenced.wait_for(|fenced| !fenced));
+            port = tokio::select! {
+                port = paused => port,
+                _ = stopping.wait_for(|stopping| *stopping) => return,
+            };
+        }
         let accepted = tokio::select! {
+            _ = fenced.wait_for(|fenced| *fenced) => continue,
             accepted = port.accept() => accepted,
             _ = stopping.wait_for(|stopping| *stopping) => return,
         };
         match accepted {
-            Ok((socket, _)) if *fenced.borrow() => SharedSocket::from(socket).reset(),
             Ok((socket, peer)) => {
                 let peer = plain(peer);
                 let Some(slot) = slots.take(peer.ip(), &socket) else {
@@ -154,6 +163,35 @@ pub(crate) async fn accept_loop(
     }
 }
 
+/// Refuses connections until `end`. franz-go leaves a broker only if it cannot connect; after a
+/// reset it sends its request to the same broker again, for 30 s.
+async fn refuse_until(port: TcpListener, end: impl Future) -> TcpListener {
+    let address = port.local_addr();
+    let address = address.ok().filter(|_| shutdown(&port, Shutdown::Read).is_ok());
+    end.await;
+    let Some(address) = address else { return port };
+    loop {
+        match listen_again(&port, address) {
+            Ok(port) => return port,
+            Err(error) => tracing::error!(
+                %address, %error,
+                "cannot listen for clients again; retrying (check that the port is free)"
+            ),
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+}
+
+fn listen_again(port: &TcpListener, address: SocketAddr) -> io::Result<TcpListener> {
+    // A configured port is still bound, but one that the system chose is not.
+    match bind(port, &address) {
+        Ok(()) | Err(Errno::INVAL) => listen(port, i32::MAX)?,
+        Err(error) => return Err(error.into()),
+    }
+    // The runtime regards the old descriptor as closed forever.
+    TcpListener::from_std(port.as_fd().try_clone_to_owned()?.into())
+}
+
 /// Detaches a socket from this runtime, so that another one can take it over.
 fn prepare(socket: tokio::net::TcpStream) -> io::Result<SharedSocket> {
     socket.set_nodelay(true)?;
@@ -164,6 +202,21 @@ fn prepare(socket: tokio::net::TcpStream) -> io::Result<SharedSocket> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn paused_port_refuses_connections_and_then_accepts_on_the_same_address() {
+        let mut port = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = port.local_addr().unwrap();
+        let connect = || tokio::net::TcpStream::connect(address);
+        // In the second round the port is bound by its number.
+        for _ in 0..2 {
+            let refused = async {
+                assert_eq!(connect().await.unwrap_err().kind(), io::ErrorKind::ConnectionRefused);
+            };
+            port = refuse_until(port, refused).await;
+            tokio::try_join!(port.accept(), connect()).unwrap();
+        }
+    }
 
     #[test]
     fn slots_bound_all_connections_and_those_of_one_address() {

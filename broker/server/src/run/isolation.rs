@@ -34,7 +34,7 @@ pub(super) async fn redirect_clients(broker: Arc<Broker>) {
         }
         let now = Instant::now();
         redirects.update(connections.page(0, usize::MAX).iter().map(|it| &**it), now);
-        connections.shut_down(|client| redirects.rejects(client, now));
+        connections.shut_down(|client| redirects.must_close(client, now));
         if count == CHECK_COUNT {
             tracing::warn!(
                 "this broker cannot follow the cluster's metadata; disconnecting producers and \

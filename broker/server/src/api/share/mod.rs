@@ -72,6 +72,9 @@ pub(super) async fn acknowledge(
         if epoch == INITIAL_EPOCH {
             return Err(ErrorCode::INVALID_SHARE_SESSION_EPOCH);
         }
+        if context.is_redirected() {
+            return Err(ErrorCode::SHARE_SESSION_NOT_FOUND);
+        }
         sessions.advance(&member, epoch, iter::empty(), iter::empty()).map(|()| member)
     });
     let member = match begun {
