@@ -30,7 +30,7 @@ mod outage;
 mod power_cut;
 mod probe;
 mod schedules;
-mod scrape;
+pub(crate) mod scrape;
 mod soak;
 mod stalled_disk;
 mod suite;

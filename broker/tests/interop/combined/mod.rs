@@ -1,11 +1,12 @@
 //! Java, librdkafka and franz-go run transactional pipelines, idempotent writes, a queue and a
 //! KIP-848 group, next to scheduled records and compare-and-set on the KV store and a mirror, while
-//! brokers are killed, paused, joined, drained, replaced and removed. See
-//! `docs/internals/testing.md`.
+//! disks, clocks and links fail, and brokers are killed, paused, joined, drained, replaced and
+//! removed. See `docs/internals/testing.md`.
 
 mod driver;
 mod faults;
 mod judge;
+mod outages;
 mod progress;
 mod queue;
 mod register;
@@ -15,8 +16,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Instant;
 
+use synod_broker::demo::clients::Load;
+use synod_broker::demo::workload::Workload;
 use synod_client::admin::Admin;
 use synod_client::cluster::{Isolation, OffsetSpec, TopicPartition};
+use synod_client::history::Guarantee;
+use synod_client::producer::ProducerConfig;
 use synod_log::random::Random;
 use tempfile::NamedTempFile;
 
@@ -24,6 +29,7 @@ use self::driver::Driver;
 use self::register::Register;
 use self::schedule::Schedule;
 use crate::chaos::cluster::TestCluster;
+use crate::chaos::scrape::until;
 use crate::chaos::variable;
 use crate::interop::client::Client;
 use crate::mirror::Cli;
@@ -35,6 +41,9 @@ const CLIENTS: [Client; 3] = [Client::Java, Client::Confluent, Client::FranzGo];
 const INPUT: &str = "input";
 const OUTPUT: &str = "output";
 const COMPACTED: &str = "compacted";
+
+/// Deleted before all faults and membership changes, and restored after them.
+const UNDELETED: &str = "undeleted";
 
 const PARTITIONS: i32 = 2;
 
@@ -92,13 +101,14 @@ fn failure_of(seed: u64) -> Option<String> {
 }
 
 async fn run(seed: u64) -> String {
-    let mut cluster = TestCluster::start_with(3, &BROKER_ARGS).await;
+    let mut cluster = TestCluster::start_faulty(3, &BROKER_ARGS).await;
     cluster.create(&[(INPUT, PARTITIONS), (OUTPUT, PARTITIONS)], 3).await;
     let compacted =
         [("cleanup.policy", "compact"), ("segment.ms", "2000"), ("min.cleanable.dirty.ratio", "0")];
     cluster.create_with(&[(COMPACTED, PARTITIONS)], 3, &compacted).await;
     queue::set_up(&cluster).await;
     schedule::set_up(&cluster).await;
+    let deleted = write_and_delete(&cluster).await;
     let running = NamedTempFile::new().expect("a temporary file");
     let bootstrap = cluster.bootstrap().join(",");
     let standby = Broker::start_with(&["--set=groups.offsets_partitions=1"]);
@@ -117,6 +127,8 @@ async fn run(seed: u64) -> String {
     let register = Register::start(&cluster, seed);
     let schedule = Schedule::start(admin.cluster(), seed);
 
+    let outages =
+        outages::inject(&mut cluster, &register, &mut drivers, &mut Random::new(seed)).await;
     let changes = faults::inject(&mut cluster, &register, &mut Random::new(seed));
     let (version, ends) = (register.version(), ends(admin.cluster(), INPUT).await);
     for driver in &mut drivers {
@@ -130,6 +142,8 @@ async fn run(seed: u64) -> String {
     assert!(was_compacted(&admin).await, "{COMPACTED} was never compacted");
 
     drop(running);
+    cluster.run(&format!("topic undelete {UNDELETED}"));
+    cluster.judge(deleted).await;
     let swaps = register.judge();
     let results: Vec<_> = drivers.into_iter().map(Driver::finish).collect();
     let records = judge::topics(admin.cluster(), &results).await;
@@ -140,9 +154,19 @@ async fn run(seed: u64) -> String {
     let commits: Vec<_> = results.iter().map(|result| result.commits).collect();
     let failures: Vec<_> = results.iter().map(|result| result.failures.len()).collect();
     format!(
-        "no anomaly; {changes}; {records} records, {swaps} swaps, {jobs}, {timers}, \
+        "no anomaly; {outages:?}; {changes}; {records} records, {swaps} swaps, {jobs}, {timers}, \
          transactions committed {commits:?}, failed {failures:?}"
     )
+}
+
+async fn write_and_delete(cluster: &TestCluster) -> Workload {
+    let mut workload = cluster.workload(&cluster.create(&[(UNDELETED, PARTITIONS)], 3).await);
+    let load = Load { targets: vec![0, 1], value_size: 100, in_flight: 10, pace: None };
+    workload.add_sender(Guarantee::Exact, ProducerConfig::default(), load).await.expect("a sender");
+    until("records are written", || workload.counters().written() >= 100).await;
+    workload.stop_senders().await.expect("no sender panics");
+    cluster.admin().await.delete_topic(UNDELETED).await.expect("a deleted topic");
+    workload
 }
 
 /// The high watermark of each partition.

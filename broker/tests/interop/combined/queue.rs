@@ -17,7 +17,7 @@ use super::{INPUT, PARTITIONS};
 use crate::chaos::cluster::{LOOK_PAUSE, TestCluster};
 use crate::support::queues::start_offset;
 
-const GROUP: &str = "workers";
+pub(super) const GROUP: &str = "workers";
 const DEAD_LETTERS: &str = "dlq.workers";
 
 const ACCEPT: u8 = 1;

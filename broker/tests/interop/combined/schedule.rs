@@ -20,7 +20,7 @@ use crate::chaos::cluster::{TestCluster, WAIT_TIMEOUT};
 
 const SCHEDULED: &str = "scheduled";
 const DELIVERED: &str = "delivered";
-const GROUP: &str = "followers";
+pub(super) const GROUP: &str = "followers";
 
 const LONGEST_DELAY_MS: u64 = 2_000;
 
