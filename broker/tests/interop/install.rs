@@ -94,8 +94,16 @@ pub(crate) fn npm(name: &str, source: &Path) -> PathBuf {
 /// Builds the driver of franz-go and kafka-go. Returns its path.
 pub(crate) fn go() -> PathBuf {
     let source = drivers().join("go");
-    let files =
-        ["main.go", "combined.go", "kafkago.go", "secured.go", "work.go", "go.mod", "go.sum"];
+    let files = [
+        "main.go",
+        "combined.go",
+        "kafkago.go",
+        "probe.go",
+        "secured.go",
+        "work.go",
+        "go.mod",
+        "go.sum",
+    ];
     let texts = files.map(|name| fs::read_to_string(source.join(name)).expect("a Go source file"));
     let dir = once("franz-go", &texts.concat(), |dir| {
         let hint = "go cannot build (is Go present and the module proxy reachable?)";
@@ -179,8 +187,8 @@ pub(crate) fn java() -> String {
 /// Compiles the driver of the Java client. Returns a class path that has Apache Kafka's jars too.
 pub(crate) fn java_driver() -> String {
     let jars = java();
-    let sources =
-        ["Driver.java", "Combined.java", "Work.java"].map(|name| drivers().join("java").join(name));
+    let sources = ["Driver.java", "Combined.java", "Probe.java", "Work.java"]
+        .map(|name| drivers().join("java").join(name));
     let texts =
         sources.each_ref().map(|file| fs::read_to_string(file).expect("a Java source file"));
     let recipe = texts.concat() + &jars;

@@ -27,6 +27,7 @@ mod members;
 mod mid_rebalance;
 mod mirror;
 mod offsets_log;
+mod partial_outage;
 mod program;
 mod prometheus;
 mod racks;

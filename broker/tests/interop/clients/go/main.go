@@ -56,6 +56,8 @@ type job struct {
 	Ready      string   `json:"ready"`
 	Running    string   `json:"running"`
 	security
+
+	Settings map[string]string `json:"settings"`
 }
 
 func (h *header) UnmarshalJSON(data []byte) error {
@@ -94,6 +96,8 @@ func main() {
 			results = append(results, runCombined(request.Bootstrap, job))
 		case "work":
 			results = append(results, work(ctx, request.Bootstrap, job))
+		case "probe":
+			probe(request.Bootstrap, job)
 		case "watch":
 			results = append(results, watch(request.Bootstrap, job))
 		case "secured":

@@ -76,6 +76,7 @@ public final class Driver {
                 case "transact" -> results.add(driver.transact(job));
                 case "combined" -> results.addPOJO(new Combined(driver.bootstrap, job).run());
                 case "work" -> results.addPOJO(new Work(driver.bootstrap, job).run());
+                case "probe" -> new Probe(driver.bootstrap, job, stdout).run();
                 case "watch" -> results.add(driver.watch(job));
                 case "admin" -> results.add(driver.admin(job.get("topic").asText()));
                 case "secured" -> results.add(secured(job));

@@ -158,6 +158,27 @@ async function watch(kafka, job) {
   return { written, committed }
 }
 
+async function probe(kafka, { id, topic, pace_ms }) {
+  const consumer = kafka.consumer({ groupId: id })
+  await consumer.connect()
+  await consumer.subscribe({ topics: [topic] })
+  await consumer.run({
+    eachBatch: async ({ batch }) => {
+      const offset = String(Number(batch.lastOffset()) + 1)
+      await consumer.commitOffsets([{ topic, partition: batch.partition, offset }])
+      for (const message of batch.messages) console.log(`member ${message.timestamp}`)
+    },
+  })
+  const producer = kafka.producer()
+  await producer.connect()
+  for (;;) {
+    const now = Date.now()
+    const sent = producer.send({ topic, messages: [{ value: 'kafkajs' }] })
+    await sent.then(() => console.log(`producer ${now}`), console.error)
+    await new Promise((resolve) => setTimeout(resolve, pace_ms))
+  }
+}
+
 async function secured(_, job) {
   const read = (file) => file && fs.readFileSync(file, 'utf8')
   const identity = read(job.identity)
@@ -213,7 +234,7 @@ async function main() {
     logLevel: logLevel.NOTHING,
   })
   const results = []
-  const handlers = { produce, consume, admin, group, watch, secured }
+  const handlers = { produce, consume, admin, group, watch, probe, secured }
   for (const job of request.jobs) results.push(await handlers[job.do](kafka, job))
   process.stdout.write(JSON.stringify(results), () => process.exit())
 }

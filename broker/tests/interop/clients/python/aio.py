@@ -10,6 +10,7 @@ from aiokafka.admin.config_resource import ConfigResource, ConfigResourceType
 from aiokafka.errors import KafkaError, TopicAlreadyExistsError
 
 import driver
+import probe
 
 WAIT_S = 60
 
@@ -168,5 +169,5 @@ def blocking(handler):
 
 driver.run({
     "produce": blocking(produce), "consume": blocking(consume), "admin": blocking(admin),
-    "group": blocking(group), "secured": blocking(secured),
+    "group": blocking(group), "secured": blocking(secured), "probe": blocking(probe.aiokafka),
 })

@@ -18,6 +18,7 @@ from confluent_kafka.admin import (
 
 import combined
 import driver
+import probe
 import work
 
 WAIT_S = 60
@@ -347,6 +348,7 @@ driver.run({
     "combined": combined.run,
     "group": group,
     "work": work.run,
+    "probe": probe.confluent,
     "watch": watch,
     "admin": admin,
     "secured": secured,

@@ -19,6 +19,7 @@ from kafka.structs import OffsetAndMetadata
 from kafka.errors import KafkaError, TopicAlreadyExistsError
 
 import driver
+import probe
 
 WAIT_S = 60
 RELEASE = int(__version__.split(".")[0])
@@ -215,5 +216,5 @@ def secured(_: str, job: dict[str, str]) -> dict[str, str]:
 
 driver.run({
     "produce": produce, "consume": consume, "quickstart": quickstart, "admin": admin,
-    "group": group, "endure": endure, "secured": secured,
+    "group": group, "endure": endure, "secured": secured, "probe": probe.kafka_python,
 })
