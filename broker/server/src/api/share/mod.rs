@@ -181,12 +181,16 @@ fn respond(
     results: BTreeMap<PartitionId, PartitionData>,
     settings: &ShareSettings,
 ) -> ShareFetchResponse {
-    let mut leaders = CurrentLeaders::new(context);
+    let (mut leaders, own_id) = (CurrentLeaders::new(context), context.broker().id().as_wire());
     let mut responses: Vec<ShareFetchableTopicResponse> = Vec::new();
     for ((topic_id, index), mut partition) in results {
         let codes = [partition.error_code, partition.acknowledge_error_code];
         if codes.contains(&ErrorCode::NOT_LEADER_OR_FOLLOWER) {
-            let leader = leaders.of(&TopicKey::Id(topic_id), index);
+            // Stale metadata can still name this broker. franz-go would follow that hint even
+            // after it has learned of the new leader, and never leave.
+            let leader = Some(leaders.of(&TopicKey::Id(topic_id), index))
+                .filter(|it| it.leader_id != own_id)
+                .unwrap_or_default();
             partition.current_leader =
                 LeaderIdAndEpoch { leader_id: leader.leader_id, leader_epoch: leader.leader_epoch };
         }
@@ -196,7 +200,8 @@ fn respond(
                 .push(ShareFetchableTopicResponse { topic_id, partitions: vec![partition] }),
         }
     }
-    let endpoints = leaders.endpoints().into_iter().map(|it| NodeEndpoint {
+    let endpoints = leaders.endpoints().into_iter().filter(|it| it.node_id != own_id);
+    let endpoints = endpoints.map(|it| NodeEndpoint {
         node_id: it.node_id,
         host: it.host,
         port: it.port,
