@@ -127,7 +127,11 @@ struct Entry {
 }
 
 impl Entry {
-    fn new(wanted: Wanted) -> Entry {
+    fn new(mut wanted: Wanted) -> Entry {
+        // A name in a request refers to the connection's whole read buffer.
+        if let TopicKey::Name(name) = &mut wanted.topic {
+            *name = name.detached();
+        }
         Entry { wanted, told: None, checked: Checked::default() }
     }
 }
@@ -241,7 +245,8 @@ impl Session {
         for entry in &mut self.entries {
             if let Some(&place) = places.get(&(entry.wanted.partition, &entry.wanted.topic)) {
                 is_new[place] = false;
-                (entry.wanted, entry.checked) = (wanted[place].clone(), Checked::default());
+                entry.wanted = Wanted { topic: entry.wanted.topic.clone(), ..wanted[place] };
+                entry.checked = Checked::default();
             }
         }
         let new = wanted.iter().zip(is_new).filter(|(_, is_new)| *is_new);
@@ -313,6 +318,20 @@ mod tests {
 
     fn places(turn: &Turn) -> Vec<(TopicKey, i32)> {
         turn.wanted.iter().map(|w| (w.topic.clone(), w.partition)).collect()
+    }
+
+    #[test]
+    fn session_does_not_keep_the_buffer_of_a_request() {
+        let (sessions, buffer) = (Sessions::new(1), bytes::Bytes::from(b"orders".to_vec()));
+        let begin = |claim| {
+            let topic = TopicKey::Name(Str::from_utf8(buffer.clone()).unwrap());
+            let all = vec![Wanted { topic, ..wanted("", 0, 0) }];
+            sessions.begin(claim, all, &[], Instant::now()).unwrap().session_id
+        };
+        let id = begin(claim(0, INITIAL_EPOCH));
+        assert!(buffer.is_unique());
+        begin(claim(id, 1));
+        assert!(buffer.is_unique());
     }
 
     #[test]
