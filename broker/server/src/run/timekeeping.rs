@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::{self, Read, Write};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -67,7 +68,8 @@ async fn keep_saving(path: PathBuf) {
 
 /// Overwrites the file, which needs no free space. It is not synced: an older time is safe.
 fn save(path: &Path, time_ms: i64) -> io::Result<()> {
-    let mut file = File::options().write(true).create(true).truncate(false).open(path)?;
+    let mut file =
+        File::options().write(true).create(true).truncate(false).mode(0o600).open(path)?;
     file.write_all(format!("{time_ms:020} {time_ms:020}\n").as_bytes())
 }
 
