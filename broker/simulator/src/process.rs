@@ -262,7 +262,7 @@ impl Process {
                     false => self.shard.replicas().count() / 2 + 1,
                 };
                 (0..count).for_each(|_| self.shard.scrub());
-                self.report_status();
+                self.report_status(now);
                 let contacts = &self.contacts;
                 let heard = |peer, since| contacts.get(&peer).is_some_and(|at| *at >= since);
                 self.shard.handle_tick(now, &heard)
@@ -327,7 +327,7 @@ impl Process {
         }
     }
 
-    fn report_status(&mut self) {
+    fn report_status(&mut self, now: Now) {
         let Some(control) = self.shard.control() else { return };
         let free_size = self.data_dir.free_size().unwrap_or_default().min(DISK_SIZE);
         control.handle_status(BrokerStatus {
