@@ -252,8 +252,7 @@ fn dashboard_and_alerts_tell_of_a_cluster_what_is_so() {
     expected.insert(alert("SynodMajorityLost", left.expect("it is ready").to_owned()));
     world.kill(2);
     let deadline = Instant::now() + WAIT_TIMEOUT;
-    let told = |seen: &BTreeSet<_>| expected.is_subset(seen);
-    while !prometheus.alerts().is_some_and(|seen| told(&seen)) {
+    while !prometheus.alerts().is_some_and(|seen| expected.is_subset(&seen)) {
         assert!(Instant::now() < deadline, "{:?}", prometheus.alerts());
     }
 }

@@ -139,14 +139,13 @@ fn recover(
     let epochs_file = EpochsFile::at(&storage, dir);
     let (progress, is_progress_lost) = ProgressFile::open(&storage, dir)?;
     let decoded = epochs_file.load()?;
-    let epochs_intact = decoded.as_ref().map_or(found.holds_nothing(), |it| it.intact);
     let mut recovery = Recovery {
         storage: &storage,
         dir,
         interval: config.index_interval_size.get(),
         mark,
+        epochs_intact: decoded.as_ref().map_or(found.holds_nothing(), |it| it.intact),
         epochs: decoded.map(|d| d.history).unwrap_or_default(),
-        epochs_intact,
         contradicting: Vec::new(),
         report: RecoveryReport::default(),
         segments: Vec::new(),

@@ -129,7 +129,8 @@ async fn transaction(cluster: Cluster, name: &str, round: u64) -> Outcome {
     }
     transaction.flush().await;
     match round % 8 {
-        0 => drop(transaction),
+        // It is left to time out.
+        0 => {}
         1 | 4 => transaction.abort().await?,
         _ => transaction.commit().await?,
     }
