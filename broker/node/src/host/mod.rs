@@ -177,7 +177,11 @@ impl<S: Service> Host<S> {
                 self.load = LoadState::Cold;
                 break;
             }
-            let batches = match load::read(partition.view(), from, size) {
+            // If the pages are gone again since they were loaded, progress comes first.
+            let may_wait = is_cached.then(synod_log::waiting::allow);
+            let read = load::read(partition.view(), from, size);
+            drop(may_wait);
+            let batches = match read {
                 Ok(batches) => batches,
                 // The others have it: what is applied so far holds, and goes on once it is
                 // repaired.
