@@ -102,7 +102,7 @@ impl Redirects {
 /// session get an error code instead, because franz-go would send them to the same broker again.
 pub(crate) fn ends_connection(api: ApiKey) -> bool {
     match api {
-        ApiKey::PRODUCE | ApiKey::FETCH | ApiKey::SHARE_FETCH => true,
+        ApiKey::PRODUCE | ApiKey::FETCH => true,
         ApiKey::API_VERSIONS | ApiKey::SASL_HANDSHAKE | ApiKey::SASL_AUTHENTICATE => false,
         ApiKey::OFFSET_FETCH | ApiKey::LEAVE_GROUP => false,
         _ => !is_data_request(api),

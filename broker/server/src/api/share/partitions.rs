@@ -148,6 +148,9 @@ impl<'a> Partitions<'a> {
         if is_internal(name) {
             return Err(ErrorCode::INVALID_TOPIC_EXCEPTION);
         }
+        if self.context.is_redirected() {
+            return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+        }
         Ok(self.lookup.led(name, index, -1).await?.0)
     }
 
