@@ -138,6 +138,7 @@ fn compacted_and_aborted_records_are_skipped() {
         ("cleanup.policy", "compact"),
         ("segment.bytes", "1048576"),
         ("min.cleanable.dirty.ratio", "0.01"),
+        ("retention.ms", "-1"),
     ];
     let (broker, mut connection) = start(&compacted);
     // Compaction leaves holes at the start, in the middle and at the end of batches.
