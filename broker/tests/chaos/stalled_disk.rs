@@ -33,8 +33,10 @@ async fn broker_whose_disk_alone_is_stalled_is_replaced_and_names_the_disk() {
         cluster.create_on("t", &[2, 1, 3]).await;
         cluster.run("cluster health --wait=60");
         let http = cluster.http(2).expect("it is ready");
+        let mut idle = Connection::open(&cluster.kafka(2).to_string());
         cluster.inject(2, fault);
-        assert!(send(&cluster, 2).drain(), "{fault:?}: the connection stays open");
+        assert!(send(&cluster, 2).drain(), "{fault:?}: a producer stays connected");
+        assert!(idle.drain(), "{fault:?}: an idle client stays connected");
 
         assert!(liveness(http).contains("503"));
         let cause = format!("{STALLED} ({})", cluster.data_dir(2).display());
