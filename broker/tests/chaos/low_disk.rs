@@ -3,10 +3,11 @@
 use std::fs;
 
 use synod_client::producer::{Producer, ProducerConfig, ProducerRecord};
+use synod_server::metrics::DiskSpace;
 
 use super::cluster::TestCluster;
 use super::full_disk::SmallDisk;
-use super::scrape::{has_said, metric, until};
+use super::scrape::{has_said, until};
 
 const MIB: u64 = 1 << 20;
 
@@ -29,7 +30,7 @@ async fn low_disk_gives_replicas_away_and_gets_no_new_ones() {
             producer.write(record).await.expect("an append");
         }
     }
-    let free = |node| metric(&cluster, node, "synod_disk_free_bytes", "");
+    let free = |node| DiskSpace::of(&cluster.data_dir(node)).expect("a file system").free_size;
     let leave = |name: &str, size| {
         let ballast = vec![0; (free(1) - size) as usize];
         fs::write(cluster.data_dir(1).join(name), ballast).expect("free space");
