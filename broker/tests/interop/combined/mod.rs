@@ -42,7 +42,8 @@ const INPUT: &str = "input";
 const OUTPUT: &str = "output";
 const COMPACTED: &str = "compacted";
 
-/// Deleted before all faults and membership changes, and restored after them.
+/// Deleted before the crashes and membership changes, and restored after them. The partial outages
+/// come earlier, because a full disk purges deleted topics.
 const UNDELETED: &str = "undeleted";
 
 const PARTITIONS: i32 = 2;
@@ -108,7 +109,6 @@ async fn run(seed: u64) -> String {
     cluster.create_with(&[(COMPACTED, PARTITIONS)], 3, &compacted).await;
     queue::set_up(&cluster).await;
     schedule::set_up(&cluster).await;
-    let deleted = write_and_delete(&cluster).await;
     let running = NamedTempFile::new().expect("a temporary file");
     let bootstrap = cluster.bootstrap().join(",");
     let standby = Broker::start_with(&["--set=groups.offsets_partitions=1"]);
@@ -129,6 +129,7 @@ async fn run(seed: u64) -> String {
 
     let outages =
         outages::inject(&mut cluster, &register, &mut drivers, &mut Random::new(seed)).await;
+    let deleted = write_and_delete(&cluster).await;
     let changes = faults::inject(&mut cluster, &register, &mut Random::new(seed));
     let (version, ends) = (register.version(), ends(admin.cluster(), INPUT).await);
     for driver in &mut drivers {
