@@ -1,13 +1,13 @@
-//! Clients that wait until what they asked for is durable enough.
+//! Produce and DeleteRecords requests that wait for their required durability.
 
 use std::collections::VecDeque;
 
 use super::{Acks, AppendError, AppendSlot, Appended, DeleteReply, DeletionError};
 
-/// Clients that wait at a time for records of one partition to be deleted.
+/// Maximum number of pending DeleteRecords requests per partition.
 const WAITING_DELETIONS: usize = 1024;
 
-/// A producer's batch that is in the log but not durable enough to be answered.
+/// A producer's batch that is in the log but not yet durable enough to be acknowledged.
 #[derive(Debug)]
 pub(super) struct Waiting {
     pub(super) end: u64,
@@ -15,14 +15,14 @@ pub(super) struct Waiting {
     pub(super) appended: Appended,
 }
 
-/// Somebody who waits until the records before `end` are deleted.
+/// A request that waits until the records before `end` are deleted.
 #[derive(Debug)]
 struct Deletion {
     end: u64,
     reply: DeleteReply,
 }
 
-/// All who wait for one replica.
+/// The pending client requests of one replica.
 #[derive(Debug, Default)]
 pub(super) struct Answers {
     /// Producers that wait for the decision (`acks=all`), by offset.
@@ -30,12 +30,12 @@ pub(super) struct Answers {
     /// Producers that wait for the leader's own sync (`acks=1`), by offset.
     unsynced: VecDeque<Waiting>,
     deletions: Vec<Deletion>,
-    /// Ticks for which they have waited while the replica did not lead, since the last one came.
+    /// Ticks that the replica has spent without leading since the latest batch was queued.
     pub(super) leaderless_ticks: u32,
 }
 
 impl Answers {
-    /// Keeps a producer until its batch is as durable as it asks.
+    /// Queues a batch until it is as durable as `acks` requires.
     pub(super) fn wait(&mut self, waiting: Waiting, acks: Acks) {
         self.leaderless_ticks = 0;
         match acks {
@@ -45,10 +45,10 @@ impl Answers {
         }
     }
 
-    /// Keeps whoever wants the records before `end` deleted.
+    /// Queues a request to delete the records before `end`.
     pub(super) fn wait_for_deletion(&mut self, end: u64, reply: DeleteReply) {
         if self.deletions.len() == WAITING_DELETIONS {
-            // Without a majority nobody is answered. Whoever asked first has given up.
+            // Without a majority no request completes. The oldest has most likely timed out.
             self.deletions.remove(0);
         }
         self.deletions.push(Deletion { end, reply });
@@ -59,17 +59,17 @@ impl Answers {
         !self.undecided.is_empty()
     }
 
-    /// Lets others have the memory of those who wait for the decision.
+    /// Releases the request memory of the batches that wait for the decision.
     pub(super) fn release_shares(&self) {
         self.undecided.iter().for_each(|waiting| waiting.slot.release_share());
     }
 
-    /// Answers producers whose batches end at or before `acked_end`.
+    /// Acknowledges the batches that wait for the decision and end at or before `acked_end`.
     pub(super) fn acked(&mut self, acked_end: u64) {
         answer(&mut self.undecided, acked_end, Ok);
     }
 
-    /// Answers producers that want no more than the leader's sync.
+    /// Acknowledges the `acks=1` batches that end at or before `synced_end`.
     pub(super) fn synced(&mut self, synced_end: u64) {
         answer(&mut self.unsynced, synced_end, Ok);
     }
@@ -82,20 +82,21 @@ impl Answers {
         }
     }
 
-    /// Tells those whose batches are decided, but will not be on enough replicas any time soon.
+    /// Fails the batches that are decided but will not reach `min.insync.replicas` soon.
     pub(super) fn held_by_too_few(&mut self, decided_end: u64) {
         let refusal = AppendError::NotEnoughReplicasAfterAppend;
         answer(&mut self.undecided, decided_end, |_| Err(refusal));
     }
 
-    /// Answers those whose records are gone from a log that begins at `start`.
+    /// Completes the deletions up to `deleted_end`, with `start` as the log start offset.
     pub(super) fn deleted(&mut self, deleted_end: u64, start: u64) {
         for done in self.deletions.extract_if(.., |waiting| waiting.end <= deleted_end) {
             done.reply.send(Ok(start));
         }
     }
 
-    /// This replica will not learn in time whether a later ballot decides what it appended.
+    /// Fails all pending requests: this replica will not learn in time whether a later ballot
+    /// decides its batches.
     pub(super) fn give_up(&mut self, decided_end: u64) {
         self.held_by_too_few(decided_end);
         for waiting in self.undecided.drain(..).chain(self.unsynced.drain(..)) {
@@ -111,7 +112,7 @@ impl Answers {
         }
     }
 
-    /// The log is cut at `end`. Other batches will be decided at the offsets from there on.
+    /// Fails the batches beyond a truncation at `end`. Other batches will take their offsets.
     pub(super) fn truncated(&mut self, end: u64) {
         for queue in [&mut self.undecided, &mut self.unsynced] {
             for waiting in std::mem::take(queue) {
@@ -123,13 +124,13 @@ impl Answers {
         }
     }
 
-    /// Whether nobody waits.
+    /// Whether no request is pending.
     pub(super) fn is_empty(&self) -> bool {
         self.undecided.is_empty() && self.unsynced.is_empty() && self.deletions.is_empty()
     }
 }
 
-/// Answers the first of a queue, up to an offset.
+/// Completes the batches at the front of a queue that end at or before `end`.
 fn answer(
     queue: &mut VecDeque<Waiting>,
     end: u64,

@@ -1,4 +1,4 @@
-//! What a producer asks of a partition, and the answer it waits for.
+//! Append requests to a partition, and their outcomes.
 
 use std::any::Any;
 use std::cell::RefCell;
@@ -14,10 +14,10 @@ use super::fence::Claim;
 use super::transactions::Verified;
 use crate::reply::Reply;
 
-/// How durable a batch has to be before the producer hears of it.
+/// How durable a batch must be before it is acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Acks {
-    /// The producer hears nothing (`acks=0`).
+    /// No acknowledgement (`acks=0`).
     None,
     /// Synced on the leader (`acks=1`); a change of leader may drop it.
     Leader,
@@ -34,26 +34,26 @@ pub struct AppendRequest {
     pub share: MemoryShare,
 }
 
-/// What a request's batches take of the memory for requests, held while their bytes are needed.
+/// A request's reservation of request memory, held while its batches' bytes are needed.
 pub type MemoryShare = Arc<dyn Any + Send + Sync>;
 
-/// Who hears what became of the batches of a request.
+/// Destination for the outcomes of a request's batches.
 #[derive(Debug)]
 pub enum AppendReply {
     /// The producer: one outcome for each item, in their order.
     Outcomes(Reply<Vec<AppendOutcome>>),
-    /// Only the connection, woken upon a refusal: its producer wants no answer ([`Acks::None`]).
+    /// Only wakes the connection if a batch is rejected: [`Acks::None`] has no response.
     Refusals(Waker),
 }
 
-/// One batch on its way into one partition: complete, its checksum verified.
+/// A batch to append to one partition. It is complete, and its checksum is verified.
 #[derive(Debug)]
 pub struct AppendItem {
     pub key: PartitionKey,
     pub batch: Batch,
-    /// The topic wants the broker's time instead of the producer's.
+    /// The topic uses the broker's timestamp (`LogAppendTime`) instead of the producer's.
     pub log_append_time: bool,
-    /// For the first batch of a transaction: what its coordinator said.
+    /// For the first batch of a transaction: the coordinator's verification.
     pub verified: Option<Verified>,
     /// For a topic with `fence.lock`: the producer's token.
     pub claim: Option<Box<Claim>>,
@@ -64,7 +64,7 @@ pub struct AppendItem {
 }
 
 impl AppendItem {
-    /// A batch that needs nothing but the append.
+    /// Creates a plain item: no broker timestamp, verification, fencing token or mirror round.
     pub fn new(key: PartitionKey, batch: Batch) -> AppendItem {
         AppendItem {
             key,
@@ -78,7 +78,7 @@ impl AppendItem {
     }
 }
 
-/// A producer's batch with the place for its outcome.
+/// A producer's batch and the slot for its outcome.
 #[derive(Debug)]
 pub struct Produced {
     pub item: AppendItem,
@@ -88,24 +88,24 @@ pub struct Produced {
 
 pub type AppendOutcome = Result<Appended, AppendError>;
 
-/// Where a batch stands.
+/// The result of a successful append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Appended {
     pub base_offset: u64,
-    /// The time given to all its records, in milliseconds since the epoch, where the topic says so.
+    /// The timestamp of all its records, in Unix milliseconds, if the topic uses `LogAppendTime`.
     pub log_append_time: Option<i64>,
     pub log_start_offset: u64,
 }
 
-/// What is to be done with a batch that is not rejected.
+/// How to handle a batch that is not rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
     Append,
-    /// The log has it already.
+    /// A duplicate: acknowledge it without appending it.
     Repeated(Stored),
 }
 
-/// The place of a batch in the log.
+/// The offsets and append time of a batch in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Stored {
     pub(super) base_offset: u64,
@@ -113,7 +113,7 @@ pub(super) struct Stored {
     pub(super) log_append_time: Option<i64>,
 }
 
-/// Why a batch was not appended, or why that is not known.
+/// Why an append failed, or why its outcome is unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AppendError {
     #[error("this broker has no replica of the partition")]
@@ -124,14 +124,14 @@ pub enum AppendError {
     NotReady,
     #[error("fewer replicas are in sync than min.insync.replicas")]
     NotEnoughReplicas,
-    /// The batch is decided; only the topic's own demand is not met.
+    /// The batch is decided, but the topic's `min.insync.replicas` is not met.
     #[error("the batch was written to fewer replicas than min.insync.replicas")]
     NotEnoughReplicasAfterAppend,
     #[error("too many batches are waiting for replication")]
     Busy,
     #[error("out-of-order sequence number: an earlier batch of this producer is missing")]
     OutOfOrderSequence,
-    /// Producers take this for a success.
+    /// Producers treat this error as a success.
     #[error(
         "duplicate sequence number: the batch is already written, but its offset is no longer known"
     )]
@@ -140,7 +140,7 @@ pub enum AppendError {
     SequenceReused,
     #[error("the producer's epoch is older than the latest one seen by the partition")]
     InvalidProducerEpoch,
-    /// Or it has ended, or may not write to this partition.
+    /// Also returned if the transaction has ended or does not include this partition.
     #[error("the producer has no open transaction on this partition")]
     NoTransaction,
     #[error(
@@ -172,7 +172,7 @@ const STORAGE_ERROR_FROM: i16 = 4;
 impl AppendError {
     /// The code for this error in a version of Produce.
     ///
-    /// An unknown outcome always gets a code after which a producer sends the same batch again.
+    /// An unknown outcome always maps to a code that makes the producer retry the same batch.
     pub fn code(self, version: i16) -> ErrorCode {
         match self {
             Self::NotHosted | Self::NotLeader | Self::NotReady => ErrorCode::NOT_LEADER_OR_FOLLOWER,
@@ -203,8 +203,8 @@ impl AppendError {
         }
     }
 
-    /// The error for the producer's batches that are in flight behind the rejected one. `None` if
-    /// the producer gives the rejected batch up, so that there is nothing to wait for.
+    /// The error for the producer's in-flight batches after the rejected one. `None` if the
+    /// producer will not retry the rejected batch, so that later ones need not wait for it.
     pub(super) fn for_later_batches(self) -> Option<AppendError> {
         match self {
             Self::NotHosted
@@ -219,7 +219,8 @@ impl AppendError {
             | Self::Faulty
             | Self::BeingPromoted
             | Self::Unknown => Some(self),
-            // Its response may be lost, and the success of the next batch would then stand for it.
+            // The error response may be lost, and the next batch's success would then imply that
+            // this one was written.
             Self::SequenceReused => Some(Self::NotReady),
             Self::OutOfOrderSequence
             | Self::DuplicateSequence
@@ -232,7 +233,7 @@ impl AppendError {
     }
 }
 
-/// Collects the outcomes of a request and answers when the last one is there.
+/// Collects the outcomes of a request's batches, and responds once all are known.
 #[derive(Debug)]
 pub struct PendingAppend {
     outcomes: Vec<Option<AppendOutcome>>,
@@ -241,7 +242,7 @@ pub struct PendingAppend {
     share: Option<MemoryShare>,
 }
 
-/// One item's place in its [`PendingAppend`].
+/// The slot for one item's outcome in its [`PendingAppend`].
 #[derive(Debug)]
 pub struct AppendSlot {
     pending: Rc<RefCell<PendingAppend>>,
@@ -268,13 +269,13 @@ impl PendingAppend {
 }
 
 impl AppendSlot {
-    /// Lets others have the request's memory: its batches are in the log, and their outcome may be
-    /// long in coming.
+    /// Releases the request's memory early: its batches are in the log, and their outcome may take
+    /// a long time.
     pub fn release_share(&self) {
         self.pending.borrow_mut().share = None;
     }
 
-    /// Fills the slot; the last one sends the answer.
+    /// Stores the outcome. Filling the last slot sends the response.
     pub fn fill(self, outcome: AppendOutcome) {
         let mut pending = self.pending.borrow_mut();
         if let (Err(_), Some(AppendReply::Refusals(connection))) = (&outcome, &pending.reply) {
@@ -306,7 +307,7 @@ mod tests {
         let mut slots: Vec<_> = PendingAppend::slots(2, reply, share.clone()).collect();
         let appended = Appended { base_offset: 5, log_append_time: None, log_start_offset: 0 };
         slots.pop().expect("second").fill(Ok(appended));
-        assert!(answer.try_recv().is_err(), "one is missing");
+        assert!(answer.try_recv().is_err(), "one outcome is still missing");
         slots.pop().expect("first").fill(Err(AppendError::NotLeader));
         let outcomes = answer.try_recv().expect("complete");
         assert_eq!(outcomes, [Err(AppendError::NotLeader), Ok(appended)]);
@@ -315,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn old_producers_are_told_of_a_bad_disk_in_words_that_they_know() {
+    fn storage_errors_map_to_not_leader_before_produce_v4() {
         for error in [AppendError::ResourceExhausted, AppendError::Faulty] {
             assert_eq!(error.code(3), ErrorCode::NOT_LEADER_OR_FOLLOWER);
             assert_eq!(error.code(4), ErrorCode::KAFKA_STORAGE_ERROR);

@@ -1,7 +1,7 @@
-//! Changes of the log that wait for the disk, and therefore run on another thread.
+//! Log operations that block on the disk, and therefore run on another thread.
 //!
-//! The log is [lent](synod_log::Log::lend) to the job. Meanwhile the replica takes messages and
-//! consumers read, but its writes and its producers wait.
+//! The log is [lent](synod_log::Log::lend) to the job. Meanwhile the replica still handles messages
+//! and consumers can read, but the replica's writes and produce requests wait.
 
 use bytes::Bytes;
 use synod_log::jobs::{BackgroundDone, SyncDone};
@@ -20,7 +20,8 @@ pub(super) enum Change {
     Roll,
     /// Truncates the log at its first unreadable offset.
     DropUnreadable(u64),
-    /// The same if there is one, and then the cut. A restarted log begins with `producers`.
+    /// Truncates at `unreadable_from`, if set, and then applies `cut`. A restarted log gets its
+    /// producer states from `producers`.
     Cut {
         unreadable_from: Option<u64>,
         cut: Cut,
@@ -49,7 +50,7 @@ pub struct ChangeDone {
     result: Result<bool, LogError>,
 }
 
-/// The result of another job of the log.
+/// The result of a log job other than a [`ChangeJob`].
 #[derive(Debug)]
 pub(super) enum JobResult {
     Sync(SyncDone),
@@ -85,8 +86,8 @@ impl Change {
     }
 }
 
-/// Begins an empty log. What diverges from there on goes first, so that a crash in between
-/// leaves a log that ends early, never one that begins in the middle of an overruled batch.
+/// Restarts the log empty at `at`. A log that extends beyond `at` is truncated first, so that a
+/// crash in between leaves a shorter log, never one that starts inside an overruled batch.
 fn restart(log: &mut Log, at: u64, producers: &[u8]) -> Result<(), LogError> {
     if log.end() > at {
         let start = log.start();
@@ -102,7 +103,7 @@ impl Partition {
         self.jobs_out += 1;
     }
 
-    /// Whether the log can take a batch now. If not, it can after [`Partition::handle_changed`].
+    /// Whether a batch can be appended now. If not, retry after [`Partition::handle_changed`].
     #[inline]
     pub fn prepare_append(&mut self, batch: Option<&Batch>, effects: &mut Effects) -> bool {
         if self.log.is_loaded() && self.log.needs_preparation(batch) {
@@ -111,10 +112,10 @@ impl Partition {
         !self.log.is_lent()
     }
 
-    /// Takes the log back, and goes on with everything that waited for it.
+    /// Takes the log back from a finished change job, and resumes the work that waited for it.
     ///
     /// # Errors
-    /// The log failed for good.
+    /// The log failed permanently.
     pub fn handle_changed(
         &mut self,
         done: ChangeDone,
@@ -135,7 +136,7 @@ impl Partition {
         self.retry_reads(effects)
     }
 
-    /// Gives the log the result of a job, now or when it is back.
+    /// Passes a job's result to the log, or queues it while the log is lent.
     pub(super) fn take_result(&mut self, result: JobResult) -> Result<(), PartitionError> {
         if self.log.is_lent() {
             self.transit.held_results.push(result);
@@ -202,12 +203,12 @@ impl Partition {
         };
         match error {
             LogError::Shortage { .. } if is_retried => {}
-            // The next incarnation gives that up too.
+            // The next incarnation treats these offsets as unreadable too.
             LogError::Corrupt { .. } if self.has_peers() => {
                 self.note_unreadable(error);
                 self.end(EndReason::Corrupt);
             }
-            // Only a peer that is wrong about its log asks for that. Nothing was cut.
+            // Only a peer with a wrong view of its log requests this. Nothing was truncated.
             LogError::InsideBatch { .. } if matches!(change, Change::Cut { .. }) => {
                 tracing::error!(
                     partition = %named(self.key), %error,

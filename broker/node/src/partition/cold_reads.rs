@@ -19,14 +19,14 @@ pub struct ReadJob {
 }
 
 impl ReadJob {
-    /// Loads it. Blocks.
+    /// Loads the range. Blocks.
     pub fn run(self) {
         self.log.prefetch(self.from, self.size);
         self.log.load(self.from, self.size);
     }
 }
 
-/// Who needs the descriptors of some batches.
+/// The requester of a read of batch descriptors.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Reader {
     Core(ReadId),
@@ -41,14 +41,14 @@ pub(super) struct Read {
     pub(super) max_size: u64,
 }
 
-/// The reads and messages that wait. Both are repeated if they are lost, so they can be bounded.
+/// Deferred reads and messages. Both are retried if lost, so the queues can be bounded.
 #[derive(Debug, Default)]
 pub(super) struct ColdReads {
     reads: Vec<Read>,
     messages: Vec<(NodeId, Message)>,
     /// Offset and size of the job in flight.
     loading: Option<(u64, usize)>,
-    /// Those of the job that has just ended. They are read even if they still look cold.
+    /// Offset and size of the job that just ended. That range is read even if it still looks cold.
     loaded: Option<(u64, usize)>,
 }
 
@@ -71,7 +71,7 @@ impl ColdReads {
         }
     }
 
-    /// Whether a follower would see a gap if it got this message before those that wait.
+    /// Whether sending this message ahead of the deferred ones would make the follower see a gap.
     pub(super) fn would_overtake(&self, to: NodeId, message: &Message) -> bool {
         self.messages.iter().any(|(peer, _)| *peer == to)
             && matches!(message, Message::Accept(_) | Message::Adopt(_) | Message::Decide(_))
@@ -101,7 +101,7 @@ impl Partition {
     /// A [`ReadJob`] has ended.
     ///
     /// # Errors
-    /// The log failed for good.
+    /// The log failed permanently.
     pub fn handle_read_done(&mut self, effects: &mut Effects) -> Result<(), PartitionError> {
         let cold = &mut self.transit.cold_reads;
         cold.loaded = cold.loading.take();
@@ -111,7 +111,7 @@ impl Partition {
     }
 
     pub(super) fn retry_reads(&mut self, effects: &mut Effects) -> Result<(), PartitionError> {
-        // A read may need the appends that have waited with it.
+        // Step first: a deferred read may depend on appends that were also deferred.
         self.step(effects)?;
         for (to, message) in std::mem::take(&mut self.transit.cold_reads.messages) {
             if self.ended.is_none() {

@@ -1,4 +1,4 @@
-//! When a partition's log should be compacted, and doing that.
+//! Decides when a partition's log is due for compaction, and starts and ends the passes.
 
 use synod_log::LogError;
 use synod_log::log::Dirt;
@@ -19,15 +19,15 @@ impl Partition {
         self.log.stable_end(self.decided_end())
     }
 
-    /// What there is to compact in the log at that time.
+    /// The part of the log that is eligible for compaction at `now_ms`.
     pub fn dirt(&self, now_ms: i64) -> Dirt {
         let lag = self.view.config().compaction.lag_min.as_millis();
         let newest_ms = now_ms.saturating_sub(i64::try_from(lag).unwrap_or(i64::MAX));
-        // Without a lag nothing is too new, not even what is dated in the future.
+        // Without a minimum lag, even records with future timestamps are eligible.
         self.log.dirt(self.compactable_end(), (lag > 0).then_some(newest_ms))
     }
 
-    /// How far a compacted log is, as operators are told.
+    /// Compaction progress for status reports. `None` if the topic is not compacted.
     pub(super) fn compaction_status(&self) -> Option<CompactionStatus> {
         self.view.config().compact.then(|| CompactionStatus {
             end: self.compacted_end(),
@@ -37,7 +37,7 @@ impl Partition {
         })
     }
 
-    /// Up to where the partition should be compacted, if it is led here and it is time.
+    /// The offset to compact up to, if this replica is the leader and a compaction is due.
     pub fn due_compaction(&self, now_ms: i64) -> Option<u64> {
         let config = self.view.config();
         if !config.compact || !self.is_ready() {
@@ -50,8 +50,8 @@ impl Partition {
         (dirt.dirty_size > 0 && (is_dirty || (age_ms > 0 && is_old))).then_some(dirt.end)
     }
 
-    /// Has the active segment rolled when its first record has reached `max.compaction.lag.ms`.
-    /// Followers roll theirs when the compaction is decided.
+    /// Requests a roll of the active segment when its first record has reached
+    /// `max.compaction.lag.ms`. Followers roll theirs when the compaction is decided.
     pub(super) fn enforce_compaction_lag(&mut self, now_ms: i64) {
         let config = self.view.config();
         if config.compact
@@ -66,7 +66,7 @@ impl Partition {
     /// Begins a pass over the log; `None` if it has to wait.
     ///
     /// # Errors
-    /// [`LogError::Io`] is a failure of the device; all others harm nothing.
+    /// [`LogError::Io`] is a device failure. All other errors are harmless.
     pub fn begin_compaction(&mut self, goal: Goal, now_ms: i64) -> Result<Option<Pass>, LogError> {
         if self.ended.is_some() || self.durability.writes.has_cut() || self.has_new_corruption() {
             return Ok(None);
@@ -81,19 +81,19 @@ impl Partition {
         Ok(pass)
     }
 
-    /// Takes in what a step of the pass did. Returns whether the next one makes sense.
+    /// Applies the result of one step of the pass. Returns whether the pass should continue.
     pub fn handle_compacted(&mut self, pass: &mut Pass) -> bool {
-        // Otherwise the log takes it in after the next step, or at the end.
+        // If the log is lent, the result is applied after the next step or at the end of the pass.
         if !self.log.is_lent() {
             pass.report(&mut self.log);
         }
         self.ended.is_none()
     }
 
-    /// The pass is over, however it ended.
+    /// Ends the pass, whether it succeeded or not.
     ///
     /// # Errors
-    /// The log failed for good.
+    /// The log failed permanently.
     pub fn end_compaction(&mut self) -> Result<(), PartitionError> {
         self.take_result(JobResult::CompactionEnd)
     }

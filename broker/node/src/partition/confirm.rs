@@ -1,13 +1,14 @@
-//! Whether this replica still leads, for answers that rest on what it holds as decided.
+//! Leadership confirmation by a quorum, for linearizable reads of the decided state.
 
 use super::{Effects, Partition, PartitionError};
 
 impl Partition {
-    /// Asks a quorum whether this replica leads; `None` if it cannot ask now. Whatever was decided
-    /// before is known here once [`Partition::confirmed`] has come to the number returned.
+    /// Requests a quorum's confirmation that this replica still leads, and returns the request's
+    /// number; `None` if that is not possible now. Once [`Partition::confirmed`] reaches that
+    /// number, this replica knows everything that was decided before the call.
     ///
     /// # Errors
-    /// The log failed for good.
+    /// The log failed permanently.
     pub fn confirm(&mut self, effects: &mut Effects) -> Result<Option<u64>, PartitionError> {
         let number = if self.is_ready() { self.replica.handle_confirm().ok() } else { None };
         if number.is_some() {
@@ -16,7 +17,7 @@ impl Partition {
         Ok(number)
     }
 
-    /// The last question that a quorum has answered.
+    /// The number of the latest confirmation request that a quorum has acknowledged.
     pub fn confirmed(&self) -> u64 {
         self.replica.confirmed()
     }

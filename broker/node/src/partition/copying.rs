@@ -1,4 +1,4 @@
-//! A new replica's copy of the log. Its shard says when, and from whom.
+//! Copying the log to an adding replica. The shard chooses the time and the source.
 
 use synod_paxos::NodeId;
 
@@ -13,7 +13,7 @@ impl Partition {
     /// Asks another replica for the next bytes of the log.
     ///
     /// # Errors
-    /// The log failed for good.
+    /// The log failed permanently.
     pub fn copy_from(
         &mut self,
         source: NodeId,

@@ -1,7 +1,8 @@
-//! Deleting a log's head for good: by a client's request, and by retention.
+//! Permanent deletion of the start of a log, by DeleteRecords or by retention.
 //!
-//! The core agrees with the other replicas how much is deleted, and the journal keeps it. The log
-//! follows: it is trimmed once nothing here is in the way, on a leader before anybody is served.
+//! The core replicates the offset up to which records are deleted, and the journal persists it. The
+//! log is trimmed afterwards, once no other operation blocks that. A new leader trims before it
+//! serves clients.
 
 use synod_log::journal::JournalRecord;
 
@@ -11,10 +12,10 @@ use super::{Effects, Partition, PartitionError};
 use crate::metadata::named;
 use crate::reply::Reply;
 
-/// The way back to whoever wants records deleted: where the log starts then.
+/// Reply channel of a deletion. Carries the new log start offset.
 pub type DeleteReply = Reply<Result<u64, DeletionError>>;
 
-/// Why records were not deleted, or perhaps not.
+/// Why a deletion failed, or why its outcome is unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DeletionError {
     #[error("this broker has no replica of the partition")]
@@ -26,11 +27,11 @@ pub enum DeletionError {
 }
 
 impl Partition {
-    /// Deletes the records before an offset; `None` is the high watermark. Whoever asked, if
-    /// anybody did, hears of it when no later leader can bring them back.
+    /// Deletes the records before an offset; `None` means the high watermark. The reply, if any, is
+    /// sent once no later leader can restore the records.
     ///
     /// # Errors
-    /// The log failed for good. Refusals are replies.
+    /// The log failed permanently. Rejections are sent to `reply` instead.
     pub fn delete(
         &mut self,
         before: Option<u64>,
@@ -54,12 +55,12 @@ impl Partition {
         self.step(effects)
     }
 
-    /// Has the journal keep how much is deleted.
+    /// Persists in the journal the offset up to which records are deleted.
     pub(super) fn journal_deletion(&mut self, end: u64, effects: &mut Effects) {
         effects.journal.push(JournalRecord::Start { key: self.key, offset: end });
     }
 
-    /// Trims the log as far as it is deleted, unless that has to wait for something.
+    /// Trims the deleted records from the log, unless a sync, read or log change must finish first.
     pub(super) fn trim_deleted(&mut self, effects: &mut Effects) -> Result<(), PartitionError> {
         let (end, start) = (self.replica.deleted_end(), self.log.start());
         let reached_end = self.log.durable_end().min(self.replica.decided_end());
@@ -76,7 +77,7 @@ impl Partition {
         Ok(())
     }
 
-    /// Moves the log's start, and tells the core.
+    /// Advances the log start offset and reports it to the core.
     pub(super) fn advance_start(&mut self, start: u64) -> Result<(), PartitionError> {
         let before = self.log.start();
         if start > before {
@@ -93,7 +94,7 @@ impl Partition {
         Ok(())
     }
 
-    /// Whether nothing is left here that a leader must not serve.
+    /// Whether all deleted records are trimmed from the log. A leader must not serve them.
     pub(super) fn is_trimmed(&self) -> bool {
         self.log.start() >= self.replica.deleted_end()
     }

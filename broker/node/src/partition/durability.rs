@@ -1,4 +1,4 @@
-//! What a replica's disk holds for sure, and what is on its way there.
+//! A replica's durable state and its pending writes.
 
 use synod_log::journal::{PartitionDurable, PersistedPromise};
 
@@ -7,30 +7,30 @@ use super::on_demand::OnDemand;
 use super::storing::{Mark, WaitingCut};
 use super::writes::WriteStream;
 
-/// The durable side of a replica: its writes in order, and what the journal knows of it.
+/// A replica's ordered writes and its state in the journal.
 #[derive(Debug)]
 pub(super) struct Durability {
     pub(super) writes: OnDemand<WriteStream>,
     pub(super) marks: Marks,
     pub(super) mark: Mark,
-    /// The cut that waits.
+    /// The truncation or restart that waits for the journal or the WAL.
     pub(super) cut: Option<Box<WaitingCut>>,
-    /// A WAL may hold something of the log.
+    /// The shared WAL may hold batches of this log.
     pub(super) may_be_in_wal: bool,
-    /// What the journal holds for sure.
+    /// The promise that is durable in the journal.
     pub(super) promise: Option<PersistedPromise>,
-    /// … and up to where it holds the log to be deleted.
+    /// The log start offset that is durable in the journal.
     pub(super) journaled_start: u64,
 }
 
 impl Durability {
-    /// What the next incarnation finds in the journal.
+    /// The journal state for the next incarnation.
     pub(super) fn journaled(&self) -> PartitionDurable {
         let (promise, mark, start) = (self.promise, self.mark.wanted(), self.journaled_start);
         PartitionDurable { vow: promise, mark, start }
     }
 
-    /// Whether nothing is on its way to the journal that the next incarnation has to know.
+    /// Whether all journal writes that the next incarnation depends on have completed.
     pub(super) fn is_quiet(&self) -> bool {
         self.cut.is_none() && !self.writes.has_promise_in_flight()
     }

@@ -1,4 +1,4 @@
-//! What a partition asks of its shard.
+//! I/O and other work that a partition requests from its shard.
 
 use std::collections::BTreeSet;
 
@@ -11,16 +11,16 @@ use super::{ChangeJob, ReadJob};
 use crate::controller::request::ResignReason;
 use crate::messages::PartitionMessage;
 
-/// What partitions ask of their shard; gathered over one turn of the shard's loop.
+/// Work that partitions request from their shard, collected over one turn of the shard's loop.
 #[derive(Debug, Default)]
 pub struct Effects {
     /// To be made durable in the journal, in this order.
     pub journal: Vec<JournalRecord>,
-    /// Marks that nobody waits for.
+    /// Durability marks that no response waits for.
     pub lazy_marks: Vec<(PartitionKey, u64)>,
     /// Syncs to start.
     pub syncs: Vec<(PartitionKey, SyncJob)>,
-    /// Changes of logs that wait for the disk.
+    /// Log operations that block on the disk.
     pub changes: Vec<(PartitionKey, ChangeJob)>,
     /// Partitions that wait for their turn to [roll](super::Partition::roll_if_due).
     pub rolls: BTreeSet<PartitionKey>,
@@ -28,13 +28,13 @@ pub struct Effects {
     pub reads: Vec<(PartitionKey, ReadJob)>,
     /// Partitions whose earlier WAL entries must not be replayed.
     pub invalidations: Vec<PartitionKey>,
-    /// Maintenance to do where it does not block.
+    /// Maintenance jobs to run on a background thread.
     pub background: Vec<(PartitionKey, BackgroundJob)>,
-    /// To be sent; everything that they wait for is durable.
+    /// Messages to send. The writes that they depend on are durable.
     pub messages: Vec<Outgoing>,
-    /// Leader assignments that cannot be followed (any more).
+    /// Leader assignments that this broker cannot fulfil.
     pub resignations: Vec<Resignation>,
-    /// Partitions that have more to write, with the next turn.
+    /// Partitions that have more to write in the next turn.
     pub unfinished: BTreeSet<PartitionKey>,
 }
 
@@ -45,8 +45,8 @@ pub struct Outgoing {
     pub message: PartitionMessage,
 }
 
-/// This broker was assigned to lead a partition and cannot. Told again with each tick for as long
-/// as it holds.
+/// Reports that this broker cannot lead a partition that it was assigned to lead. Repeated on every
+/// tick while that is the case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Resignation {
     pub key: PartitionKey,

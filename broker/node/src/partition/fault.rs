@@ -1,19 +1,19 @@
-//! What may be wrong with a replica.
+//! Replica faults, as reported to operators.
 
 use serde::Serialize;
 use synod_log::key::PartitionKey;
 
-/// What is wrong with one replica.
+/// The fault of one replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ReplicaFault {
-    /// It takes no records for want of space or of open files.
+    /// It rejects records because it is out of disk space or file descriptors.
     #[serde(rename = "shortage")]
     ResourceExhausted,
     /// Records that it should hold cannot be read.
     #[serde(rename = "damaged")]
     Corrupt,
-    /// Its leader has more than it.
+    /// It lags behind its leader.
     Behind,
 }
 
@@ -30,7 +30,7 @@ impl ReplicaFault {
         }
     }
 
-    /// Its name for people.
+    /// Its human-readable description.
     pub fn text(self) -> &'static str {
         match self {
             ReplicaFault::ResourceExhausted => "out of disk space or file descriptors",
@@ -40,5 +40,5 @@ impl ReplicaFault {
     }
 }
 
-/// Replicas that do not do their part.
+/// Faulty replicas, each with its fault.
 pub type ReplicaFaults = Vec<(PartitionKey, ReplicaFault)>;

@@ -1,9 +1,10 @@
-//! Fencing: a topic with `fence.lock` takes records only from the lock's holder or a newer one.
+//! Fencing: a topic with `fence.lock` accepts records only from the lock's holder or a newer one.
 //!
-//! A producer names its token. The leader remembers the greatest that it has taken in this round,
-//! and takes a greater one only if a read of the lock that *began in this round* saw it hold. So no
-//! smaller token follows a greater one in the log: within a round by what is remembered, and later
-//! because the read sees every earlier grant. It needs neither clock nor disk.
+//! A producer sends its fencing token. The leader remembers the highest token that it has accepted
+//! in this round, and accepts a higher one only if a read of the lock that *began in this round*
+//! showed it as the holder. Tokens in the log therefore never decrease: within a round because of
+//! the remembered token, and across rounds because the read sees every earlier grant. This needs no
+//! clock and no persistent state.
 
 use std::sync::Arc;
 
@@ -21,17 +22,17 @@ pub struct Fence {
     pub token: i64,
 }
 
-/// What comes with a batch for a fenced topic.
+/// The fencing data that accompanies a batch for a fenced topic.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Claim {
     /// The producer's token, and the round in which its batch arrived.
     pub fence: Fence,
-    /// Since then a linearizable read has seen the token hold the lock.
+    /// A linearizable read after the batch's arrival showed that the token holds the lock.
     pub holds: bool,
 }
 
 impl Claim {
-    /// Whether it needs the read, where a partition's fence is this.
+    /// Whether the claim is newer than the partition's `fence`, and so needs a read of the lock.
     pub fn is_above(&self, fence: Option<&Fence>) -> bool {
         let Fence { lock, round, token } = &self.fence;
         let is_current =
@@ -39,12 +40,12 @@ impl Claim {
         fence.filter(is_current).is_none_or(|it| it.lock != *lock || it.token < *token)
     }
 
-    /// Takes in that read: what [`holder`](crate::kv::lock::holder) was answered with.
+    /// Handles the response to the [`holder`](crate::kv::lock::holder) read.
     pub fn handle_holder(&mut self, holder: &RangeResponse) {
         self.holds = holder.kvs.first().is_some_and(|it| it.create_revision == self.fence.token);
     }
 
-    /// Judges a batch right before it is appended in `round`. Says whether it raises the fence.
+    /// Checks a batch just before it is appended in `round`. Returns whether it raises the fence.
     pub fn judge(&self, fence: Option<&Fence>, round: u32) -> Result<bool, AppendError> {
         if self.fence.round != round && !is_planted(PlantedBug::LockReadInOldRound) {
             return Err(AppendError::NotReady);
@@ -69,7 +70,7 @@ impl Partition {
         config: &TopicConfig,
     ) -> Result<(), AppendError> {
         if config.fence_lock.as_ref() != claim.map(|claim| &claim.fence.lock) {
-            // The setting has changed since the batch arrived. The producer comes again.
+            // The setting has changed since the batch arrived. The producer will retry.
             return Err(AppendError::NotReady);
         }
         let Some(claim) = claim else { return Ok(()) };

@@ -1,7 +1,7 @@
-//! Which followers keep up with their leader: what clients know as the in-sync replicas.
+//! Tracks the in-sync replicas (ISR): the followers that keep up with their leader.
 //!
-//! Nothing about safety hangs on this. It decides when a produce request is refused because too few
-//! replicas follow (`min.insync.replicas`), what metrics tell, and who may take leadership back.
+//! Safety does not depend on the ISR. It is used to reject produce requests under
+//! `min.insync.replicas`, for metrics, and to decide whether a replica may take leadership back.
 
 use synod_paxos::{FollowerStatus, NodeId};
 
@@ -12,12 +12,12 @@ use crate::limits::{IN_SYNC_LAG_TICKS, LAGGING_TICKS};
 pub(super) struct InSync {
     /// The topic's `min.insync.replicas`.
     min_count: u32,
-    /// One of two replicas goes on alone.
+    /// One of two replicas is absent, and the other continues as the only voter.
     pub(super) has_absent: bool,
     /// The size of the replica set that this replica was last assigned to lead.
     voter_count: u8,
     followers: Vec<Follower>,
-    /// What was decided at the tick before: who holds that by now keeps up.
+    /// The decided end at the previous tick. A follower that has reached it is caught up.
     decided_before: u64,
 }
 
@@ -27,7 +27,7 @@ struct Follower {
     in_contact: bool,
     /// Ticks since it last held everything that was decided one tick earlier.
     behind_ticks: u32,
-    /// Ticks for which it has held that without a break.
+    /// Consecutive ticks for which it has been caught up.
     caught_up_ticks: u32,
 }
 
@@ -45,7 +45,7 @@ impl InSync {
         self.voter_count = u8::try_from(count).unwrap_or(u8::MAX);
     }
 
-    /// How many replicas must hold a batch before its producer hears of it.
+    /// Number of replicas that must hold a batch before it is acknowledged.
     pub(super) fn needed(&self) -> usize {
         let most = if self.has_absent { self.voter_count.max(2) } else { self.voter_count };
         (self.min_count as usize).min(most.into())
@@ -61,8 +61,8 @@ impl InSync {
         self.followers.clear();
     }
 
-    /// Looks at the followers' progress. `ticks` tells whether time has passed since the last look;
-    /// a follower not heard from for `silent_ticks` is out of contact.
+    /// Updates the followers' progress. `ticks` is the time since the last update, and may be zero.
+    /// A follower that has been silent for `silent_ticks` is out of contact.
     pub(super) fn watch(
         &mut self,
         statuses: &[(NodeId, FollowerStatus)],
@@ -98,7 +98,7 @@ impl InSync {
         }
     }
 
-    /// How many of the voters keep up, the leader included.
+    /// Number of in-sync voters, including the leader.
     pub(super) fn count(&self, is_voter: impl Fn(NodeId) -> bool) -> usize {
         let keeps_up = |follower: &&Follower| {
             follower.in_contact
@@ -108,19 +108,19 @@ impl InSync {
         1 + self.followers.iter().filter(keeps_up).count()
     }
 
-    /// The followers that operators should not rely on.
+    /// The followers that are reported to operators as lagging.
     pub(super) fn lagging(&self) -> impl Iterator<Item = NodeId> + '_ {
         let lags = |it: &&Follower| !it.in_contact || it.behind_ticks >= LAGGING_TICKS;
         self.followers.iter().filter(lags).map(|follower| follower.node)
     }
 
-    /// Whether a follower has been silent for so long that more ticks change nothing about it.
+    /// Whether a follower has been silent for so long that further ticks cannot change its state.
     pub(super) fn is_down(&self, node: NodeId) -> bool {
         let is_down = |it: &Follower| !it.in_contact && it.behind_ticks >= IN_SYNC_LAG_TICKS;
         self.followers.iter().any(|follower| follower.node == node && is_down(follower))
     }
 
-    /// For how many ticks a follower has kept up without a break.
+    /// Consecutive ticks for which a follower has been caught up.
     pub(super) fn caught_up_ticks(&self, node: NodeId) -> u32 {
         let known = self.followers.iter().find(|follower| follower.node == node);
         known.map_or(0, |follower| follower.caught_up_ticks)
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_counts_while_it_is_heard_and_does_not_lag_for_long() {
+    fn follower_is_in_sync_while_in_contact_and_within_the_lag_limit() {
         let mut in_sync = InSync::new(3);
         let count = |in_sync: &InSync| in_sync.count(|_| true);
         assert_eq!(count(&in_sync), 1, "the leader alone");
@@ -157,7 +157,7 @@ mod tests {
             look(&mut in_sync, Some(20), 0, 30 + u64::from(end));
             assert_eq!(count(&in_sync), 2, "a short lag");
         }
-        assert_eq!(in_sync.lagging().collect::<Vec<_>>(), [NODE], "it is told of sooner");
+        assert_eq!(in_sync.lagging().collect::<Vec<_>>(), [NODE], "reported while still in sync");
         look(&mut in_sync, Some(20), 0, 200);
         assert_eq!((count(&in_sync), in_sync.caught_up_ticks(NODE)), (1, 0));
         in_sync.clear();
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn more_than_there_are_means_all() {
+    fn min_in_sync_count_is_capped_at_the_voter_count() {
         let needed = |voter_count| InSync { voter_count, ..InSync::new(3) }.needed();
         assert_eq!([1, 2, 3, 5].map(needed), [1, 2, 3, 3]);
     }

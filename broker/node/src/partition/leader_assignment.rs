@@ -1,4 +1,4 @@
-//! Leader assignments: taking one up, and saying when it cannot be done.
+//! Leader assignments: taking over as leader, and resigning when that is not possible.
 
 use synod_paxos::{Ballot, LeaderAssignmentError, NodeId, ReplicaSet, Role};
 
@@ -9,26 +9,26 @@ use crate::limits::{CHECK_QUORUM_TICKS, OUTCOME_TICKS, TAKE_OVER_TICKS};
 use crate::metadata::named;
 use crate::planted::{PlantedBug, is_planted};
 
-/// The leader assignment that the metadata last told of.
+/// The latest leader assignment from the metadata.
 #[derive(Debug)]
 pub(super) struct LeaderAssignment {
     pub(super) ballot: Ballot,
     /// The other replicas of its set.
     pub(super) peers: Vec<NodeId>,
-    /// The round was used up before.
+    /// The assigned round was already used.
     stale: bool,
-    /// Ticks that it has been in force.
+    /// Age of the assignment in ticks.
     ticks: u32,
-    /// Ticks for which this replica has stood as a candidate without a quorum of promises.
+    /// Ticks for which this replica has been a candidate without a quorum of promises.
     waiting_ticks: u32,
 }
 
 impl Partition {
-    /// Takes a leader assignment. One that was taken before is not news. If the round is used up,
-    /// that is told as a [`Resignation`].
+    /// Handles a leader assignment, and ignores a repeated one. Reports a [`Resignation`] if the
+    /// round was already used.
     ///
     /// # Errors
-    /// The log failed for good.
+    /// The log failed permanently.
     pub fn assign_leader(
         &mut self,
         ballot: Ballot,
@@ -68,7 +68,7 @@ impl Partition {
         self.leader_assignment = None;
     }
 
-    /// Names the preferred leader. There is none while the replicas are being changed.
+    /// Sets the preferred leader. There is none while the replicas are being changed.
     pub fn set_preferred_leader(&mut self, node: Option<NodeId>) {
         self.preferred_leader = node;
     }
@@ -78,12 +78,12 @@ impl Partition {
         self.leader_assignment.as_ref().map_or(&[], |it| &it.peers)
     }
 
-    /// Whether this leader no longer expects anything of a follower until its broker is heard from.
+    /// Whether this leader treats a follower as down until its broker is in contact again.
     pub fn is_follower_down(&self, follower: NodeId) -> bool {
         self.in_sync.is_down(follower)
     }
 
-    /// Whether it does what it is assigned to do, and has nothing to request of the controller.
+    /// Whether the replica has its assigned role, and has nothing to request from the controller.
     pub(super) fn is_role_settled(&self) -> bool {
         let Some(assignment) = &self.leader_assignment else {
             return self.replica.role() == Role::Follower;
@@ -101,7 +101,7 @@ impl Partition {
         }
     }
 
-    /// Lets a leader assignment age, and tells if it cannot be followed.
+    /// Ages the leader assignment by one tick, and resigns if it cannot be fulfilled.
     pub(super) fn check_leader_assignment(&mut self, effects: &mut Effects) {
         self.age_leader_assignment(1);
         let Some(assignment) = &mut self.leader_assignment else { return };
@@ -114,24 +114,24 @@ impl Partition {
         effects.resignations.extend(self.resignation());
     }
 
-    /// Why the leader assignment in force cannot be followed, if that is so.
+    /// The resignation to send if the current leader assignment cannot be fulfilled.
     fn resignation(&self) -> Option<Resignation> {
         let assignment = self.leader_assignment.as_ref()?;
         let promised = self.replica.promised();
         let reason = if assignment.stale {
             ResignReason::Stale { promised_round: promised.round }
         } else if assignment.peers.is_empty() {
-            // Nobody could do better.
+            // There is no other replica that could lead.
             return None;
         } else if self.ended.is_some() {
             ResignReason::Faulty
         } else {
             match self.replica.role() {
                 Role::Leader { quorum: false, .. } => ResignReason::QuorumLost,
-                // One that is not ready yet copies its log to its followers, which takes its time.
+                // Even if it is not ready yet: replicating its log to the followers takes time.
                 Role::Leader { quorum: true, .. } => return None,
                 Role::Candidate if assignment.waiting_ticks < CHECK_QUORUM_TICKS => return None,
-                // A newer ballot: whoever assigned that knows.
+                // The controller assigned a newer ballot, so it needs no resignation.
                 Role::Follower if promised != assignment.ballot => return None,
                 Role::Candidate | Role::Follower => ResignReason::PromisesMissing,
             }
@@ -139,9 +139,9 @@ impl Partition {
         Some(Resignation { key: self.key, round: assignment.ballot.round, reason })
     }
 
-    /// Shows everybody whether this replica may serve as leader: what it adopted is decided, it
-    /// could write at once, and what is deleted is gone here, too. Once it serves, whoever has
-    /// something deleted waits for that instead.
+    /// Publishes in the view whether this replica may serve as leader: its adopted batches are
+    /// decided, it can append immediately, and deleted records are trimmed. A later deletion does
+    /// not interrupt serving; the deletion's response waits for the trim instead.
     pub(super) fn publish_role(&mut self) {
         let serves = match self.replica.role() {
             // It has been replaced, and the new leader cannot reach it to say so.
@@ -169,7 +169,8 @@ impl Partition {
         }
     }
 
-    /// Counts these followers as heard from while they owe no answer: they send no heartbeats here.
+    /// Treats the followers selected by `is_there` as in contact while they have acknowledged the
+    /// whole log. They send no heartbeats to this broker.
     pub fn presume_contact(&mut self, is_there: impl Fn(NodeId) -> bool) {
         for (node, status) in self.replica.followers() {
             if status.match_end == Some(self.replica.log_end()) && is_there(node) {
@@ -178,12 +179,13 @@ impl Partition {
         }
     }
 
-    /// Whether a replica that does not vote for now counts for `min.insync.replicas`.
+    /// Sets whether an absent replica, which currently has no vote, counts for
+    /// `min.insync.replicas`.
     pub fn set_has_absent(&mut self, has_absent: bool) {
         self.in_sync.has_absent = has_absent;
     }
 
-    /// Notes how far the followers are.
+    /// Updates the ISR on a tick, and fails pending requests that cannot complete.
     pub(super) fn watch_followers(&mut self) {
         if self.is_ready() {
             self.look_at_followers(1);
@@ -195,7 +197,7 @@ impl Partition {
             self.answers.release_shares();
             self.answers.leaderless_ticks += 1;
             if self.answers.leaderless_ticks >= OUTCOME_TICKS {
-                // They were kept for a round that does not begin.
+                // The requests were kept for the next round, which has not decided them in time.
                 self.give_up_waiting();
             }
         }
@@ -209,18 +211,18 @@ impl Partition {
         self.view.set_lagging(self.in_sync.lagging().collect());
     }
 
-    /// How many voters keep up, this leader included.
+    /// Number of in-sync voters, including this leader.
     pub(super) fn in_sync_count(&self) -> usize {
         let set = self.replica.replica_set();
         self.in_sync.count(|node| set.is_some_and(|set| set.is_voter(node)))
     }
 
-    /// For how many ticks a follower has kept up with this leader without a break.
+    /// Consecutive ticks for which a follower has been caught up with this leader.
     pub fn caught_up_ticks(&self, follower: NodeId) -> u32 {
         self.in_sync.caught_up_ticks(follower)
     }
 
-    /// Whether leading, once assigned, is only a matter of a little time.
+    /// Whether this replica is assigned to lead and can be expected to become ready soon.
     pub fn can_become_ready(&self) -> bool {
         let Some(assignment) = self.leader_assignment.as_ref() else { return false };
         if assignment.peers.is_empty() {
@@ -247,7 +249,7 @@ impl Partition {
             && followers.iter().any(|(node, it)| *node == follower && it.match_end.is_none())
     }
 
-    /// Whether other brokers hold what this replica holds, as far as it knows.
+    /// Whether this replica knows of other brokers that have a copy of its log.
     pub fn has_peers(&self) -> bool {
         let others_led = self.replica.promised().node != self.replica.node();
         // An adding replica has only what it could copy from this one.

@@ -32,7 +32,7 @@ pub(super) fn batch(records: &[&str], stamp: ProducerStamp) -> Batch {
     Batch::parse(builder.build(Compression::None, stamp).expect("builds")).expect("whole").0
 }
 
-/// Records without a producer's stamp.
+/// A batch without a producer id or sequence numbers.
 pub fn plain(records: &[&str]) -> Batch {
     batch(records, ProducerStamp::NONE)
 }
@@ -45,7 +45,7 @@ pub struct Harness {
     pub storage: Arc<MemoryStorage>,
     pub partition: Partition,
     pub effects: Effects,
-    /// What the journal was given and has synced.
+    /// The records that are durable in the journal.
     pub journaled: Vec<JournalRecord>,
 }
 
@@ -95,7 +95,7 @@ impl Harness {
         assert_eq!(self.partition.view().leading_round(), Some(round));
     }
 
-    /// One that is ready to serve.
+    /// Creates a leader that is ready to serve.
     pub fn ready() -> Harness {
         let mut harness = Harness::new();
         harness.quiesce();

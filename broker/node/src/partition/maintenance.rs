@@ -1,4 +1,4 @@
-//! Settings, retention, scrubbing.
+//! Replica maintenance: settings, idle state, retention and scrubbing.
 
 use std::num::NonZeroU32;
 use std::sync::Arc;
@@ -15,21 +15,21 @@ use crate::limits::{
     CHECK_QUORUM_TICKS, DATA_TICKS, PROBE_TICKS, REPLICA_TICK, RESEND_TICKS, WAL_APPEND_MAX_SIZE,
 };
 
-/// How often a log's first batch is asked for.
+/// Number of attempts to read a log's first batch.
 const READ_TRIES: usize = 3;
 
 /// Milliseconds of one tick of a data partition.
 const TICK_MS: u64 = REPLICA_TICK.as_millis() as u64 * DATA_TICKS as u64;
 
 impl Partition {
-    /// Has the next sealed segment checked in the background; false if there is none.
+    /// Starts a background check of the next sealed segment. Returns false if there is none.
     pub fn scrub_next(&mut self, effects: &mut Effects) -> bool {
         let is_some = self.log.scrub_next();
         self.poll_jobs(effects);
         is_some
     }
 
-    /// Whether something cannot be read that this incarnation did not give up when it began.
+    /// Whether there is corruption in the part of the log that was readable when it was opened.
     pub(super) fn has_new_corruption(&self) -> bool {
         let kept_end = self.unreadable_from.unwrap_or(u64::MAX);
         self.log.corrupt().iter().any(|offsets| offsets.start < kept_end)
@@ -48,14 +48,14 @@ impl Partition {
         self.in_sync.set_min_count(config.min_in_sync_replicas);
     }
 
-    /// Takes another rule for when writes count as durable. What counted before goes on to.
+    /// Changes when writes count as durable. Writes that were reported as durable remain so.
     pub fn set_marks(&mut self, marks: Marks) {
         self.durability.marks = marks;
     }
 
-    /// Whether it needs no ticks until one of its [followers](Partition::followers) falls silent or
-    /// returns: it has no fault, nothing is in flight, and it follows, or leads followers that have
-    /// everything or [are down](Partition::is_follower_down).
+    /// Whether the replica needs no ticks until one of its [followers](Partition::followers) loses
+    /// or regains contact. It has no fault and nothing in flight, and is either a follower or a
+    /// leader whose followers are caught up or [down](Partition::is_follower_down).
     pub fn is_idle(&self) -> bool {
         self.replica.is_quiescent(|follower| self.is_follower_down(follower))
             && self.is_role_settled()
@@ -83,7 +83,7 @@ impl Partition {
         self.log.unload();
     }
 
-    /// Whether the log is in memory. If not, it has nothing to be maintained.
+    /// Whether the log is in memory. An unloaded log needs no maintenance.
     pub fn is_log_loaded(&self) -> bool {
         self.log.is_loaded()
     }
@@ -97,7 +97,7 @@ impl Partition {
         self.missed_retention |= missed_retention;
     }
 
-    /// Begins a new active segment, if retention or compaction needs the present one.
+    /// Rolls the active segment if retention or compaction needs it sealed.
     pub fn roll_if_due(&mut self, effects: &mut Effects) {
         let is_intact = self.ended.is_none() && self.unreadable_from.is_none();
         if is_intact && self.log.is_roll_due() && self.durability.writes.is_idle() {
@@ -112,7 +112,8 @@ impl Partition {
         self.view.rejections().expire(self.ticks * TICK_MS, expiration_ms, self.view.log_end());
     }
 
-    /// Ages segments and producers; with `retain` also drops what is too old or too much.
+    /// Advances the clock for segment and producer expiry. With `retain`, also applies time and
+    /// size retention.
     ///
     /// # Errors
     /// As [`Partition::handle_synced`].
@@ -127,7 +128,7 @@ impl Partition {
             return Ok(());
         }
         if self.log.is_loaded() {
-            // Ticks that a pause swallowed only make the log remember producers for longer.
+            // Ticks missed during a pause are harmless: they only delay producer expiry.
             self.log.tick(self.ticks * TICK_MS);
         }
         self.expire_rejections();
@@ -142,7 +143,8 @@ impl Partition {
             if let Some(start) = self.log.retention_start(now_ms, upto) {
                 self.advance_start(start)?;
             }
-            // The others follow, and whoever leads next. One that cannot tell them now does later.
+            // Replicate the log start offset to the followers, and so to the next leader. If that
+            // fails now, the next retention check repeats it.
             let _ = self.replica.handle_delete(self.log.start());
         }
         self.enforce_compaction_lag(now_ms);
@@ -156,11 +158,11 @@ impl Partition {
     }
 }
 
-/// Base offset of the first batch that the log holds, some of whose records may be trimmed: the
-/// core knows whole batches only. The log's end where there is none.
+/// Base offset of the log's first batch, or the log end if the log is empty. It may precede the log
+/// start offset: the core works with whole batches, even if some of their records are trimmed.
 ///
-/// A read that fails once is repeated: an offset inside of a batch is no start that the core can
-/// work with. Where it goes on failing, the replica is about to be found corrupt.
+/// A failed read is retried, because the core cannot start at an offset inside a batch. If it keeps
+/// failing, the replica will soon be detected as corrupt.
 ///
 /// # Errors
 /// Resource exhaustion.
@@ -179,7 +181,7 @@ pub fn first_batch_base(log: &Log) -> Result<u64, LogError> {
     Ok(start)
 }
 
-/// The log's settings as the topic and the broker set them.
+/// Builds the log's settings from the topic and broker settings.
 pub fn log_config(topic: &TopicConfig, broker: &Config) -> LogConfig {
     let ms = |age: Duration| u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
     // Only sealed segments are compacted.
@@ -198,9 +200,9 @@ pub fn log_config(topic: &TopicConfig, broker: &Config) -> LogConfig {
     }
 }
 
-/// How a replica of a data partition behaves. Brokers hear each other by heartbeats of their own,
-/// and the partition has its followers probed, also while the replica gets no ticks. Nobody waits
-/// for a follower to learn what is decided.
+/// Consensus settings for a data partition. The core sends no heartbeats: brokers exchange their
+/// own, and the partition probes its followers, even while the replica gets no ticks. Decisions are
+/// sent lazily, because no request waits for a follower to learn them.
 pub fn replica_config(node: NodeId) -> ReplicaConfig {
     ReplicaConfig {
         check_quorum_ticks: CHECK_QUORUM_TICKS,

@@ -1,4 +1,4 @@
-//! Mirrored partitions: who may append to them, and whose producer ids they remember.
+//! Mirrored partitions: append checks, and removal of the source cluster's producer states.
 
 use synod_wire::mirror::MirrorState;
 
@@ -8,7 +8,7 @@ use crate::kafka_config::TopicConfig;
 use crate::planted::{PlantedBug, is_planted};
 
 impl Partition {
-    /// The verdict on a mirror's batch, or on a client's while the topic is a mirror.
+    /// Checks a mirror's batch, or a client's batch for a mirror topic. `None` for other batches.
     pub(super) fn judge_mirrored(
         &self,
         item: &AppendItem,
@@ -38,8 +38,9 @@ impl Partition {
         }
     }
 
-    /// A local producer with the id of a mirrored one must not have its batches taken for retries.
-    /// Replaying the log brings those states back, so each new leader does this too.
+    /// Drops the source cluster's producer states, so that batches of a local producer with the
+    /// same id are not mistaken for retries. Replaying the log restores those states, so each new
+    /// leader does this too.
     pub(super) fn forget_mirrored_producers(&mut self) {
         if self.own_start > 0 && !is_planted(PlantedBug::MirroredProducersKept) {
             self.log.forget_producers_before(self.own_start);

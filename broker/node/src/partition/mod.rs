@@ -1,12 +1,12 @@
-//! One partition's replica on this broker: where the consensus core and the durable log meet.
+//! A partition's replica on this broker. Connects the consensus core to the durable log.
 //!
-//! The core decides *what* is written and said, the log and the journal make it durable, and this
-//! joins them: it carries out each output of the core, keeps the order of the replica's writes, and
-//! tells the core when they are synced. Payload never enters the core; it waits here, in the order
-//! of its offsets, for the core's word to append it.
+//! The core decides what to write and send; the log and the journal make the writes durable. This
+//! module executes the core's outputs, keeps the replica's writes in order, and reports to the core
+//! when they are synced. Batch payloads never enter the core: they are queued here, in offset
+//! order, until the core outputs their append.
 //!
-//! Sans-IO but for the log's own files: what takes time (syncs, journal records, messages) is asked
-//! of the shard by [`Effects`], and reported by `handle_*`.
+//! Sans-IO except for the log's own files: slow operations (syncs, journal records, messages) are
+//! requested from the shard through [`Effects`], and their results arrive through `handle_*`.
 mod answers;
 mod append;
 mod change;
@@ -93,32 +93,32 @@ pub use waiters::Registration;
 /// When a write to the log counts as durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Marks {
-    /// Not before its durability mark is durable as well: nobody could repair what is corrupted
-    /// before that. For replica sets of one, and for the metadata group.
+    /// Only once its durability mark is also durable, because corruption before that could not be
+    /// repaired. Used for single-replica partitions and for the metadata group.
     BeforeAnswers,
-    /// Once it is synced; the mark follows, because peers can repair.
+    /// As soon as it is synced. The mark is written later, because peers can repair corruption.
     Lazy,
 }
 
-/// Why a replica's incarnation ended although the broker goes on.
+/// Why a replica's incarnation ended while the broker keeps running.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EndReason {
-    /// Something that had to be written found no space, or no file could be opened.
+    /// A required write ran out of disk space or file descriptors.
     ResourceExhausted,
     /// Records that were acknowledged cannot be read; peers have them.
     Corrupt,
-    /// A peer said of its log what cannot be.
+    /// A peer requested an impossible truncation: one inside a batch.
     Misled,
-    /// The partition is no longer this broker's.
+    /// The partition is no longer assigned to this broker.
     Left,
 }
 
-/// What the next incarnation of a replica begins with.
+/// State that an ended incarnation of a replica passes to the next one.
 #[derive(Debug)]
 pub struct Ended {
     pub reason: EndReason,
     pub journaled: PartitionDurable,
-    /// Offsets that cannot be read, as far as known.
+    /// Offset ranges that are known to be unreadable.
     pub corrupt: Vec<Range<u64>>,
 }
 
@@ -130,12 +130,12 @@ pub struct Partition {
     replica: Replica,
     view: Arc<PartitionView>,
     durability: Durability,
-    /// From here on the log cannot be read; to be cut before anything is written to it.
+    /// First unreadable offset. The log must be truncated here before the next write to it.
     unreadable_from: Option<u64>,
     transit: OnDemand<InTransit>,
-    /// Messages that wait for a write. Lost ones are repeated, so there may be a bound.
+    /// Messages held until a write is durable. The queue can be bounded: lost messages are resent.
     held: OnDemand<VecDeque<(WriteId, NodeId, Message)>>,
-    /// Clients that wait.
+    /// Client requests that await a response.
     answers: OnDemand<Answers>,
     leader_assignment: Option<LeaderAssignment>,
     in_sync: InSync,
@@ -144,17 +144,17 @@ pub struct Partition {
     own_start: u64,
     /// The last append ran out of disk space or file descriptors.
     is_short: bool,
-    /// Syncs and maintenance jobs that other threads have not reported back.
+    /// Number of syncs and maintenance jobs in flight on other threads.
     jobs_out: usize,
     ended: Option<EndReason>,
     /// Offsets found unreadable while running.
     corrupt: Vec<Range<u64>>,
-    /// A peer's nonsense was logged in this tick.
+    /// An invalid message from a peer was already logged in this tick.
     has_warned: bool,
     ticks: u64,
     /// Retention was due while the replica was idle.
     missed_retention: bool,
-    /// So was a probe of its followers.
+    /// A probe of the followers was due while the replica was idle.
     missed_probe: bool,
     /// `None` while its replicas are being changed.
     preferred_leader: Option<NodeId>,
@@ -163,7 +163,7 @@ pub struct Partition {
 const _: () = assert!(size_of::<Partition>() <= 896, "the next size class of mimalloc is 1 KiB");
 
 impl Partition {
-    /// Joins a recovered log and its replica.
+    /// Creates a partition from a recovered log and its consensus core.
     pub fn new(
         key: PartitionKey,
         log: LazyLog,
@@ -221,32 +221,32 @@ impl Partition {
         self.key
     }
 
-    /// The consensus core, for looking at.
+    /// Read-only access to the consensus core.
     pub fn replica(&self) -> &Replica {
         &self.replica
     }
 
-    /// The producers that the log remembers, by id.
+    /// The log's producer states, with their producer ids.
     pub fn producers(&self) -> Vec<(i64, ProducerState)> {
         self.log.producers().iter().map(|(id, state)| (id, state.clone())).collect()
     }
 
-    /// The log, for looking at.
+    /// Read-only access to the log.
     pub fn log(&self) -> &LazyLog {
         &self.log
     }
 
-    /// What this replica does.
+    /// The replica's role. A replica whose incarnation has ended counts as a follower.
     pub fn role(&self) -> Role {
         if self.ended.is_some() { Role::Follower } else { self.replica.role() }
     }
 
-    /// The ballot it leads or stands for, else the one it promised.
+    /// The replica's own ballot if it is a leader or candidate, otherwise the promised ballot.
     pub fn ballot(&self) -> Ballot {
         self.replica.ballot()
     }
 
-    /// Whether this replica leads with everything it adopted decided.
+    /// Whether this replica is the leader and all batches that it adopted are decided.
     pub fn is_ready(&self) -> bool {
         self.view.leading_round().is_some()
     }
@@ -261,8 +261,8 @@ impl Partition {
         self.view.high_watermark()
     }
 
-    /// Up to where the log holds what the core knows of it. Until the first write gives it up, what
-    /// this incarnation lost is still there, corrupt or overruled.
+    /// End of the log prefix that matches the core's state. Corrupt or overruled batches beyond it
+    /// stay in the files until this incarnation's first write truncates them.
     fn readable_end(&self) -> u64 {
         self.unreadable_from.unwrap_or(u64::MAX).min(self.log.end())
     }
@@ -272,8 +272,8 @@ impl Partition {
         self.durability.writes.has_cut() || (self.unreadable_from.is_some() && self.log.is_lent())
     }
 
-    /// Shows what is decided once it stands in the log. The core knows earlier: while its writes
-    /// wait for their turn, the log still holds what they overrule.
+    /// Advances the high watermark over the decided batches that are in the log. The core can be
+    /// ahead: while its writes are queued, the log still holds the batches that they replace.
     fn show_decided(&mut self) {
         if !self.is_being_cut() {
             let end = self.replica.decided_end().min(self.readable_end());
@@ -284,11 +284,11 @@ impl Partition {
         }
     }
 
-    /// Takes a message of a peer with the batches that it describes. What does not fit together is
-    /// dropped: a peer is not to be trusted with this broker's life.
+    /// Handles a peer's message and the batches that it describes. Drops an inconsistent message,
+    /// so that a faulty peer cannot crash this broker.
     ///
     /// # Errors
-    /// The log failed for good.
+    /// The log failed permanently.
     pub fn handle_message(
         &mut self,
         from: NodeId,
@@ -323,7 +323,7 @@ impl Partition {
         result
     }
 
-    /// Logs a peer's nonsense, once between two ticks.
+    /// Logs an invalid message from a peer, at most once per tick.
     fn warn_of(&mut self, from: NodeId, error: &str) {
         if !std::mem::replace(&mut self.has_warned, true) {
             tracing::warn!(
@@ -333,10 +333,10 @@ impl Partition {
         }
     }
 
-    /// A tick passed. `heard` tells whether a broker was heard from since the last one.
+    /// Handles a tick. `heard` returns whether a broker has been in contact since the last tick.
     ///
     /// # Errors
-    /// The log failed for good.
+    /// The log failed permanently.
     pub fn tick(
         &mut self,
         heard: &dyn Fn(NodeId) -> bool,
@@ -357,8 +357,8 @@ impl Partition {
             if !has_heartbeats && self.ticks.is_multiple_of(PROBE_TICKS.into()) {
                 self.replica.handle_probe();
             }
-            // Most partitions are quiet at most times. What else a step looks at changes by events,
-            // which have steps of their own.
+            // Skip the step if possible, because most partitions are idle most of the time. Its
+            // other inputs change only through events, which run their own steps.
             if self.replica.has_output() || self.replica.role() != role {
                 self.step(effects)?;
             }
@@ -370,15 +370,15 @@ impl Partition {
         Ok(())
     }
 
-    /// Goes on with what was left [unfinished](Effects::unfinished).
+    /// Continues [unfinished](Effects::unfinished) writes.
     ///
     /// # Errors
-    /// The log failed for good.
+    /// The log failed permanently.
     pub fn resume(&mut self, effects: &mut Effects) -> Result<(), PartitionError> {
         self.step(effects)
     }
 
-    /// Carries out what the core wants and tells it what is durable, until neither has news.
+    /// Executes the core's outputs and reports durable writes to it, until none of either is left.
     fn step(&mut self, effects: &mut Effects) -> Result<(), PartitionError> {
         while self.ended.is_none() {
             while let Some(output) = self.replica.poll_output() {
@@ -400,22 +400,22 @@ impl Partition {
         Ok(())
     }
 
-    /// What holds after each step.
+    /// Asserts the invariants that hold after each step.
     fn check(&self) {
         let (log, replica) = (&self.log, &self.replica);
         let shown = self.view.high_watermark();
-        assert!(shown <= replica.decided_end().max(log.start()), "what is shown is decided");
+        assert!(shown <= replica.decided_end().max(log.start()), "high watermark is not decided");
         let leads = matches!(replica.role(), Role::Leader { .. });
         assert!(self.view.leading_round().is_none() || leads, "only a leader serves");
         if self.ended.is_some() {
-            assert!(self.held.is_empty() && self.answers.is_empty(), "who ended says no more");
-            assert!(self.view.leading_round().is_none(), "who ended serves nobody");
-            // Its log may have stopped in the middle of a cut.
+            assert!(self.held.is_empty() && self.answers.is_empty(), "ended replica has waiters");
+            assert!(self.view.leading_round().is_none(), "ended replica is still leading");
+            // The log may have stopped in the middle of a truncation or restart.
             return;
         }
-        assert!(self.synced_end() <= log.end(), "what is synced is in the log");
+        assert!(self.synced_end() <= log.end(), "synced end is beyond the log end");
         if self.durability.writes.is_idle() && self.unreadable_from.is_none() {
-            assert_eq!(log.end(), replica.log_end(), "at rest the log holds what the core knows");
+            assert_eq!(log.end(), replica.log_end(), "log and core differ with no write pending");
         }
     }
 
@@ -436,8 +436,8 @@ impl Partition {
         }
     }
 
-    /// Ends this incarnation: no write is retried and nothing more is said. Whoever waits hears
-    /// that the outcome is unknown.
+    /// Ends this incarnation: it retries no write and sends no more messages. Pending produce
+    /// requests fail with an unknown outcome.
     fn end(&mut self, reason: EndReason) {
         if self.ended.is_none() {
             let partition = named(self.key);
@@ -461,7 +461,7 @@ impl Partition {
         }
     }
 
-    /// Stops serving a partition that is no longer this broker's.
+    /// Stops serving a partition that is no longer assigned to this broker.
     pub fn leave(&mut self) {
         self.end(EndReason::Left);
     }
@@ -471,8 +471,8 @@ impl Partition {
         self.ended.is_some()
     }
 
-    /// If this incarnation ended and nothing of it is in flight any more: what the next one begins
-    /// with. The owner drops this one and opens the log again.
+    /// Returns the next incarnation's initial state once this one has ended and has no I/O in
+    /// flight. The caller then drops this replica and reopens the log.
     pub fn poll_ended(&self) -> Option<Ended> {
         let reason = self.ended.clone()?;
         let quiet = self.jobs_out == 0 && self.durability.is_quiet() && self.are_segments_synced();
@@ -487,7 +487,8 @@ impl Partition {
         self.log.corrupt().iter().chain(&self.corrupt).cloned().collect()
     }
 
-    /// Ends this incarnation's service: whoever waits hears that the outcome is unknown.
+    /// Closes the replica and returns its log. Pending produce requests fail with an unknown
+    /// outcome.
     pub fn close(mut self) -> LazyLog {
         self.view.close();
         self.give_up_waiting();
@@ -499,7 +500,7 @@ fn journal_ballot(ballot: Ballot) -> journal::Ballot {
     journal::Ballot { round: ballot.round, node: ballot.node.0 }
 }
 
-/// Why a partition cannot go on.
+/// A fatal error of a partition.
 #[derive(Debug, thiserror::Error)]
 pub enum PartitionError {
     #[error(transparent)]

@@ -1,4 +1,4 @@
-//! Opening a partition's files: what the log and the journal say, put together for the replica.
+//! Opens a partition's files, and builds the replica's initial state from the log and the journal.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -16,23 +16,23 @@ use crate::metadata::named;
 /// Whether other brokers hold a partition, too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Copies {
-    /// Nobody else does: what cannot be read is lost, and nothing may be built on it.
+    /// This is the only copy: unreadable records are lost, and nothing may depend on them.
     One,
-    /// What cannot be read here is repaired from a peer.
+    /// Unreadable records are repaired from a peer.
     Several,
 }
 
-/// What is known of a partition before its files are looked at.
+/// The state of a partition that is known before its files are opened.
 #[derive(Clone, Debug)]
 pub struct Past {
-    /// What the journal holds of it.
+    /// The partition's state in the journal.
     pub journaled: PartitionDurable,
     /// Offsets that were found unreadable while the broker ran, which opening may not notice.
     pub corrupt: Vec<Range<u64>>,
     pub copies: Copies,
 }
 
-/// Why a partition could not be opened. The others go on without it.
+/// Why a partition could not be opened. Other partitions keep running.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     #[error(transparent)]
@@ -61,9 +61,9 @@ impl OpenError {
         }
     }
 
-    /// Whether a write or a sync may have failed: what memory holds of the files may not be on the
-    /// device then, and opening them again would trust it. A file that is not there, or not this
-    /// process's to use, is no such failure.
+    /// Whether a write or sync may have failed. The page cache may then hold data that is not on
+    /// the device, and reopening the files would treat it as durable. A missing or inaccessible
+    /// file is not a device failure.
     pub fn is_device_failure(&self) -> bool {
         let is_device = |error: &io::Error| {
             use io::ErrorKind as Kind;
@@ -104,8 +104,8 @@ pub struct Opened {
     pub result: Result<(LazyLog, Durable), OpenError>,
 }
 
-/// Opens the files of several partitions. The names of those that are new become durable together.
-/// Blocks, as `journal` does until a record is durable.
+/// Opens the files of several partitions. The directories of new ones are made durable together.
+/// Blocks; `journal` must block until its record is durable.
 pub fn open_partitions(
     data_dir: &DataDir,
     partitions: Vec<ToOpen>,
@@ -136,7 +136,7 @@ pub fn open_partitions(
     partitions.into_iter().map(open).collect()
 }
 
-/// The same error for one more partition.
+/// Clones an I/O error, to report it for several partitions.
 fn copy(error: &io::Error) -> io::Error {
     match error.raw_os_error() {
         Some(code) => io::Error::from_raw_os_error(code),
@@ -144,11 +144,11 @@ fn copy(error: &io::Error) -> io::Error {
     }
 }
 
-/// Opens a partition's files, or creates them where this broker never had any, and says what the
-/// replica's new incarnation begins with. `journal` makes a record durable before it returns.
+/// Opens a partition's files, or creates them if this broker never had any, and returns the log and
+/// the replica's initial state. `journal` makes a record durable before it returns.
 ///
-/// What recovery kept beyond the durability mark is synced and marked before the replica may speak
-/// of it.
+/// Batches recovered beyond the durability mark are synced, and the mark is raised, before the
+/// replica may report them to its peers.
 ///
 /// # Errors
 /// See [`OpenError`].
@@ -175,19 +175,19 @@ pub fn recover(
              there is none, restore a backup or run synod log repair"
         );
     }
-    // What is synced may have been told of, although the mark did not follow. So may have been what
-    // is lost; the next start must not know less of it.
+    // Synced batches may have been acknowledged before the mark was raised, and so may lost ones.
+    // The mark must cover both, so that the next startup still detects the loss.
     let wanted = match (past.copies, &faulty) {
         (Copies::One, Some(_)) => mark,
         (_, Some(faulty)) => mark.max(log.durable_end()).max(faulty.end),
         (_, None) => mark.max(log.durable_end()),
     };
-    // A mark of this very process may still be on its way to the journal.
+    // Write even an unchanged mark: the previous incarnation's may not be durable yet.
     let owes = faulty.is_some() && past.copies == Copies::Several;
     if wanted > mark || owes {
         journal(JournalRecord::Mark { key, durable_end: wanted })?;
     }
-    // A log that begins later than the journal knows was trimmed in the moment before the end.
+    // The previous incarnation may have trimmed the log and ended before it journaled that.
     if log.start() > past.journaled.start {
         journal(JournalRecord::Start { key, offset: log.start() })?;
     }
@@ -195,8 +195,8 @@ pub fn recover(
     Ok((log, durable))
 }
 
-/// A promise is durable before any batch of its round. Otherwise the journal is an older copy, and
-/// the replica has forgotten what it promised.
+/// Checks that the log has no round above the promised one. A promise is durable before any batch
+/// of its round, so such a round means that the journal is an older copy and has lost promises.
 pub(crate) fn check_promise(durable: &Durable) -> Result<(), OpenError> {
     match durable.rounds.iter().rfind(|it| it.base < durable.log_end) {
         Some(&RoundStart { round, .. }) if round > durable.promised.round => {
@@ -206,7 +206,8 @@ pub(crate) fn check_promise(durable: &Durable) -> Result<(), OpenError> {
     }
 }
 
-/// The log, and what is lost of it altogether: a replica that has peers begins an empty one then.
+/// Opens the log. If the whole log is lost and the replica has peers, returns an empty log and the
+/// lost offsets.
 fn open_log(
     data_dir: &DataDir,
     key: PartitionKey,
@@ -223,7 +224,7 @@ fn open_log(
         opened => Some(opened?),
     };
     if let Some((mut log, report)) = opened {
-        // They may have been repaired since, or out of reach for that moment only.
+        // Check these ranges again: they may have been repaired, or the read error was transient.
         past.corrupt.iter().for_each(|range| log.verify(range));
         if !report.is_clean() {
             tracing::info!(partition = %named(key), ?report, "recovered the partition's log");
@@ -235,7 +236,7 @@ fn open_log(
             partition = %named(key), corrupt = ?log.corrupt(),
             "start of the log is corrupt; moving it aside to replicate it again"
         );
-        // What lies beyond the mark may have been told of, too.
+        // Batches beyond the mark may also have been acknowledged.
         lost_end = mark.max(log.end());
         journal(JournalRecord::Mark { key, durable_end: lost_end })?;
         drop(log);
@@ -247,21 +248,21 @@ fn open_log(
     Ok((log, (lost_end > 0).then_some(0..lost_end)))
 }
 
-/// The first range that cannot be read, as far as known.
+/// The first range that is known to be unreadable.
 fn first_corrupt(log: &Log) -> Option<&Range<u64>> {
     log.corrupt().iter().min_by_key(|range| range.start)
 }
 
-/// Whether the batch at the log's start cannot be read: then there is no boundary to cut at, and
-/// nothing that could be kept. A start that was trimmed to may lie in the middle of that batch, and
-/// no peer could go on from there.
+/// Whether the first batch of a trimmed log is unreadable. There is then no batch boundary to
+/// truncate at, and nothing to keep: the log start offset may lie inside that batch, and no peer
+/// could replicate from there.
 fn is_head_lost(log: &Log) -> bool {
     let start = log.start();
     first_corrupt(log).is_some_and(|range| range.start <= start && start > 0)
 }
 
-/// From the first unreadable offset to the end of what may have been accepted. What lies behind the
-/// first corruption is withheld until that is repaired: the core's log has to be unbroken.
+/// The range from the first unreadable offset to the end of all possibly accepted batches. Batches
+/// after the first corruption are withheld until it is repaired: the core's log must be contiguous.
 fn faulty_from(log: &Log, past: &Past) -> Option<Range<u64>> {
     let first = first_corrupt(log)?;
     let corrupt_end = log.corrupt().iter().map(|range| range.end).max().unwrap_or(first.end);
@@ -269,7 +270,7 @@ fn faulty_from(log: &Log, past: &Past) -> Option<Range<u64>> {
     Some(first.start..end)
 }
 
-/// What the replica's new incarnation begins with.
+/// Builds the initial state of the replica's new incarnation.
 fn durable(
     log: &Log,
     journaled: PartitionDurable,
@@ -289,7 +290,7 @@ fn durable(
     })
 }
 
-/// The same for a log that has never held a batch.
+/// The initial state of a replica whose log has never held a batch.
 fn without_batches(journaled: PartitionDurable) -> Durable {
     let promise = journaled.vow.unwrap_or_default();
     let ballot = |ballot: synod_log::journal::Ballot| Ballot {

@@ -1,4 +1,4 @@
-//! Carrying out what the core asks for.
+//! Executes the outputs of the consensus core.
 
 use std::ops::Range;
 
@@ -34,7 +34,7 @@ impl Partition {
                 self.answers.truncated(0);
                 self.durability.writes.push(write, Write::Cut(Cut::Restart { at }));
             }
-            // Shown when the log holds it.
+            // `show_decided` advances the high watermark once the log holds the batches.
             Output::Decided { .. } => {}
             Output::RoleChanged { role, ballot } => {
                 tracing::debug!(
@@ -62,21 +62,21 @@ impl Partition {
         }
     }
 
-    /// Notes an append that a proposal put into the log already, or gives it the batches that came
-    /// beside the message.
+    /// Handles the core's `Append`. A leader's proposal is already in the log and is only tracked.
+    /// Otherwise the write is queued with the batches from the current message's payload.
     fn take_append(&mut self, write: WriteId, described: &[synod_paxos::Batch]) {
         let (Some(first), Some(last)) = (described.first(), described.last()) else {
-            unreachable!("the core appends nothing");
+            unreachable!("the core output an empty append");
         };
         if let Some(end) = self.transit.written_ahead.take() {
-            assert_eq!(end, last.end, "only what was written is proposed");
+            assert_eq!(end, last.end, "proposed batches differ from the written ones");
             self.durability.writes.push_appended(write, end);
             return;
         }
         while self.transit.incoming.front().is_some_and(|batch| batch.base_offset() < first.base) {
             self.transit.incoming.pop_front();
         }
-        assert!(described.len() <= self.transit.incoming.len(), "the core appends what came");
+        assert!(described.len() <= self.transit.incoming.len(), "append exceeds the payload");
         let batches: Vec<_> = self.transit.incoming.drain(..described.len()).collect();
         assert!(batches.first().is_some_and(|batch| batch.base_offset() == first.base));
         self.durability.writes.push(write, Write::Append { end: last.end, batches });
@@ -98,8 +98,8 @@ impl Partition {
         }
     }
 
-    /// Sends a message with the batches that it describes: those in hand, else as they stand in the
-    /// own log. If the log holds them no longer, nobody needs the message.
+    /// Sends a message with the batches that it describes, taken from memory or else read from the
+    /// log. Drops the message as obsolete if the log no longer holds them.
     pub(super) fn send(&mut self, to: NodeId, message: Message, effects: &mut Effects) {
         if self.transit.cold_reads.would_overtake(to, &message) {
             return self.transit.cold_reads.defer_message(to, message);
@@ -134,7 +134,7 @@ impl Partition {
         };
         let place = self.transit.producer_snapshots.place(&message);
         if place.is_some() && self.durability.writes.has_cut() {
-            // It may be about to take over what it is to pass on.
+            // A pending restart may replace the producer states that this message would carry.
             return;
         }
         let producers = place.map(|at| self.log.producers().image_at(at, PRODUCERS_SIZE));
@@ -144,7 +144,7 @@ impl Partition {
         effects.messages.push(Outgoing { to, message });
     }
 
-    /// Tells the core, or a peer that needs a repair, which batches the log holds.
+    /// Serves a read of batch descriptors for the core, or for a peer that needs a repair.
     pub(super) fn answer_read(&mut self, read: Read, effects: &mut Effects) {
         let Read { reader, from, end, max_size } = read;
         if !self.prepare_read(from, max_size, effects) {
@@ -168,8 +168,8 @@ impl Partition {
         }
     }
 
-    /// The readable batches from an offset on. None while a cut is in progress, or due: the disk
-    /// does not hold the core's log then, and the request is repeated.
+    /// Describes the readable batches from `from` on. Returns none while a truncation or restart is
+    /// pending: the log then differs from the core's, and the requester will retry.
     fn describe(&mut self, from: u64, end: u64, max_size: u64) -> Vec<synod_paxos::Batch> {
         let end = end.min(self.readable_end());
         let held = if self.durability.writes.has_cut() || from >= end {
@@ -183,8 +183,8 @@ impl Partition {
         })
     }
 
-    /// Notes that something in the log cannot be read. Where peers have it, this incarnation ends,
-    /// and the next one says that it is faulty.
+    /// Handles a read error. If the log is corrupt and peers have a copy, ends this incarnation;
+    /// the next one reports the range as faulty.
     pub(super) fn note_unreadable(&mut self, error: LogError) {
         // An adding replica requests the only copy of a corrupt batch again and again.
         let known = self.log.corrupt();
@@ -202,7 +202,7 @@ impl Partition {
         }
     }
 
-    /// Ends this incarnation because its owner found offsets that it cannot read, and peers have.
+    /// Ends this incarnation because the caller found unreadable offsets that peers can repair.
     pub fn handle_unreadable(&mut self, offsets: Range<u64>) {
         self.corrupt.push(offsets);
         self.end(EndReason::Corrupt);

@@ -1,4 +1,5 @@
-//! Batches beside messages: what came from a peer is checked, what goes to one is in hand or read.
+//! Message payloads: validates the batches received from peers, and fetches the batches to send
+//! from memory or from the log.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -15,7 +16,7 @@ use super::cold_reads::ColdReads;
 use super::producer_snapshots::ProducerSnapshots;
 use crate::planted::{PlantedBug, is_planted};
 
-/// Why the payload of a message is not what the message says.
+/// Why a payload does not match its message's batch descriptors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum PayloadError {
     #[error(transparent)]
@@ -26,7 +27,7 @@ pub(super) enum PayloadError {
     Surplus,
 }
 
-/// What the core knows of a batch; `None` for one that no leader of ours stamped.
+/// The core's descriptor of a batch. `None` if no Synod leader can have stamped the header.
 pub(super) fn describe(header: &BatchHeader) -> Option<paxos::Batch> {
     Some(paxos::Batch {
         base: header.base_offset(),
@@ -37,7 +38,7 @@ pub(super) fn describe(header: &BatchHeader) -> Option<paxos::Batch> {
     })
 }
 
-/// What the core is to know of a batch that it gives a place; `None` if it has none for so many.
+/// The core's proposal for a new batch. `None` if its offset count or size exceeds `u32`.
 pub(super) fn proposal(batch: &Batch) -> Option<paxos::Proposal> {
     Some(paxos::Proposal {
         count: u32::try_from(batch.header().offset_count()).ok()?,
@@ -49,12 +50,12 @@ pub(super) fn proposal(batch: &Batch) -> Option<paxos::Proposal> {
 /// Batches that are in the log and not proposed yet. A turn rarely has many for one partition.
 pub(super) type Written = SmallVec<[Batch; 2]>;
 
-/// Batches that the core is being told of: what it says of them at once need not be read back from
-/// the log, nor checked again.
+/// The batches being proposed, kept in memory so that the resulting messages need not read them
+/// back from the log or verify them again.
 #[derive(Debug, Default)]
 pub(super) struct InHand {
     batches: Written,
-    /// The payload made last: most often all followers get the same.
+    /// The most recently built payload. Usually all followers get the same one.
     made: Option<(Range<usize>, Vec<Bytes>)>,
 }
 
@@ -67,7 +68,7 @@ impl InHand {
         *self = InHand::default();
     }
 
-    /// The payload of the described batches, if exactly those are in hand.
+    /// The payload of the described batches, if all are held here and match their descriptors.
     pub(super) fn payload(&mut self, described: &[paxos::Batch]) -> Option<Vec<Bytes>> {
         let first = described.first()?;
         let from = self.batches.partition_point(|batch| batch.base_offset() < first.base);
@@ -84,14 +85,15 @@ impl InHand {
     }
 }
 
-/// What is on its way between messages, the core and the log.
+/// Data in transit between messages, the core and the log.
 #[derive(Debug, Default)]
 pub(super) struct InTransit {
-    /// End of the batches in the log whose one `Append` the core has yet to utter.
+    /// End of the batches that are already in the log, until the core outputs their single
+    /// `Append`.
     pub(super) written_ahead: Option<u64>,
-    /// Batches that the core is being told of, for the messages that follow at once.
+    /// The batches being proposed, for the messages that the proposal produces.
     pub(super) in_hand: InHand,
-    /// Batches that came beside the message being handled.
+    /// The payload of the message being handled.
     pub(super) incoming: VecDeque<Batch>,
     pub(super) producer_snapshots: ProducerSnapshots,
     pub(super) cold_reads: ColdReads,
@@ -99,8 +101,8 @@ pub(super) struct InTransit {
     pub(super) held_results: Vec<JobResult>,
 }
 
-/// The batches of a payload: exactly those described, each intact, as far as that was not checked
-/// before.
+/// Parses a payload and checks that it has exactly the described batches. Verifies their checksums
+/// unless `is_checked`.
 ///
 /// # Errors
 /// See [`PayloadError`].
@@ -110,7 +112,7 @@ pub(super) fn parse(
     described: &[paxos::Batch],
 ) -> Result<Vec<Batch>, PayloadError> {
     let mut batches = Vec::with_capacity(described.len());
-    // What came over a connection is in one piece.
+    // A payload received over the network is a single buffer.
     let mut rest = match payload.len() {
         0 | 1 => payload.pop().unwrap_or_default(),
         _ => payload.concat().into(),
@@ -134,11 +136,10 @@ pub(super) fn parse(
     Ok(batches)
 }
 
-/// Reads exactly the described batches from the log, without a copy; `None` if it holds others, or
-/// none.
+/// Reads the described batches from the log without copying. `None` if they are missing or differ.
 ///
 /// # Errors
-/// They cannot be read.
+/// The batches cannot be read.
 pub(super) fn read(
     view: &LogView,
     described: &[paxos::Batch],
@@ -156,9 +157,9 @@ pub(super) fn read(
     Ok(same.then_some(batches))
 }
 
-/// Reads batches of which the first begins at `from`; none if there is no such one. The log's start
-/// may lie inside of it. A gap that begins before is cut there: the other replica may have what was
-/// compacted here.
+/// Reads batches, starting with the one whose base offset is `from`; returns none if there is no
+/// such batch. The log start offset may lie inside it. A gap batch that spans `from` is shortened
+/// to start there, because the other replica may still have records that were compacted here.
 fn read_from(
     view: &LogView,
     from: u64,
@@ -193,7 +194,7 @@ fn read_from(
 /// as fit `max_size` bytes and end at or before `end`.
 ///
 /// # Errors
-/// They cannot be read.
+/// The batches cannot be read.
 pub(super) fn describe_range(
     view: &LogView,
     from: u64,
@@ -206,8 +207,8 @@ pub(super) fn describe_range(
     Ok(headers(&batches).map_while(|header| describe(&header?)).collect())
 }
 
-/// The headers of batches that lie back to back in each piece; `None` ends it where there is
-/// something else.
+/// The headers of the consecutive batches in each buffer. Invalid data yields `None` and ends its
+/// buffer.
 fn headers(pieces: &[Bytes]) -> impl Iterator<Item = Option<BatchHeader>> + '_ {
     pieces.iter().flat_map(|piece| {
         let mut rest = &piece[..];

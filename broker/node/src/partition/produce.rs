@@ -1,4 +1,4 @@
-//! Producers: appending their batches, and answering when those are durable enough.
+//! The produce path: appends producers' batches, and acknowledges them once `acks` is satisfied.
 
 use std::iter;
 
@@ -20,14 +20,15 @@ use crate::metadata::named;
 use crate::planted::{PlantedBug, is_planted};
 
 impl Partition {
-    /// Takes producers' batches, in order; each slot is filled when its batch is as durable as its
-    /// `acks` asks. They are proposed together: one message to each follower tells of all.
+    /// Appends producers' batches in order. Each slot is filled when its batch is as durable as its
+    /// `acks` requires. The batches are proposed together, in one message to each follower.
     ///
-    /// Returns those that are to be handed in again with the next turn: a large batch is written in
-    /// pieces, so that other partitions do not wait for it. All wait while the log is lent.
+    /// Returns the batches that the caller must resubmit in the next turn: a large batch is written
+    /// in pieces, so that it does not delay other partitions. All batches wait while the log is
+    /// lent.
     ///
     /// # Errors
-    /// The log failed for good. Refusals go to the slots instead.
+    /// The log failed permanently. Rejections go to the slots instead.
     pub fn append(
         &mut self,
         run: impl IntoIterator<Item = Produced>,
@@ -42,7 +43,7 @@ impl Partition {
             let batch = &produced.item.batch;
             let is_staged = self.is_large(batch) && self.would_append(batch);
             if is_staged {
-                // Where it goes depends on those before it.
+                // Its position in the log depends on the earlier batches, so propose those first.
                 self.propose_written(std::mem::take(&mut written), effects)?;
             }
             let must_wait = self.is_ready() && !self.prepare_append(Some(batch), effects);
@@ -62,8 +63,7 @@ impl Partition {
         Ok(rest)
     }
 
-    /// Whether a producer's batch is neither refused nor a repeat, as far as can be told before it
-    /// is written.
+    /// Predicts, before a batch is written, that it will be neither rejected nor a duplicate.
     fn would_append(&self, batch: &Batch) -> bool {
         let check = self.log.producers().check(&ProducerBatch::from(batch.header()));
         self.is_ready()
@@ -163,8 +163,8 @@ impl Partition {
         }))
     }
 
-    /// Refuses what needs a leader, and what needs more followers than keep up. A follower must not
-    /// even look for duplicates: what it holds may be overruled yet.
+    /// Rejects a batch if this replica is not a ready leader, or if `acks=all` and too few replicas
+    /// are in sync. A follower must not even check for duplicates: its log may still be overruled.
     fn check_leads(&mut self, acks: Acks) -> Result<(), AppendError> {
         if !self.is_ready() {
             let refusal = self.replica.check_propose(1).err().map(|refusal| self.refusal(refusal));
@@ -178,10 +178,10 @@ impl Partition {
         if self.in_sync_count() >= needed { Ok(()) } else { Err(AppendError::NotEnoughReplicas) }
     }
 
-    /// Appends one batch of the broker's own.
+    /// Appends a batch that the broker itself generated.
     ///
     /// # Errors
-    /// The log failed for good. A refusal is the inner error.
+    /// The log failed permanently. A rejection is the inner error.
     pub fn propose(
         &mut self,
         batch: Batch,
@@ -193,9 +193,9 @@ impl Partition {
         Ok(outcome)
     }
 
-    /// Stamps a batch and writes it to the log, behind those in `written`, which the core does not
-    /// know yet. The log comes first: resource exhaustion is then an ordinary rejection, of which
-    /// the core never hears.
+    /// Stamps a batch with its offset and leader epoch, and appends it after those in `written`,
+    /// which are not proposed yet. Writing before proposing makes resource exhaustion an ordinary
+    /// rejection that never reaches the core.
     fn write_ahead(
         &mut self,
         mut batch: Batch,
@@ -232,8 +232,8 @@ impl Partition {
         Ok(Ok((base_offset, self.log.end())))
     }
 
-    /// Proposes batches that were just written to the log. They stay in hand for the messages that
-    /// tell of them.
+    /// Proposes batches that were just written to the log. They stay in memory for the messages
+    /// that replicate them.
     fn propose_written(
         &mut self,
         written: Written,
@@ -255,23 +255,23 @@ impl Partition {
         done?;
         assert!(
             self.transit.written_ahead.is_none() || self.has_ended(),
-            "the core appends what it took"
+            "the core did not append the proposed batches"
         );
         Ok(())
     }
 
-    /// Whether the last batch could not be written for want of something, such as space.
+    /// Whether the last append ran out of disk space or file descriptors.
     pub fn is_short(&self) -> bool {
         self.is_short
     }
 
-    /// There is space again.
+    /// Records that disk space is available again.
     pub fn note_space(&mut self) {
         self.note_exhaustion(None);
     }
 
-    /// Tells the operator when this partition starts and stops rejecting producers because a
-    /// resource is exhausted.
+    /// Logs when this partition starts and stops rejecting producers because a resource is
+    /// exhausted.
     fn note_exhaustion(&mut self, error: Option<&LogError>) {
         match error {
             Some(error) if !self.is_short => {
@@ -299,7 +299,7 @@ impl Partition {
         }
     }
 
-    /// Answers the clients whose requests are durable enough now.
+    /// Responds to the requests that have reached their required durability.
     pub(super) fn answer_clients(&mut self) {
         let start = self.log.start();
         self.answers.deleted(start.min(self.replica.deleted_end()), start);
@@ -314,7 +314,7 @@ impl Partition {
         self.answers.synced(self.replica.durable_end());
     }
 
-    /// What is decided and held by as many replicas as the topic demands.
+    /// End of the batches that are decided and held by at least `min.insync.replicas` replicas.
     fn acked_end(&self) -> u64 {
         let decided_end = self.replica.decided_end();
         if self.in_sync.is_majority_enough() {
@@ -330,14 +330,14 @@ impl Partition {
         ends.get(self.in_sync.needed() - 1).map_or(0, |end| decided_end.min(*end))
     }
 
-    /// Tells producers that wait for replicas which do not keep up.
+    /// Fails the decided batches that still wait for replicas, if too few replicas are in sync.
     pub(super) fn refuse_missing_replicas(&mut self) {
         if self.answers.has_undecided() && self.in_sync_count() < self.in_sync.needed() {
             self.answers.held_by_too_few(self.replica.decided_end());
         }
     }
 
-    /// Answers whoever waits for a replica that does not lead any more.
+    /// Completes or fails all pending requests of a replica that no longer leads.
     pub(super) fn give_up_waiting(&mut self) {
         self.answer_clients();
         self.answers.give_up(self.replica.decided_end());

@@ -1,10 +1,10 @@
 //! Producer states that a replica receives from a peer when it restarts its log at a later offset.
 //! They cannot be rebuilt from the batches that follow.
 //!
-//! A log may begin behind what was trimmed. Whoever gets it from there on cannot replay the earlier
-//! batches, and would take one of them that is sent again for news. So a replica that may have to
-//! begin where another one's log begins is told of them beside the message that makes it do so: the
-//! leader's `Adopt`, or a `Promise` to a candidate that knows less to be decided.
+//! A replica that copies a trimmed log cannot replay the earlier batches, and would append a retry
+//! of one of them as a new batch. So any message that can make a replica restart its log carries
+//! the producer states: the leader's `Adopt`, a `Learned`, or a `Promise` to a candidate whose
+//! decided end is below the sender's log start.
 
 use std::collections::BTreeMap;
 
@@ -12,24 +12,23 @@ use bytes::Bytes;
 use synod_log::producers::ProducerStates;
 use synod_paxos::{Ballot, Message, Promise};
 
-/// Most places where the log may have to begin that are remembered at once: each promise may name
-/// another one.
+/// Maximum number of snapshots kept at once. Each promise may name a different restart offset.
 const MOST_PLACES: usize = 8;
 
-/// What came, and who has to be told.
+/// Received snapshots, and the candidate that may need one.
 #[derive(Debug, Default)]
 pub(super) struct ProducerSnapshots {
-    /// Snapshots of producers by the offset that they are for.
+    /// Received snapshots, by restart offset.
     came: BTreeMap<u64, Bytes>,
-    /// The latest candidate, and what it knows to be decided.
+    /// The latest candidate's ballot and decided end.
     candidate: Option<(Ballot, u64)>,
 }
 
 impl ProducerSnapshots {
-    /// Takes in what comes beside a message.
+    /// Stores a message's producer snapshot, if any, and records the candidate of a `Prepare`.
     ///
     /// # Errors
-    /// It is corrupt: the message is to be dropped, and will be repeated.
+    /// The snapshot is corrupt. The caller must drop the message, which the peer will resend.
     pub(super) fn note(&mut self, message: &Message, producers: Bytes) -> Result<(), &'static str> {
         if let Message::Prepare(prepare) = message {
             self.candidate = Some((prepare.ballot, prepare.decided_end));
@@ -45,17 +44,17 @@ impl ProducerSnapshots {
         Ok(())
     }
 
-    /// No log is going to begin again with what came.
+    /// Drops the received snapshots, once no restart can need them.
     pub(super) fn clear(&mut self) {
         self.came.clear();
     }
 
-    /// What came for a log that begins at an offset; empty if nothing did.
+    /// Takes the snapshot for a restart at `offset`. Empty if none was received.
     pub(super) fn take(&mut self, offset: u64) -> Bytes {
         self.came.remove(&offset).unwrap_or_default()
     }
 
-    /// Where the receiver of a message may have to begin its log again.
+    /// The offset at which a message's receiver may have to restart its log.
     pub(super) fn place(&self, message: &Message) -> Option<u64> {
         match message {
             Message::Learned(learned) => learned.restart.then_some(learned.from),

@@ -6,8 +6,8 @@ use super::Partition;
 use crate::limits::READERS_TICKS;
 
 impl Partition {
-    /// Up to where the followers have this leader's log, for a consumer that is about to be sent to
-    /// one of them. From now on they hear at once of what is decided.
+    /// Returns how far each follower has replicated the log, to choose a read replica for a
+    /// consumer. For the next `READERS_TICKS`, decisions are sent to the followers immediately.
     pub fn handle_reader(&mut self) -> Vec<(NodeId, u64)> {
         self.replica.handle_readers(READERS_TICKS);
         let followers = self.replica.followers().into_iter();

@@ -32,11 +32,11 @@ struct Rejected {
     epoch: i16,
     first: i32,
     last: i32,
-    /// The error for the batches behind the first.
+    /// The error for the batches after the first.
     error: AppendError,
-    /// The connection over which the first came last.
+    /// The connection on which the first batch most recently arrived.
     connection: u64,
-    /// Since when it is the first.
+    /// When that batch became the first.
     since_ms: u64,
 }
 
@@ -53,9 +53,10 @@ struct Failed {
 pub(super) struct Rejections {
     producers: BTreeMap<i64, Rejected>,
     failed: BTreeMap<i64, Failed>,
-    /// The log's end and the time when records were last missed. They may be missing for producers
-    /// that have not written since, and at first for all: a client that changes leaders may send
-    /// a batch while its predecessor is still on its way back from the other broker.
+    /// The log end and the time when rejections may last have gone unrecorded. Entries may be
+    /// missing for producers that have not written since, and at first for all: a client that
+    /// changes leaders may send a batch while its predecessor is still on its way back from the
+    /// other broker.
     missed_at: Option<(u64, u64)>,
     now_ms: u64,
 }
@@ -91,7 +92,7 @@ impl Rejections {
             Some(rejected) if rejected.first == sequence && is_retry(rejected) => Ok(()),
             Some(rejected) if lies_behind(rejected.first, sequence) => {
                 if doubt == Doubt::AfterAbort {
-                    // The abort may have discarded the rejected batch, so one retry is all to ask.
+                    // The abort may have discarded the rejected batch, so require only one retry.
                     rejected.first = sequence;
                 }
                 Err(rejected.error)
@@ -121,7 +122,7 @@ impl Rejections {
         if rejected.epoch < epoch {
             *rejected = new;
         } else if rejected.epoch > epoch {
-            // The producer has given that epoch up.
+            // The producer no longer uses that epoch.
         } else if rejected.first == sequence {
             (rejected.error, rejected.connection) = (error, connection);
         } else if lies_behind(sequence, rejected.first) {
@@ -131,7 +132,7 @@ impl Rejections {
         }
     }
 
-    /// A batch was appended. Its producer is forgotten once all rejected batches have returned.
+    /// Records an append. The producer's entry is removed once all rejected batches are retried.
     pub(super) fn handle_appended(&mut self, header: &BatchHeader) {
         self.failed.remove(&header.producer_id().unwrap_or(-1));
         let sequence = header.base_sequence();
@@ -143,8 +144,8 @@ impl Rejections {
         self.remove_if(header, |it| !lies_behind(sequence, it.last));
     }
 
-    /// A batch got a final error, so that later ones must not wait for it. In a transaction they
-    /// fail too, or it could be committed without its first records.
+    /// Records a final error, so that later batches do not wait for this one. In a transaction they
+    /// fail too; otherwise it could be committed without its first records.
     pub(super) fn handle_failed(&mut self, header: &BatchHeader) {
         self.remove_if(header, |it| it.first == header.base_sequence());
         let is_news =
@@ -165,12 +166,13 @@ impl Rejections {
         })
     }
 
-    /// Batches may have been rejected or lost without a record, before the log ended at `log_end`.
+    /// Notes that batches may have been rejected or lost untracked before the log reached
+    /// `log_end`.
     pub(super) fn handle_missed(&mut self, log_end: u64) {
         self.missed_at = Some((log_end, self.now_ms));
     }
 
-    /// Forgets batches that their producers must have given up, and those of forgotten producers.
+    /// Removes entries that are too old to be retried, or whose producers have expired.
     pub(super) fn expire(&mut self, now_ms: u64, producer_expiration_ms: u64, log_end: u64) {
         self.now_ms = now_ms;
         let (count, limit_ms) = (self.producers.len(), REJECTION_MS.min(producer_expiration_ms));

@@ -1,10 +1,10 @@
 //! Repair by range: a replica gets only its corrupt batches from a peer, and keeps the rest.
 //!
-//! To the consensus core a log ends at its first corrupt batch, and everything behind that is
-//! faulty. The files keep it all until the first write. Before that write, any copy of the corrupt
-//! batch that arrives is tried in place; if it fits, the replica is opened again with its whole
-//! log. That restores bytes which the replica had accepted, and never denied, so it needs no ballot
-//! and no leader.
+//! For the consensus core, a log ends at its first corrupt batch, and all later offsets are faulty.
+//! The files keep the later batches until the first write. Until then, any received copy of the
+//! corrupt batch is tried in place; if it matches, the replica is reopened with its whole log. This
+//! only restores bytes that the replica had accepted and never reported as absent, so it needs no
+//! ballot and no leader.
 //!
 //! A repair request is a `Read`, and its response `Entries`, with [`Ballot::ZERO`], which no
 //! candidate has. Brokers without repair by range decode and drop them.
@@ -17,8 +17,8 @@ use super::{Effects, EndReason, Partition};
 use crate::limits::REPAIR_TICKS;
 
 impl Partition {
-    /// Requests the first corrupt batch from the other replicas, if there is one and it is time.
-    /// To be called after each tick.
+    /// Requests the first corrupt batch, if any, from the other replicas every `REPAIR_TICKS`. Call
+    /// this after each tick.
     pub fn request_repair(
         &mut self,
         replicas: impl FnOnce() -> Vec<NodeId>,
@@ -33,8 +33,8 @@ impl Partition {
         }
     }
 
-    /// Serves a repair request, or repairs the log with the batches of any message. True if the
-    /// message is used up, and not for the core.
+    /// Serves a repair request, or repairs the log with the batches of any message. Returns true if
+    /// the message was consumed and must not be passed to the core.
     pub(super) fn handle_repair(
         &mut self,
         from: NodeId,
@@ -56,7 +56,8 @@ impl Partition {
             return false;
         }
         if self.log.is_lent() {
-            // The core must not overwrite the log before these copies are tried. They come again.
+            // Drop the message, which will be resent: the core must not overwrite the log before
+            // these copies are tried.
             return true;
         }
         // The core's writes wait for the result, and are never made if the repair succeeds.
@@ -64,14 +65,14 @@ impl Partition {
         false
     }
 
-    /// The first corrupt offset and the end of what is faulty, while the files still hold it.
+    /// The start and end of the faulty range, as long as it has not been truncated from the files.
     fn repairable(&self) -> Option<(u64, u64)> {
         let is_untouched = self.ended.is_none() && !self.durability.writes.has_cut();
         self.unreadable_from.filter(|_| is_untouched).zip(self.replica.faulty_end())
     }
 
-    /// No other broker has a copy any more. A replica that withholds intact records until a peer
-    /// repairs it is opened again, to serve them.
+    /// Handles this replica becoming the only copy. If it withholds intact records while it waits
+    /// for a repair, it is reopened to serve them.
     pub fn handle_last_copy(&mut self) {
         if self.unreadable_from.is_some_and(|from| from < self.log.end()) {
             self.end(EndReason::Corrupt);

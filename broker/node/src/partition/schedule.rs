@@ -1,4 +1,4 @@
-//! What the scheduler of a topic with `schedule.target` shows to its replica and to other threads.
+//! Scheduler state of a topic with `schedule.target`, shared with the replica and other threads.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::kafka_config::TopicConfig;
 use crate::memory::Charge;
 use crate::metadata::named;
 
-/// Least memory of a pending record.
+/// Minimum memory that a pending record uses, in bytes.
 const RECORD_SIZE: u64 = 8;
 
 #[derive(Debug)]
@@ -25,7 +25,7 @@ pub struct Schedule {
 pub struct ScheduleStatus {
     /// Records that are neither delivered nor cancelled.
     pub pending: u64,
-    /// When the next one is due, in Unix milliseconds; 0 for at once.
+    /// When the next one is due, in Unix milliseconds; 0 means immediately.
     pub next_due_ms: Option<u64>,
     /// For how long due records have been waiting.
     pub late_ms: u64,

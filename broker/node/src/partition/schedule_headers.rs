@@ -7,7 +7,7 @@ use synod_wire::schedule::{DELAY, DELIVER_AT, SCHEDULE_ID, parse_delay, parse_ti
 /// How far ahead a record may be scheduled: ten years.
 const MAX_DELAY_MS: i64 = 3653 * 86_400_000;
 
-/// Numbers that are recent times in seconds, but in 1970 to 1973 as milliseconds.
+/// Values that are plausible as Unix seconds. As milliseconds they would fall in 1970 to 1973.
 const UNIX_SECONDS: Range<i64> = 1_000_000_000..100_000_000_000;
 
 /// The latest due time that the index can hold.
@@ -22,7 +22,7 @@ pub(crate) struct ScheduleHeaders<'a> {
 }
 
 impl<'a> ScheduleHeaders<'a> {
-    /// Takes in one header of the record.
+    /// Adds one of the record's headers. Ignores headers that are not for scheduling.
     pub(crate) fn add(&mut self, name: &str, value: Option<&'a [u8]>) {
         let field = match name {
             DELIVER_AT => &mut self.deliver_at,
@@ -33,8 +33,9 @@ impl<'a> ScheduleHeaders<'a> {
         *field = Some(value.unwrap_or_default());
     }
 
-    /// When a record with this timestamp is due, in Unix milliseconds; 0 for at once. A malformed
-    /// header is ignored. The stored cursor depends on this function, so it must never change.
+    /// When a record with this timestamp is due, in Unix milliseconds; 0 means immediately. A
+    /// malformed header is ignored. The stored cursor depends on this function, so it must never
+    /// change.
     pub(crate) fn due_ms(&self, timestamp: i64) -> u64 {
         let at = self.deliver_at.and_then(|value| parse(value, parse_time));
         let delay = self.delay.and_then(|value| parse(value, parse_delay));

@@ -1,4 +1,4 @@
-//! Where a replica stands, as operators are told.
+//! Replica status, as reported to operators.
 
 use std::ops::Range;
 
@@ -7,7 +7,7 @@ use synod_paxos::{Ballot, Role};
 
 use super::{EndReason, Partition, ReplicaFault};
 
-/// One replica at a glance.
+/// A summary of one replica's state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct ReplicaStatus {
     role: RoleStatus,
@@ -17,7 +17,7 @@ pub struct ReplicaStatus {
     decided_end: u64,
     durable_end: u64,
     log_end: u64,
-    /// Up to here it may have accepted what it cannot read.
+    /// End of the offsets that the replica may have accepted but cannot read.
     #[serde(skip_serializing_if = "Option::is_none")]
     faulty_end: Option<u64>,
     /// Acknowledged offsets that are known to be unreadable.
@@ -26,7 +26,7 @@ pub struct ReplicaStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[serde(rename = "trouble")]
     fault: Option<ReplicaFault>,
-    /// Where the topic is compacted.
+    /// Only for compacted topics.
     #[serde(skip_serializing_if = "Option::is_none")]
     compaction: Option<CompactionStatus>,
     /// On the leader of a topic with `schedule.target`.
@@ -41,9 +41,9 @@ pub struct ReplicaStatus {
 pub(super) struct CompactionStatus {
     /// Before this offset only the last record of each key is left.
     pub(super) end: u64,
-    /// When the last pass that went through began, in ms since 1970.
+    /// Start time of the last completed pass, in Unix milliseconds.
     pub(super) time_ms: Option<i64>,
-    /// The share of sealed segments that were not gone over yet.
+    /// Percentage of the sealed segments' data that is not compacted yet.
     pub(super) dirty_percent: u8,
 }
 
@@ -52,8 +52,8 @@ impl ReplicaStatus {
         self.fault
     }
 
-    /// Whether nobody needs this replica to take over from it: another leads, and this one has
-    /// accepted what that one adopted and has answered its producers; or it could not help.
+    /// Whether a leadership handover no longer needs this replica: it has accepted the new leader's
+    /// log and responded to its own producers, or it is stopped.
     pub fn is_superseded(&self) -> bool {
         match self.role {
             RoleStatus::Follower => self.promised == self.accepted && !self.has_waiting_clients,
@@ -63,16 +63,16 @@ impl ReplicaStatus {
     }
 }
 
-/// What a replica does.
+/// A replica's role in a status report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 enum RoleStatus {
     Follower,
     Candidate,
-    /// It leads, and what it adopted is not decided yet, or it hears of no majority.
+    /// A leader whose adopted batches are not decided yet, or that has no contact with a majority.
     Unready,
     Leader,
-    /// It had to stop, because of its disk, until it is opened again.
+    /// Stopped by a disk fault until it is reopened.
     Stopped,
 }
 
@@ -89,7 +89,7 @@ impl From<Ballot> for BallotStatus {
 }
 
 impl Partition {
-    /// Where this replica stands.
+    /// The replica's current status.
     pub fn status(&self) -> ReplicaStatus {
         let role = match self.role() {
             _ if self.has_ended() => RoleStatus::Stopped,
@@ -115,7 +115,7 @@ impl Partition {
         }
     }
 
-    /// What keeps this replica from doing its part, if anything.
+    /// The replica's current fault, if any.
     pub fn fault(&self) -> Option<ReplicaFault> {
         match self.ended {
             Some(EndReason::Left) => None,

@@ -1,4 +1,5 @@
-//! Making a replica's writes durable: starting them in order, marks, cuts.
+//! Makes a replica's writes durable: write ordering, durability marks, and cuts (truncations and
+//! restarts of the log).
 
 use synod_log::LogError;
 use synod_log::batch::Batch;
@@ -12,13 +13,13 @@ use super::{Effects, EndReason, Marks, Partition, PartitionError};
 use crate::metadata::named;
 use crate::planted::{PlantedBug, is_planted};
 
-/// The durability mark: an end up to which the log is known to be synced, kept in the journal. What
-/// a later start misses below it is corruption, so only a truncation lowers it.
+/// The durability mark: the offset up to which the log is known to be synced, kept in the journal.
+/// Recovery treats data missing below it as corruption, so only a truncation lowers it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Mark {
-    /// Given to the journal last.
+    /// The latest value submitted to the journal.
     wanted: u64,
-    /// Known to be in the journal.
+    /// The latest value known to be durable in the journal.
     durable: u64,
 }
 
@@ -33,7 +34,7 @@ impl Mark {
     }
 }
 
-/// A cut that cannot be done yet.
+/// A truncation or restart that waits for the journal or the WAL.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct WaitingCut {
     cut: Cut,
@@ -43,16 +44,16 @@ pub(super) struct WaitingCut {
 /// What a cut waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Wait {
-    /// The mark that allows it.
+    /// The lowered durability mark must become durable.
     Mark,
-    /// The same; then no WAL entry may be replayed.
+    /// The mark must become durable, and then the log's WAL entries must be invalidated.
     MarkThenInvalidation,
     Invalidation,
 }
 
 impl Partition {
-    /// How far the log as it is now is durable, by the rule that holds for this replica. Without a
-    /// mark a WAL vouches for what it holds, and for all before.
+    /// The log's durable end under this replica's [`Marks`] policy. Batches in the WAL, and all
+    /// before them, count as durable without a mark.
     pub(super) fn synced_end(&self) -> u64 {
         match self.durability.marks {
             Marks::BeforeAnswers => {
@@ -62,10 +63,10 @@ impl Partition {
         }
     }
 
-    /// Takes a sync's result.
+    /// Handles the result of a sync.
     ///
     /// # Errors
-    /// The sync failed: nothing is known of what is durable any more.
+    /// The sync failed, so it is no longer known which data is durable.
     pub fn handle_synced(
         &mut self,
         done: SyncDone,
@@ -75,8 +76,8 @@ impl Partition {
         self.step(effects)
     }
 
-    /// Has the journal note how far the log's own files are synced, if that is news: after a sync,
-    /// and after whatever else has the log sync them, such as trimming it.
+    /// Raises the durability mark if the segments' synced end has advanced. That happens after a
+    /// sync, and after other operations that sync the segments, such as trimming.
     pub(super) fn raise_mark(&mut self, effects: &mut Effects) {
         let durable_end = self.log.segment_synced_end();
         if durable_end <= self.durability.mark.wanted
@@ -95,7 +96,7 @@ impl Partition {
         }
     }
 
-    /// Takes the news that a record of this partition is durable in the journal.
+    /// Handles a journal record of this partition that has become durable.
     ///
     /// # Errors
     /// As [`Partition::handle_synced`].
@@ -114,7 +115,7 @@ impl Partition {
                 self.durability.journaled_start = self.durability.journaled_start.max(*offset);
                 self.replica.handle_deleted(*offset);
             }
-            // Of the replica that was here before.
+            // It refers to a previous replica of this partition on this broker.
             JournalRecord::Forget { .. } => return Ok(()),
             other => unreachable!("no partition journals {other:?}"),
         }
@@ -157,7 +158,7 @@ impl Partition {
         }
     }
 
-    /// Takes the result of maintenance.
+    /// Handles the result of a background maintenance job.
     ///
     /// # Errors
     /// As [`Partition::handle_synced`].
@@ -170,7 +171,7 @@ impl Partition {
         self.step(effects)
     }
 
-    /// Starts all writes whose turn has come.
+    /// Starts all queued writes that the write order allows.
     pub(super) fn start_writes(&mut self, effects: &mut Effects) -> Result<(), PartitionError> {
         while self.ended.is_none() && !self.log.is_lent() {
             if let Some(change) = self.change_before_next_write() {
@@ -196,13 +197,13 @@ impl Partition {
 
     /// The change that the log needs before the next write can start.
     ///
-    /// Unreadable records are given up before the first write of this incarnation to the log. The
-    /// mark stays, so a crash does not make this replica forget that it lost something.
+    /// Unreadable records are truncated before this incarnation's first write to the log. The mark
+    /// is not lowered, so the replica still detects the loss after a crash.
     fn change_before_next_write(&self) -> Option<Change> {
         let drop_unreadable = || self.unreadable_from.map(Change::DropUnreadable);
         match self.durability.writes.next()? {
-            // What lies behind the corruption was not accepted under a new ballot. It goes first,
-            // or a repair could bring it back after a crash.
+            // The batches after the corruption were not accepted under the new ballot. Truncate
+            // them first, or a repair could restore them after a crash.
             Write::Promise(promise) => {
                 let accepted = self.durability.promise.unwrap_or_default().accepted;
                 drop_unreadable().filter(|_| promise.accepted != accepted)
@@ -217,7 +218,7 @@ impl Partition {
         }
     }
 
-    /// As [`Partition::stage`] for what a peer sent.
+    /// Calls [`Partition::stage`] if the next queued write starts with a large batch from a peer.
     fn stage_next(&mut self) -> Result<bool, PartitionError> {
         let Some(Write::Append { batches, .. }) = self.durability.writes.next() else {
             return Ok(true);
@@ -228,18 +229,18 @@ impl Partition {
         }
     }
 
-    /// Whether a batch is written in several turns: beyond 1 MiB.
+    /// Whether a batch is large enough (over 1 MiB) to be written over several turns.
     pub(super) fn is_large(&self, batch: &Batch) -> bool {
         batch.body().len() as u64 > self.replica.config().message_size / 4
     }
 
-    /// Writes the next piece of a batch that is to be appended next. False while more than one is
-    /// left.
+    /// Writes one piece of the next batch to be appended. Returns false while more than one piece
+    /// remains.
     pub(super) fn stage(&mut self, batch: &Batch) -> Result<bool, PartitionError> {
-        // 256 KiB: no millisecond, even where the system has to find new memory for them.
+        // 256 KiB takes under a millisecond, even if the kernel has to allocate pages for it.
         let piece_size = self.replica.config().message_size / 16;
         match self.log.stage(batch, usize::try_from(piece_size).unwrap_or(usize::MAX)) {
-            // The append meets it, too, and tells whoever waits.
+            // The append will hit the same error and report it.
             Err(LogError::Shortage { .. } | LogError::Faulty(_)) => Ok(true),
             staged => Ok(staged?),
         }
@@ -249,8 +250,8 @@ impl Partition {
         effects.journal.push(JournalRecord::Vow { key: self.key, vow: promise });
     }
 
-    /// Cuts at once where the journal's mark allows it, else has the mark lowered first: what is
-    /// missing below a mark after a crash would be taken for corruption.
+    /// Starts a cut, after lowering the durability mark if necessary: recovery after a crash would
+    /// treat data missing below the mark as corruption.
     fn begin_cut(&mut self, cut: Cut, effects: &mut Effects) {
         if self.durability.may_be_in_wal {
             return self.begin_cut_with_wal(cut, effects);
@@ -262,15 +263,15 @@ impl Partition {
                 self.set_mark(end, effects);
                 self.durability.cut = Some(Box::new(WaitingCut { cut, waits_for: Wait::Mark }));
             }
-            // A restart does not lower the mark: until the truncation that follows it where it is
-            // needed, what the mark tells of counts as faulty.
+            // A restart does not lower the mark. Missing offsets below the mark count as faulty
+            // until a truncation, which follows if needed, lowers it.
             _ => self.cut_log(cut, effects),
         }
     }
 
-    /// What a WAL holds of the log would come back with the next start. So the log's own files take
-    /// all of it over first, and vouch for what stays of it; then the WAL's entries are
-    /// invalidated.
+    /// Starts a cut of a log that may have WAL entries, which the next startup would replay. The
+    /// segments are synced by now. This sets the mark to cover the batches that remain; the WAL
+    /// entries are invalidated after that.
     fn begin_cut_with_wal(&mut self, cut: Cut, effects: &mut Effects) {
         let segment_synced_end = self.log.segment_synced_end();
         let waits_for = match cut {
@@ -305,8 +306,8 @@ impl Partition {
         self.begin_change(Change::Cut { unreadable_from, cut, producers }, effects);
     }
 
-    /// Ends this incarnation because a resource is exhausted, which is temporary: the next one
-    /// finds out how far the log came. Any other error is one.
+    /// Ends this incarnation if the error is resource exhaustion, which is temporary: the next
+    /// incarnation recovers the log's end. Returns any other error.
     pub(super) fn end_if_short(&mut self, error: LogError) -> Result<(), PartitionError> {
         if !matches!(error, LogError::Shortage { .. }) {
             return Err(error.into());
@@ -322,13 +323,13 @@ impl Partition {
 
     // ---- the shared WAL -------------------------------------------------------------------------
 
-    /// Says whether a WAL may hold something of the log.
+    /// Sets whether the shared WAL may hold batches of this log.
     pub fn set_may_be_in_wal(&mut self, may_be_in_wal: bool) {
         self.durability.may_be_in_wal = may_be_in_wal;
     }
 
-    /// The next sync, which a WAL may do if the log's mark is where its segment-synced end is: what
-    /// a start brings back lies beyond the mark.
+    /// The next sync job. It may use the WAL only if the mark is not beyond the segments' synced
+    /// end, because the batches that a startup replays must lie beyond the mark.
     pub(super) fn poll_sync(&mut self) -> Option<SyncJob> {
         let job = self.log.poll_sync()?;
         if self.durability.mark.wanted > self.log.segment_synced_end()
@@ -340,15 +341,15 @@ impl Partition {
         Some(if self.durability.marks == Marks::BeforeAnswers { job.as_sole_copy() } else { job })
     }
 
-    /// Another sync of the log's own files, beside those in flight.
+    /// An additional segment sync that runs concurrently with those in flight.
     pub fn poll_overlapping_sync(&mut self) -> Option<SyncJob> {
         let job = self.ended.is_none().then(|| self.log.poll_overlapping_sync())??;
         self.jobs_out += 1;
         Some(job)
     }
 
-    /// Has the log's own files synced up to `end` in the background, as far as it is durable. True
-    /// if nothing is left to be done.
+    /// Requests a background sync of the segments up to `end`, or up to the durable end if that is
+    /// lower. Returns true if there is nothing to do now.
     pub fn sync_segments_to(&mut self, end: u64, effects: &mut Effects) -> bool {
         let segment_synced_end = self.log.segment_synced_end();
         // The WAL asks again after its next tick.
@@ -364,8 +365,8 @@ impl Partition {
         false
     }
 
-    /// The log of an incarnation that ended is opened again while a WAL holds some of it. So its
-    /// own files take that over, and the mark tells of it.
+    /// Syncs the segments of an ended incarnation, and then raises the mark. Otherwise the log
+    /// would be reopened while some of its batches are durable only in the WAL.
     pub(super) fn sync_ended_log(&mut self, effects: &mut Effects) {
         if self.durability.cut.is_none() && !self.are_segments_synced() && !self.log.is_lent() {
             self.begin_change(Change::SyncSegments, effects);
@@ -376,8 +377,7 @@ impl Partition {
         self.log.segment_synced_end() >= self.log.durable_end()
     }
 
-    /// Ends this incarnation with everything synced. The mark that is to be journaled then, if the
-    /// journal does not hold it.
+    /// Syncs and closes the log. Returns the durability mark to write, if the journal's is lower.
     ///
     /// # Errors
     /// A sync failed.

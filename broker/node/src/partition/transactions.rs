@@ -1,4 +1,4 @@
-//! Transactions in a partition: which batches may begin one, and which markers are news.
+//! Transaction checks of a partition: verifies first batches and detects duplicate markers.
 
 use synod_log::batch::{Batch, BatchHeader, Marker};
 
@@ -6,13 +6,13 @@ use super::append::{Stored, Verdict};
 use super::{AppendError, Partition, PartitionView};
 use crate::planted::{PlantedBug, is_planted};
 
-/// The coordinator said that a transaction is open and may write to a partition, after this moment
-/// in the life of the partition's leader.
+/// The coordinator's confirmation that a transaction is open and includes this partition, with the
+/// partition leader's state from just before the request to the coordinator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Verified {
-    /// The round in which it leads.
+    /// The leader's round.
     pub round: u32,
-    /// Where its log ended.
+    /// The leader's log end offset.
     pub end: u64,
     /// The producer has a newer epoch with each transaction, Kafka's `transaction.version` 2.
     pub has_own_epoch: bool,
@@ -42,8 +42,8 @@ impl PartitionView {
 }
 
 impl Partition {
-    /// The verdict in a soft-deleted topic, except on the marker of a transaction that is open
-    /// here. Markers for a new topic of the same name arrive too, and are not stored.
+    /// Checks a batch for a soft-deleted topic. Returns `None` only for the marker of a transaction
+    /// that is open here. Markers for a new topic of the same name also arrive, and are not stored.
     pub(super) fn judge_deleted(
         &self,
         header: &BatchHeader,
@@ -70,8 +70,8 @@ impl Partition {
         }
     }
 
-    /// Judges a batch of a transaction. Its first one is taken only if the coordinator knows of it:
-    /// else its marker would never come.
+    /// Checks a transactional batch. A transaction's first batch is accepted only if the
+    /// coordinator has verified it; otherwise no marker would ever end the transaction.
     pub(super) fn judge(
         &self,
         batch: &Batch,
@@ -99,7 +99,7 @@ impl Partition {
             return Ok(Verdict::Append);
         }
         match verified.filter(|seen| self.view.leading_round() == Some(seen.round)) {
-            // After its own marker a transaction's epoch is an old one.
+            // With one epoch per transaction, the epoch check rejects batches after the marker.
             Some(seen) if seen.has_own_epoch || last.is_none_or(|last| last.end <= seen.end) => {
                 Ok(Verdict::Append)
             }

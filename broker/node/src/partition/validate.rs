@@ -1,4 +1,4 @@
-//! What a producer's batch must be before it may enter a log.
+//! Validates a producer's batch before it is appended.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -15,14 +15,15 @@ use super::ScheduleHeaders;
 use crate::kafka_config::{TimestampType, TopicConfig};
 use crate::limits::DECOMPRESSED_SIZE;
 
-/// Why a batch is refused, as its producer is told.
+/// Why a batch is rejected, as reported to its producer.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Refusal {
     pub code: ErrorCode,
     pub message: Option<String>,
-    /// Records at fault, by their place in the batch.
+    /// The invalid records: index in the batch, and error message.
     pub records: Vec<(i32, String)>,
-    /// The batch is whole and of this partition, so its producer is told where the log starts.
+    /// Whether the response includes the log start offset. Set if an intact batch has invalid
+    /// content.
     pub tells_start: bool,
 }
 
@@ -37,7 +38,7 @@ impl Refusal {
         Refusal { message: Some(message.into()), ..code.into() }
     }
 
-    /// A refusal of what a whole and intact batch says.
+    /// Rejects a complete, intact batch because of its content.
     fn of_content(code: ErrorCode, message: impl Into<String>) -> Refusal {
         Refusal { tells_start: true, ..Refusal::new(code, message) }
     }
@@ -46,19 +47,19 @@ impl Refusal {
 /// First Produce version that may carry zstd (KIP-110).
 const ZSTD_FROM: i16 = 7;
 
-/// Records named in a refusal at most.
+/// Maximum number of invalid records listed in a rejection.
 const NAMED_RECORDS: usize = 100;
 
-/// How long a look at a batch may take.
+/// The time budget for validating a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effort {
-    /// Less than a millisecond: others wait for this thread.
+    /// Less than a millisecond, because other requests share this thread.
     Brief,
     Full,
 }
 
 impl Effort {
-    /// Most bytes, as they came and decompressed, of a batch that is read in `codec` and kept in
+    /// Maximum received and decompressed sizes of a batch that arrives in `codec` and is stored in
     /// `wanted`.
     fn sizes(self, codec: u8, wanted: u8) -> (usize, usize) {
         match self {
@@ -70,19 +71,19 @@ impl Effort {
     }
 }
 
-/// What a producer sent for one partition: a whole batch, whose checksum is taken once.
+/// A complete batch that a producer sent for one partition. Its checksum is verified only once.
 #[derive(Debug)]
 pub struct Received {
     batch: Batch,
     is_intact: bool,
 }
 
-/// Checks a batch: intact, dense, and within the topic's rules. Returns it, recompressed where the
-/// topic demands another codec, and whether it is to get the broker's time; `None` if all that
-/// takes more than the effort allowed.
+/// Checks that a batch is intact, has consecutive offsets and satisfies the topic's settings.
+/// Returns the batch, recompressed if the topic requires another codec, and whether it gets the
+/// broker's timestamp. Returns `None` if the work would exceed `effort`.
 ///
-/// Every record is looked at, inside compression too: what no consumer could read would hold up all
-/// of them.
+/// Every record is parsed, even in a compressed batch: one malformed record would block all
+/// consumers.
 pub fn validate(
     received: &mut Received,
     config: &TopicConfig,
@@ -122,8 +123,8 @@ pub fn validate(
     if log_append_time && header.is_log_append_time() {
         return Err(claims_append_time(header.record_count()));
     }
-    // A batch that claims the broker's time, or a greatest timestamp that none of its records has,
-    // is rebuilt: searches by time believe both.
+    // Rebuild a batch that claims `LogAppendTime` or has a wrong maximum timestamp: lookups by
+    // timestamp rely on both header fields.
     let honest = !header.is_log_append_time() && header.max_timestamp() == max_timestamp;
     if codec == header.compression() && (honest || log_append_time) {
         return Ok(Some((batch.clone(), log_append_time)));
@@ -133,7 +134,7 @@ pub fn validate(
     }
     let codec = Compression::from_id(codec).ok_or(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE)?;
     let rebuilt = rebuild(header, records, codec).map_err(malformed)?;
-    // What was small as it came may have grown.
+    // Recompression may have made the batch larger.
     check_size(&rebuilt, config)?;
     Ok(Some((rebuilt, log_append_time)))
 }
@@ -149,7 +150,7 @@ fn without_limits(config: &TopicConfig) -> TopicConfig {
     }
 }
 
-/// A batch must fit into what the topic allows, and into one segment.
+/// Checks the batch's size against `max.message.bytes` and `segment.bytes`.
 fn check_size(batch: &Batch, config: &TopicConfig) -> Result<(), Refusal> {
     let size = batch.size();
     for (name, limit, code) in [
@@ -164,7 +165,7 @@ fn check_size(batch: &Batch, config: &TopicConfig) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Where the broker's time is wanted, a producer that claims to have set it is told off.
+/// The rejection of a batch for a `LogAppendTime` topic whose producer set that timestamp type.
 fn claims_append_time(record_count: i32) -> Refusal {
     let message = "producers may not set the timestamp type to LogAppendTime";
     let named = record_count.min(i32::try_from(NAMED_RECORDS).unwrap_or(i32::MAX));
@@ -176,7 +177,7 @@ fn malformed(error: records::BatchError) -> Refusal {
     Refusal::of_content(ErrorCode::INVALID_RECORD, error.to_string())
 }
 
-/// Takes the records of one partition of a Produce request: exactly one batch of format 2.
+/// Parses the records of one partition of a Produce request: exactly one batch of format 2.
 pub fn parse(bytes: Bytes) -> Result<Received, Refusal> {
     let (batch, rest) = Batch::parse(bytes).map_err(|error| match error {
         BatchError::Incomplete { .. } | BatchError::BadCount { .. } => {
@@ -244,8 +245,8 @@ fn allowed_timestamps(config: &TopicConfig, now: i64) -> RangeInclusive<i64> {
     earliest..=now.saturating_add(ms(config.timestamp_after_max))
 }
 
-/// Looks at each record: its form, its key where the topic is compacted, its timestamp. Returns the
-/// greatest timestamp.
+/// Checks each record's encoding and timestamp, and that it has a key if the topic is compacted.
+/// Returns the maximum timestamp.
 fn check_records(
     mut records: RecordIter,
     config: &TopicConfig,
@@ -299,7 +300,7 @@ fn check_schedules(mut records: RecordIter, now_ms: i64) -> Result<(), Refusal> 
     Err(Refusal { records: invalid, ..Refusal::of_content(ErrorCode::INVALID_RECORD, first) })
 }
 
-/// The same records in a batch of another codec.
+/// Rebuilds a batch from its records with the given codec.
 fn rebuild(
     header: &BatchHeader,
     records: RecordIter,
@@ -334,7 +335,7 @@ mod tests {
 
     const KIB: usize = 1 << 10;
 
-    /// Whether a batch whose value has this size is done with after a brief look.
+    /// Whether a batch with a value of this size can be validated with `Effort::Brief`.
     fn is_brief(size: usize, codec: Compression, wanted: Option<Compression>) -> bool {
         let statics = StaticConfigs::new(&Config::default()).expect("defaults");
         let (image, broker) = (MetadataImage::default(), BrokerId(1));
@@ -356,14 +357,14 @@ mod tests {
     }
 
     #[test]
-    fn only_what_takes_less_than_a_millisecond_is_done_at_once() {
+    fn brief_validation_defers_batches_that_are_slow_to_check() {
         use Compression::{Gzip, None as Plain, Zstd};
-        assert!(is_brief(1024 * KIB, Plain, None), "what most producers send");
-        assert!(!is_brief(39_000 * KIB, Plain, None), "read for long");
+        assert!(is_brief(1024 * KIB, Plain, None), "a typical batch");
+        assert!(!is_brief(39_000 * KIB, Plain, None), "slow to parse");
         assert!(is_brief(16 * KIB, Plain, Some(Gzip)));
-        assert!(!is_brief(1024 * KIB, Plain, Some(Gzip)), "compressed for long");
+        assert!(!is_brief(1024 * KIB, Plain, Some(Gzip)), "slow to compress");
         assert!(is_brief(200 * KIB, Zstd, None));
-        assert!(!is_brief(39_000 * KIB, Zstd, None), "small, and decompressed for long");
-        assert!(!is_brief(200 * KIB, Zstd, Some(Gzip)), "compressed again for long");
+        assert!(!is_brief(39_000 * KIB, Zstd, None), "small, but slow to decompress");
+        assert!(!is_brief(200 * KIB, Zstd, Some(Gzip)), "slow to recompress");
     }
 }

@@ -1,4 +1,4 @@
-//! What every thread may see of a partition: its decided log and where it stands.
+//! The partition state that all threads can read: its decided log, offsets and leadership.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering};
@@ -35,9 +35,9 @@ pub struct PartitionView {
     metrics: Arc<TopicMetrics>,
     high_watermark: AtomicU64,
     stable_end: AtomicU64,
-    /// The round that this replica leads with everything adopted decided, or [`NOT_LEADING`].
+    /// The round in which this replica is a ready leader, or [`NOT_LEADING`].
     leading_round: AtomicI64,
-    /// How many voters keep up, while this replica leads.
+    /// Number of in-sync voters, while this replica leads.
     in_sync_count: AtomicUsize,
     /// Followers that lag, while this replica leads.
     lagging: ArcSwap<Vec<NodeId>>,
@@ -51,7 +51,7 @@ pub struct PartitionView {
     /// Connections also write here: they reject batches that never reach the shard.
     rejections: Mutex<Rejections>,
     waiters: Arc<Waiters>,
-    /// Those of the directory, once the partition is in it.
+    /// The directory's set of changed topics. Set when the partition is added to the directory.
     changed: OnceLock<ChangedTopics>,
 }
 
@@ -99,7 +99,7 @@ impl PartitionView {
         self.shard.into()
     }
 
-    /// The greatest token that this replica took when it last led.
+    /// The highest fencing token that this replica accepted when it last led.
     pub fn fence(&self) -> Option<Arc<Fence>> {
         self.fence.load_full()
     }
@@ -141,13 +141,13 @@ impl PartitionView {
         &self.log
     }
 
-    /// The topic's settings in force.
+    /// The topic's current settings.
     pub fn config(&self) -> arc_swap::Guard<Arc<TopicConfig>> {
         self.config.load().load()
     }
 
     pub(super) fn set_config(&self, config: Arc<SharedConfig>) {
-        // A store has to visit all threads.
+        // Avoid a needless `ArcSwap` store, which has to scan the state of all threads.
         if !Arc::ptr_eq(&self.config.load(), &config) {
             self.config.store(config);
         }
@@ -162,14 +162,13 @@ impl PartitionView {
         self.log.end()
     }
 
-    /// First offset that is not known to be decided; never goes back.
+    /// First offset that is not known to be decided; never decreases.
     pub fn high_watermark(&self) -> u64 {
         self.high_watermark.load(Ordering::SeqCst)
     }
 
-    /// First offset that readers of what is committed do not see yet, which is the first one of the
-    /// oldest transaction without a decided marker. Never behind the high watermark, and never goes
-    /// back.
+    /// First offset hidden from `read_committed` consumers: the start of the oldest transaction
+    /// without a decided marker. Never exceeds the high watermark, and never decreases.
     pub fn last_stable_offset(&self) -> u64 {
         let stable_end = self.stable_end.load(Ordering::SeqCst);
         stable_end.max(self.log.start()).min(self.high_watermark())
@@ -180,7 +179,7 @@ impl PartitionView {
         u32::try_from(self.leading_round.load(Ordering::Acquire)).ok()
     }
 
-    /// How many voters keep up with this leader, itself included; without meaning elsewhere.
+    /// Number of in-sync voters, including the leader. Meaningful only on the leader.
     pub fn in_sync_count(&self) -> usize {
         self.in_sync_count.load(Ordering::Relaxed)
     }
@@ -189,7 +188,7 @@ impl PartitionView {
         self.in_sync_count.store(count, Ordering::Relaxed);
     }
 
-    /// The followers that lag behind this leader; without meaning elsewhere.
+    /// The lagging followers. Meaningful only on the leader.
     pub fn lagging(&self) -> arc_swap::Guard<Arc<Vec<NodeId>>> {
         self.lagging.load()
     }
@@ -201,7 +200,7 @@ impl PartitionView {
         }
     }
 
-    /// Whether this replica works and has all that it ever accepted.
+    /// Whether this replica is in service and has lost no batch that it accepted.
     pub fn is_intact(&self) -> bool {
         self.is_intact.load(Ordering::Relaxed)
     }
@@ -236,8 +235,8 @@ impl PartitionView {
         &self.waiters
     }
 
-    /// Moves the high watermark, with the last stable offset behind it, and tells the long polls.
-    /// Only the owning shard calls this.
+    /// Advances the high watermark and the last stable offset, and wakes the long polls. Only the
+    /// owning shard calls this.
     pub(super) fn advance(&self, decided_end: u64, stable_end: u64) {
         self.stable_end.fetch_max(stable_end, Ordering::SeqCst);
         let before = self.high_watermark.swap(decided_end, Ordering::SeqCst);
@@ -247,7 +246,7 @@ impl PartitionView {
         }
     }
 
-    /// Notes whether this replica leads, and tells the long polls, which then answer again.
+    /// Sets the round in which this replica leads, and wakes the long polls if it changed.
     pub(super) fn set_leading_round(&self, round: Option<u32>) {
         let round = round.map_or(NOT_LEADING, i64::from);
         if self.leading_round.swap(round, Ordering::AcqRel) != round {
@@ -266,7 +265,7 @@ impl PartitionView {
         }
     }
 
-    /// Makes the long polls look again, because the partition is being closed.
+    /// Clears the leadership and wakes the long polls, because the partition is being closed.
     pub(super) fn close(&self) {
         self.set_leading_round(None);
         self.waiters.wake_all();

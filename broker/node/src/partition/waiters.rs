@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::Waker;
 
-/// The long polls waiting on one partition; each is told whenever decided records were added.
+/// The long polls waiting on one partition. All are woken when more records are decided.
 #[derive(Debug, Default)]
 pub struct Waiters {
     count: AtomicUsize,
@@ -26,10 +26,10 @@ pub struct Registration {
 }
 
 impl Waiters {
-    /// Tells every waiter. Costs one atomic load where there is none.
+    /// Wakes every waiter. Costs one atomic load if there is none.
     ///
-    /// What the waiters look at must have been stored (`SeqCst`) before: a waiter registers first
-    /// and looks afterwards, so either it sees the new state or it is told here.
+    /// The caller must first store the new state with `SeqCst`. A waiter registers before it reads
+    /// that state, so it either sees the new state or is woken here.
     pub fn wake_all(&self) {
         if self.count.load(Ordering::SeqCst) == 0 {
             return;
@@ -54,14 +54,14 @@ impl Waiters {
         parked.by_id.remove(&id);
         self.count.store(parked.by_id.len(), Ordering::SeqCst);
         if parked.by_id.is_empty() {
-            // An empty map keeps its last node.
+            // An emptied `BTreeMap` keeps its last node allocated.
             parked.by_id = BTreeMap::new();
         }
     }
 }
 
 impl Registration {
-    /// Registers `waker` to be told of every growth of the partition.
+    /// Registers `waker` to be woken whenever the partition grows.
     pub fn new(waiters: Arc<Waiters>, waker: Waker) -> Registration {
         let id = waiters.add(waker);
         Registration { waiters, id }
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn every_registered_waiter_is_told_and_dropped_ones_are_forgotten() {
+    fn wake_all_wakes_registered_waiters_and_skips_dropped_ones() {
         let waiters = Arc::new(Waiters::default());
         let (first, second) = (Arc::new(Told::default()), Arc::new(Told::default()));
         let told = || (first.0.load(Ordering::Relaxed), second.0.load(Ordering::Relaxed));

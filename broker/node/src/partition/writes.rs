@@ -1,9 +1,9 @@
-//! The one ordered stream of a replica's writes.
+//! The ordered queue of a replica's writes.
 //!
-//! Promises go to the journal and batches to the log, and the core demands that they become durable
-//! in the order in which it uttered them (contract 2 of its front page). So a write starts only
-//! when nothing before it could be overtaken: appends in a row share their syncs, promises in a row
-//! share the journal's, and everything else waits until all before it is durable.
+//! Promises go to the journal and batches to the log, and the core requires them to become durable
+//! in the order in which it output them (contract 2 in its crate documentation). So a write starts
+//! only when it cannot overtake an earlier one: consecutive appends share log syncs, consecutive
+//! promises share journal syncs, and any other write waits until all earlier ones are durable.
 
 use std::collections::VecDeque;
 
@@ -11,21 +11,21 @@ use synod_log::batch::Batch;
 use synod_log::journal::PersistedPromise;
 use synod_paxos::WriteId;
 
-/// What is to be done.
+/// A write that the core requested.
 #[derive(Debug)]
 pub(super) enum Write {
     /// Make a promise durable in the journal.
     Promise(PersistedPromise),
-    /// Append batches to the log; the first of them continues it.
+    /// Append batches, starting at the log's end.
     Append { end: u64, batches: Vec<Batch> },
-    /// Cut the log.
+    /// Truncate or restart the log.
     Cut(Cut),
 }
 
-/// How the log is cut.
+/// An operation that removes batches from the log: a truncation or a restart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Cut {
-    /// Drop what is at and beyond this offset.
+    /// Drop the batches from this offset on.
     Truncate { end: u64 },
     /// Drop everything and begin an empty log here.
     Restart { at: u64 },
@@ -35,7 +35,7 @@ pub(super) enum Cut {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Started {
     Promise,
-    /// Durable when the log is up to there.
+    /// Durable once the log's durable end reaches `end`.
     Append {
         end: u64,
     },
@@ -43,7 +43,7 @@ enum Started {
     Cut,
 }
 
-/// Writes that are not durable, in the order in which the core uttered them.
+/// Writes that are not durable yet, in the order in which the core output them.
 #[derive(Debug, Default)]
 pub(super) struct WriteStream {
     /// Writes in flight: promises only, appends only, or a single cut.
@@ -51,18 +51,18 @@ pub(super) struct WriteStream {
     /// Writes that wait for those in flight. Their payload is bounded by what a leader keeps in
     /// flight to one follower.
     waiting: VecDeque<(WriteId, Write)>,
-    /// Promise writes in flight that became durable and were not completed.
+    /// Number of started promise writes that are durable, but not yet reported by `complete`.
     promises_durable: usize,
     cut_done: bool,
 }
 
 impl WriteStream {
-    /// Takes a write to be started when its turn comes.
+    /// Queues a write.
     pub(super) fn push(&mut self, id: WriteId, write: Write) {
         self.waiting.push_back((id, write));
     }
 
-    /// Takes an append that is in the log already, which needs [`WriteStream::takes_appends`].
+    /// Tracks an append that is already in the log. Requires [`WriteStream::takes_appends`].
     pub(super) fn push_appended(&mut self, id: WriteId, end: u64) {
         assert!(self.takes_appends(), "an append overtook what has to be durable before it");
         self.started.push_back((id, Started::Append { end }));
@@ -79,8 +79,7 @@ impl WriteStream {
         joins && self.waiting.is_empty()
     }
 
-    /// Whether the log as it is may differ from the log as the core takes it to be by more than
-    /// its end.
+    /// Whether a cut is queued or in flight, so that the log may not be a prefix of the core's log.
     pub(super) fn has_cut(&self) -> bool {
         matches!(self.started.front(), Some((_, Started::Cut)))
             || self.waiting.iter().any(|(_, write)| matches!(write, Write::Cut(_)))
@@ -92,7 +91,7 @@ impl WriteStream {
         promises.count() > self.promises_durable
     }
 
-    /// The next write, if its turn has come.
+    /// The next queued write, if it may start now.
     pub(super) fn next(&self) -> Option<&Write> {
         let (_, write) = self.waiting.front()?;
         let may_start = match self.started.back() {
@@ -104,7 +103,7 @@ impl WriteStream {
         may_start.then_some(write)
     }
 
-    /// The next write whose turn has come; it counts as in flight from here on.
+    /// Takes the next queued write if it may start now, and marks it as in flight.
     pub(super) fn start_next(&mut self) -> Option<Write> {
         let started = match self.next()? {
             Write::Promise(_) => Started::Promise,
@@ -126,8 +125,8 @@ impl WriteStream {
         self.cut_done = true;
     }
 
-    /// The newest write that is durable with all before it, if there is news. `log_durable_end`
-    /// is how far the log as it is now is durable.
+    /// Removes the durable writes from the front of the queue, and returns the id of the last one.
+    /// `log_durable_end` is the log's current durable end.
     pub(super) fn complete(&mut self, log_durable_end: u64) -> Option<WriteId> {
         let mut completed = None;
         while let Some(&(id, started)) = self.started.front() {
@@ -160,7 +159,7 @@ mod tests {
         Write::Promise(PersistedPromise::default())
     }
 
-    /// Starts all that may start; tells how many.
+    /// Starts all writes that may start, and returns their number.
     fn start(writes: &mut WriteStream) -> usize {
         std::iter::from_fn(|| writes.start_next()).count()
     }
@@ -175,7 +174,7 @@ mod tests {
         writes.push(WriteId(5), append(12));
         assert_eq!(start(&mut writes), 2, "appends in a row");
         assert_eq!(writes.complete(7), Some(WriteId(1)));
-        assert_eq!(start(&mut writes), 0, "one is not durable");
+        assert_eq!(start(&mut writes), 0, "an append is not durable");
         assert_eq!(writes.complete(10), Some(WriteId(2)));
         assert_eq!(start(&mut writes), 2, "promises in a row");
         assert!(writes.has_promise_in_flight() && !writes.takes_appends());
@@ -193,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_is_alone() {
+    fn cut_does_not_overlap_other_writes() {
         let mut writes = WriteStream::default();
         writes.push(WriteId(1), append(5));
         writes.push(WriteId(2), Write::Cut(Cut::Truncate { end: 3 }));
@@ -208,7 +207,7 @@ mod tests {
         assert_eq!(writes.complete(3), Some(WriteId(2)));
         assert!(!writes.has_cut());
         assert_eq!(start(&mut writes), 1);
-        assert_eq!(writes.complete(3), None, "what was durable before the cut is gone");
+        assert_eq!(writes.complete(3), None, "the cut lowered the durable end");
         assert_eq!(writes.complete(4), Some(WriteId(3)));
     }
 

@@ -1,5 +1,5 @@
-//! The rule of fencing under a model checker: every order of grants, changes of leader, reads of
-//! the lock and appends. A producer may sleep between any two steps.
+//! Model checks fencing over every interleaving of lock grants, leader changes, lock reads and
+//! appends. A producer may stall between any two steps.
 
 use stateright::{Checker, Model, Property};
 
@@ -83,7 +83,7 @@ impl Model for Fencing {
     }
 
     fn next_state(&self, state: &State, action: Action) -> Option<State> {
-        // The checker has threads of its own.
+        // Plant the bug here, because the checker runs this on its own threads.
         plant(self.0);
         let mut state = state.clone();
         match action {
@@ -97,10 +97,10 @@ impl Model for Fencing {
     fn properties(&self) -> Vec<Property<Self>> {
         let mut all = vec![
             Property::<Self>::always(ORDERED, |_, it| !it.is_disordered),
-            Property::<Self>::always("who waits writes nothing", |_, it| {
+            Property::<Self>::always("lock waiters cannot write", |_, it| {
                 it.last_token <= it.holder
             }),
-            Property::<Self>::always("the holder is let in", |_, it| !it.is_holder_refused),
+            Property::<Self>::always("the holder is not rejected", |_, it| !it.is_holder_refused),
             Property::<Self>::sometimes("the last writes", |_, it| it.last_token == TOKENS as i64),
         ];
         all.truncate(if self.0.is_some() { 1 } else { all.len() });
@@ -116,7 +116,7 @@ fn no_smaller_token_follows_a_greater_one() {
 }
 
 #[test]
-fn each_part_of_the_rule_is_needed() {
+fn each_planted_fencing_bug_breaks_the_token_order() {
     use PlantedBug::{FenceLowered, FenceOfOldRound, LockReadInOldRound};
     for bug in [FenceLowered, FenceOfOldRound, LockReadInOldRound] {
         let checker = Fencing(Some(bug)).checker().spawn_bfs().join();
@@ -125,7 +125,7 @@ fn each_part_of_the_rule_is_needed() {
 }
 
 #[test]
-fn a_token_may_stand_anywhere_in_a_client_id() {
+fn token_is_parsed_anywhere_in_a_client_id() {
     for id in ["fence-17", "billing-fence-17-producer-1", "fence-painter.fence-17"] {
         assert_eq!(token_of(id), Some(17), "{id}");
     }

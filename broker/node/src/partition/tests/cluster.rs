@@ -1,4 +1,4 @@
-//! Several replicas over simulated disks and a network that does what the test says.
+//! A test cluster of replicas on simulated disks, with a network that the test controls.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ pub(crate) struct Node {
     pub partition: Option<Partition>,
     past: Option<Past>,
     pub effects: Effects,
-    /// What its producers' requests hold.
+    /// Stands in for request memory: each pending produce request holds a reference.
     pub budget: Arc<()>,
 }
 
@@ -73,7 +73,7 @@ impl Node {
         self.past = None;
     }
 
-    /// A power loss; what was in flight is gone.
+    /// Simulates a power loss, which drops all work in flight.
     pub(crate) fn crash(&mut self) {
         self.storage.crash();
         (self.partition, self.dir, self.journal, self.past) = (None, None, None, None);
@@ -151,7 +151,7 @@ impl Node {
         }
     }
 
-    /// Opens again what had to stop, as a shard does.
+    /// Reopens the replica if its incarnation has ended, as a shard does.
     pub(crate) fn reopen(&mut self) {
         let ended = self.partition.as_ref().and_then(Partition::poll_ended);
         if let Some(Ended { journaled, corrupt, .. }) = ended {
@@ -196,11 +196,11 @@ impl Node {
     }
 }
 
-/// Brokers 1, 2, 3 with a partition of all of them.
+/// Brokers 1, 2 and 3, each with a replica of the same partition.
 pub(crate) struct Cluster {
     pub nodes: Vec<Node>,
     pub round: u32,
-    /// Brokers that hear nobody and are not heard.
+    /// Brokers that are isolated from the network.
     pub cut: Vec<NodeId>,
     pub in_flight: Vec<(NodeId, Outgoing)>,
 }
@@ -217,7 +217,7 @@ impl Cluster {
         Cluster { nodes, round: 0, cut: Vec::new(), in_flight: Vec::new() }
     }
 
-    /// Broker 1 leads, everybody follows.
+    /// Creates a cluster in which broker 1 is the ready leader.
     pub(crate) fn led() -> Cluster {
         let mut cluster = Cluster::new();
         cluster.assign_leader(1);
@@ -290,7 +290,7 @@ impl Cluster {
         }
     }
 
-    /// Runs everything that is due until nothing is left but time.
+    /// Runs all pending work and delivers all messages, without ticking.
     pub(crate) fn quiesce(&mut self) {
         for _ in 0..1000 {
             self.deliver_all();
@@ -310,10 +310,10 @@ impl Cluster {
                 node.write_journal();
             }
         }
-        panic!("never comes to rest");
+        panic!("the cluster does not quiesce");
     }
 
-    /// Lets time pass.
+    /// Runs the cluster for a number of ticks.
     pub(crate) fn run(&mut self, ticks: u32) {
         for _ in 0..ticks {
             self.tick();
@@ -322,7 +322,7 @@ impl Cluster {
         }
     }
 
-    /// Every broker holds the same bytes below what anyone knows to be decided.
+    /// Asserts that every two brokers have the same bytes up to the lower of their decided ends.
     pub(crate) fn assert_equal(&self) {
         let ups = || self.nodes.iter().filter(|node| node.partition.is_some());
         let decided = |node: &Node| node.partition.as_ref().map_or(0, Partition::decided_end);
@@ -335,7 +335,7 @@ impl Cluster {
     }
 }
 
-/// Outcomes by value, with the answers that are still due.
+/// A test producer: its pending responses, and its outcomes by record value.
 #[derive(Default)]
 pub(crate) struct Producer {
     due: Vec<(String, Answer)>,
@@ -367,7 +367,7 @@ impl Producer {
         });
     }
 
-    /// Everything acknowledged is where it was said to be; what was refused for certain is nowhere.
+    /// Asserts that acknowledged records are at their offsets, and definitely rejected ones absent.
     pub(crate) fn check(&self, node: &Node) {
         let decided_end = node.partition.as_ref().expect("up").decided_end();
         let bytes = Bytes::from(node.bytes(decided_end));
@@ -387,7 +387,7 @@ impl Producer {
         for (value, error) in &self.refused {
             let unknown =
                 matches!(error, AppendError::Unknown | AppendError::NotEnoughReplicasAfterAppend);
-            assert!(unknown || !held.contains_key(value), "refused and there: {value} {error}");
+            assert!(unknown || !held.contains_key(value), "rejected but stored: {value} {error}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! When a leader asks for a compaction.
+//! Tests of when a leader requests a compaction.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use super::*;
 use crate::compaction::{Goal, PassStep};
 use crate::kafka_config::TopicConfig;
 
-/// A compacted partition with a record of one key at each time, in a segment of its own.
+/// A compacted partition with one record per timestamp, each in its own segment, all with one key.
 fn written_at(times: &[i64], change: impl FnOnce(&mut TopicConfig)) -> Harness {
     let mut config =
         TopicConfig { compact: true, delete: false, segment_size: 100, ..topic_config() };
@@ -32,13 +32,13 @@ fn written_at(times: &[i64], change: impl FnOnce(&mut TopicConfig)) -> Harness {
 }
 
 #[test]
-fn a_record_dated_in_the_future_holds_nothing_up_without_a_least_lag() {
+fn future_timestamp_does_not_delay_compaction_without_a_min_lag() {
     let harness = written_at(&[9_000_000, 1_000, 1_000], |_| {});
     assert_eq!(harness.partition.due_compaction(2_000), Some(2));
 }
 
 #[test]
-fn records_take_part_when_the_least_lag_is_over() {
+fn records_become_compactable_after_the_min_lag() {
     let lag = Duration::from_secs(5);
     let harness = written_at(&[1_000, 2_000, 3_000], |it| it.compaction.lag_min = lag);
     let due = [5_999, 6_000, 7_000, 9_000].map(|now| harness.partition.due_compaction(now));
@@ -46,7 +46,7 @@ fn records_take_part_when_the_least_lag_is_over() {
 }
 
 #[test]
-fn the_greatest_lag_of_any_segment_overrules_the_dirty_share() {
+fn max_lag_of_any_segment_overrides_the_dirty_ratio() {
     for times in [[1_000, 2_000, 3_000], [9_000_000, 1_000, 3_000], [-1, 1_000, 3_000]] {
         let harness = written_at(&times, |it| {
             it.compaction.dirty_share = 1_000_000;
@@ -58,7 +58,7 @@ fn the_greatest_lag_of_any_segment_overrules_the_dirty_share() {
 }
 
 #[test]
-fn last_values_expire_only_where_the_policy_has_delete_too() {
+fn latest_values_expire_only_if_the_policy_includes_delete() {
     for (delete, start) in [(false, 0), (true, 2)] {
         let Harness { mut partition, mut effects, .. } = written_at(&[1_000, 2_000, 9_000], |it| {
             (it.delete, it.retention) = (delete, Some(Duration::from_secs(5)));

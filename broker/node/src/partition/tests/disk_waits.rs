@@ -35,7 +35,7 @@ fn sync_in_a_turn_is_detected() {
 
 #[test]
 fn follower_and_candidate_catch_up_from_a_cold_log() {
-    // With no mapping to spare, the system never reports records as cached.
+    // If no memory mapping is available, records are never reported as cached.
     for (leader, is_ever_resident) in [(1, true), (3, true), (1, false), (3, false)] {
         let (mut cluster, producer) = with_cold_backlog();
         cluster.nodes.iter().for_each(|node| node.storage.set_resident(is_ever_resident));

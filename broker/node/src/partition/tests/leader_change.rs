@@ -60,7 +60,7 @@ fn replaced_leader_does_not_acknowledge_another_batch_at_the_same_offset() {
 }
 
 #[test]
-fn replaced_leader_gives_up_if_it_hears_no_more_of_the_next_one() {
+fn replaced_leader_reports_an_unknown_outcome_if_its_successor_is_unreachable() {
     let mut cluster = Cluster::led();
     let answer = cluster.node(1).append(plain(&["a"]), Acks::All);
     cluster.assign_leader(2);

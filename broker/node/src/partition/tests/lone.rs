@@ -1,4 +1,4 @@
-//! A lone replica.
+//! Tests of a partition with a single replica.
 
 use synod_log::wal::{Wal, WalOutcome};
 
@@ -6,7 +6,7 @@ use super::super::lone::{Harness, NODE};
 use super::*;
 
 #[test]
-fn nothing_is_answered_or_shown_before_sync_and_mark_are_durable() {
+fn batch_is_not_acked_or_visible_before_its_sync_and_mark_are_durable() {
     let mut harness = Harness::ready();
     let mut first = harness.append(plain(&["a", "b"]), Acks::All);
     let mut second = harness.append(plain(&["c"]), Acks::Leader);
@@ -24,7 +24,7 @@ fn nothing_is_answered_or_shown_before_sync_and_mark_are_durable() {
 #[test]
 fn wal_append_is_acked_before_its_durability_mark() {
     let mut harness = Harness::ready();
-    // The first sync also makes names durable.
+    // The first sync also makes the directory entries durable.
     let mut first = harness.append(plain(&["a"]), Acks::All);
     harness.quiesce();
     assert_eq!(base_of(&mut first), Some(0));
@@ -33,9 +33,9 @@ fn wal_append_is_acked_before_its_durability_mark() {
     let (key, job) = harness.effects.syncs.pop().expect("one");
     assert!(job.is_wal_eligible() && job.is_sole_copy());
     wal.add(key, job);
-    assert!(wal.poll_round().is_none(), "there is no space as yet");
+    assert!(wal.poll_round().is_none(), "the WAL has no prepared space yet");
     let (key, job) = wal.take_refused().pop().expect("one");
-    let preparation = wal.poll_preparation().expect("wanted");
+    let preparation = wal.poll_preparation().expect("a preparation job");
     wal.handle_prepared(preparation.run()).expect("a healthy disk");
     wal.add(key, job);
     let round = wal.poll_round().expect("space");
@@ -54,11 +54,11 @@ fn wal_append_is_acked_before_its_durability_mark() {
     }
     assert_eq!(harness.effects.journal, [], "no response waits for the mark");
     assert_eq!(harness.effects.lazy_marks, [(KEY, 3)]);
-    assert!(harness.partition.sync_segments_to(3, &mut harness.effects), "it is done");
+    assert!(harness.partition.sync_segments_to(3, &mut harness.effects), "already synced");
 }
 
 #[test]
-fn a_replica_whose_promise_is_not_durable_takes_nothing() {
+fn appends_are_rejected_until_the_promise_is_durable() {
     let mut harness = Harness::new();
     assert!(!harness.partition.is_ready());
     let early = harness.append(plain(&["a"]), Acks::All);
@@ -71,7 +71,7 @@ fn a_replica_whose_promise_is_not_durable_takes_nothing() {
 }
 
 #[test]
-fn a_repeated_batch_is_answered_with_its_first_offset_once_that_is_decided() {
+fn duplicate_batch_gets_the_original_offset_once_that_is_decided() {
     let mut harness = Harness::ready();
     let mut first = harness.append(sequenced(0, &["a", "b"]), Acks::All);
     let mut repeat = harness.append(sequenced(0, &["a", "b"]), Acks::All);
@@ -79,7 +79,7 @@ fn a_repeated_batch_is_answered_with_its_first_offset_once_that_is_decided() {
     harness.quiesce();
     assert_eq!((base_of(&mut first), base_of(&mut repeat)), (Some(0), Some(0)));
     let mut late = harness.append(sequenced(0, &["a", "b"]), Acks::All);
-    assert_eq!(base_of(&mut late), Some(0), "decided long ago");
+    assert_eq!(base_of(&mut late), Some(0), "the original is already decided");
     let gap = harness.append(sequenced(5, &["x"]), Acks::All);
     assert_eq!(gap.try_recv().expect("refused"), [Err(AppendError::OutOfOrderSequence)]);
     let mut next = harness.append(sequenced(2, &["c"]), Acks::All);
@@ -89,7 +89,7 @@ fn a_repeated_batch_is_answered_with_its_first_offset_once_that_is_decided() {
 }
 
 #[test]
-fn a_full_disk_refuses_and_passes() {
+fn full_disk_rejects_appends_until_space_is_freed() {
     let mut harness = Harness::ready();
     harness.storage.set_capacity(Some(0));
     let large = "x".repeat(1 << 20);
@@ -102,7 +102,7 @@ fn a_full_disk_refuses_and_passes() {
 }
 
 #[test]
-fn a_restart_goes_on_in_a_new_round_and_refuses_the_old_one() {
+fn restarted_replica_leads_a_new_round_and_rejects_the_old_one() {
     let mut harness = Harness::ready();
     let mut answer = harness.append(plain(&["a", "b"]), Acks::All);
     harness.quiesce();
@@ -151,7 +151,7 @@ fn trimming_moves_the_start_up_to_the_high_watermark_and_no_further() {
     assert_eq!(base_of(&mut answer), Some(0));
     assert_eq!(trim(&mut harness, Some(2)), Ok(2));
     assert_eq!(first_batch_base(&harness.partition.log).ok(), Some(0), "a batch stays whole");
-    assert_eq!(trim(&mut harness, Some(1)), Ok(2), "never goes back");
+    assert_eq!(trim(&mut harness, Some(1)), Ok(2), "the log start never decreases");
     assert_eq!(trim(&mut harness, Some(4)), Err(DeletionError::OutOfRange));
     assert_eq!(trim(&mut harness, None), Ok(3));
     assert_eq!(harness.partition.view().log().start(), 3);
@@ -159,7 +159,7 @@ fn trimming_moves_the_start_up_to_the_high_watermark_and_no_further() {
 }
 
 #[test]
-fn closing_tells_the_waiting_that_the_outcome_is_unknown() {
+fn closing_fails_pending_appends_with_an_unknown_outcome() {
     let mut harness = Harness::ready();
     let answer = harness.append(plain(&["a"]), Acks::All);
     drop(harness.partition.close());
@@ -167,7 +167,7 @@ fn closing_tells_the_waiting_that_the_outcome_is_unknown() {
 }
 
 #[test]
-fn a_clock_that_jumps_by_years_makes_nobody_forget_a_producer() {
+fn wall_clock_jump_does_not_expire_producers() {
     let mut harness = Harness::ready();
     let mut first = harness.append(sequenced(0, &["a"]), Acks::All);
     harness.quiesce();
@@ -180,7 +180,7 @@ fn a_clock_that_jumps_by_years_makes_nobody_forget_a_producer() {
     }
 }
 
-/// It arrived before the setting did, so nobody has asked for its token.
+/// The batch arrived before `fence.lock` was set, so it has no fencing claim.
 #[test]
 fn a_batch_cannot_pass_a_fence_that_was_just_set() {
     let (mut harness, mut fenced) = (Harness::ready(), topic_config());
@@ -192,5 +192,5 @@ fn a_batch_cannot_pass_a_fence_that_was_just_set() {
     harness.partition.configure(shared(topic_config()), &Config::default());
     let mut taken = harness.append(plain(&["free"]), Acks::All);
     harness.quiesce();
-    assert_eq!(base_of(&mut taken), Some(0), "nothing was written before");
+    assert_eq!(base_of(&mut taken), Some(0), "the rejected batch was not written");
 }

@@ -1,4 +1,4 @@
-//! Partitions over the simulated disk: syncs, journal and network do what the test says.
+//! Partition tests on the simulated disk. Each test controls the syncs, journal and network.
 
 pub(crate) mod cluster;
 mod compaction;

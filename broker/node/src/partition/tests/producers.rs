@@ -12,7 +12,7 @@ fn item(batch: Batch) -> AppendItem {
     AppendItem::new(KEY, batch)
 }
 
-/// Hands a batch in, lets everything finish, and returns its offset.
+/// Appends a batch, runs all pending work, and returns the batch's offset.
 fn outcome(harness: &mut Harness, item: AppendItem) -> Result<u64, AppendError> {
     let answer = harness.append_item(item, Acks::All);
     harness.quiesce();
@@ -23,7 +23,7 @@ fn write(harness: &mut Harness, sequence: i32) -> Result<u64, AppendError> {
     outcome(harness, item(sequenced(sequence, &["x"])))
 }
 
-/// As a connection does when it cannot verify a transaction or read a lock.
+/// Records a rejection, as a connection does when it cannot verify a transaction or read a lock.
 fn reject(harness: &Harness, batch: &Batch) {
     harness.partition.view().note_rejection(batch.header(), 0, AppendError::NotEnoughReplicas);
 }
@@ -41,7 +41,7 @@ fn second_batch_waits_for_a_first_one_that_the_leader_was_not_ready_for() {
 }
 
 #[test]
-fn batches_behind_one_that_found_the_disk_full_get_the_same_error() {
+fn batches_after_a_disk_full_rejection_get_the_same_error() {
     for first in [0, 1] {
         let mut harness = Harness::ready();
         (0..first).for_each(|sequence| assert!(write(&mut harness, sequence).is_ok()));
@@ -56,7 +56,7 @@ fn batches_behind_one_that_found_the_disk_full_get_the_same_error() {
 }
 
 #[test]
-fn gap_stays_retriable_until_every_rejected_batch_has_returned() {
+fn gap_stays_retriable_until_every_rejected_batch_is_retried() {
     let mut harness = Harness::ready();
     (0..2).for_each(|sequence| reject(&harness, &sequenced(sequence, &["x"])));
     assert_eq!(write(&mut harness, 0), Ok(0), "late, over an earlier connection");
@@ -122,7 +122,7 @@ fn same_batch_over_another_connection_counts_as_a_retry_only_after_a_while() {
 }
 
 #[test]
-fn evicted_rejection_still_keeps_the_next_batch_out() {
+fn next_batch_is_still_rejected_after_a_rejection_is_evicted() {
     let mut harness = Harness::ready();
     reject(&harness, &sequenced(0, &["x"]));
     for producer_id in 100..100 + REJECTED_PRODUCERS as i64 {
@@ -134,7 +134,7 @@ fn evicted_rejection_still_keeps_the_next_batch_out() {
 }
 
 #[test]
-fn producer_that_gave_a_rejected_batch_up_goes_on_after_the_timeout() {
+fn producer_that_abandons_a_rejected_batch_continues_after_the_timeout() {
     let mut harness = Harness::ready();
     reject(&harness, &sequenced(0, &["x"]));
     harness.partition.view().rejections().expire(REJECTION_MS - 1, u64::MAX, 0);
@@ -144,7 +144,7 @@ fn producer_that_gave_a_rejected_batch_up_goes_on_after_the_timeout() {
 }
 
 #[test]
-fn leader_of_the_next_round_acknowledges_the_batches_of_its_last() {
+fn leader_in_a_new_round_acknowledges_the_batches_of_its_previous_round() {
     let mut cluster = Cluster::led();
     let mut answer = cluster.node(1).append(sequenced(0, &["a"]), Acks::All);
     cluster.assign_leader(1);
@@ -154,7 +154,7 @@ fn leader_of_the_next_round_acknowledges_the_batches_of_its_last() {
 }
 
 #[test]
-fn kept_producer_is_not_acknowledged_if_the_next_round_overrules_its_batch() {
+fn pending_batch_is_not_acknowledged_if_the_next_round_overrules_it() {
     let mut cluster = Cluster::led();
     cluster.cut = vec![NodeId(1)];
     let answer = cluster.node(1).append(sequenced(0, &["overruled"]), Acks::All);
@@ -171,7 +171,7 @@ fn kept_producer_is_not_acknowledged_if_the_next_round_overrules_its_batch() {
 }
 
 #[test]
-fn kept_producer_times_out_if_the_next_round_does_not_begin() {
+fn pending_batch_times_out_if_the_next_round_does_not_begin() {
     let mut cluster = Cluster::led();
     cluster.cut = vec![NodeId(1)];
     let answer = cluster.node(1).append(sequenced(0, &["a"]), Acks::All);
@@ -214,7 +214,7 @@ fn sequence_reused_after_an_abort_is_rejected_whatever_the_batch_size() {
 }
 
 #[test]
-fn batch_behind_a_rejected_one_is_not_taken_as_the_successor_of_an_aborted_one() {
+fn batch_after_a_rejected_one_does_not_continue_an_aborted_sequence() {
     let mut harness = Harness::ready();
     assert_eq!(transact(&mut harness, 0, 1), Ok(0));
     end_transaction(&mut harness, false);
@@ -273,7 +273,7 @@ fn first_batch_of_a_new_epoch_is_verified_although_a_transaction_is_open() {
 }
 
 #[test]
-fn transaction_does_not_begin_with_the_batch_behind_a_failed_one() {
+fn transaction_does_not_begin_with_the_batch_after_a_failed_one() {
     let mut harness = Harness::ready();
     harness.partition.view().note_failure(transactional(&harness, 0, 1).batch.header());
     for sequence in [1, 2, 1] {

@@ -10,7 +10,7 @@ fn segment() -> PathBuf {
     Path::new("/data/partitions").join(KEY.to_string()).join(format!("{:020}.log", 0))
 }
 
-/// Five batches, which all replicas hold, the last two of a second round.
+/// A cluster whose replicas all hold five batches, the last two from a second round.
 fn written() -> (Cluster, Producer) {
     let (mut cluster, mut producer) = (Cluster::led(), Producer::default());
     for index in 0..5 {
@@ -72,10 +72,10 @@ fn replicas_that_start_with_different_corrupt_batches_repair_each_other() {
     }
 }
 
-/// Copying everything behind the first corrupt batch again would overwrite the last intact copies
-/// of the later ones.
+/// Copying everything after the first corrupt batch again would overwrite the last intact copies of
+/// the later ones.
 #[test]
-fn corruption_that_is_found_during_a_repair_costs_no_records() {
+fn corruption_found_during_a_repair_loses_no_records() {
     for leader in 1..=3 {
         let (mut cluster, producer) = written();
         cluster.nodes.iter().zip(1..).for_each(|(node, index)| corrupt(node, index, false));
@@ -112,7 +112,7 @@ fn a_lagging_candidate_leads_once_the_others_have_repaired_each_other() {
 }
 
 #[test]
-fn a_batch_that_is_corrupt_everywhere_keeps_the_partition_unavailable_and_uncut() {
+fn batch_corrupt_on_all_replicas_leaves_the_partition_unavailable_and_untruncated() {
     let (mut cluster, _) = written();
     for node in &mut cluster.nodes {
         node.crash();
@@ -127,7 +127,7 @@ fn a_batch_that_is_corrupt_everywhere_keeps_the_partition_unavailable_and_uncut(
 }
 
 #[test]
-fn an_overruled_tail_is_not_repaired_under_a_later_ballot_whenever_the_power_fails() {
+fn overruled_tail_is_not_repaired_under_a_later_ballot_at_any_crash_point() {
     for crash_at in 0..8 {
         let (mut cluster, _) = written();
         cluster.cut = vec![NodeId(1)];
@@ -151,7 +151,7 @@ fn an_overruled_tail_is_not_repaired_under_a_later_ballot_whenever_the_power_fai
         if partition.replica().accepted_ballot().node == NodeId(2) {
             assert!(!partition.log.repair(&[copy], 6).expect("log"), "crash at {crash_at}");
         } else {
-            assert!(crash_at < 7, "it accepts in the end");
+            assert!(crash_at < 7, "the replica eventually accepts the new ballot");
         }
     }
 }

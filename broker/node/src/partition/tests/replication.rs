@@ -1,4 +1,4 @@
-//! Replicas of several brokers, one situation at a time.
+//! Scripted replication scenarios with three brokers.
 
 use bytes::Bytes;
 use synod_paxos::Promise;
@@ -18,11 +18,11 @@ fn outcome(answer: &mut mpsc::Receiver<Vec<AppendOutcome>>) -> AppendOutcome {
 }
 
 #[test]
-fn a_batch_is_answered_once_a_majority_has_synced_it_and_reaches_all() {
+fn batch_is_acked_after_a_majority_syncs_and_reaches_all_replicas() {
     let mut cluster = Cluster::led();
     let mut answer = cluster.node(1).append(plain(&["a", "b"]), Acks::All);
     cluster.node(1).sync();
-    assert!(answer.try_recv().is_err(), "on the leader alone");
+    assert!(answer.try_recv().is_err(), "only the leader has synced");
     cluster.deliver_all();
     cluster.deliver_all();
     assert!(answer.try_recv().is_err(), "followers have not synced");
@@ -36,7 +36,7 @@ fn a_batch_is_answered_once_a_majority_has_synced_it_and_reaches_all() {
 }
 
 #[test]
-fn what_arrives_in_one_turn_is_told_in_one_message_and_written_as_it_is() {
+fn batches_of_one_turn_are_replicated_unchanged_in_one_message() {
     let mut cluster = Cluster::led();
     let large = "x".repeat(10_000);
     let run = vec![
@@ -62,7 +62,7 @@ fn what_arrives_in_one_turn_is_told_in_one_message_and_written_as_it_is() {
 }
 
 #[test]
-fn a_run_that_does_not_fit_one_message_takes_several() {
+fn batches_beyond_the_message_size_are_split_over_several_messages() {
     let mut cluster = Cluster::led();
     let large = "x".repeat(1 << 20);
     let run = (0..10).map(|_| plain(&[&large])).collect();
@@ -77,7 +77,7 @@ fn a_run_that_does_not_fit_one_message_takes_several() {
 }
 
 #[test]
-fn an_overruled_tail_is_cut_after_its_mark_whatever_moment_the_power_fails() {
+fn overruled_tail_is_truncated_safely_at_any_crash_point() {
     for crash_at in 0..7 {
         let mut cluster = Cluster::led();
         let mut producer = Producer::default();
@@ -117,17 +117,17 @@ fn an_overruled_tail_is_cut_after_its_mark_whatever_moment_the_power_fails() {
         assert_eq!(ends, [2, 2, 2], "crash at {crash_at}");
         cluster.assert_equal();
         cluster.nodes.iter().for_each(|node| producer.check(node));
-        // The overruled batch is forgotten as a producer's first, too.
+        // The truncation also removed the overruled batch from the producer state.
         cluster.assign_leader(1);
         cluster.run(5);
         let mut again = cluster.node(1).append(sequenced(0, &["lost"]), Acks::All);
         cluster.run(2);
-        assert_eq!(ok(&mut again), 2, "not taken for a repeat");
+        assert_eq!(ok(&mut again), 2, "not treated as a duplicate");
     }
 }
 
 #[test]
-fn whoever_waits_when_leadership_is_lost_hears_that_the_outcome_is_unknown() {
+fn pending_append_has_an_unknown_outcome_when_leadership_is_lost() {
     let mut cluster = Cluster::led();
     cluster.cut = vec![NodeId(1)];
     let mut waits = cluster.node(1).append(plain(&["a"]), Acks::All);
@@ -137,18 +137,18 @@ fn whoever_waits_when_leadership_is_lost_hears_that_the_outcome_is_unknown() {
     cluster.cut.clear();
     cluster.run(5);
     assert_eq!(outcome(&mut waits), Err(AppendError::Unknown));
-    assert_eq!(cluster.partition(1).view().log_end(), 0, "cut");
+    assert_eq!(cluster.partition(1).view().log_end(), 0, "the batch is truncated");
     assert_eq!(cluster.partition(1).role(), Role::Follower);
 }
 
 #[test]
-fn a_slow_journal_holds_the_log_back_and_nothing_is_promised_early() {
+fn slow_journal_delays_appends_until_the_promise_is_durable() {
     let mut cluster = Cluster::led();
     let mut before = cluster.node(1).append(plain(&["a"]), Acks::All);
     cluster.quiesce();
     assert_eq!(ok(&mut before), 0);
     cluster.assign_leader(2);
-    // Broker 3's journal does not answer: its promise for round 2 stays out.
+    // Broker 3's journal is stalled, so its promise for round 2 does not become durable.
     for _ in 0..20 {
         cluster.deliver_all();
         for id in [1, 2] {
@@ -174,7 +174,7 @@ fn a_slow_journal_holds_the_log_back_and_nothing_is_promised_early() {
 }
 
 #[test]
-fn a_repeat_is_known_to_the_next_leader() {
+fn next_leader_detects_a_duplicate_batch() {
     let mut cluster = Cluster::led();
     let mut first = cluster.node(1).append(sequenced(0, &["a", "b"]), Acks::All);
     cluster.quiesce();
@@ -187,11 +187,11 @@ fn a_repeat_is_known_to_the_next_leader() {
     cluster.run(2);
     assert_eq!((ok(&mut repeat), ok(&mut next)), (0, 2));
     let mut astray = cluster.node(3).append(sequenced(0, &["a", "b"]), Acks::All);
-    assert_eq!(outcome(&mut astray), Err(AppendError::NotLeader), "a follower judges nothing");
+    assert_eq!(outcome(&mut astray), Err(AppendError::NotLeader), "only leaders deduplicate");
 }
 
 #[test]
-fn a_leader_without_its_quorum_refuses_and_resigns() {
+fn leader_without_a_quorum_rejects_appends_and_resigns() {
     let mut cluster = Cluster::led();
     cluster.cut = vec![NodeId(1)];
     let mut waits = cluster.node(1).append(plain(&["a"]), Acks::All);
@@ -202,7 +202,7 @@ fn a_leader_without_its_quorum_refuses_and_resigns() {
     assert_eq!(
         Arc::strong_count(&cluster.node(1).budget),
         1,
-        "who waits for a quorum holds up nobody else"
+        "a request that waits for a quorum releases its memory"
     );
     let reason = ResignReason::QuorumLost;
     let resignation = Resignation { key: KEY, round: 1, reason };
@@ -211,11 +211,11 @@ fn a_leader_without_its_quorum_refuses_and_resigns() {
     assert_eq!(outcome(&mut refused), Err(AppendError::NotEnoughReplicas));
     cluster.cut.clear();
     cluster.run(5);
-    assert_eq!(ok(&mut waits), 0, "it goes on where it was");
+    assert_eq!(ok(&mut waits), 0, "the pending append completes");
 }
 
 #[test]
-fn a_candidate_that_hears_nobody_gives_its_assignment_back() {
+fn isolated_candidate_resigns() {
     let mut cluster = Cluster::new();
     cluster.cut = vec![NodeId(2)];
     cluster.assign_leader(2);
@@ -226,7 +226,7 @@ fn a_candidate_that_hears_nobody_gives_its_assignment_back() {
 }
 
 #[test]
-fn a_payload_that_is_not_what_the_message_says_is_dropped() {
+fn message_with_a_corrupt_or_missing_payload_is_dropped() {
     let mut cluster = Cluster::led();
     let mut answer = cluster.node(1).append(plain(&["a"]), Acks::All);
     cluster.collect();
@@ -249,7 +249,7 @@ fn a_payload_that_is_not_what_the_message_says_is_dropped() {
 }
 
 #[test]
-fn a_peer_that_claims_to_hold_half_a_batch_ends_no_broker() {
+fn peer_that_claims_half_a_batch_does_not_crash_the_broker() {
     let mut cluster = Cluster::led();
     let _answer = cluster.node(1).append(plain(&["a", "b", "c"]), Acks::All);
     cluster.deliver_all();
@@ -277,7 +277,7 @@ fn a_peer_that_claims_to_hold_half_a_batch_ends_no_broker() {
         partition.handle_message(NodeId(3), message, effects).expect("a peer's error");
     });
     cluster.quiesce();
-    assert!(cluster.partition(2).has_ended(), "it cannot follow that");
+    assert!(cluster.partition(2).has_ended(), "the replica cannot truncate inside a batch");
     cluster.cut.clear();
     cluster.run(1);
     cluster.assign_leader(1);
@@ -287,7 +287,7 @@ fn a_peer_that_claims_to_hold_half_a_batch_ends_no_broker() {
 }
 
 #[test]
-fn a_follower_without_space_stops_and_comes_back() {
+fn follower_with_a_full_disk_stops_and_recovers_when_space_is_freed() {
     let mut cluster = Cluster::led();
     cluster.node(3).storage.set_capacity(Some(0));
     let large = "x".repeat(1 << 20);
@@ -302,7 +302,7 @@ fn a_follower_without_space_stops_and_comes_back() {
 }
 
 #[test]
-fn a_restarted_leader_never_takes_its_round_up_again() {
+fn restarted_leader_does_not_reuse_its_round() {
     let mut cluster = Cluster::led();
     cluster.node(1).crash();
     cluster.node(1).start();
@@ -317,7 +317,7 @@ fn a_restarted_leader_never_takes_its_round_up_again() {
 }
 
 #[test]
-fn a_lost_directory_is_filled_again_by_the_others() {
+fn lost_partition_directory_is_replicated_again() {
     let mut cluster = Cluster::led();
     let mut answer = cluster.node(1).append(plain(&["a"]), Acks::All);
     cluster.run(3);
@@ -339,7 +339,7 @@ fn a_lost_directory_is_filled_again_by_the_others() {
 }
 
 #[test]
-fn too_few_followers_refuse_before_and_after_the_append() {
+fn min_insync_replicas_is_enforced_before_and_after_the_append() {
     let mut cluster = Cluster::led();
     let config = TopicConfig { min_in_sync_replicas: 3, ..topic_config() };
     cluster.partition(1).configure(shared(config), &Config::default());
@@ -350,7 +350,7 @@ fn too_few_followers_refuse_before_and_after_the_append() {
     cluster.cut = vec![NodeId(3)];
     let mut after = cluster.node(1).append(plain(&["b"]), Acks::All);
     cluster.run(3);
-    assert!(after.try_recv().is_err(), "decided, and one of three is missing");
+    assert!(after.try_recv().is_err(), "decided, but on only two of three replicas");
     assert_eq!(cluster.partition(1).decided_end(), 2);
     cluster.run(15);
     assert_eq!(outcome(&mut after), Err(AppendError::NotEnoughReplicasAfterAppend));
@@ -358,13 +358,13 @@ fn too_few_followers_refuse_before_and_after_the_append() {
     assert_eq!(outcome(&mut before), Err(AppendError::NotEnoughReplicas));
     let mut one = cluster.node(1).append(plain(&["d"]), Acks::Leader);
     cluster.run(1);
-    assert_eq!(ok(&mut one), 2, "acks=1 asks for nobody");
+    assert_eq!(ok(&mut one), 2, "acks=1 needs no follower");
 }
 
-/// What a replica missed was trimmed. It is filled from there on by the leader, or as a candidate
-/// by whoever promised, and in either way knows what it has to refuse.
+/// The batches that a replica missed were trimmed. It restarts its log from the leader or, as a
+/// candidate, from a replica that promised. In both cases it must still detect duplicates.
 #[test]
-fn producers_before_a_trim_are_told_to_whoever_begins_behind_it() {
+fn replica_that_restarts_its_log_after_a_trim_receives_the_producer_states() {
     for asks in [false, true] {
         let mut cluster = Cluster::led();
         cluster.cut = vec![NodeId(3)];
@@ -400,7 +400,7 @@ fn producers_before_a_trim_are_told_to_whoever_begins_behind_it() {
 }
 
 #[test]
-fn deleted_records_stay_deleted_whoever_leads_next() {
+fn deleted_records_stay_deleted_under_any_later_leader() {
     for knows in [2, 3] {
         let mut cluster = Cluster::led();
         let mut answer = cluster.node(1).append(plain(&["a", "b", "c", "d"]), Acks::All);
@@ -409,9 +409,9 @@ fn deleted_records_stay_deleted_whoever_leads_next() {
         let other = 5 - knows;
         cluster.cut = vec![NodeId(other)];
         let deleted = cluster.delete(1, Some(3));
-        assert!(deleted.try_recv().is_err(), "nobody else knows");
+        assert!(deleted.try_recv().is_err(), "no follower has the deletion yet");
         cluster.quiesce();
-        assert_eq!(deleted.try_recv(), Ok(Ok(3)), "a majority does");
+        assert_eq!(deleted.try_recv(), Ok(Ok(3)), "a majority has the deletion");
         cluster.node(1).crash();
         cluster.cut.clear();
         cluster.assign_leader(other);
@@ -428,7 +428,7 @@ fn deleted_records_stay_deleted_whoever_leads_next() {
 }
 
 #[test]
-fn a_deletion_waits_for_a_majority_and_retention_tells_the_others() {
+fn deletion_waits_for_a_majority_and_retention_is_replicated() {
     let mut cluster = Cluster::led();
     let mut answer = cluster.node(1).append(plain(&["a", "b"]), Acks::All);
     cluster.run(3);
@@ -437,7 +437,7 @@ fn a_deletion_waits_for_a_majority_and_retention_tells_the_others() {
     let deleted = cluster.delete(1, None);
     cluster.run(5);
     assert!(deleted.try_recv().is_err());
-    assert_eq!(cluster.partition(1).log().start(), 0, "it may yet not come to pass");
+    assert_eq!(cluster.partition(1).log().start(), 0, "the deletion has no majority yet");
     cluster.cut.clear();
     cluster.run(2);
     assert_eq!(deleted.try_recv(), Ok(Ok(2)));

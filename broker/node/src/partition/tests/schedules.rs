@@ -1,6 +1,6 @@
-//! Random schedules: everything that may happen between replicas, in any order; then it heals.
+//! Random schedules of replica events and faults, checked after all faults are healed.
 //!
-//! `SYNOD_SEEDS=n` runs more of them, `SYNOD_SEED=n` one.
+//! `SYNOD_SEEDS=n` runs `n` seeds, and `SYNOD_SEED=n` runs only seed `n`.
 
 use synod_log::random::Random;
 
@@ -18,7 +18,8 @@ fn act(cluster: &mut Cluster, producer: &mut Producer, random: &mut Random, coun
     }
 }
 
-/// Something happens to the brokers or between them.
+/// Applies one random event: a message delivery, a disk operation, a tick, a leader assignment, or
+/// the start or end of a fault.
 pub(crate) fn strike(cluster: &mut Cluster, random: &mut Random) {
     let at = random.index(3);
     match random.index(85) {
@@ -69,7 +70,7 @@ pub(crate) fn strike(cluster: &mut Cluster, random: &mut Random) {
     }
 }
 
-/// Ends all that is wrong, and assigns a leader, which then leads.
+/// Ends all faults, assigns a random leader, and returns its id once it is ready.
 pub(crate) fn heal(cluster: &mut Cluster, random: &mut Random) -> u32 {
     cluster.cut.clear();
     for node in &mut cluster.nodes {
@@ -82,7 +83,7 @@ pub(crate) fn heal(cluster: &mut Cluster, random: &mut Random) -> u32 {
     let leader = u32::try_from(random.index(3) + 1).expect("small");
     cluster.assign_leader(leader);
     cluster.run(60);
-    assert!(cluster.partition(leader).is_ready(), "no leader after all healed");
+    assert!(cluster.partition(leader).is_ready(), "no leader after the faults ended");
     leader
 }
 
@@ -97,7 +98,7 @@ fn run_seed(seed: u64) {
     producer.send(cluster.node(leader), "the last".into());
     cluster.run(10);
     producer.hear();
-    assert!(producer.acked.contains_key("the last"), "not taken after all healed");
+    assert!(producer.acked.contains_key("the last"), "append failed after the faults ended");
     let ends: Vec<u64> = cluster
         .nodes
         .iter()
@@ -108,7 +109,7 @@ fn run_seed(seed: u64) {
     cluster.nodes.iter().for_each(|node: &Node| producer.check(node));
 }
 
-/// Runs that many seeds, or what the environment asks for.
+/// Runs `count` seeds, unless `SYNOD_SEED` or `SYNOD_SEEDS` overrides that.
 pub(crate) fn each_seed(count: u64, run_seed: impl Fn(u64) + std::panic::RefUnwindSafe) {
     let one = std::env::var("SYNOD_SEED").ok().and_then(|seed| seed.parse().ok());
     let more = std::env::var("SYNOD_SEEDS").ok().and_then(|count| count.parse().ok());
