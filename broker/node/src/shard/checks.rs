@@ -1,6 +1,5 @@
-//! What a shard does for its replicas about once a second: ages segments, drops old ones, forgets
-//! producers, opens again what had to stop, reports faults. With many active replicas that takes
-//! several turns.
+//! A shard's periodic check, about once a second: rolls and expires segments, expires producers,
+//! reopens stopped replicas and reports faults. With many active replicas it takes several turns.
 
 use std::collections::VecDeque;
 
@@ -15,7 +14,7 @@ use crate::state_log::Now;
 /// A scan of this many replicas takes about as long as a step for one.
 const SCANNED_PER_STEP: usize = 4;
 
-/// When what is due, in monotonic time, and what is left of the check in progress.
+/// Due times of the periodic tasks (monotonic), and the remaining steps of the current check.
 #[derive(Debug, Default)]
 pub(super) struct Checks {
     steps: VecDeque<Step>,
@@ -122,7 +121,7 @@ impl Shard {
         Ok(())
     }
 
-    /// Has one segment of one partition checked, of each partition in turn.
+    /// Starts a scrub of one segment. Successive calls go round-robin over the partitions.
     pub fn scrub(&mut self) {
         let filled = self.replicas().filter(|it| it.view().log_end() > 0);
         let mut keys: Vec<PartitionKey> = filled.map(Partition::key).collect();

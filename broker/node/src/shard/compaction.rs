@@ -1,4 +1,4 @@
-//! Compacting this shard's partitions as far as that is decided, one after the other.
+//! Compacts a shard's partitions one at a time, up to the offsets that the controller decided.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -19,16 +19,16 @@ use crate::metadata::{TopicId, named};
 use crate::partition::{Partition, PartitionError};
 use crate::state_log::Now;
 
-/// For so long after a client's records were synced, compaction leaves the processors and the
-/// device to others most of the time.
+/// Time after a sync of client records during which compaction yields most CPU and disk time.
 const BUSY_MS: u64 = 200;
 
-/// How many times as long as a step took it rests then, and how much shorter steps are.
+/// While clients write, the pause after a step is `REST_FACTOR` times the step's duration, and the
+/// step size is divided by `SHORT_STEP`.
 const REST_FACTOR: u64 = 4;
 const SHORT_STEP: usize = 8;
 
-/// A broker compacts one partition of a [`Lane`] at a time, whatever the number of its shards: each
-/// pass takes memory for its keys.
+/// Limits a broker to one compaction pass per [`Lane`] across all shards, because each pass needs
+/// memory for its keys.
 #[derive(Clone, Debug, Default)]
 pub struct CompactionTurn(Arc<Shared>);
 
@@ -39,8 +39,9 @@ struct Shared {
     synced_ms: AtomicU64,
 }
 
-/// The logs of groups and transactions wait neither for clients nor until a client's topic is
-/// through, which may take hours: their next coordinator has to read them.
+/// Separates internal topics from client topics. The logs of groups and transactions must stay
+/// short, because their next coordinator replays them. So their compaction neither yields to
+/// clients nor waits for a client topic's pass, which may take hours.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Lane {
     Clients,
@@ -55,7 +56,7 @@ impl Lane {
     }
 }
 
-/// Held while a partition is compacted.
+/// A lane's permit, held while a partition is compacted.
 #[derive(Debug)]
 struct Turn(CompactionTurn, Lane);
 
@@ -80,7 +81,7 @@ impl Drop for Turn {
     }
 }
 
-/// What a shard knows of its compactions.
+/// A shard's compaction state.
 #[derive(Debug)]
 pub(super) struct Compactor {
     turn: CompactionTurn,
@@ -89,15 +90,15 @@ pub(super) struct Compactor {
     reporting: InFlight,
 }
 
-/// The passes of one lane, partition after partition.
+/// The state of one lane, which compacts its partitions round-robin.
 #[derive(Debug, Default)]
 struct Round {
     current: Option<Current>,
     /// The partition that was compacted last.
     last: Option<PartitionKey>,
-    /// The last pass failed, for want of space as a rule.
+    /// The last pass failed, usually because the disk was full.
     has_failed: bool,
-    /// Before that, no pass begins.
+    /// Earliest time for the next pass.
     again_ms: u64,
 }
 
@@ -113,16 +114,16 @@ struct Current {
 /// When the steps of a pass begin, and how large they are.
 #[derive(Debug, Default)]
 struct Pace {
-    /// When the last step began, and the bytes that it was to go over.
+    /// Start time and size in bytes of the last step.
     began_ms: u64,
     step_size: usize,
-    /// When the rest after it is over, and when the next one may begin; `None` until it is done.
+    /// End of the pause after that step, and earliest start of the next. `None` while it runs.
     rested_ms: Option<u64>,
     due_ms: Option<u64>,
 }
 
 impl Pace {
-    /// The last step is done. Returns the size of the next one if that begins now.
+    /// Returns the size of the next step if it may begin now. Call only between steps.
     fn poll_step(
         &mut self,
         config: &CompactionConfig,
@@ -163,8 +164,8 @@ impl Compactor {
 }
 
 impl Round {
-    /// A pass could not begin or go on. What is no failure of the device passes by itself, or is
-    /// repaired.
+    /// Postpones compaction after a failed pass. Only a device failure is fatal: other errors are
+    /// transient or get repaired.
     fn put_off(&mut self, key: PartitionKey, error: LogError) -> Result<(), PartitionError> {
         if matches!(error, LogError::Io { .. } | LogError::Poisoned) {
             return Err(error.into());
@@ -187,8 +188,7 @@ impl Round {
 }
 
 impl Shard {
-    /// Begins the next passes if there are any, and tells the controller of those that are through
-    /// or should be decided.
+    /// Reports finished and due compactions to the controller, and begins the next passes.
     pub(super) fn compact(&mut self, now: Now) -> Result<(), PartitionError> {
         self.report_compaction(now);
         LANES.into_iter().try_for_each(|lane| self.begin_compaction(lane, now))
@@ -221,7 +221,7 @@ impl Shard {
         Ok(())
     }
 
-    /// Partitions of a lane whose logs are not as far as was decided.
+    /// A lane's partitions that are not yet compacted up to the decided offset.
     fn partitions_behind(&self, lane: Lane) -> impl Iterator<Item = (PartitionKey, Goal)> + '_ {
         let image = self.reconciler.image();
         let compacted = self.compacted().filter(move |(_, partition)| Lane::of(partition) == lane);
@@ -239,7 +239,7 @@ impl Shard {
         compacted.map(|partition| (partition.key(), partition))
     }
 
-    /// Has the next steps done if it is time.
+    /// Starts the next step of each pass, if it is due.
     pub(super) fn resume_compaction(&mut self, now: Now) {
         LANES.into_iter().for_each(|lane| self.resume_pass(lane, now));
     }
@@ -261,7 +261,7 @@ impl Shard {
         }
     }
 
-    /// A step is done, or failed.
+    /// Handles the result of a compaction step.
     pub(super) fn handle_compacted(
         &mut self,
         key: PartitionKey,
@@ -287,7 +287,7 @@ impl Shard {
         }
         partition.end_compaction()?;
         if is_done {
-            // Closing the replaced segments frees their space, which takes long.
+            // Closing the replaced segments frees their space, which is slow.
             self.outputs.work.push(Work::Run(Task(Box::new(move || drop(pass)))));
         }
         round.current = None;
@@ -320,8 +320,9 @@ impl Shard {
         done.truncate(LEADERSHIP_REQUEST_PARTITIONS);
         due.truncate(LEADERSHIP_REQUEST_PARTITIONS);
         if !done.is_empty() || !due.is_empty() {
-            // The report's one time starts the retention of tombstones for `done`, and ends it for
-            // `due`. While the time is in doubt, they need separate reports.
+            // A report has one timestamp, which starts tombstone retention for `done` and ends it
+            // for `due`. While the clock is uncertain they need different times, and so separate
+            // reports.
             let time_ms = if done.is_empty() { now.expiry_ms() } else { now.wall_ms };
             if time_ms != now.expiry_ms() {
                 due.clear();
@@ -353,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pass_reads_and_writes_as_much_as_the_limit_allows_whether_or_not_clients_write() {
+    fn pass_runs_at_the_io_limit_with_or_without_client_writes() {
         for is_busy in [false, true] {
             let mut pace = Pace::default();
             let steps =
@@ -363,7 +364,7 @@ mod tests {
     }
 
     #[test]
-    fn a_limit_that_is_raised_ends_the_wait() {
+    fn raising_the_io_limit_ends_the_current_wait() {
         let mut pace = Pace::default();
         assert!(pace.poll_step(&limited(1), false, 0).is_some());
         assert!(pace.poll_step(&limited(1), false, 1_000).is_none());

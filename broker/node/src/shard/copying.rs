@@ -1,4 +1,4 @@
-//! New replicas copy the log from any other, within the byte budgets of both brokers.
+//! Copies logs to adding replicas from any existing replica, within both brokers' rate limits.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -15,21 +15,21 @@ use crate::metadata::{GROWTH_LEVEL, MetadataImage, PartitionImage, ReplicaChange
 use crate::partition::{Outgoing, PartitionError};
 use crate::state_log::Now;
 
-/// Questions of one shard that may wait for their answers.
+/// Maximum number of copy requests in flight per shard.
 const QUESTIONS: usize = 4;
 
-/// Most bytes that are asked for at once. Under a budget it is what that gives in [`PART_US`], so
-/// that no client waits long behind it.
+/// Maximum bytes per copy request. A rate limit lowers it to the bytes allowed in [`PART_US`], so
+/// that a copy does not delay client requests for long.
 const PART_SIZE: u64 = 2 << 20;
 const PART_US: u64 = 2_500;
 
-/// Least and most time after which another replica is asked.
+/// Minimum and maximum timeout of a copy request, after which another replica is tried.
 const TIMEOUT_MS: (u64, u64) = (200, 6_400);
 
-/// For so long after a client's batch, clients count as writing.
+/// Time after a client's batch during which the broker counts as busy.
 const BUSY_MS: u64 = 200;
 
-/// What all shards of a broker have copied lately.
+/// A broker's copy rate limiters, shared by all its shards.
 #[derive(Clone, Debug, Default)]
 pub struct CopyBudgets(Arc<Budgets>);
 
@@ -40,11 +40,11 @@ struct Budgets {
     busy_until_ms: AtomicU64,
 }
 
-/// For throttled topics and for the others: when something was copied last, in µs, and how much.
+/// Time (µs) and size of the latest copied data, separately for throttled and other topics.
 #[derive(Debug, Default)]
 struct Budget([(AtomicU64, AtomicU64); 2]);
 
-/// A budget at the rate that holds now.
+/// A budget combined with the rate that currently applies.
 struct Pace<'a> {
     at_us: &'a AtomicU64,
     owed: &'a AtomicU64,
@@ -71,7 +71,7 @@ impl Pace<'_> {
     }
 
     fn charge(&self, size: usize, now: Now) {
-        // A timer that is a little late costs nothing.
+        // Allow some slack, so that a slightly late timer does not lower the rate.
         let earliest_us = (now.mono_ms * 1_000).saturating_sub(PART_US);
         if self.wait_ms(now).is_none() {
             self.at_us.store(self.free_us().max(earliest_us), Relaxed);
@@ -85,13 +85,13 @@ impl Pace<'_> {
     }
 }
 
-/// A shard's part in copies.
+/// A shard's incoming and outgoing replica copies.
 #[derive(Debug, Default)]
 pub(super) struct Copier {
     budgets: CopyBudgets,
-    /// This shard's new replicas, those of the brokers' own state first.
+    /// This shard's adding replicas. Those of internal topics sort first.
     copies: BTreeMap<(bool, PartitionKey), Transfer>,
-    /// What other brokers' new replicas ask for.
+    /// Queued copy requests from other brokers' adding replicas.
     questions: VecDeque<(NodeId, PartitionMessage)>,
     /// Clients wrote in this turn.
     pub(super) is_busy: bool,
@@ -100,19 +100,19 @@ pub(super) struct Copier {
 
 #[derive(Debug, Default)]
 struct Transfer {
-    /// When it asked, unless the answer has been dealt with.
+    /// When the request in flight was sent.
     asked_ms: Option<u64>,
-    /// Bytes that have come and are not paid for.
+    /// Bytes received but not yet charged to the budget.
     answer: Option<usize>,
     timeout_ms: u64,
-    /// Questions in a row that had no answer, and in all.
+    /// Number of consecutive timeouts. `turn` counts all timeouts, and selects the source.
     unanswered: u32,
     turn: usize,
-    /// The last replica had no more: the leader has the last word.
+    /// The last source had no more batches, so the rest is requested from the leader.
     is_near: bool,
-    /// The same at the last question.
+    /// The value of `is_near` at the last request.
     was_near: bool,
-    /// Where the log ended at the last question: what came before is synced before the next.
+    /// The log end at the last request. The next request waits until the log is synced up to here.
     end: u64,
 }
 
@@ -121,7 +121,8 @@ impl Copier {
         Copier { budgets, ..Copier::default() }
     }
 
-    /// Looks at a message for a replica, and keeps it if it has to wait for the budget.
+    /// Inspects a message for a replica. Queues a copy request for the rate limiter, and returns
+    /// any other message.
     pub(super) fn pass(
         &mut self,
         from: NodeId,
@@ -151,7 +152,7 @@ impl Copier {
 }
 
 impl Transfer {
-    /// Takes note of an answer, or of its absence. One that brings nothing new counts as none.
+    /// Handles a response or a timeout. A response without progress does not stop the timeout.
     fn note_answer(&mut self, end: u64, pace: &Pace<'_>, now: Now) {
         let waited_ms = self.asked_ms.map_or(0, |at| now.mono_ms - at);
         if let Some(size) = self.answer.take() {
@@ -165,7 +166,7 @@ impl Transfer {
         }
     }
 
-    /// Partitions are spread over the followers; the leader has clients to serve.
+    /// Chooses the replica to copy from. Prefers followers, because the leader serves clients.
     fn source(&self, image: &MetadataImage, key: PartitionKey, entry: &PartitionImage) -> NodeId {
         let followers =
             entry.replicas.iter().filter(|it| **it != entry.leader && image.is_live(**it));
@@ -177,7 +178,7 @@ impl Transfer {
 }
 
 impl Shard {
-    /// Has a replica copy the log while the metadata calls it an adding replica.
+    /// Starts or stops copying, depending on whether the metadata lists this replica as adding.
     pub(super) fn follow_copying(
         &mut self,
         key: PartitionKey,
@@ -186,7 +187,7 @@ impl Shard {
     ) {
         let (me, copies) = (self.place.broker, &mut self.copier.copies);
         let Some(partition) = self.partitions.activate(&key) else { return };
-        // The other one of two gets what it lacks at once, as any follower that was away.
+        // The absent one of two replicas catches up unthrottled, like any returning follower.
         let is_new = matches!(entry.change.as_deref(), Some(ReplicaChange::Copying(_)))
             && !entry.origin().contains(&me)
             && image.has_level(GROWTH_LEVEL);
@@ -201,7 +202,7 @@ impl Shard {
         }
     }
 
-    /// Asks and answers as far as the budgets allow.
+    /// Serves and sends copy requests as far as the budgets allow.
     pub(super) fn copy(&mut self, now: Now) -> Result<(), PartitionError> {
         if std::mem::take(&mut self.copier.is_busy) {
             self.copier.budgets.0.busy_until_ms.store(now.mono_ms + BUSY_MS, Relaxed);
@@ -210,7 +211,7 @@ impl Shard {
         Ok(())
     }
 
-    /// Returns when the budget allows more, if anybody waits for that.
+    /// Serves queued copy requests. If any is throttled, returns the time to try again.
     fn give(&mut self, now: Now) -> Result<Option<u64>, PartitionError> {
         let (budgets, mut again_ms) = (&self.copier.budgets.0, None);
         // Responses that had to wait for the disk are charged when they are sent.
@@ -241,7 +242,7 @@ impl Shard {
         Ok(again_ms)
     }
 
-    /// As [`Shard::give`].
+    /// Sends this shard's copy requests. If any is throttled, returns the time to try again.
     fn take(&mut self, now: Now) -> Result<Option<u64>, PartitionError> {
         let (budgets, image) = (&self.copier.budgets.0, self.reconciler.image());
         self.copier
@@ -265,7 +266,7 @@ impl Shard {
                 again_ms = Some(again_ms.map_or(at, |other| at.min(other)));
                 continue;
             }
-            // One that gets no answers keeps no other from asking.
+            // A copy whose requests time out does not count, so that it cannot block the others.
             active += usize::from(copy.unanswered == 0);
             if copy.asked_ms.is_none() && replica.durable_end() >= copy.end.min(replica.log_end()) {
                 (copy.asked_ms, copy.end) = (Some(now.mono_ms), replica.log_end());
@@ -286,7 +287,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_budget_gives_its_rate_and_a_new_rate_holds_at_once() {
+    fn budget_enforces_its_rate_and_applies_a_new_rate_immediately() {
         let budgets = Budgets::default();
         let copied = |second: u64, throttled| {
             let rate = CopyRate { throttled, beside_clients: 50_000_000 };

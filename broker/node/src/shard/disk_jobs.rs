@@ -1,5 +1,5 @@
-//! Starts the replicas' log changes and cold reads. Those that no client waits for take turns, so
-//! that thousands of them do not fill the queues of the threads.
+//! Starts the replicas' log changes and cold reads. Jobs that no client waits for run a few at a
+//! time, so that thousands of them cannot fill the threads' queues.
 
 use std::collections::VecDeque;
 
@@ -10,7 +10,8 @@ use crate::limits::SHARD_BLOCKING_THREADS;
 use crate::metadata_quorum::METADATA_KEY;
 use crate::partition::{ChangeDone, PartitionError, ReadJob};
 
-/// Lagging followers leave half of the blocking threads to consumers and elections.
+/// Limit for reads for lagging followers. It leaves half of the blocking threads to consumers and
+/// elections.
 const MAX_READS: usize = SHARD_BLOCKING_THREADS / 2;
 
 #[derive(Debug, Default)]

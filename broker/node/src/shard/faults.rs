@@ -1,4 +1,4 @@
-//! What is wrong with a shard's replicas, for whoever looks after the broker.
+//! Collects the faults of a shard's replicas, for reporting to operators.
 
 use super::Shard;
 use crate::metadata_quorum::Control;
@@ -6,9 +6,9 @@ use crate::partition::Partition;
 use crate::partition::ReplicaFaults;
 
 impl Shard {
-    /// The replicas of this shard that do not do their part.
+    /// This shard's faulty replicas.
     pub(super) fn faults(&mut self) -> ReplicaFaults {
-        // Producers, or the controller, may not have tried again since there is space.
+        // Clear stale disk-full faults: there may have been no append since space was freed.
         let metadata = self.control.as_mut().filter(|it| it.partition().is_short());
         let short = self.partitions.active_mut().filter(|it| it.is_short());
         let short: Vec<_> = short.chain(metadata.map(Control::partition_mut)).collect();

@@ -1,7 +1,8 @@
-//! What a shard asks of the controller about leaders.
+//! A shard's leadership requests to the controller: resigning, returning leadership to the
+//! preferred leader, and advancing reassignments.
 //!
-//! Both kinds of request tell what is so *now*, and are told again for as long as it is. So at most
-//! one of each kind is in flight, and a lost one needs no memory.
+//! Each request describes the *current* state and is repeated while that state lasts. So at most
+//! one of each kind is in flight, and a lost one need not be remembered.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,13 +27,13 @@ pub(super) struct LeadershipRequests {
     resigning: InFlight,
     nominating: InFlight,
     advancing: InFlight,
-    /// Before that, nobody resigns again.
+    /// Earliest time for the next resignation request.
     resign_again_ms: u64,
-    /// The last round of each partition that the log was told of.
+    /// For each partition, the last round whose resignation was logged.
     told: BTreeMap<PartitionKey, u32>,
 }
 
-/// A place for one request, which holds it until it is answered or dropped.
+/// A slot for one request in flight, occupied until the request completes or is dropped.
 #[derive(Debug, Default)]
 pub(super) struct InFlight(Arc<()>);
 
@@ -52,10 +53,10 @@ impl InFlight {
 }
 
 impl LeadershipRequests {
-    /// Logs each round once, although it is resigned again and again.
+    /// Logs a resignation once per round, although it is sent repeatedly.
     fn tell(&mut self, resignations: &[Resignation]) {
         if self.told.len() > LEADERSHIP_REQUEST_PARTITIONS {
-            // Some may be deleted. Others are told of a second time.
+            // Bounds the map, which may hold deleted partitions. Others are then logged again.
             self.told.clear();
         }
         let mut by_reason: BTreeMap<String, Vec<PartitionKey>> = BTreeMap::new();
@@ -76,8 +77,8 @@ impl LeadershipRequests {
 }
 
 impl Shard {
-    /// Tells the controller of leader assignments that cannot be followed, all in one request. What
-    /// cannot be told now is told again with the next tick, if it still holds then.
+    /// Sends the pending resignations to the controller in one request. Those that cannot be sent
+    /// now are dropped; the next tick generates them again if they still apply.
     pub(super) fn resign(&mut self, now: Now) {
         let (requests, resignations) = (&mut self.leadership, &mut self.effects.resignations);
         if resignations.is_empty() {
@@ -97,7 +98,7 @@ impl Shard {
         self.outputs.requests.push(requests.resigning.request(Ask::Resign(resign)));
     }
 
-    /// Resigns where this broker should lead and could not even open the partition.
+    /// Resigns from the partitions that this broker should lead but could not open.
     pub(super) fn resign_unopened(&mut self) {
         let (reconciler, me) = (&self.reconciler, self.place.broker);
         let image = reconciler.image();
@@ -125,7 +126,7 @@ impl Shard {
         }
     }
 
-    /// Tells the controller which changes of replicas can go on.
+    /// Reports to the controller which reassignments are ready for their next step.
     pub(super) fn advance_replicas(&mut self) {
         if self.reconciler.changing.is_empty() || !self.leadership.advancing.is_free() {
             return;
@@ -151,8 +152,8 @@ impl Shard {
     }
 }
 
-/// Whether adding replicas, if they only copy so far, have come to the log's end, so that they and
-/// the others of the new set can decide at once when they vote.
+/// Whether the copying step, if any, is complete: all adding replicas and a majority of the target
+/// set are caught up, so that the new voters can decide without delay.
 fn has_copied(partition: &Partition, entry: &PartitionImage) -> bool {
     let Some(ReplicaChange::Copying(target)) = entry.change.as_deref() else { return true };
     let keeps_up = |broker: &BrokerId| {
@@ -170,8 +171,8 @@ fn awaits_removed(partition: &Partition, entry: &PartitionImage, image: &Metadat
     removed.any(|broker| image.is_live(*broker) && partition.awaits_adoption(NodeId(broker.0)))
 }
 
-/// Whether the one of two replicas that was to go on alone is corrupt, and the other is back. With
-/// a vote that one repairs it, if it has all that is missing.
+/// Whether the sole voter of a two-replica partition is corrupt and the absent replica is back.
+/// Once that replica votes again it can repair the other, if it has all the missing batches.
 fn needs_absent(partition: &Partition, entry: &PartitionImage) -> bool {
     let replica = partition.replica();
     let has_promised = |it: BrokerId| replica.promisers().contains(&NodeId(it.0));

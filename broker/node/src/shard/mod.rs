@@ -1,27 +1,27 @@
-//! A shard: what a broker decides about some of its partitions, and does about them. Sans-IO but
-//! for the partitions' own files.
+//! A shard: the state machine that runs a subset of a broker's partitions. Sans-IO except for the
+//! partitions' own files.
 //!
-//! A partition's replica is touched by its shard alone, so nothing on the produce path takes a
-//! lock. Whoever drives a shard, the server's event loop or the simulator, hands in what happened
-//! and carries out what comes of it. One turn takes in all that has arrived, so that it shares its
+//! Only its shard accesses a partition's replica, so the produce path takes no lock on it. The
+//! driver (the server's event loop or the simulator) passes in events and executes the outputs. One
+//! iteration of the loop, a *turn*, handles all events that have arrived, so that they share
 //! messages, writes and syncs:
 //!
 //! ```text
 //! loop {
 //!     wait until something arrives, calls.poll_inbox() is ready, a tick has passed, or
 //!         shard.next_timer_ms() has come; not at all if shard.has_more()
-//!     shard.handle_request(request, now)?;         of clients, of other brokers' replicas
-//!     shard.control()                              … of and to the controller, where it is here
+//!     shard.handle_request(request, now)?;         from clients and other brokers' replicas
+//!     shard.control()                              controller traffic, if this shard runs it
 //!     shard.handle_image(&image)?;                 newly decided metadata
-//!     shard.handle_done(done)?;                    of syncs and other work
+//!     shard.handle_done(done)?;                    results of syncs and other work
 //!     shard.handle_journaled(records, result)?;
 //!     shard.handle_tick(now, &heard)?;
 //!     shard.end_turn(now)?;
-//!     send, write, sync and run what shard.outputs() has; nothing in there waits for the rest
+//!     execute shard.outputs(): send, write, sync and run; they are independent of each other
 //! }
 //! ```
 //!
-//! An error means that nothing is known any more of what is durable: the process has to end.
+//! After an error it is no longer known which data is durable, so the process must exit.
 
 mod blank;
 mod checks;
@@ -79,13 +79,13 @@ use ticks::Clock;
 use unwritten::Unwritten;
 pub use work::{Done, Sync, Work, purge_deleted};
 
-/// What a [`Shard`] is made of.
+/// The arguments of [`Shard::new`].
 #[derive(Debug)]
 pub struct ShardParts {
     pub place: Place,
     pub configs: Configs,
     pub data_dir: Arc<DataDir>,
-    /// What the journal held of each partition when the broker started.
+    /// Each partition's state in the journal at startup.
     pub recovered: Arc<BTreeMap<PartitionKey, PartitionDurable>>,
     pub wal: Wal,
     /// Shared by all shards of a broker.
@@ -94,7 +94,7 @@ pub struct ShardParts {
     pub producer_budget: Arc<Budget>,
     /// Directories of this shard's partitions that the broker found when it started.
     pub leftovers: Vec<PartitionKey>,
-    /// Every kind of state that has a topic for its logs.
+    /// The kinds of replicated state whose logs are the partitions of a topic.
     pub kinds: Vec<Kind>,
     pub attached: Vec<AttachedKind>,
     pub calls: Calls,
@@ -104,11 +104,11 @@ pub struct ShardParts {
     pub metrics: Arc<TopicsMetrics>,
 }
 
-/// Which shard of which broker it is.
+/// Identifies a shard and its broker.
 #[derive(Clone, Copy, Debug)]
 pub struct Place {
     pub broker: BrokerId,
-    /// This start of the broker.
+    /// The broker's current incarnation.
     pub incarnation: IncarnationId,
     pub shard: usize,
     pub shard_count: usize,
@@ -121,20 +121,20 @@ impl Place {
     }
 }
 
-/// How partitions behave.
+/// Settings of a shard and its partitions.
 #[derive(Debug)]
 pub struct Configs {
     pub broker: Arc<Config>,
     pub topic: SharedConfigs,
     pub replica: ReplicaConfig,
-    /// Small appends go to the WAL although one of them alone is as quickly synced in its own file:
-    /// for simulators, where few come together.
+    /// Sends even a single small append to the WAL, although syncing its segment is just as fast.
+    /// For simulators, in which appends rarely coincide.
     pub wal_for_single_appends: bool,
-    /// Work for all partitions is done for so many of them in one turn.
+    /// Number of partitions that one turn handles of a tick, check or metadata update.
     pub partitions_per_turn: usize,
 }
 
-/// Some of a broker's partitions, and all that is decided about them.
+/// A subset of a broker's partitions, with the services and maintenance that run on them.
 #[derive(Debug)]
 pub struct Shard {
     place: Place,
@@ -160,7 +160,7 @@ pub struct Shard {
     copier: copying::Copier,
     disk_jobs: disk_jobs::DiskJobs,
     sizes: sizes::Sizes,
-    /// Journal records that found the disk full.
+    /// Journal records to retry because the disk was full.
     unwritten: Unwritten,
     clock: Clock,
     checks: checks::Checks,
@@ -204,7 +204,7 @@ impl Shard {
         }
     }
 
-    /// The metadata group and the controller, if they are here.
+    /// The metadata group and the controller, if this shard runs them.
     pub fn control(&mut self) -> Option<&mut Control> {
         self.control.as_mut()
     }
@@ -214,7 +214,7 @@ impl Shard {
         self.inbox.calls()
     }
 
-    /// A partition of this shard, the metadata group's included, and where its effects go.
+    /// Looks up a partition, which may be the metadata group's, together with the effects buffer.
     fn partition(&mut self, key: PartitionKey) -> Option<(&mut Partition, &mut Effects)> {
         let partition = match &mut self.control {
             Some(control) if key == METADATA_KEY => control.partition_mut(),
@@ -234,10 +234,10 @@ impl Shard {
         self.hosts.has_broken()
     }
 
-    /// What is done is told here.
+    /// Handles the result of a sync or of background work.
     ///
     /// # Errors
-    /// It failed for good.
+    /// The operation failed permanently.
     pub fn handle_done(&mut self, done: Done) -> Result<(), PartitionError> {
         match done {
             Done::Synced(key, done) => {
@@ -279,10 +279,10 @@ impl Shard {
         Ok(())
     }
 
-    /// Records of this shard are durable in the journal, or can never be.
+    /// Handles the result of writing this shard's records to the journal.
     ///
     /// # Errors
-    /// The journal failed for good.
+    /// The journal failed permanently.
     pub fn handle_journaled(
         &mut self,
         records: Vec<JournalRecord>,
@@ -304,7 +304,8 @@ impl Shard {
                 }
                 Ok(())
             }
-            // Whoever waits for these records goes on waiting; maintenance tries them again.
+            // Operations that need these records keep waiting. The periodic check retries the
+            // write.
             Err(JournalError::DiskFull) => {
                 tracing::warn!(
                     count = records.len(),
@@ -317,10 +318,10 @@ impl Shard {
         }
     }
 
-    /// Does what this turn's inputs lead to, and tells what there is to do by [`Shard::outputs`].
+    /// Processes this turn's inputs, and collects the resulting I/O in [`Shard::outputs`].
     ///
     /// # Errors
-    /// A log failed for good.
+    /// A log failed permanently.
     pub fn end_turn(&mut self, now: Now) -> Result<(), PartitionError> {
         self.continue_reconciling()?;
         self.continue_replica_tick()?;
@@ -342,8 +343,7 @@ impl Shard {
         self.gather(now)
     }
 
-    /// Whether this turn has left something to do: the next one follows at once, with whatever
-    /// has arrived.
+    /// Whether work is left, so that the driver must start the next turn without waiting.
     pub fn has_more(&self) -> bool {
         let waits = |key| {
             self.partitions.get(key).is_some_and(|it| it.is_taking_over() || it.log().is_lent())
@@ -357,13 +357,13 @@ impl Shard {
             || self.attachments.has_more()
     }
 
-    /// What is to be done now, to be taken out by whoever does it.
+    /// The pending outputs, which the driver takes and executes.
     pub fn outputs(&mut self) -> &mut Outputs {
         &mut self.outputs
     }
 
-    /// When services, or a compaction, want [`Shard::handle_timer`], by the monotonic time that was
-    /// handed in.
+    /// The monotonic time at which a service, a compaction or a replica copy next needs
+    /// [`Shard::handle_timer`].
     pub fn next_timer_ms(&self) -> Option<u64> {
         let timers = [
             self.hosts.next_timer_ms(),
@@ -374,13 +374,13 @@ impl Shard {
         timers.into_iter().flatten().min()
     }
 
-    /// Whoever waits for a service's timer is answered now, not with the next tick.
+    /// Fires the services' due timers, so that requests do not wait for the next tick.
     pub fn handle_timer(&mut self, now: Now) {
         self.hosts.handle_tick(now);
     }
 
-    /// Closes all partitions. What was appended is synced; nobody is told. Returns the marks that
-    /// say so, and whether all went well.
+    /// Syncs and closes all partitions, without notifying peers. Returns the durability marks to
+    /// journal, and whether every log closed cleanly.
     pub fn stop(self) -> (Vec<(PartitionKey, u64)>, bool) {
         let (mut marks, mut is_clean) = (Vec::new(), true);
         let data = self.partitions.into_all().map(|partition| (partition.key(), partition.stop()));

@@ -1,4 +1,4 @@
-//! What a shard has to be done.
+//! The I/O and background work that a shard requests from its driver.
 
 use synod_log::journal::JournalRecord;
 use synod_log::key::PartitionKey;
@@ -12,25 +12,25 @@ use crate::partition::ReplicaFaults;
 use crate::partition::{Outgoing, PartitionError};
 use crate::state_log::Now;
 
-/// What there is to do after a turn, in no order: what has to wait for something else is not in
-/// here yet.
+/// The outputs of a turn. The fields can be executed in any order: an output appears only after
+/// everything that it depends on has completed.
 #[derive(Debug, Default)]
 pub struct Outputs {
-    /// To the same shard of other brokers; may be lost.
+    /// Messages to the corresponding shard of other brokers. They may be lost.
     pub messages: Vec<(NodeId, Vec<PartitionMessage>)>,
-    /// Of the metadata group and its controller, to other brokers; may be lost.
+    /// Metadata group and controller messages to other brokers. They may be lost.
     pub control_messages: Vec<(NodeId, ControlMessage)>,
     /// To be made durable in the journal, in this order.
     pub journal: Vec<JournalRecord>,
-    /// Marks that nobody waits for.
+    /// Durability marks that no response waits for.
     pub lazy_marks: Vec<(PartitionKey, u64)>,
-    /// Somebody waits for each of these.
+    /// Syncs, which are latency-sensitive.
     pub syncs: Vec<Sync>,
-    /// What else takes too long to be done here.
+    /// Other work that is too slow for the shard's thread.
     pub work: Vec<Work>,
-    /// To the controller, wherever it is. One that is dropped is made again.
+    /// Requests to the local or remote controller. The shard repeats a dropped one.
     pub requests: Vec<ControllerRequest>,
-    /// All that is wrong with the replicas of this shard, each second or so.
+    /// All faults of this shard's replicas. Set about once a second.
     pub faults: Option<ReplicaFaults>,
 }
 
@@ -42,7 +42,7 @@ impl Outputs {
 }
 
 impl Shard {
-    /// Gathers what partitions and services have asked for.
+    /// Collects the effects of partitions and services into the outputs.
     pub(super) fn gather(&mut self, now: Now) -> Result<(), PartitionError> {
         self.free_wal_files();
         self.invalidate_wal_entries()?;
@@ -55,7 +55,7 @@ impl Shard {
         self.resign(now);
         let effects = &mut self.effects;
         let outputs = &mut self.outputs;
-        // One hand-over per receiver, whatever the number of partitions.
+        // Group the messages of all partitions into one send per receiver.
         for Outgoing { to, message } in effects.messages.drain(..) {
             match outputs.messages.iter_mut().find(|(receiver, _)| *receiver == to) {
                 Some((_, messages)) => messages.push(message),

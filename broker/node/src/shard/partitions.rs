@@ -1,4 +1,4 @@
-//! A shard's open replicas, with the idle ones apart, so that they cost no time.
+//! A shard's open replicas. Idle ones are kept separately, so that they use no CPU time.
 //!
 //! Ticks and periodic checks look at the *active* replicas only. A replica that [is
 //! idle](Partition::is_idle) is set aside after a check, and frees what memory it can. It becomes
@@ -22,7 +22,7 @@ use crate::partition::Partition;
 #[derive(Debug)]
 pub(super) struct Partitions {
     config: Arc<Config>,
-    /// Iterated in the same order by each run that does the same.
+    /// Uses a fixed hasher, so that the iteration order is deterministic.
     active: HashMap<PartitionKey, Box<Partition>, BuildHasherDefault<DefaultHasher>>,
     idle: BTreeMap<PartitionKey, (Box<Partition>, Counts)>,
     /// The idle replica that was checked last.
@@ -32,7 +32,7 @@ pub(super) struct Partitions {
     changes: Changes,
 }
 
-/// The replicas of a few topics that were opened, closed, set aside or borrowed for a change.
+/// The replicas of the tracked topics that were opened, closed, set aside or borrowed for a change.
 #[derive(Debug, Default)]
 struct Changes {
     topics: Vec<[u8; 16]>,
@@ -47,12 +47,12 @@ impl Changes {
     }
 }
 
-/// The brokers that were heard from lately, each with the ticks since then.
+/// The brokers in recent contact, each with the ticks since its last contact.
 #[derive(Debug, Default)]
 struct Contacts(BTreeMap<NodeId, u32>);
 
 impl Contacts {
-    /// Whether a leader takes exactly those followers to be down whose brokers are silent.
+    /// Whether the followers that a leader treats as down are exactly those on silent brokers.
     fn agree_with(&self, partition: &Partition) -> bool {
         let agree = |it: &NodeId| self.0.contains_key(it) != partition.is_follower_down(*it);
         partition.followers().iter().all(agree)
@@ -90,7 +90,7 @@ impl Partitions {
         self.active.get_mut(key).map(|it| &mut **it)
     }
 
-    /// A replica that is about to change.
+    /// Borrows a replica mutably, and activates it if it is idle.
     pub(super) fn activate(&mut self, key: &PartitionKey) -> Option<&mut Partition> {
         self.changes.note(*key);
         self.activate_untracked(key)
@@ -108,7 +108,7 @@ impl Partitions {
         Some(entry.insert(partition))
     }
 
-    /// Changes a replica, which stays aside if it is idle both before and afterwards.
+    /// Applies `change` to a replica. An idle replica is set aside again if it is still idle.
     pub(super) fn visit<T>(
         &mut self,
         key: PartitionKey,
@@ -123,7 +123,7 @@ impl Partitions {
     }
 
     pub(super) fn insert(&mut self, partition: Partition) {
-        assert!(self.get(&partition.key()).is_none(), "a replica is open once");
+        assert!(self.get(&partition.key()).is_none(), "the replica is already open");
         self.changes.note(partition.key());
         self.active.insert(partition.key(), Box::new(partition));
     }
@@ -153,7 +153,8 @@ impl Partitions {
         self.active.values_mut().map(|it| &mut **it).inspect(|it| self.changes.note(it.key()))
     }
 
-    /// The active replicas get a tick, and these brokers were heard from since the one before.
+    /// Records a tick and the brokers in contact since the previous one. Activates idle leaders
+    /// whose followers have lost or regained contact.
     pub(super) fn note_tick(&mut self, heard: impl Iterator<Item = NodeId>) {
         self.counts.ticks += 1;
         let contacts = &mut self.contacts.0;
@@ -212,9 +213,9 @@ impl Partitions {
         }
     }
 
-    /// The idle replicas have been set aside.
+    /// Ends a check, after the idle replicas have been set aside.
     pub(super) fn end_check(&mut self) {
-        // A scan takes time for the whole table, which stays large after a startup.
+        // Iteration time depends on the map's capacity, which stays large after a startup.
         if self.active.capacity() > 64 * self.active.len().max(64) {
             self.active.shrink_to_fit();
         }

@@ -1,9 +1,9 @@
-//! Bringing a shard's partitions in line with the decided metadata.
+//! Reconciles a shard's partitions with the decided metadata.
 //!
-//! The image says which partitions this broker hosts, who leads them and how they are configured.
-//! A reconciliation opens what is missing, closes and deletes what a decided record deleted,
-//! applies changed settings and takes new leader assignments. Files are opened and removed
-//! elsewhere, so a shard goes on serving meanwhile.
+//! The image defines which partitions this broker hosts, their leaders and their settings.
+//! Reconciliation opens missing partitions, closes and removes those that a decided record deleted,
+//! and applies changed settings and leader assignments. Files are opened and removed on other
+//! threads, so the shard keeps serving meanwhile.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -27,24 +27,24 @@ use crate::partition::open::{Copies, Opened, Past, ToOpen, check_promise};
 use crate::partition::{Marks, Partition, PartitionError, PartitionView, log_config};
 use crate::planted::{PlantedBug, is_planted};
 
-/// What a shard knows of the metadata it has to follow.
+/// A shard's progress in applying the metadata.
 #[derive(Debug)]
 pub(super) struct Reconciler {
     recovered: Arc<BTreeMap<PartitionKey, PartitionDurable>>,
-    /// Directories found at the start that nobody has judged yet.
+    /// Directories found at startup and not yet checked against the metadata.
     leftovers: Vec<PartitionKey>,
     /// Partitions that the journal had at startup, without a directory; not yet checked either.
     missing: Vec<PartitionKey>,
     pub(super) blank: BlankSearch,
-    /// Partitions whose files are being opened, and those of them that nobody works at yet.
+    /// Partitions whose files are being opened. `to_open` has those not yet given to a thread.
     opening: BTreeSet<PartitionKey>,
     to_open: Vec<ToOpen>,
-    /// Partitions whose files are being removed, and those where that failed and is to be repeated.
+    /// Partitions whose files are being removed. `undeleted` has the failed removals to retry.
     deleting: BTreeSet<PartitionKey>,
     undeleted: BTreeSet<PartitionKey>,
-    /// Deleted partitions whose space is not given back yet.
+    /// Deleted partitions whose disk space is not freed yet.
     unpurged: Vec<PartitionKey>,
-    /// Partitions that other brokers had meanwhile: what `recovered` has of them is outdated.
+    /// Partitions removed from this broker since startup. Their entries in `recovered` are stale.
     released: BTreeSet<PartitionKey>,
     /// Partitions led here whose replicas are being changed.
     pub(super) changing: BTreeSet<PartitionKey>,
@@ -56,10 +56,10 @@ pub(super) struct Reconciler {
     image: Arc<MetadataImage>,
     /// Partitions that cannot be opened; they are not tried again before a restart.
     refused: BTreeSet<PartitionKey>,
-    /// Partitions that were served before and are closed, with what their next incarnation begins
-    /// with: the journal as it was at the start of the process is outdated for them.
+    /// The state for reopening partitions that were closed since startup. It replaces their stale
+    /// entries in `recovered`.
     pub(super) pasts: BTreeMap<PartitionKey, Past>,
-    /// Partitions that cannot be opened for want of space, descriptors or memory. They are tried
+    /// Partitions that cannot be opened for lack of space, descriptors or memory. They are tried
     /// again until they are in service.
     pub(super) waiting: BTreeSet<PartitionKey>,
 }
@@ -93,14 +93,14 @@ impl Reconciler {
         }
     }
 
-    /// The image that was carried out last.
+    /// The image that was reconciled last.
     pub(super) fn image(&self) -> &Arc<MetadataImage> {
         &self.image
     }
 
-    /// Has a partition's files opened or created.
+    /// Queues a partition's files to be opened or created.
     pub(super) fn open(&mut self, key: PartitionKey, config: LogConfig, copies: Copies) {
-        // What is being removed is opened when that is done.
+        // A partition that is being removed is opened after the removal.
         let is_there = self.deleting.contains(&key) || self.undeleted.contains(&key);
         if is_there || !self.opening.insert(key) {
             return;
@@ -114,9 +114,9 @@ impl Reconciler {
         self.to_open.push(ToOpen { key, config, past, is_blank: self.blank.has_found(key) });
     }
 
-    /// What the turn wants opened, many at a time: what they cost together is then done once.
-    /// Each thread gets [`MOST_OPENED`] at most. That bounds the turn that starts their replicas,
-    /// and the memory of those that wait for it. The rest is left to later turns.
+    /// Takes the queued partitions to open, in groups that share the fixed costs. Each thread gets
+    /// at most [`MOST_OPENED`], which bounds both the length of the turn that starts their replicas
+    /// and the memory of the logs that wait for that turn. The rest is left to later turns.
     pub(super) fn take_opening(&mut self) -> impl Iterator<Item = Vec<ToOpen>> + '_ {
         // Creating partitions is limited by the CPU and the lock of their parent directory, so more
         // threads would only keep the shards from running.
@@ -140,7 +140,7 @@ impl Reconciler {
         self.refused.iter().chain(&self.waiting).copied()
     }
 
-    /// What is wrong with partitions that should be served here and are not open.
+    /// The faults of partitions that should be served here but are not open.
     pub(super) fn faults(&self) -> impl Iterator<Item = (PartitionKey, ReplicaFault)> + '_ {
         let is_corrupt =
             |key: &&PartitionKey| self.pasts.get(*key).is_some_and(|past| !past.corrupt.is_empty());
@@ -152,34 +152,34 @@ impl Reconciler {
 
     /// The mark of a partition that was served before and is closed.
     pub(super) fn past_mark(&self, key: PartitionKey) -> Option<u64> {
-        // Whoever opens it raises the mark.
+        // While the partition is being opened, recovery raises the mark itself.
         let past = self.pasts.get(&key).filter(|_| !self.opening.contains(&key));
         past.map(|past| past.journaled.mark)
     }
 
-    /// Whether a replica that is closed belongs here. A promise of a later round than the metadata
-    /// knows shows that it has been given back since, and may have voted.
+    /// Whether a closed replica must be kept. A promise for a later round than the image has shows
+    /// that the partition has since been reassigned to this broker, and the replica may have voted.
     fn keeps(&self, key: PartitionKey, entry: &PartitionImage, broker: BrokerId) -> bool {
         let promise = self.pasts.get(&key).and_then(|past| past.journaled.vow);
         hosts(entry, broker) || promise.is_some_and(|promise| promise.promised.round > entry.round)
     }
 
-    /// Whether an attempt to open the partition makes sense now.
+    /// Whether the partition has no unresolved failure to open.
     fn may_open(&self, key: PartitionKey) -> bool {
         !self.refused.contains(&key) && !self.waiting.contains(&key)
     }
 }
 
 impl Shard {
-    /// Follows a newer image of the decided metadata. If it changes many open partitions, the next
-    /// turns go on with that, until it is [carried out](Shard::carried_out).
+    /// Applies a newer metadata image. If it changes many open partitions, the work continues in
+    /// later turns; see [`Shard::carried_out`].
     ///
     /// # Errors
-    /// A log failed for good.
+    /// A log failed permanently.
     pub fn handle_image(&mut self, image: &Arc<MetadataImage>) -> Result<(), PartitionError> {
         let me = self.place.broker;
-        // Until this start is registered the image is still being replayed, and what it says of
-        // leaders is about earlier starts of this broker.
+        // Until this incarnation is registered, the image is still being replayed, and its leader
+        // assignments are for earlier incarnations of this broker.
         let known = image.broker(me);
         if known.is_none_or(|known| known.incarnation != self.place.incarnation) {
             return Ok(());
@@ -211,7 +211,7 @@ impl Shard {
         Ok(())
     }
 
-    /// Finds the changed partitions of a topic. Those that are open wait for their turn.
+    /// Reconciles the changed partitions of a topic. Open ones are queued in `outdated`.
     fn reconcile_topic(
         &mut self,
         old: &MetadataImage,
@@ -266,7 +266,7 @@ impl Shard {
         let is_hosted = hosts(entry, me);
         if let Some(open) = self.partitions.activate(&key) {
             if !is_hosted {
-                // As for one that is closed: see `Reconciler::keeps`.
+                // Keep a replica that promised a later round: see `Reconciler::keeps`.
                 if open.replica().promised().round <= entry.round {
                     open.leave();
                 }
@@ -285,13 +285,13 @@ impl Shard {
         Ok(())
     }
 
-    /// Whether a partition that is closed is to be held here.
+    /// Whether this broker must keep a closed partition.
     pub(super) fn is_kept(&self, key: PartitionKey) -> bool {
         let entry = self.reconciler.image.partition(TopicId::of(key), key.partition);
         entry.is_some_and(|entry| self.reconciler.keeps(key, entry, self.place.broker))
     }
 
-    /// Opens a partition, perhaps again, if it is still this broker's.
+    /// Opens or reopens a partition, if this broker must keep it.
     pub(super) fn reopen(&mut self, key: PartitionKey) {
         let image = self.reconciler.image.clone();
         let Some(topic) = image.stored_topic(TopicId::of(key)) else { return };
@@ -306,7 +306,7 @@ impl Shard {
         self.reconciler.open(key, config, copies(entry, self.place.broker));
     }
 
-    /// Takes partitions into service.
+    /// Starts serving newly opened partitions.
     pub(super) fn install(&mut self, opened: Vec<Opened>) -> Result<(), PartitionError> {
         let mut views = Vec::with_capacity(opened.len());
         for one in opened {
@@ -325,14 +325,15 @@ impl Shard {
         Ok(())
     }
 
-    /// Begins a partition's incarnation with what was found, if anything came of that.
+    /// Starts a replica's incarnation from its opened files. `None` if opening failed or the
+    /// replica is no longer needed.
     fn begin(&mut self, opened: Opened) -> Result<Option<Arc<PartitionView>>, PartitionError> {
         let Opened { key, result } = opened;
         self.reconciler.opening.remove(&key);
         let image = self.reconciler.image.clone();
         let topic = image.stored_topic(TopicId::of(key)).filter(|_| self.is_kept(key));
         let Some(topic) = topic else {
-            // Deleted, or given to others, while it was being opened, whatever came of that.
+            // The partition was deleted or reassigned while it was being opened.
             if let Err(error) = result
                 && error.is_device_failure()
             {
@@ -361,7 +362,7 @@ impl Shard {
                 }
                 return Ok(None);
             }
-            // What is on the device is not known any more.
+            // It is no longer known which data is durable.
             Err(error) if error.is_device_failure() => return Err(error.into()),
             Err(error) => {
                 tracing::error!(
@@ -393,7 +394,7 @@ impl Shard {
         Ok(Some(view))
     }
 
-    /// Takes the leader assignment that the image shows, if it is this broker's.
+    /// Applies the image's leader assignment and replica set to an open partition.
     fn assign_leader(
         &mut self,
         key: PartitionKey,
@@ -444,7 +445,7 @@ impl Shard {
         }
     }
 
-    /// Forgets a partition that is closed and no longer this broker's, and has its files removed.
+    /// Drops the state of a closed partition that has left this broker, and removes its files.
     pub(super) fn release(&mut self, key: PartitionKey) {
         let reconciler = &mut self.reconciler;
         reconciler.unready.remove(&key);
@@ -459,22 +460,21 @@ impl Shard {
         self.delete(key);
     }
 
-    /// Has a partition's files removed. Only a decided record may lead here.
+    /// Requests the removal of a partition's files. Only a decided record may cause this.
     fn delete(&mut self, key: PartitionKey) {
         if self.reconciler.deleting.insert(key) {
             self.outputs.work.push(Work::Delete(key));
         }
     }
 
-    /// Tries again to remove what could not be removed.
+    /// Retries failed removals.
     pub(super) fn delete_again(&mut self) {
         for key in self.reconciler.undeleted.clone() {
             self.delete(key);
         }
     }
 
-    /// A deleted partition is out of the way, or could not be removed; with the last one the space
-    /// is given back.
+    /// Handles the result of a removal. After the last pending one, frees the disk space.
     pub(super) fn handle_deleted(&mut self, key: PartitionKey, deleted: io::Result<()>) {
         self.reconciler.deleting.remove(&key);
         match deleted {
@@ -482,7 +482,7 @@ impl Shard {
                 self.reconciler.undeleted.remove(&key);
                 self.reconciler.unpurged.push(key);
                 self.effects.journal.push(JournalRecord::Forget { key });
-                // It may have come back meanwhile.
+                // It may have been reassigned to this broker meanwhile.
                 self.reopen(key);
             }
             Err(error) => {
@@ -499,8 +499,8 @@ impl Shard {
         }
     }
 
-    /// Removes directories whose topic a decided record deleted before this start, and names those
-    /// that no record speaks of, which stay.
+    /// Removes the directories of partitions that were deleted or reassigned before this startup.
+    /// Logs and keeps those that the metadata does not know.
     fn drop_leftovers(&mut self, image: &MetadataImage) {
         for key in std::mem::take(&mut self.reconciler.leftovers) {
             let topic = TopicId::of(key);
@@ -539,12 +539,12 @@ impl Shard {
         }
     }
 
-    /// Up to which image partitions are opened, changed, led and closed; `None` while something of
-    /// that is in progress.
+    /// The end offset of the image that is fully applied. `None` while partitions are still being
+    /// opened or updated, or are about to become ready as leaders.
     pub fn carried_out(&mut self) -> Option<u64> {
         let partitions = &self.partitions;
         let is_coming = |p: &Partition| !p.is_ready() && p.can_become_ready();
-        // One that is not ready decides the result, so a turn does not look at all of them.
+        // Stop at the first unready partition, so that a turn does not scan all of them.
         let unready = &mut self.reconciler.unready;
         while unready.first().is_some_and(|key| !partitions.get(key).is_some_and(is_coming)) {
             unready.pop_first();
@@ -566,12 +566,12 @@ fn copies(partition: &PartitionImage, broker: BrokerId) -> Copies {
     if partition.is_only_on(broker) { Copies::One } else { Copies::Several }
 }
 
-/// When a write counts as durable: nobody repairs what the only replica loses.
+/// The durability policy. A single replica waits for its marks, because no peer can repair it.
 fn marks(partition: &PartitionImage) -> Marks {
     if partition.replicas.len() > 1 { Marks::Lazy } else { Marks::BeforeAnswers }
 }
 
-/// The replica set in the core's words.
+/// Converts a partition's replicas and reassignment step to the core's replica set.
 fn replica_set(partition: &PartitionImage) -> ReplicaSet {
     let voters = nodes(&partition.replicas);
     match partition.change.as_deref() {
@@ -589,9 +589,9 @@ fn replica_set(partition: &PartitionImage) -> ReplicaSet {
     }
 }
 
-/// What a replica that has never promised anything here counts as promised. It may have been one
-/// before, until its data was removed: whoever led then and has not heard of the change must not
-/// get its vote again.
+/// The initial promise of a replica that has none in the journal. This broker may have had an
+/// earlier replica whose data was removed; a leader from that time that has missed the change must
+/// not get its vote again.
 fn promised_by_adding_replicas(partition: &PartitionImage) -> Ballot {
     match partition.round.saturating_sub(1) {
         0 => Ballot::ZERO,

@@ -1,4 +1,4 @@
-//! Opening partitions again whose incarnation ended while the broker goes on.
+//! Reopens replicas whose incarnation ended while the broker keeps running.
 
 use synod_log::data_dir::DataDir;
 use synod_log::key::PartitionKey;
@@ -10,8 +10,8 @@ use crate::partition::{Copies, Past};
 use crate::partition::{EndReason, Ended};
 
 impl Shard {
-    /// Closes replicas that had to stop, once nothing of them is in flight, and opens them again.
-    /// Those that ran out of a resource wait until it is available again.
+    /// Closes and reopens stopped replicas once they have no I/O in flight. Those that ran out of a
+    /// resource wait until it is available again.
     pub(super) fn reopen_ended(&mut self) {
         let ended: Vec<(PartitionKey, Ended)> = self
             .partitions

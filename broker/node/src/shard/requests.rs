@@ -1,4 +1,4 @@
-//! What a shard is asked from elsewhere.
+//! Handles the requests and peer messages that a shard receives.
 
 use std::iter;
 
@@ -23,24 +23,24 @@ use crate::state_log::{Now, Request};
 pub enum ShardRequest {
     /// Append producers' batches.
     Append(AppendRequest),
-    /// Delete the records of a partition before an offset; `None` is the high watermark. The answer
-    /// is where the log starts then.
+    /// Delete the records of a partition before an offset; `None` is the high watermark. The
+    /// response is the new log start offset.
     Delete { key: PartitionKey, before: Option<u64>, reply: DeleteReply },
     /// A request to a replicated or attached service of a partition.
     Serve { key: PartitionKey, request: Box<dyn Request> },
-    /// Tell where all replicas of this shard stand, the metadata group's included.
+    /// Report the status of all replicas of this shard, including the metadata group's.
     Describe { reply: Reply<Vec<(PartitionKey, ReplicaStatus)>> },
-    /// Tell how far the followers of a partition are, since a consumer is to read from one of them.
+    /// Report the progress of a partition's followers, to choose a read replica for a consumer.
     Followers { key: PartitionKey, reply: Reply<Vec<(NodeId, u64)>> },
-    /// Tell which producers a partition remembers; `None` if it is not hosted here.
+    /// Report a partition's producer states; `None` if it is not hosted here.
     Producers { key: PartitionKey, reply: Reply<Option<Vec<(i64, ProducerState)>>> },
 }
 
 impl Shard {
-    /// Takes a request. Who is gone does not wait for the answer.
+    /// Handles a request. The response is discarded if the requester has gone.
     ///
     /// # Errors
-    /// A log failed for good.
+    /// A log failed permanently.
     pub fn handle_request(
         &mut self,
         request: ShardRequest,
@@ -65,7 +65,7 @@ impl Shard {
         Ok(())
     }
 
-    /// Takes what another broker says of the metadata group.
+    /// Handles a metadata group message from another broker.
     ///
     /// # Errors
     /// The metadata log failed.
@@ -80,7 +80,7 @@ impl Shard {
         }
     }
 
-    /// Has the batches of one partition appended together, when the turn ends.
+    /// Queues batches, so that each partition appends them together at the end of the turn.
     fn gather_appends(&mut self, request: AppendRequest) {
         let AppendRequest { items, acks, reply, share } = request;
         self.copier.is_busy = true;
@@ -89,7 +89,7 @@ impl Shard {
         self.appends.extend(produced);
     }
 
-    /// Goes on with large writes of earlier turns.
+    /// Continues large writes from earlier turns.
     pub(super) fn resume(&mut self) -> Result<(), PartitionError> {
         for key in std::mem::take(&mut self.effects.unfinished) {
             if let Some((partition, effects)) = self.partition(key) {
@@ -99,7 +99,7 @@ impl Shard {
         Ok(())
     }
 
-    /// Appends what producers have sent in this turn, and what earlier turns have left.
+    /// Appends the batches of this turn, and those left over from earlier turns.
     pub(super) fn append(&mut self, now: Now) -> Result<(), PartitionError> {
         // The sort is stable, so each partition's batches stay in order.
         self.appends.sort_by_key(|it| it.item.key);
@@ -126,11 +126,11 @@ impl Shard {
         own.into_iter().chain(data).collect()
     }
 
-    /// Hands messages of another broker's replicas to those of this shard. It may not have heard of
-    /// a partition yet; whoever sent the message repeats it.
+    /// Delivers messages from another broker's replicas. Drops those for partitions that this shard
+    /// does not know yet; the sender will repeat them.
     ///
     /// # Errors
-    /// A log failed for good.
+    /// A log failed permanently.
     pub fn handle_messages(
         &mut self,
         from: NodeId,

@@ -1,4 +1,4 @@
-//! A shard's part in calls and attached services.
+//! Runs the jobs that calls queue for a shard, and steps its attached services.
 
 use synod_log::key::PartitionKey;
 use synod_paxos::Role;
@@ -10,7 +10,7 @@ use crate::partition::{Partition, PartitionError};
 use crate::reply::Reply;
 use crate::state_log::{Now, Request};
 
-/// A question to a quorum whether a replica leads in a round.
+/// A pending request for a quorum to confirm that a replica still leads in a round.
 #[derive(Debug)]
 pub(super) struct Confirmation {
     key: PartitionKey,

@@ -1,4 +1,4 @@
-//! Leaders tell the controller how large their partitions are, when that has changed enough.
+//! Reports the sizes of the partitions led here to the controller when they change significantly.
 
 use std::collections::BTreeMap;
 
@@ -11,17 +11,17 @@ use crate::limits::LEADERSHIP_REQUEST_PARTITIONS;
 use crate::metadata::{GROWTH_LEVEL, TopicId};
 use crate::state_log::Now;
 
-/// A change is news from so many bytes on, and from this part of the size.
+/// A change is reported if it is at least this many bytes and at least 1/`CHANGE_PART` of the size.
 const LEAST_CHANGE: u64 = 64 << 10;
 const CHANGE_PART: u64 = 16;
 
-/// All is told again this often: a request may have been lost.
+/// Interval at which all sizes are reported again, in case a request was lost.
 const REPEAT_MS: u64 = 300_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Sizes {
     told: BTreeMap<PartitionKey, u64>,
-    /// The controller's round, and the period, in which they were.
+    /// The controller round and the repeat interval in which `told` was reported.
     when: (Option<u32>, u64),
     telling: InFlight,
 }

@@ -61,7 +61,7 @@ fn small_topics_spread_evenly_over_the_shards() {
 }
 
 #[test]
-fn whoever_waits_for_a_timer_is_answered_when_it_comes_up() {
+fn request_that_waits_for_a_service_timer_completes_when_it_fires() {
     let initial_rebalance_delay = std::time::Duration::from_millis(123);
     let config = Arc::new(GroupConfig { initial_rebalance_delay, ..GroupConfig::default() });
     let coordinate =
@@ -135,27 +135,27 @@ fn shard_of_broker(id: u32, attached: Vec<AttachedKind>, recorder: &Arc<Recorder
 }
 
 #[test]
-fn a_partition_that_was_deleted_before_it_could_be_opened_leaves_nothing() {
+fn deleted_partition_that_failed_to_open_is_removed_without_a_fault() {
     let exhausted = || OpenError::Io(io::ErrorKind::StorageFull.into());
     for error in [exhausted(), OpenError::Lost { mark: 7 }] {
         let mut shard = shard();
         let opened = Opened { key: KEY, result: Err(error) };
         shard.handle_done(Done::Opened(vec![opened])).expect("no failure of the device");
         assert!(matches!(shard.outputs().work[..], [Work::Delete(KEY)]));
-        assert_eq!(shard.reconciler.faults().count(), 0, "nobody can do anything about it");
+        assert_eq!(shard.reconciler.faults().count(), 0, "a deleted partition has no fault");
     }
 }
 
 #[test]
-fn what_could_not_be_removed_is_in_the_way_until_it_is_gone() {
+fn failed_removal_is_retried_and_blocks_reopening() {
     let mut shard = shard();
     shard.release(KEY);
     for _ in 0..2 {
         assert!(matches!(shard.outputs().work[..], [Work::Delete(KEY)]));
         let failed = Err(io::ErrorKind::Other.into());
-        shard.handle_done(Done::Deleted(KEY, failed)).expect("nothing depends on it");
+        shard.handle_done(Done::Deleted(KEY, failed)).expect("not a fatal error");
         shard.reconciler.open(KEY, LogConfig::default(), Copies::Several);
-        assert_eq!(shard.reconciler.take_opening().count(), 0, "the old files are there");
+        assert_eq!(shard.reconciler.take_opening().count(), 0, "the old files still exist");
         shard.outputs().work.clear();
         shard.delete_again();
     }
@@ -165,7 +165,7 @@ fn what_could_not_be_removed_is_in_the_way_until_it_is_gone() {
 }
 
 #[test]
-fn new_partitions_take_one_thread_and_existing_ones_all() {
+fn new_partitions_are_opened_on_one_thread_and_existing_ones_on_all() {
     use crate::limits::{MOST_OPENED, SHARD_BLOCKING_THREADS};
     let keys = (0..2000).map(|partition| PartitionKey { partition, ..KEY });
     for (mark, threads) in [(0, 1), (9, SHARD_BLOCKING_THREADS)] {
@@ -199,7 +199,7 @@ fn turn_with_more_promises_than_fit_one_journal_write_submits_all_in_order() {
     }
 }
 
-/// Metadata in which the shard's broker is registered, and this one alone has [`KEY`].
+/// An image in which the shard's broker is registered, and `broker` is the only replica of [`KEY`].
 fn held_by(broker: u32, round: u32) -> Arc<MetadataImage> {
     let registered = MetadataRecord::BrokerRegistered {
         broker: BrokerId(1),
@@ -218,7 +218,7 @@ fn held_by(broker: u32, round: u32) -> Arc<MetadataImage> {
     let created = MetadataRecord::TopicCreated { topic, name: "t".into() };
     let mut image = MetadataImage::default();
     for record in [formed, registered, created].into_iter().chain(partitions) {
-        image.apply(image.end(), &record).expect("it follows");
+        image.apply(image.end(), &record).expect("a valid record");
     }
     Arc::new(image)
 }
@@ -231,7 +231,7 @@ fn stopped_after_a_promise() -> Shard {
     let journaled = PartitionDurable { vow: Some(promise), ..PartitionDurable::default() };
     let past = Past { journaled, corrupt: Vec::new(), copies: Copies::Several };
     shard.reconciler.pasts.insert(KEY, past);
-    shard.handle_image(&held_by(1, 3)).expect("followed");
+    shard.handle_image(&held_by(1, 3)).expect("image applied");
     shard
 }
 
@@ -241,28 +241,28 @@ fn is_removed(shard: &mut Shard) -> bool {
 }
 
 #[test]
-fn a_replica_that_waits_for_space_outlasts_metadata_older_than_its_promise() {
+fn replica_waiting_for_space_is_not_removed_by_metadata_older_than_its_promise() {
     let mut shard = stopped_after_a_promise();
     assert_eq!(shard.reconciler.take_opening().count(), 1);
     let result = Err(OpenError::Io(io::ErrorKind::StorageFull.into()));
     shard.handle_done(Done::Opened(vec![Opened { key: KEY, result }])).expect("it waits");
-    shard.handle_image(&held_by(2, 6)).expect("followed");
-    assert!(!is_removed(&mut shard), "it was given back after round 6");
-    shard.handle_image(&held_by(2, 7)).expect("followed");
-    assert!(is_removed(&mut shard), "it left after its promise");
+    shard.handle_image(&held_by(2, 6)).expect("image applied");
+    assert!(!is_removed(&mut shard), "reassigned to this broker after round 6");
+    shard.handle_image(&held_by(2, 7)).expect("image applied");
+    assert!(is_removed(&mut shard), "reassigned away after its promise");
 }
 
 #[test]
-fn a_replica_that_is_opened_again_outlasts_metadata_older_than_its_promise() {
+fn reopening_replica_is_not_removed_by_metadata_older_than_its_promise() {
     let mut shard = stopped_after_a_promise();
     let opening = shard.reconciler.take_opening().next().expect("it is opened");
-    shard.handle_image(&held_by(2, 6)).expect("followed");
+    shard.handle_image(&held_by(2, 6)).expect("image applied");
     let opened = Work::Open(opening).run(&shard.data_dir, &mut |_| Ok(()));
     shard.handle_done(opened).expect("opened");
-    assert!(!is_removed(&mut shard), "it was given back after round 6");
+    assert!(!is_removed(&mut shard), "reassigned to this broker after round 6");
     assert_eq!(shard.partitions.get(&KEY).expect("open").replica().promised().round, 7);
-    shard.handle_image(&held_by(2, 7)).expect("followed");
-    assert!(is_removed(&mut shard), "it left after its promise");
+    shard.handle_image(&held_by(2, 7)).expect("image applied");
+    assert!(is_removed(&mut shard), "reassigned away after its promise");
 }
 
 /// The durability mark that [`KEY`] is opened with after these images, on a broker that restarted
@@ -274,7 +274,7 @@ fn mark_after_restart(images: &[Arc<MetadataImage>]) -> u64 {
     let journaled = PartitionDurable { vow: Some(promise), mark: 9, start: 0 };
     shard.reconciler = Reconciler::new(Arc::new([(KEY, journaled)].into()), Vec::new());
     for image in images {
-        shard.handle_image(image).expect("followed");
+        shard.handle_image(image).expect("image applied");
         for work in std::mem::take(&mut shard.outputs().work) {
             let done = work.run(&shard.data_dir, &mut |_| Ok(()));
             shard.handle_done(done).expect("done");
@@ -298,7 +298,7 @@ fn replica_deleted_just_before_a_restart_comes_back_as_a_new_one() {
         change: crate::metadata::ReplicaChange::Copying(vec![BrokerId(2), BrokerId(1)]),
         absent: None,
     };
-    added_again.apply(added_again.end(), &record).expect("it follows");
+    added_again.apply(added_again.end(), &record).expect("a valid record");
     assert_eq!(mark_after_restart(&[Arc::new(added_again)]), 0, "while the broker was down");
 }
 

@@ -1,4 +1,4 @@
-//! What a shard does because time passes. Nothing here is needed for safety.
+//! A shard's tick handling. Safety does not depend on it.
 //!
 //! A tick of many active replicas takes several turns, so that clients and heartbeats do not wait
 //! for it. If the next one is due by then it is left out, which only delays the replicas' timeouts.
@@ -38,11 +38,11 @@ impl Clock {
 }
 
 impl Shard {
-    /// A tick passed: [`REPLICA_TICK`](crate::limits::REPLICA_TICK). `heard` tells whether a broker
-    /// was heard from since some monotonic time.
+    /// Handles a tick of [`REPLICA_TICK`](crate::limits::REPLICA_TICK). `heard` returns whether a
+    /// broker has been in contact since a given monotonic time.
     ///
     /// # Errors
-    /// A log failed for good, or the cluster does not take this start of the broker.
+    /// A log failed permanently, or the controller rejected this broker's registration.
     pub fn handle_tick(
         &mut self,
         now: Now,
@@ -78,7 +78,7 @@ impl Shard {
             heard: brokers().filter(|node| is_heard(*node)).collect(),
             presumed: brokers().filter(is_presumed).collect(),
         };
-        debug_assert!(brokers().is_sorted(), "they are searched by bisection");
+        debug_assert!(brokers().is_sorted(), "binary search needs sorted brokers");
         self.partitions.note_tick(tick.heard.iter().chain(&tick.presumed).copied());
         self.clock.tick = Some(tick);
     }

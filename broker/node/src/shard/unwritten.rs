@@ -1,15 +1,15 @@
-//! Journal records that found the disk full.
+//! Journal records that could not be written because the disk was full.
 
 use std::collections::BTreeSet;
 
 use synod_log::journal::JournalRecord;
 use synod_log::key::PartitionKey;
 
-/// What has to be journaled again once there is space. Whoever waits for it goes on waiting.
+/// Journal records to retry once there is space. Operations that need them keep waiting.
 ///
-/// While anything is in here, newer records queue up behind it: a promise or a mark that overtook
-/// an older one would be undone when the older one is written at last. Of marks only the partition
-/// is kept, since by then a later one holds.
+/// While this is not empty, newer records are queued here too: a promise or mark that overtook an
+/// older one would be undone when the older one is finally written. For marks only the partition is
+/// stored, because the retry writes its current mark.
 #[derive(Debug, Default)]
 pub(super) struct Unwritten {
     promises: Vec<JournalRecord>,
@@ -32,8 +32,8 @@ impl Unwritten {
         }
     }
 
-    /// The records to write now; `mark` tells the mark that a partition should have, unless it is
-    /// gone.
+    /// Takes the records to retry. `mark` returns a partition's current mark, or `None` if the
+    /// partition is gone.
     pub(super) fn take(
         &mut self,
         mark: impl Fn(PartitionKey) -> Option<u64>,
@@ -54,7 +54,7 @@ mod tests {
     use synod_log::journal::PersistedPromise;
 
     #[test]
-    fn promises_keep_their_order_and_marks_tell_the_latest_end() {
+    fn retry_keeps_the_order_of_promises_and_writes_current_marks() {
         let key = |partition| PartitionKey { topic: *b"0123456789abcdef", partition };
         let promise = |partition| JournalRecord::Vow {
             key: key(partition),

@@ -1,9 +1,8 @@
-//! Small appends of many partitions that one sync makes durable together: what the shard gives to
-//! its WAL, and what it does so that the WAL files become free again.
+//! A shard's use of its shared WAL, which makes small appends to many partitions durable with one
+//! sync. Chooses the appends that go to the WAL, and frees WAL files for reuse.
 //!
-//! A sync costs a device about the same whatever file it is for. So where a turn asks for several,
-//! or one would have to be followed by a mark in the journal, the small ones are appended to the
-//! WAL.
+//! A sync costs about the same for any file. So small appends go to the WAL if a turn needs several
+//! syncs, or if a sync would have to be followed by a durability mark in the journal.
 
 use synod_log::jobs::SyncJob;
 use synod_log::journal::JournalRecord;
@@ -16,8 +15,8 @@ use crate::metadata_quorum::METADATA_KEY;
 use crate::partition::PartitionError;
 
 impl Shard {
-    /// Has the WAL invalidate the entries that must not be replayed. Where it holds nothing of a
-    /// partition, that is so already.
+    /// Invalidates the WAL entries that must not be replayed. Completes immediately for a partition
+    /// that has no entries.
     pub(super) fn invalidate_wal_entries(&mut self) -> Result<(), PartitionError> {
         while let Some(key) = self.effects.invalidations.pop() {
             if !self.wal.invalidate(key) {
@@ -27,7 +26,7 @@ impl Shard {
         Ok(())
     }
 
-    /// Gathers the syncs of the turn, and gives the WAL what it may do of them.
+    /// Collects the turn's syncs, and routes the suitable ones through the WAL.
     pub(super) fn gather_syncs(&mut self) {
         let jobs = &mut self.effects.syncs;
         let small = jobs.iter().filter(|(_, job)| job.is_wal_eligible()).count();
@@ -39,7 +38,7 @@ impl Shard {
         };
         for (key, job) in jobs.extract_if(.., via_wal) {
             self.overlapped.take_if(|it| *it == key);
-            // Nobody repairs a single broker's metadata, and without it the broker cannot start.
+            // No peer can repair a single broker's metadata, which the broker needs to start.
             self.wal.add(key, if key == METADATA_KEY { job.with_two_copies() } else { job });
         }
         let syncs = &mut self.outputs.syncs;
@@ -54,7 +53,7 @@ impl Shard {
         self.overlap_syncs();
     }
 
-    /// Says whether even a small sync takes the device long. A producer with few batches in flight
+    /// Sets whether even small syncs are slow on this device. A producer with few batches in flight
     /// then gains more from overlapping syncs than they cost.
     pub fn set_has_slow_syncs(&mut self, has_slow_syncs: bool) {
         self.has_slow_syncs = has_slow_syncs;
@@ -68,7 +67,7 @@ impl Shard {
         self.overlapped = is_syncing.then_some(key);
     }
 
-    /// A round is durable, or can never be.
+    /// Handles the result of a WAL round.
     pub(super) fn handle_wal_done(&mut self, done: WalDone) -> Result<(), PartitionError> {
         for outcome in self.wal.handle_done(done)? {
             match outcome {

@@ -1,4 +1,4 @@
-//! What takes too long for a shard's thread: it is run elsewhere, and told of when it is done.
+//! Blocking jobs that run outside a shard's thread, and their results.
 
 use std::io;
 
@@ -16,18 +16,18 @@ use crate::metadata_quorum::{MetadataConfig, OpenedMetadata, open_metadata};
 use crate::partition::open::{OpenError, Opened, Past, ToOpen, open_partitions};
 use crate::partition::{ChangeDone, ChangeJob, ReadJob};
 
-/// A sync.
+/// A job that syncs data to disk.
 #[derive(Debug)]
 pub enum Sync {
-    /// Of one partition's log.
+    /// A sync of one partition's log.
     Log(PartitionKey, SyncJob),
-    /// Of appends that share one WAL sync.
+    /// A WAL sync shared by several appends.
     Round(WalRound),
     /// A change of one log that syncs, such as a truncation.
     Change(PartitionKey, ChangeJob),
 }
 
-/// What may take as long as it likes.
+/// A background job, which may take a long time.
 #[derive(Debug)]
 pub enum Work {
     /// Maintenance of a partition's log.
@@ -48,13 +48,13 @@ pub enum Work {
     Compact(PartitionKey, Box<Pass>),
     /// Removing a deleted partition's files.
     Delete(PartitionKey),
-    /// Giving back the space of those that are removed.
+    /// Freeing the disk space of removed partitions.
     Purge(Vec<PartitionKey>),
     /// Slow work of a service or a call.
     Run(Task),
 }
 
-/// What was done, or could not be.
+/// The result of a sync or of a background job.
 #[derive(Debug)]
 pub enum Done {
     Synced(PartitionKey, SyncDone),
@@ -85,7 +85,7 @@ impl Sync {
         }
     }
 
-    /// Does it. Blocks.
+    /// Runs the sync. Blocks.
     pub fn run(self) -> Done {
         match self {
             Sync::Log(key, job) => Done::Synced(key, job.run()),
@@ -96,7 +96,7 @@ impl Sync {
 }
 
 impl Work {
-    /// Does it. Blocks. `journal` makes a record durable before it returns.
+    /// Runs the job. Blocks. `journal` makes a record durable before it returns.
     pub fn run(
         self,
         data_dir: &DataDir,
@@ -125,8 +125,8 @@ impl Work {
                 let step = pass.step();
                 Done::Compacted(key, pass, step)
             }
-            // A crash before it is done leaves it to the next start, which reads the same decided
-            // record.
+            // After a crash, the next startup reads the same decided record and finishes the
+            // deletion.
             Work::Delete(key) => Done::Deleted(key, data_dir.delete_partition(key)),
             Work::Purge(keys) => {
                 report_purge(data_dir.purge_partitions(&keys));
@@ -140,7 +140,7 @@ impl Work {
     }
 }
 
-/// Removes what is left of deleted partitions. Blocks.
+/// Removes the remaining files of deleted partitions. Blocks.
 pub fn purge_deleted(data_dir: &DataDir) {
     report_purge(data_dir.purge_deleted());
 }

@@ -1,4 +1,4 @@
-//! The batches of one turn.
+//! Ordering of the batches that a shard appends in one turn.
 
 use super::idle::Driven;
 use super::*;
@@ -16,7 +16,7 @@ fn interleaved_batches_keep_their_order_in_each_partition() {
         let (reply, outcomes) = Reply::channel();
         let (reply, share) = (AppendReply::Outcomes(reply), Arc::new(()));
         let request = ShardRequest::Append(AppendRequest { items, acks: Acks::All, reply, share });
-        driven.shard.handle_request(request, Now::default()).expect("taken");
+        driven.shard.handle_request(request, Now::default()).expect("handled");
         outcomes
     };
     let responses: Vec<_> = (0..50).map(|_| send()).collect();

@@ -1,4 +1,4 @@
-//! Attached services and the append call, on a shard that leads alone.
+//! Attached services and the append call, on a shard with a single-replica partition.
 
 use std::sync::Mutex;
 
@@ -15,7 +15,7 @@ use crate::state_log::{Request, Unserved};
 
 type Journal = Arc<Mutex<Vec<String>>>;
 
-/// Writes down what happens to it.
+/// A service that records its steps and events.
 #[derive(Debug)]
 struct Probe {
     journal: Journal,

@@ -26,7 +26,8 @@ struct Probe {
 #[derive(Debug)]
 enum Order {
     Write(Reply<bool>),
-    /// Responds with the means to send the service an event, which is a reply for it to send.
+    /// Responds with a channel for sending the service an event. The event is itself a reply, which
+    /// the service sends when it receives it.
     Listen(Reply<Reply<Reply<()>>>),
     Timer(Option<u64>),
 }
@@ -125,7 +126,7 @@ fn a_turn_without_input_steps_no_service_and_a_tick_steps_all() {
 }
 
 #[test]
-fn a_sync_that_ends_turns_after_the_request_releases_the_response() {
+fn sync_that_completes_in_a_later_turn_releases_the_response() {
     let (mut world, (reply, response)) = (World::new(), Reply::channel());
     world.order(OTHER, Order::Write(reply));
     assert!(response.try_recv().is_err());

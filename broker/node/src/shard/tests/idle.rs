@@ -1,4 +1,4 @@
-//! Replicas that get no ticks while nothing happens to them.
+//! Idle replicas, which get no ticks.
 
 use std::time::Duration;
 
@@ -12,14 +12,15 @@ use crate::partition::{Acks, AppendItem, AppendReply, AppendRequest};
 
 pub(super) const RETENTION_INTERVAL: Duration = Duration::from_secs(10);
 
-/// A shard whose disk takes no time.
+/// A shard whose disk operations complete immediately.
 pub(super) struct Driven {
     pub(super) shard: Shard,
     now: Now,
 }
 
 impl Driven {
-    /// Leads `count` partitions of one topic alone. Records are kept for a second.
+    /// A shard that leads `count` single-replica partitions of a topic with one second of
+    /// retention.
     fn leading(count: u32) -> Driven {
         Driven::of(shard(), count)
     }
@@ -35,12 +36,12 @@ impl Driven {
         let retention =
             MetadataRecord::ConfigSet { resource: ConfigScope::Topic(topic), name, value };
         for record in partitions.chain([retention]) {
-            image.apply(image.end(), &record).expect("it follows");
+            image.apply(image.end(), &record).expect("a valid record");
         }
         let mut driven = Driven { shard, now: Now::default() };
         let config = Arc::make_mut(&mut driven.shard.configs.broker);
         config.storage.retention_check_interval = RETENTION_INTERVAL;
-        driven.shard.handle_image(&Arc::new(image)).expect("followed");
+        driven.shard.handle_image(&Arc::new(image)).expect("image applied");
         driven.settle();
         driven
     }
@@ -71,7 +72,7 @@ impl Driven {
         let (reply, outcomes) = Reply::channel();
         let (reply, share) = (AppendReply::Outcomes(reply), Arc::new(()));
         let request = AppendRequest { items, acks: Acks::All, reply, share };
-        self.shard.handle_request(ShardRequest::Append(request), self.now).expect("taken");
+        self.shard.handle_request(ShardRequest::Append(request), self.now).expect("handled");
         self.settle();
         assert!(outcomes.try_recv().expect("a response").iter().all(Result::is_ok));
     }
@@ -156,7 +157,7 @@ fn unused_replica_begins_to_lead_after_a_restart_without_loading_its_log() {
         if is_listed_early {
             driven.settle();
         }
-        driven.shard.handle_image(&held_by(1, 2)).expect("followed");
+        driven.shard.handle_image(&held_by(1, 2)).expect("image applied");
         while !driven.shard.replicas().any(Partition::is_ready) {
             let shard = &mut driven.shard;
             shard.end_turn(driven.now).expect("a healthy disk");
@@ -173,11 +174,11 @@ fn unused_replica_begins_to_lead_after_a_restart_without_loading_its_log() {
 fn replica_whose_log_is_newer_than_the_journal_stays_offline() {
     for (round, is_served) in [(3, true), (2, false)] {
         let mut before = Driven { shard: shard(), now: Now::default() };
-        before.shard.handle_image(&held_by(1, 3)).expect("followed");
+        before.shard.handle_image(&held_by(1, 3)).expect("image applied");
         before.settle();
         before.append_to_all();
         let mut driven = restarted(before, round);
-        driven.shard.handle_image(&held_by(1, 4)).expect("followed");
+        driven.shard.handle_image(&held_by(1, 4)).expect("image applied");
         driven.settle();
         assert_eq!(driven.shard.replicas().any(Partition::is_ready), is_served);
         assert_eq!(driven.shard.reconciler.faults().count(), usize::from(!is_served));
@@ -185,7 +186,7 @@ fn replica_whose_log_is_newer_than_the_journal_stays_offline() {
 }
 
 #[test]
-fn tick_of_many_active_replicas_takes_several_turns_and_one_that_is_due_meanwhile_is_left_out() {
+fn large_tick_spans_several_turns_and_an_overlapping_tick_is_skipped() {
     let mut driven = Driven::leading(2 * PARTITIONS_PER_TURN as u32 + 1);
     driven.append_to_all();
     let Driven { mut shard, now } = driven;
@@ -226,27 +227,27 @@ fn new_round_of_one_partition_leaves_the_others_of_its_topic_alone() {
     let (topic, partition, leader) = (TopicId::of(KEY), KEY.partition, BrokerId(1));
     let replicas = vec![leader];
     let record = MetadataRecord::LeaderAssigned { topic, partition, leader, round: 5, replicas };
-    image.apply(image.end(), &record).expect("it follows");
-    driven.shard.handle_image(&Arc::new(image)).expect("followed");
+    image.apply(image.end(), &record).expect("a valid record");
+    driven.shard.handle_image(&Arc::new(image)).expect("image applied");
     assert!(driven.shard.reconciler.outdated.is_empty(), "none has to wait for another turn");
     driven.settle();
     let view = driven.shard.partitions.get(&KEY).expect("it is open").view();
     assert_eq!(view.leading_round(), Some(5));
 }
 
-/// Has the shard follow a changed default of all brokers. Returns the end of that image.
+/// Changes a cluster-wide default and applies the new image. Returns the image's end offset.
 fn set_default(shard: &mut Shard, name: &str, value: &str) -> u64 {
     let mut image = MetadataImage::clone(shard.reconciler.image());
     let (resource, name, value) = (ConfigScope::AllBrokers, name.into(), value.into());
     let record = MetadataRecord::ConfigSet { resource, name, value };
-    image.apply(image.end(), &record).expect("it follows");
+    image.apply(image.end(), &record).expect("a valid record");
     let end = image.end();
-    shard.handle_image(&Arc::new(image)).expect("followed");
+    shard.handle_image(&Arc::new(image)).expect("image applied");
     end
 }
 
 #[test]
-fn changed_default_reaches_idle_replicas_without_a_visit() {
+fn changed_default_reaches_idle_replicas_without_activating_them() {
     let mut driven = Driven::leading(3 * PARTITIONS_PER_TURN as u32);
     let shard = &mut driven.shard;
     let end = set_default(shard, "log.segment.bytes", "1");
@@ -267,7 +268,7 @@ fn changed_default_reaches_active_replicas_over_several_turns() {
         driven.shard.end_turn(driven.now).expect("a healthy disk");
         driven.shard.carried_out()
     });
-    // The first step is taken with the image.
+    // `handle_image` already ran the first step.
     assert_eq!(turns, [None, None, Some(end)]);
 
     driven.append_to_all();

@@ -12,10 +12,10 @@ use crate::partition::{Acks, AppendItem, AppendReply, AppendRequest};
 
 const FIRST: PartitionKey = PartitionKey { partition: 0, ..KEY };
 
-/// Ticks of a replica after which the maintenance has set it aside if it is idle.
+/// Replica ticks after which the periodic check has set an idle replica aside.
 const SETTLING_TICKS: u32 = 20;
 
-/// The same for a leader, from when one of its followers falls silent.
+/// Replica ticks from a follower falling silent until its leader is set aside.
 const DOWN_TICKS: u32 =
     IDLE_SILENCE_TICKS + CHECK_QUORUM_TICKS + IN_SYNC_LAG_TICKS + SETTLING_TICKS;
 
@@ -30,7 +30,7 @@ struct Brokers {
 }
 
 impl Brokers {
-    /// With one record, and the replicas in this order of preference.
+    /// Creates the partition with its replicas in this order of preference, and appends one record.
     fn new(replicas: [u32; 3]) -> Brokers {
         let registered = replicas.map(|id| MetadataRecord::BrokerRegistered {
             broker: BrokerId(id),
@@ -49,7 +49,7 @@ impl Brokers {
         let formed = MetadataRecord::ClusterFormed { cluster_id: "c".into(), version: 0 };
         let mut image = MetadataImage::default();
         for record in [formed].into_iter().chain(registered).chain(created) {
-            image.apply(image.end(), &record).expect("it follows");
+            image.apply(image.end(), &record).expect("a valid record");
         }
         let mut brokers = Brokers {
             shards: Vec::new(),
@@ -68,7 +68,7 @@ impl Brokers {
 
     fn empty_shard(&self, id: u32) -> Shard {
         let mut shard = shard_of_broker(id, Vec::new(), &Arc::default());
-        shard.handle_image(&self.image).expect("followed");
+        shard.handle_image(&self.image).expect("image applied");
         shard
     }
 
@@ -77,7 +77,7 @@ impl Brokers {
         let (items, reply) =
             (vec![AppendItem::new(FIRST, plain(&["a"]))], AppendReply::Outcomes(reply));
         let request = AppendRequest { items, acks: Acks::All, reply, share: Arc::new(()) };
-        self.shards[0].handle_request(ShardRequest::Append(request), self.now).expect("taken");
+        self.shards[0].handle_request(ShardRequest::Append(request), self.now).expect("handled");
         while self.turn() {}
         assert!(outcomes.try_recv().expect("a response")[0].is_ok());
     }
@@ -95,14 +95,16 @@ impl Brokers {
             for (to, messages) in outputs.messages {
                 self.message_count += messages.len();
                 if !self.cut.contains(&from) && !self.cut.contains(&to) {
-                    self.shards[to.0 as usize - 1].handle_messages(from, messages).expect("taken");
+                    self.shards[to.0 as usize - 1]
+                        .handle_messages(from, messages)
+                        .expect("handled");
                 }
             }
         }
         is_busy
     }
 
-    /// Lets so many ticks of a replica pass.
+    /// Advances time by this many replica ticks.
     fn pass(&mut self, ticks: u32) {
         for _ in 0..ticks * DATA_TICKS {
             self.now.mono_ms += REPLICA_TICK.as_millis() as u64;
@@ -252,8 +254,8 @@ fn batch_that_arrives_between_two_rounds_of_one_leader_waits_for_the_second() {
     let replicas = [1, 2, 3].map(BrokerId).into();
     let next_round =
         MetadataRecord::LeaderAssigned { topic, partition: 0, leader, round: 2, replicas };
-    image.apply(image.end(), &next_round).expect("it follows");
-    brokers.shards[0].handle_image(&Arc::new(image)).expect("followed");
+    image.apply(image.end(), &next_round).expect("a valid record");
+    brokers.shards[0].handle_image(&Arc::new(image)).expect("image applied");
     assert!(!brokers.shards[0].partitions.get(&FIRST).expect("open").is_ready());
     brokers.append();
 }
@@ -271,9 +273,9 @@ fn reassignment_removes_a_replica_only_after_it_has_adopted_the_joint_log() {
         change: crate::metadata::ReplicaChange::Joint([1, 2, 3].map(BrokerId).into()),
         absent: None,
     };
-    image.apply(image.end(), &joint).expect("it follows");
+    image.apply(image.end(), &joint).expect("a valid record");
     let image = Arc::new(image);
-    brokers.shards.iter_mut().for_each(|it| it.handle_image(&image).expect("followed"));
+    brokers.shards.iter_mut().for_each(|it| it.handle_image(&image).expect("image applied"));
     let advances = [vec![NodeId(1)], vec![]].map(|cut| {
         brokers.cut = cut;
         brokers.pass(5);
