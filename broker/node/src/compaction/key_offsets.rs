@@ -2,26 +2,26 @@
 
 use std::hash::{BuildHasher, RandomState};
 
-/// Bytes that a key takes.
+/// Bytes per key.
 const SLOT_SIZE: usize = 2 * size_of::<u64>();
 
-/// Least number of slots.
+/// Minimum number of slots.
 const SLOTS_MIN: usize = 1 << 10;
 
-/// A hash table of 16 bytes a key, at most three quarters full. Of a key it holds 96 bits of a hash
-/// with a random secret, and its place tells some twenty more: so no two keys are taken for one,
-/// not even if somebody looks for such a pair.
+/// A hash table with 16 bytes per key, at most three quarters full. It stores 96 bits of a randomly
+/// keyed hash instead of the key, and the slot's position adds about 20 more. Collisions are
+/// therefore negligible, even for keys that an attacker chooses.
 #[derive(Debug)]
 pub struct KeyOffsets {
     hashers: [RandomState; 2],
-    /// The second hash; half of the first with the offset, less `base`, plus one. Zeros: free.
+    /// Each slot is `[second hash, (first hash << 32) | (offset - base + 1)]`, or zeros if free.
     slots: Vec<[u64; 2]>,
     count: usize,
     base: u64,
 }
 
 impl KeyOffsets {
-    /// Space for the keys of `offset_count` records from `base` on, in at most `max_size` bytes.
+    /// Creates a table for `offset_count` records from `base` on, in at most `max_size` bytes.
     #[must_use]
     pub fn new(base: u64, offset_count: u64, max_size: usize) -> KeyOffsets {
         let wanted = usize::try_from(offset_count.saturating_add(offset_count / 3 + 1));
@@ -34,7 +34,7 @@ impl KeyOffsets {
         }
     }
 
-    /// The offset from which on it can note any.
+    /// The lowest offset that the table can store.
     #[must_use]
     pub fn base(&self) -> u64 {
         self.base
@@ -46,7 +46,7 @@ impl KeyOffsets {
         self.slots.len() * SLOT_SIZE
     }
 
-    /// Notes a record of the key. `false`: there is no space for it.
+    /// Sets a key's latest offset. Returns false if the table is full or the offset out of range.
     pub fn insert(&mut self, key: &[u8], offset: u64) -> bool {
         let distance = offset.checked_sub(self.base).and_then(|it| u32::try_from(it + 1).ok());
         let Some(distance) = distance else { return false };
@@ -61,7 +61,7 @@ impl KeyOffsets {
         true
     }
 
-    /// The offset that was noted last for the key.
+    /// The offset that was last inserted for the key.
     #[must_use]
     pub fn last(&self, key: &[u8]) -> Option<u64> {
         let [_, held] = self.slots[self.find(key).0];
@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_offset_of_each_key_is_known() {
+    fn table_returns_the_last_offset_of_each_key() {
         let mut keys = KeyOffsets::new(100, 6000, 1 << 20);
         for offset in 100..6100u64 {
             assert!(keys.insert(&(offset % 3000).to_le_bytes(), offset));
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_table_takes_known_keys_only() {
+    fn full_table_accepts_only_existing_keys() {
         let mut keys = KeyOffsets::new(0, u64::MAX, 1 << 14);
         assert_eq!(keys.size(), 1 << 14);
         let count = (0..).take_while(|key: &u64| keys.insert(&key.to_le_bytes(), *key)).count();

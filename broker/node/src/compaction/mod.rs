@@ -1,8 +1,8 @@
-//! Compaction: of all records with one key only the last stays.
+//! Log compaction: keeps only the latest record of each key.
 //!
-//! The controller decides up to where the replicas of a partition compact their logs
-//! ([`CompactionImage`](crate::metadata::CompactionImage)). Each does so by itself, here, a step at
-//! a time, and comes to the same records, whatever its segments are.
+//! The controller decides the offset up to which a partition's replicas compact their logs
+//! ([`CompactionImage`](crate::metadata::CompactionImage)). Each replica compacts independently, in
+//! small steps, and ends up with the same records regardless of its segment boundaries.
 
 mod key_offsets;
 mod pass;

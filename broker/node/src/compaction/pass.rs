@@ -1,5 +1,5 @@
-//! One pass over a replica's log: first the keys of what is new, then everything that is outdated
-//! by them is dropped.
+//! One compaction pass over a replica's log. It first maps the keys of the uncompacted records, and
+//! then drops all records that they supersede.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,51 +14,52 @@ use crate::kafka_config::CompactionConfig;
 use crate::limits::DECOMPRESSED_SIZE;
 use crate::planted::{PlantedBug, is_planted};
 
-/// What was decided about a partition's compaction.
+/// The offsets that the controller decided for a partition's compaction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Goal {
     /// Before this offset only the last record of each key stays.
     pub end: u64,
-    /// Before this one tombstones and transaction markers go, too.
+    /// Before this offset, tombstones and transaction markers are also removed.
     pub removed_end: u64,
 }
 
-/// A pass in progress. Runs on any thread, between two steps it is the log's owner's.
+/// A pass in progress. Its steps run on any thread; between steps, the log's owner holds it.
 #[derive(Debug)]
 pub struct Pass {
     view: LogView,
     compaction: Compaction,
     goal: Goal,
     keys: KeyOffsets,
-    /// The keys of the records before this offset are known.
+    /// The records before this offset have been mapped into `keys`.
     mapped_end: u64,
     is_mapped: bool,
     /// When it began.
     time_ms: i64,
     step_size: usize,
-    /// Offsets of markers, by producer and first offset, of what was aborted.
+    /// The marker offset of each aborted transaction, by producer id and first offset.
     aborted: BTreeMap<(i64, u64), u64>,
-    /// Base offsets of the last batch and the last marker of each producer: they tell how to go on.
+    /// Base offsets of each producer's last batch and last marker. They are kept so that the
+    /// producer's state can be rebuilt.
     last: BTreeSet<u64>,
 }
 
-/// What a step has come to.
+/// The outcome of a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PassStep {
     /// There is more to do.
     More,
-    /// The pass is through.
+    /// The pass is complete.
     Done,
-    /// The log was cut meanwhile: the pass ends without a result.
+    /// The log was truncated or restarted meanwhile: the pass ends without a result.
     Void,
 }
 
 impl Pass {
-    /// Begins to compact a log; `None` if it has to wait. Where the memory for keys is not enough,
-    /// it takes several passes to come to the goal.
+    /// Begins to compact a log; `None` if it has to wait. If the keys do not fit in memory,
+    /// reaching the goal takes several passes.
     ///
     /// # Errors
-    /// [`LogError::Io`] is a failure of the device; all others harm nothing.
+    /// [`LogError::Io`] is a device failure. All other errors are harmless.
     pub fn begin(
         log: &mut Log,
         decided_end: u64,
@@ -67,7 +68,7 @@ impl Pass {
         time_ms: i64,
     ) -> Result<Option<Pass>, LogError> {
         let from = log.compacted_end().max(log.start());
-        // A tombstone goes only where nothing is left of what it deletes.
+        // Remove a tombstone only if an earlier pass removed the records that it deletes.
         let removed_end = match is_planted(PlantedBug::TombstonesDroppedAtOnce) {
             true => goal.removed_end,
             false => goal.removed_end.min(log.compacted_end()),
@@ -94,15 +95,15 @@ impl Pass {
         }))
     }
 
-    /// About how many bytes the next steps go over.
+    /// Sets the approximate number of bytes that each following step processes.
     pub fn set_step_size(&mut self, size: usize) {
         self.step_size = size;
     }
 
-    /// Goes on for a few milliseconds. Blocks.
+    /// Runs one step, which takes a few milliseconds. Blocks.
     ///
     /// # Errors
-    /// The pass is over. [`LogError::Io`] is a failure of the device; all others harm nothing.
+    /// Any error ends the pass. [`LogError::Io`] is a device failure; all others are harmless.
     pub fn step(&mut self) -> Result<PassStep, LogError> {
         if !self.is_mapped {
             self.is_mapped = self.map_some()?;
@@ -128,18 +129,19 @@ impl Pass {
         })
     }
 
-    /// Has the log take in what the last step did.
+    /// Applies the result of the last step to the log.
     pub fn report(&mut self, log: &mut Log) {
         log.handle_compacted(&mut self.compaction);
     }
 
-    /// Learns the keys of some batches. Returns whether that was all there is, or all that fits.
+    /// Maps the keys of the next batches. Returns true once the goal is reached or the table is
+    /// full.
     fn map_some(&mut self) -> Result<bool, LogError> {
         if self.mapped_end >= self.goal.end {
             return Ok(true);
         }
         let slice = self.view.read(self.mapped_end, self.step_size, true, self.goal.end)?;
-        // The device reads what comes next while this is looked at.
+        // Prefetch the next batches while these are processed.
         self.view.prefetch(slice.next_offset, 2 * self.step_size);
         for bytes in slice.batches {
             for batch in Batches::new(bytes) {
@@ -148,7 +150,7 @@ impl Pass {
                     if self.mapped_end > self.first_mapped() {
                         return Ok(true);
                     }
-                    // One batch has to fit, or the pass would come to nothing.
+                    // Grow the table: at least one batch must fit, or the pass makes no progress.
                     self.keys = KeyOffsets::new(self.mapped_end, u64::MAX, 2 * self.keys.size());
                 }
                 self.mapped_end = batch.header().end_offset().cast_unsigned();
@@ -161,7 +163,7 @@ impl Pass {
         self.keys.base()
     }
 
-    /// Learns the keys of a batch; `false` if there is no space for all.
+    /// Maps the keys of a batch. Returns false if they do not all fit.
     fn map(&mut self, batch: &Batch) -> bool {
         let header = batch.header();
         let offset = header.base_offset.cast_unsigned();
@@ -171,7 +173,7 @@ impl Pass {
         if header.is_control() || is_aborted {
             return true;
         }
-        // What cannot be read as records stays, and outdates nothing.
+        // A batch that cannot be decoded is kept, and supersedes no records.
         let Ok(mut records) = batch.records(DECOMPRESSED_SIZE) else { return true };
         while let Some(Ok(record)) = records.next_ref() {
             if let Some(key) = record.key
@@ -184,7 +186,7 @@ impl Pass {
     }
 }
 
-/// What a pass knows when it drops records.
+/// The inputs for deciding which records a pass keeps.
 struct Verdict<'a> {
     keys: &'a KeyOffsets,
     mapped_end: u64,

@@ -31,7 +31,7 @@ struct World {
     disk: MemoryStorage,
     log: Option<Log>,
     random: Random,
-    /// What was ever written, and which offsets of it belong to aborted transactions.
+    /// Every record ever written, by offset. `aborted` has the offsets of aborted transactions.
     history: BTreeMap<u64, (Vec<u8>, Option<Vec<u8>>)>,
     aborted: BTreeSet<u64>,
     sequences: BTreeMap<i64, i32>,
@@ -53,7 +53,7 @@ impl World {
         World { disk, log, random, history, aborted, sequences, marker_count: 0 }
     }
 
-    /// One that was compacted, written to and opened again; and up to where it was compacted.
+    /// Returns a log that was compacted, appended to and reopened, and its compacted end.
     fn half_compacted(seed: u64) -> (World, u64) {
         let mut world = World::new(seed);
         (0..15).for_each(|_| world.write_some());
@@ -100,7 +100,7 @@ impl World {
         offsets
     }
 
-    /// A batch alone, or a transaction of a few.
+    /// Writes either a single batch or a short transaction.
     fn write_some(&mut self) {
         let producer_id = self.random.below(5) as i64;
         if self.random.below(3) > 0 {
@@ -133,7 +133,7 @@ impl World {
         Ok(())
     }
 
-    /// Compacts all that can be, however many passes that takes.
+    /// Compacts the whole log, in as many passes as needed.
     fn compact(&mut self, removed_end: u64) -> Result<(), LogError> {
         let end = self.log().end();
         let goal = Goal { end, removed_end };
@@ -141,7 +141,7 @@ impl World {
         while self.log().compacted_end() < end {
             try_count += 1;
             assert!(try_count < 1_000, "the log is never ready to be compacted");
-            // Seals the last segment, too. Work that a full disk has stopped goes on with a tick.
+            // Also seals the last segment. The tick resumes work that a full disk stopped.
             self.log().tick(0);
             self.quiesce()?;
             if let Some(unreadable) = self.log().corrupt().first().cloned() {
@@ -175,7 +175,7 @@ impl World {
         report
     }
 
-    /// The same on a copy of the disk.
+    /// Clones the world onto a copy of the disk.
     fn fork(&self, seed: u64) -> World {
         let mut copy = World {
             disk: self.disk.fork(seed),
@@ -190,14 +190,14 @@ impl World {
         copy
     }
 
-    /// What a reader of committed records sees.
+    /// The records that a `read_committed` consumer sees.
     fn read(&mut self) -> Vec<Record> {
         let view = self.log().view();
         let (mut at, end) = (view.start(), view.end());
         let mut seen = Vec::new();
         while at < end {
             let slice = view.read(at, 700, true, end).unwrap();
-            assert!(slice.next_offset > at, "every offset leads on");
+            assert!(slice.next_offset > at, "every read makes progress");
             let mut aborted = view.aborted_transactions(at, slice.next_offset);
             for batch in slice.batches.into_iter().flat_map(Batches::new).map(Result::unwrap) {
                 let header = batch.header();
@@ -237,7 +237,7 @@ impl World {
             assert_eq!(last, Some(next - 1), "seed {seed}, producer {producer_id}");
         }
         let end = self.log().end();
-        assert_eq!(self.log().stable_end(end), end, "seed {seed}: nothing is open");
+        assert_eq!(self.log().stable_end(end), end, "seed {seed}: no transaction is open");
     }
 }
 
@@ -250,7 +250,7 @@ fn replay(
 }
 
 #[test]
-fn a_reader_comes_to_the_same_values_before_and_after() {
+fn compaction_preserves_the_latest_committed_value_of_each_key() {
     for seed in 0..150 {
         let mut world = World::new(seed);
         let mut removed_end = 0;
@@ -262,7 +262,7 @@ fn a_reader_comes_to_the_same_values_before_and_after() {
             let size = world.log().view().size();
             world.compact(removed_end).unwrap();
             world.check(seed);
-            assert!(world.log().view().size() < size, "seed {seed}: it became smaller");
+            assert!(world.log().view().size() < size, "seed {seed}: the log must shrink");
             removed_end = world.log().compacted_end();
             if world.random.below(2) == 0 {
                 world.reopen();
@@ -281,7 +281,7 @@ fn a_reader_comes_to_the_same_values_before_and_after() {
     }
 }
 
-/// What was not synced is kept, lost or torn by chance.
+/// Unsynced data is randomly kept, lost or torn.
 #[test]
 fn a_power_cut_at_any_operation_loses_nothing() {
     for seed in 0..4 {
@@ -305,9 +305,9 @@ fn a_power_cut_at_any_operation_loses_nothing() {
     }
 }
 
-/// A pass that finds no space is put off, and the next one ends it.
+/// A pass that hits a full disk fails without harm, and the next pass completes the compaction.
 #[test]
-fn a_full_disk_at_any_operation_only_puts_it_off() {
+fn full_disk_at_any_operation_only_postpones_compaction() {
     let mut put_off_count = 0;
     for seed in 0..4 {
         let (world, removed_end) = World::half_compacted(seed);
