@@ -1,8 +1,8 @@
-//! The time that a broker acts on: its system clock, checked against its peers and its own past.
+//! The broker's wall clock: the system clock, checked against the peers' clocks and against jumps.
 //!
 //! 1. The clocks vote. A system clock that is far from the median is ignored for as long as that
 //!    lasts. The trusted time, advanced by the monotonic clock, breaks a tie.
-//! 2. A jump in the result of the vote is believed only after it has lasted for five minutes.
+//! 2. A jump in the result of the vote is accepted only after it has lasted for five minutes.
 //!
 //! Where two times are possible, a [`Now`] has both. All times here are *offsets*: wall time minus
 //! monotonic time, which is constant for a steady clock.

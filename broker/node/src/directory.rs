@@ -1,4 +1,4 @@
-//! Which partitions this broker hosts.
+//! The lookup table of the partitions that this broker hosts.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};

@@ -1,13 +1,13 @@
-//! What a broker decides: the metadata of its cluster, the replicas of its partitions, the state of
-//! its consumer groups. It reads no clock, opens no socket, starts no thread and waits for nothing;
-//! files are reached through the log's storage trait.
+//! The broker's core logic: cluster metadata, partition replicas and consumer group state. It reads
+//! no clock, opens no socket, starts no thread and never waits. It accesses files through the log's
+//! storage trait.
 //!
-//! [`shard`] is the way in, and has the main loop. The server and the simulator are two drivers of
-//! it.
+//! [`shard`] is the entry point and describes the main loop. The server and the simulator both
+//! drive it.
 //!
 //! | module | owns |
 //! |---|---|
-//! | [`shard`] | some of a broker's partitions: what arrives, and what there is to do |
+//! | [`shard`] | a subset of a broker's partitions, with their input events and outputs |
 //! | [`routes`] | the calls that a broker serves |
 //! | [`metadata_quorum`] | the metadata group's replica, and the controller while this broker leads it |
 //! | [`controller`] | the controller's decisions: placement, failover, reassignment |
@@ -16,20 +16,20 @@
 //! | [`transactions`] | the coordinator of transactions |
 //! | [`queues`] | share partitions: locks, acknowledgements, retries, dead letters |
 //! | [`kv`] | keys, leases, watches and locks |
-//! | [`compaction`] | what is left of a log when only the last record of each key stays |
-//! | [`host`] | joins a replicated state to the replica of its log |
+//! | [`compaction`] | log compaction: keeps only the latest record of each key |
+//! | [`host`] | connects a replicated state to the replica of its log |
 //! | [`attached`] | services that run beside the replica of a user partition |
 //! | [`calls`] | requests to the leader of a partition, on any broker |
-//! | [`partition`] | a replica: where the consensus core and the durable log meet |
+//! | [`partition`] | a replica: connects the consensus core to the durable log |
 //! | [`failure_detection`] | which brokers are reachable, judged by heartbeats |
 //! | [`kafka_config`] | topic and broker settings under Kafka's names |
 //! | [`metadata`] | the records of the metadata log, and the image that results from them |
-//! | [`security`] | users, access rules and quotas |
-//! | [`state_log`] | turns requests into records, and answers when they are decided |
-//! | [`messages`] | what brokers say to each other |
+//! | [`security`] | users, ACLs and quotas |
+//! | [`state_log`] | turns requests into records, and responds when they are decided |
+//! | [`messages`] | messages between brokers |
 //! | [`clock`] | the time, checked against the peers' clocks and guarded against jumps |
 //! | [`memory`] | memory budgets for state that clients create |
-//! | [`config`] | what an operator can set |
+//! | [`config`] | broker settings and their defaults |
 
 #![allow(missing_docs, reason = "an internal package: what names and types say is not repeated")]
 

@@ -1,5 +1,5 @@
-//! Known ways to get the broker wrong, for the simulator to plant. In a build without the simulator
-//! nothing here can be switched on, and the compiler drops every branch that asks.
+//! Deliberate bugs that the simulator can plant, to prove that it detects them. In a build without
+//! the simulator none can be enabled, and the compiler removes their branches.
 
 #![cfg_attr(not(any(test, feature = "simulator")), allow(dead_code))]
 

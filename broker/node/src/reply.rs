@@ -1,4 +1,4 @@
-//! The way back to whoever asked.
+//! The one-shot handle for sending a response to a requester.
 
 use std::fmt;
 use std::sync::mpsc;

@@ -1,4 +1,4 @@
-//! One runtime for every state that is built from a replicated log: the pure part.
+//! The I/O-free part of the runtime shared by all states that are built from a replicated log.
 //!
 //! A [`StateMachine`] applies records deterministically. [`StateLog`] holds its live value and
 //! turns requests into proposals. A request's handler is a pure function of the state that returns
@@ -6,8 +6,9 @@
 //! they are decided. The live state changes only by decided records, read back from the bytes that
 //! were decided, so it always equals a replay.
 //!
-//! A log grows with every change, the state does not. So the runtime writes the state into its own
-//! log again from time to time, as records like all others, and the log before that can go:
+//! The log grows with every change, even if the state does not. So the runtime periodically writes
+//! a snapshot of the state into the same log, as ordinary records, and the log before it is
+//! trimmed:
 //!
 //! ```text
 //! offsets   0 ........ 700 .............. 760 ............ 900
@@ -16,27 +17,29 @@
 //!           dropped     ^ the log begins here, and so does every replay
 //! ```
 //!
-//! Whatever keeps a replica's records whole, such as repair from peers, keeps snapshots whole too.
-//! A state whose every record says all there is to say of its key needs none: its log is compacted.
+//! Mechanisms that protect a replica's records, such as repair from peers, therefore also protect
+//! snapshots. A state in which each record holds its key's complete value needs no snapshots: its
+//! log is compacted instead.
 //!
-//! The owner's loop, with no IO, clock or lock in here, is [`Host`](crate::host::Host)'s:
+//! This module has no I/O, clock or lock. [`Host`](crate::host::Host) drives it with this loop:
 //!
 //! ```text
 //! on a request:             log.submit(handler, reply)
 //! when its replica leads and has applied all that is decided:   log.handle_leading()
 //! whenever it may propose:  if let Some(proposal) = log.poll_proposal() { propose it }
-//!                           a definite refusal:                 log.handle_refused(reason)
+//!                           a definite rejection:               log.handle_refused(reason)
 //! on each decided batch:    let decided = log.handle_decided(base, &records)?;
 //!                           publish log.state(); decided.send()
-//! then, each time:          see to log.reads_mut(), as Reads tells
+//! then, each time:          drive log.reads_mut(); see Reads
 //! each second or so:        log.keep_short(); drop the log before log.useless_before()
 //! when it no longer leads:  log.handle_lost_leadership()
 //! ```
 //!
-//! One proposal is in flight at a time. Requests that arrive meanwhile wait and are then handled
-//! together, each seeing the records of those before it, and proposed as one batch: batching comes
-//! from load. The same holds for answers that need no record: a replica that was superseded may not
-//! know it, so they are parked until a quorum has said, after they were made, that it still leads.
+//! One proposal is in flight at a time. Requests that arrive meanwhile wait, and are then handled
+//! in order, each seeing the records of the earlier ones, and proposed as one batch. Batches thus
+//! grow with the load. Responses that need no record are batched too: a replica may not know that
+//! it was superseded, so they are held until a quorum has confirmed its leadership after they were
+//! computed.
 
 mod applied;
 pub mod batches;

@@ -1,4 +1,4 @@
-//! Text of clients in log events.
+//! Escapes and truncates client-supplied text for log messages.
 
 use std::fmt::{self, Write};
 

@@ -1,4 +1,4 @@
-//! What is counted of each topic.
+//! Per-topic metrics.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};

@@ -1,5 +1,5 @@
-//! The way from any thread into a shard. It never blocks: each job belongs to a call or request in
-//! flight, and their number is bounded where they begin.
+//! A shard's job queue, which any thread can push to. Pushing never blocks: each job belongs to a
+//! call or request in flight, and those are bounded at their source.
 
 use std::collections::BTreeSet;
 use std::fmt;

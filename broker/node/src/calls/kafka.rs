@@ -1,4 +1,4 @@
-//! Calls that travel as Kafka's requests and responses, as those for transactions do.
+//! Calls that are encoded as Kafka requests and responses, such as those for transactions.
 
 use bytes::Bytes;
 use synod_wire::{

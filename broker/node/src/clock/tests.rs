@@ -38,7 +38,7 @@ impl Broker {
 }
 
 #[test]
-fn single_broker_believes_a_jump_after_five_minutes() {
+fn single_broker_accepts_a_clock_jump_after_five_minutes() {
     let mut broker = Broker::single(0, None);
     assert_eq!(broker.after(1, 60, &[]), [60; 3], "drift");
     assert_eq!(broker.after(1, 0, &[]), [0; 3]);
@@ -74,7 +74,7 @@ fn clock_that_is_wrong_from_startup_is_outvoted_for_hours() {
 }
 
 #[test]
-fn jump_of_all_clocks_is_believed_after_five_minutes() {
+fn jump_of_all_clocks_is_accepted_after_five_minutes() {
     let mut broker = Broker::member(0);
     assert_eq!(broker.after(1, 0, &[-80, -40]), [0; 3]);
     assert_eq!(broker.after(1, WEEK, &[WEEK, WEEK]), [0, 0, WEEK]);

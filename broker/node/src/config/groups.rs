@@ -1,4 +1,4 @@
-//! Settings of the coordinators of consumer groups.
+//! Group coordinator settings.
 
 use std::time::Duration;
 

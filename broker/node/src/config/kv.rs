@@ -1,4 +1,4 @@
-//! Settings of the store of keys, and of its port.
+//! Settings of the KV store and its port.
 
 use std::time::Duration;
 

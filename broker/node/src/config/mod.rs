@@ -1,4 +1,4 @@
-//! What an operator can set, and what that is if nobody does.
+//! Broker settings and their defaults.
 
 mod groups;
 mod kv;

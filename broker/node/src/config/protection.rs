@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_port_is_named_with_each_protection_that_only_others_have() {
+    fn port_is_reported_for_each_protection_that_only_other_ports_have() {
         let named = |config: &Config| {
             let sentences = config.less_protected_ports();
             let parts = sentences.iter().map(|it| {

@@ -1,4 +1,4 @@
-//! Settings of listeners, of how clients and brokers prove who they are, and of what they may do.
+//! Settings for listeners, authentication of clients and brokers, and authorization.
 
 use std::path::PathBuf;
 use std::time::Duration;

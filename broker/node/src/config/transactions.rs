@@ -1,4 +1,4 @@
-//! Settings of the coordinators of transactions.
+//! Transaction coordinator settings.
 
 use std::time::Duration;
 

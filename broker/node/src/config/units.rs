@@ -1,4 +1,4 @@
-//! The types of single settings: how each is read from text and shown as text.
+//! Value types of settings, with their parsing and formatting.
 
 use std::fmt;
 use std::net::IpAddr;

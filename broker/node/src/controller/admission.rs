@@ -1,4 +1,4 @@
-//! Taking in an empty data directory, under an id that no other has ever had.
+//! Admits a broker with an empty data directory to the cluster, under an id never used before.
 
 use super::ControllerContext;
 use super::operations::{check_level, refused};

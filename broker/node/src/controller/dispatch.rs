@@ -1,4 +1,4 @@
-//! A request to the controller and its answer, in one form for callers here and on other brokers.
+//! Controller requests and responses, in one form for local and remote callers.
 
 use std::{
     fmt,
@@ -277,7 +277,7 @@ mod tests {
 
     /// What travels between brokers comes back as it was, for a few of each shape.
     #[test]
-    fn requests_and_answers_have_a_text_form() {
+    fn requests_and_responses_round_trip_through_json() {
         let topic = TopicId::from_bytes([3; 16]);
         let broker = BrokerId(2);
         let reason = ResignReason::Stale { promised_round: 7 };
@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_speaks_for_itself_alone() {
+    fn broker_may_send_requests_only_on_its_own_behalf() {
         let (me, other) = (BrokerId(1), BrokerId(2));
         let incarnation = IncarnationId([1; 16]);
         let mine = [

@@ -1,4 +1,4 @@
-//! Records in the making, together with the image that they lead to.
+//! A draft of metadata records, together with the image that results from them.
 
 use crate::metadata::{
     MetadataImage, MetadataRecord,

@@ -1,4 +1,4 @@
-//! What the controller does about brokers and leaders that fail, from what it hears.
+//! Failover: the controller's handling of failed brokers and leaders.
 
 use std::collections::{BTreeMap, BTreeSet};
 

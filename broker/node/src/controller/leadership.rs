@@ -1,4 +1,4 @@
-//! Who may lead a partition, and who should.
+//! Leader selection: which replicas are eligible to lead a partition, and which is the best choice.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,4 @@
-//! The beginnings of things: clusters, controllers, brokers, blocks of producer ids.
+//! Cluster formation, controller takeover, broker registration and producer id allocation.
 
 use super::ControllerContext;
 use crate::controller::request::{BeginControl, ProducerIdBlock, RegisterBroker};

@@ -1,7 +1,7 @@
-//! Partitions whose voters have no majority, and how some of them go on all the same.
+//! Recovery of partitions that have lost the majority of their voters.
 //!
-//! A majority of two replicas is both, so either has all that was decided and may go on alone. The
-//! other comes back as any adding replica does, and cannot be the survivor before that is through.
+//! With two replicas a majority is both, so either has every decided batch and may continue alone.
+//! The other returns as an adding replica, and cannot be the survivor until it is fully added.
 
 use std::collections::BTreeSet;
 

@@ -1,8 +1,8 @@
-//! The controller's handlers: pure functions from the image and a request to records and an answer.
+//! Controller handlers: pure functions from the image and a request to records and a response.
 //!
-//! A handler sees the image with everything decided or in flight before it, and its records are
-//! decided together or not at all. Items of one request succeed or fail by themselves; each sees
-//! what the items before it made.
+//! A handler's image includes all earlier records, decided or in flight. Its own records are
+//! decided atomically. The items of a request succeed or fail independently, and each sees the
+//! changes of the items before it.
 
 mod admission;
 mod census;

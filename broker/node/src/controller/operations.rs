@@ -1,5 +1,5 @@
-//! What operators do to brokers. Each operation only notes what is wanted; the controller gets
-//! there step by step, whoever asked or controls by then.
+//! Administrative operations on brokers. Each only records the desired state, which the controller
+//! reaches step by step, even if the client disconnects or the controller changes.
 
 use std::fmt::Display;
 

@@ -1,8 +1,8 @@
-//! How often leadership may move: the controller's memory of what it did lately.
+//! Backoff for leadership changes, based on the controller's recent decisions.
 //!
-//! A link or a broker that comes and goes must not make rounds without end. Each partition waits
-//! longer after each leader assignment, and each broker after each loss, until they have been left
-//! in peace for a while. Kept in memory only: a new controller begins afresh.
+//! A flapping link or broker must not cause unlimited new rounds. A partition's backoff grows with
+//! each leader assignment, and a broker's with each failure, until they have been stable for a
+//! while. The state is in memory only: a new controller starts without it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_that_stays_or_flaps_makes_few_rounds() {
+    fn persistent_or_flapping_fault_causes_few_rounds() {
         for (period, length) in [(1, 1), (20, 10)] {
             let rounds = assignments(period, length);
             assert!(rounds.len() < 28, "{period}: {rounds:?}");
@@ -178,14 +178,14 @@ mod tests {
     }
 
     #[test]
-    fn faults_far_apart_are_never_held_back() {
+    fn infrequent_faults_cause_no_backoff() {
         // A broker that is killed every five seconds.
         let rounds = assignments(100, 1);
         assert_eq!(rounds.len(), 120, "{rounds:?}");
     }
 
     #[test]
-    fn a_partition_is_quiet_again_after_some_peace() {
+    fn partition_backoff_expires_after_a_stable_period() {
         let mut pacing = Pacing::default();
         assert!(pacing.is_quiet(P) && pacing.may_assign(P));
         pacing.note_assigned(P);
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_could_not_lead_is_asked_last_for_a_while() {
+    fn broker_that_failed_to_lead_is_marked_unfit_for_a_limited_time() {
         let mut pacing = Pacing::default();
         pacing.note_unfit(P, BrokerId(1));
         assert!(pacing.is_unfit(P, BrokerId(1)) && !pacing.is_unfit(P, BrokerId(2)));
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_returns_when_it_was_steady_long_enough() {
+    fn lost_broker_returns_after_it_has_been_stable_long_enough() {
         let (broker, incarnation) = (BrokerId(1), IncarnationId([1; 16]));
         let mut pacing = Pacing::default();
         assert!(

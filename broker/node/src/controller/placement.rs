@@ -1,14 +1,14 @@
-//! Where a new partition's replicas go: consistent hashing with bounded loads and rack spread.
+//! Replica placement for new partitions: consistent hashing with bounded loads and rack spread.
 //!
 //! Every broker owns [`VIRTUAL_NODES`] points on a ring of 64-bit hashes. A partition's replicas
-//! are the first brokers met clockwise from the partition's own point that are not full, racks
-//! that have none of its replicas first. A broker is full at [`LOAD_BOUND`] percent of the mean, so
-//! with equal racks no broker gets far more than its share, and because points do not move when a
-//! broker joins, little more than the new broker's share would be placed elsewhere than before.
+//! are the first brokers clockwise from the partition's point that are not full, preferring racks
+//! that have none of its replicas. A broker is full at [`LOAD_BOUND`] percent of the mean, so with
+//! equal racks no broker gets far more than its share. Points do not move when a broker joins, so
+//! the placement changes by little more than the new broker's share.
 //!
-//! The first replica is the preferred leader. Leaders are bounded in the same way, apart from
-//! replicas, and within one topic they are spread as evenly as its brokers allow: clients of one
-//! busy topic get the whole cluster, not what chance leaves them.
+//! The first replica is the preferred leader. Leader counts have their own bound of the same kind.
+//! Within a topic, leaders are spread as evenly as its brokers allow, so that a single busy topic
+//! uses the whole cluster.
 //!
 //! A broker that is short of disk space gets replicas only where the replication factor or the
 //! racks need it.

@@ -1,8 +1,8 @@
-//! Which replicas are to move where: away from brokers that leave, to those that have too few.
-//! Internal topics also gain the replicas that they lack.
+//! Reassignment planning: moves replicas off leaving brokers and onto underloaded ones. Internal
+//! topics also gain the replicas that they lack.
 //!
-//! A plan is a pure function of the metadata, the partitions' sizes and the free disk space.
-//! Nothing of it is stored: another controller makes the rest of it again.
+//! A plan is a pure function of the metadata, the partitions' sizes and the free disk space. It is
+//! not stored: a new controller recomputes the remaining reassignments.
 
 mod balance;
 mod layout;

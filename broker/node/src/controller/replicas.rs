@@ -1,4 +1,4 @@
-//! Changing which brokers have a partition's replicas.
+//! Partition reassignment: changes the brokers that hold a partition's replicas.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! What can be asked of the controller, and what it answers: free of the wire's types.
+//! Controller request and response types, independent of the wire protocol.
 
 use std::sync::Arc;
 

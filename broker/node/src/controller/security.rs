@@ -1,4 +1,4 @@
-//! Changes of users, access rules and quotas.
+//! Changes to users, ACLs and quotas.
 
 use super::ControllerContext;
 use crate::controller::request::{AlterSecurity, Outcomes, SecurityItem};

@@ -1,4 +1,4 @@
-//! Each handler against tables of requests, and all of them together against a replay.
+//! Table-driven tests of each controller handler, and a replay test of all of them together.
 
 mod configs;
 mod failover;

@@ -1,4 +1,4 @@
-//! Which brokers vote on the metadata: three or five, over as many racks as there are.
+//! Selects the metadata voters: three or five brokers, spread over as many racks as possible.
 
 use std::cmp::Reverse;
 

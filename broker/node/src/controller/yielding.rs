@@ -1,4 +1,4 @@
-//! When another broker would be the better controller.
+//! Decides when the controller should yield to a broker with better connectivity.
 
 use super::failover::suspects;
 use super::leadership::Leadership;

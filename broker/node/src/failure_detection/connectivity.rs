@@ -1,9 +1,9 @@
-//! Who hears whom among the brokers, as one of them knows it from heartbeats.
+//! Connectivity between brokers, as one broker derives it from heartbeats.
 //!
-//! Every broker tells all others whom it hears. Two brokers are *linked* if each hears the other:
-//! a link that is cut in one direction is no link, because replicas need answers. A broker that
-//! hears nothing of this one is as good as silent: it would learn of no leader assignment. Pure:
-//! time is ticks, and nothing here decides about safety.
+//! Every broker reports to the others whose heartbeats it receives. Two brokers are *linked* if
+//! each receives the other's: a one-way link does not count, because replicas need responses. A
+//! broker that receives nothing from this one is treated as silent, since it would miss leader
+//! assignments. This module is pure (time is counted in ticks), and safety does not depend on it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

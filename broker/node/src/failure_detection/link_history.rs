@@ -1,8 +1,8 @@
-//! What the links between brokers have been like lately, as one broker sees them.
+//! The recent history of the links between brokers, as one broker sees them.
 //!
-//! A link that comes and goes looks as good as any other while it is there. So a link is remembered
-//! to have been lost, and whoever places leaders prefers, or asks for, links that were not. What is
-//! remembered is bounded, and time alone makes it forgotten. Pure: time is ticks.
+//! A flapping link looks healthy whenever it is up. So link failures are recorded, and leader
+//! selection prefers or requires links without recent ones. The history is bounded and expires only
+//! with time. This module is pure: time is counted in ticks.
 
 use std::collections::BTreeMap;
 
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_that_was_never_lost_is_steady_at_once_and_calm_in_time() {
+    fn link_without_failures_is_steady_immediately_and_calm_after_a_delay() {
         let mut links = Links::default();
         assert!(!links.is_steady(0, A, B) && !links.is_calm(1_000, A, B), "nothing is known");
         assert!(links.is_steady(0, A, A) && links.is_calm(0, A, A), "a broker reaches itself");
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_that_was_lost_once_has_to_last() {
+    fn link_that_failed_once_must_stay_up_to_become_steady() {
         let mut links = Links::default();
         pass(&mut links, 0..500, true);
         pass(&mut links, 500..510, false);
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_link_that_flaps_is_neither_and_becomes_calm_when_that_is_forgotten() {
+    fn flapping_link_is_not_calm_until_its_failures_expire() {
         for flaps in 2..40 {
             let mut links = Links::default();
             let mut lost_tick = 0;

@@ -1,4 +1,4 @@
-//! What tools ask: listing, describing and deleting groups.
+//! Admin requests: listing, describing and deleting groups.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! A coordinator's bounds.
+//! A group coordinator's limits and timeouts.
 
 use std::time::Duration;
 

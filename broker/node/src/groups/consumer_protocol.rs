@@ -1,5 +1,5 @@
-//! The one thing that the coordinator reads of members' metadata: which topics consumers subscribe
-//! to. Everything else in there is opaque to it.
+//! Parses the subscribed topics from a consumer's member metadata. The coordinator treats the rest
+//! of the metadata as opaque.
 
 use std::collections::BTreeSet;
 
@@ -37,7 +37,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_subscription_is_an_error() {
+    fn malformed_subscription_is_an_error() {
         for bytes in [&b""[..], b"\0\0", b"\0\0\x7f\xff\xff\xff", b"\0\0\0\0\0\x01\0\x05a"] {
             assert!(subscribed_topics(&Bytes::from_static(bytes)).is_err(), "{bytes:?}");
         }

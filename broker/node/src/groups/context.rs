@@ -1,5 +1,4 @@
-//! What the steps of a group work with besides the group itself: its coordinator's log, timers,
-//! clock and settings.
+//! The context for a group's state transitions: its coordinator's log, timers, clock and settings.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};

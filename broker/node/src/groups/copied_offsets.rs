@@ -1,4 +1,4 @@
-//! Offsets that a mirror copies from its source. They never replace what the group has done here.
+//! Offsets that a mirror copies from its source. They never overwrite the group's local commits.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! What group coordinators of a broker count.
+//! Metrics of a broker's group coordinators.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,4 +1,4 @@
-//! Why a group coordinator refuses.
+//! Group coordinator errors.
 
 /// A refusal; which of Kafka's codes it is, the API layer knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]

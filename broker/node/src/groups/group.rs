@@ -1,7 +1,7 @@
-//! One group in memory: who is in it, who waits for what, and which protocol they share.
+//! A group's in-memory state: its members, their pending requests and their common protocol.
 //!
-//! What of it outlives a move of the coordinator is in the log ([`StoredGroup`]); the rest begins
-//! again there. The steps from one generation to the next are in `rebalance`.
+//! The state that survives a coordinator failover is in the log ([`StoredGroup`]); the new
+//! coordinator resets the rest. The transitions between generations are in `rebalance`.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Joining, staying in and leaving a group.
+//! Group membership: joins, heartbeats and leaves.
 
 use synod_wire::Str;
 

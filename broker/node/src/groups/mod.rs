@@ -1,16 +1,15 @@
 //! Consumer groups: the coordinator of the groups of one partition of `__consumer_offsets`.
 //!
-//! That topic is a replicated log like any other, and what is decided in it is the truth about
-//! groups: committed offsets, and each group's generation with its members and their assignments.
-//! The leader of a partition coordinates the groups that hash to it. It keeps the state of the log
-//! ([`GroupsState`]) through the one runtime for such logs, and beside it, in memory only, who is
-//! waiting for what and who was heard when. A coordinator that takes over reads the log and begins
-//! all sessions again, so a move of the coordinator expires nobody.
+//! That topic is an ordinary replicated log, and its decided records are the source of truth for
+//! committed offsets and for each group's generation, members and assignments. A partition's leader
+//! coordinates the groups that hash to it. It maintains the log's state ([`GroupsState`]) through
+//! the shared state log runtime, and keeps pending requests and heartbeat times in memory only. A
+//! new coordinator replays the log and restarts all sessions, so a failover expires no member.
 //!
 //! That describes classic groups. Consumer groups (KIP-848) and share groups are in `modern`.
 //!
-//! Nothing in here does IO or reads a clock: a [`Host`](crate::host::Host) hands in requests, ticks
-//! and what was decided, and carries the proposals to the log.
+//! This module does no I/O and reads no clock: a [`Host`](crate::host::Host) passes in requests,
+//! ticks and decided records, and appends the proposals to the log.
 
 mod admin;
 mod config;

@@ -1,4 +1,4 @@
-//! Committing, fetching and forgetting offsets.
+//! Committing, fetching and deleting offsets.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! What a coordinator lets the rest of the broker see of its groups.
+//! The summary of its groups that a coordinator publishes to the rest of the broker.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};

@@ -1,11 +1,11 @@
-//! From one generation of a group to the next.
+//! Rebalancing: the transitions from one generation of a group to the next.
 //!
 //! ```text
 //!            join            all joined, or time is up          assignments decided
 //!   Empty ─────────► Preparing ─────────────────────► Completing ─────────────────► Stable
 //!     ▲                │  ▲                                │                          │
 //!     └────────────────┘  └────────────────────────────────┴──────────────────────────┘
-//!       nobody is left              a member joins, leaves, changes or is silent
+//!       no members left             a member joins, leaves, changes or is silent
 //! ```
 
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! What the coordinator's log says, free of the record's bytes.
+//! The record types of the group coordinator's log.
 
 use std::sync::Arc;
 

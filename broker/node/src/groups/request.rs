@@ -1,7 +1,7 @@
-//! What can be asked of a group coordinator, and what it answers: free of the wire's messages.
+//! Group coordinator request and response types, independent of the wire protocol.
 //!
-//! Whatever may outlive its request must not share the request's memory; whoever makes these
-//! values from a frame detaches them.
+//! A value that may outlive its request must not share the request's buffer. Code that builds these
+//! values from a frame must copy them.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,5 +1,4 @@
-//! Forgetting offsets that nobody needs any more: those older than the retention, and those of
-//! purged topics.
+//! Offset retention: deletes expired offsets and those of purged topics.
 
 use std::collections::BTreeSet;
 

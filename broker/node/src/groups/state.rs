@@ -1,4 +1,4 @@
-//! What is decided about groups: the state that results from the coordinator's log.
+//! The replicated state of groups, which results from the coordinator's log.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

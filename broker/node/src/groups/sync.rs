@@ -1,4 +1,4 @@
-//! Fetching assignments; the leader brings all of them.
+//! SyncGroup: the group's leader submits all assignments, and each member fetches its own.
 
 use super::coordinator::Coordinator;
 use super::error::GroupError;

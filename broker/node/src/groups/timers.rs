@@ -1,4 +1,4 @@
-//! What happens when nothing happens: deadlines by monotonic time that is handed in.
+//! Group timers: deadlines in monotonic time, which the caller supplies.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn come_up_once_in_the_order_of_their_deadlines() {
+    fn timers_fire_once_in_deadline_order() {
         let mut timers = Timers::default();
         for (group, at) in [("a", 30), ("b", 10), ("c", 20)] {
             timers.start(join(group), at);
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn can_be_put_off_brought_forward_and_stopped() {
+    fn timer_can_be_postponed_advanced_and_cancelled() {
         let mut timers = Timers::default();
         timers.start(join("a"), 10);
         timers.start(join("a"), 30);
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_deadline_that_is_put_off_for_ever_takes_one_entry() {
+    fn repeatedly_postponed_timer_uses_one_entry() {
         let mut timers = Timers::default();
         for now in 0..1000 {
             timers.start(join("a"), now + 10);

@@ -1,4 +1,4 @@
-//! When a host has its state write a checkpoint, and takes it up.
+//! Schedules the checkpoints of a hosted state, and installs the finished ones.
 
 use std::io;
 

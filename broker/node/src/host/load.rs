@@ -1,4 +1,4 @@
-//! Reading decided records, here or on another thread.
+//! Reads decided records, on the shard or on another thread.
 
 use std::any::Any;
 use std::fmt;

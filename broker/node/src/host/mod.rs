@@ -1,10 +1,10 @@
-//! One host for every state that is built from a replicated log: it joins a [`Service`] to its
-//! log's replica on this broker.
+//! The generic host for state that is built from a replicated log. It connects a [`Service`] to the
+//! local replica of its log.
 //!
-//! The host applies what is decided, on another thread where that is much; has what cannot be read
-//! repaired from peers; begins and ends the service with the replica's leadership; proposes what is
-//! asked, and snapshots that keep the log short; has a quorum confirm what is only read; and has a
-//! large state keep checkpoints.
+//! The host applies decided records, on another thread if there are many, and triggers the repair
+//! of unreadable ones from peers. It starts and stops the service as the replica gains and loses
+//! leadership. It proposes the records of requests, and snapshots that keep the log short. It
+//! confirms reads with a quorum, and writes checkpoints of large states.
 //!
 //! A new kind of state is a folder with a [`StateMachine`](crate::state_log::StateMachine) and a
 //! [`TopicService`], and one line where the shard registers its

@@ -1,6 +1,6 @@
 //! Services over three replicas on simulated disks, in any order of events.
 //!
-//! `SYNOD_SEEDS=n` runs more schedules, `SYNOD_SEED=n` one.
+//! `SYNOD_SEEDS=n` runs `n` schedules, and `SYNOD_SEED=n` runs only seed `n`.
 
 pub(crate) mod counters;
 
@@ -123,7 +123,7 @@ impl World {
 }
 
 #[test]
-fn the_leader_serves_and_the_next_one_goes_on() {
+fn next_leader_continues_from_the_state_of_the_previous_one() {
     let mut world = World::new();
     let early = world.add(0, "a", 1);
     assert!(early.try_recv().is_err(), "it waits until the service begins");
@@ -143,7 +143,7 @@ fn the_leader_serves_and_the_next_one_goes_on() {
 }
 
 #[test]
-fn a_log_stays_short_and_whoever_was_away_goes_on_from_a_snapshot() {
+fn snapshots_keep_the_log_short_and_an_absent_replica_catches_up_from_one() {
     set_small_log_size(2_000);
     let mut world = World::new();
     for name in ["x", "y", "z"] {
@@ -226,6 +226,6 @@ fn run_seed(seed: u64) {
 }
 
 #[test]
-fn every_answer_holds_in_any_order_of_events() {
+fn responses_stay_valid_in_any_order_of_events() {
     crate::partition::tests::schedules::each_seed(60, run_seed);
 }

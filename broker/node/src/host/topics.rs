@@ -1,5 +1,4 @@
-//! The services of one shard whose logs are partitions of topics: each partition is served by the
-//! broker that leads it, for as long as it does.
+//! A shard's services whose logs are topic partitions. Each partition's current leader serves it.
 //!
 //! A shard has dozens of them once clients use groups or transactions. So a turn steps only those
 //! that have had an input, or whose replica may have changed. A tick is an input to all.

@@ -16,7 +16,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_are_read_as_peers_have_them_and_host_names_are_malformed() {
+    fn addresses_are_normalized_and_host_names_are_rejected() {
         let found: Vec<_> = parse("10.0.0.7:5, [::1]:0,::ffff:10.0.0.8:1,").flatten().collect();
         let wanted = [("10.0.0.7", 5), ("::1", 0), ("10.0.0.8", 1)];
         assert_eq!(found, wanted.map(|(address, limit)| (address.parse().unwrap(), limit)));

@@ -1,9 +1,8 @@
 //! The table of broker settings: what tools see when they describe a broker.
 //!
-//! Three sorts: those that topics follow and those of a table of their own, which can
-//! be changed while the broker runs, and those of the broker's own configuration, shown under
-//! Kafka's names, which cannot. Among the last are some that nothing here can set, and by which
-//! tools tell what a broker does: they say how this one does it.
+//! There are three sorts. Defaults for topics, and the settings in `dynamic_config_table`, can be
+//! changed at runtime. The broker's startup settings, shown under Kafka's names, cannot. Some of
+//! the latter are fixed values that describe Synod's behaviour to tools that inspect them.
 
 use super::{
     config_key::{ConfigKey, ConfigType, Synonym},
@@ -416,7 +415,7 @@ mod tests {
     }
 
     #[test]
-    fn every_name_is_found_and_stands_once() {
+    fn every_name_is_unique_and_can_be_looked_up() {
         let all = BrokerKey::all();
         assert!(all.is_sorted_by(|a, b| a.name() < b.name()));
         for key in &all {
@@ -427,7 +426,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_topics_follow_first_or_tools_set_is_dynamic() {
+    fn only_primary_topic_defaults_and_dynamic_table_settings_are_dynamic() {
         for (name, dynamic) in [
             ("log.retention.ms", true),
             ("log.retention.hours", false),
@@ -447,7 +446,7 @@ mod tests {
     }
 
     #[test]
-    fn values_of_the_configuration_say_whether_they_were_set() {
+    fn static_values_report_whether_they_were_set() {
         let default = effective("num.partitions", &Config::default());
         assert_eq!((default.value.as_deref(), default.source), (Some("1"), ConfigSource::Default));
         let config = Config { num_partitions: 6, ..Config::default() };
@@ -464,7 +463,7 @@ mod tests {
     }
 
     #[test]
-    fn of_several_names_only_the_last_has_a_built_in_value() {
+    fn only_the_last_synonym_has_a_built_in_default() {
         let config = Config::default();
         assert_eq!(effective("log.retention.ms", &config).value, None);
         assert_eq!(effective("log.retention.minutes", &config).value, None);

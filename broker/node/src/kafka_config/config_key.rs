@@ -1,4 +1,4 @@
-//! What one setting with a Kafka name is: its type, its allowed values, and what it does here.
+//! The definition of a Kafka-named setting: its type, its allowed values and its effect in Synod.
 
 use crate::metadata::error::{AdminError, AdminErrorKind};
 
@@ -230,7 +230,7 @@ mod tests {
     use crate::kafka_config::topic_config_table::topic_key;
 
     #[test]
-    fn values_are_brought_to_one_form() {
+    fn values_are_normalized() {
         for (name, value, canonical) in [
             ("retention.ms", " 7 ", "7"),
             ("retention.ms", "+7", "7"),
@@ -252,7 +252,7 @@ mod tests {
 
     /// What Apache Kafka 4.3 answers, where this broker has the same rule.
     #[test]
-    fn refusals_say_what_is_expected() {
+    fn validation_errors_state_the_expected_values() {
         for (name, value, expected) in [
             ("retention.ms", "abc", "Not a number of type LONG"),
             ("retention.ms", "", "Not a number of type LONG"),

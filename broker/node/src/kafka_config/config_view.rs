@@ -1,8 +1,7 @@
-//! The value a setting has, and where it comes from.
+//! Resolves a setting's effective value and its source.
 //!
-//! A topic's own value comes first, then what the topic setting follows on broker level: set
-//! dynamically for one broker, set dynamically for all brokers, set in the broker's configuration;
-//! then the built-in default.
+//! The order of precedence is: the topic's own value, the dynamic value for this broker, the
+//! dynamic value for all brokers, the broker's static configuration, and the built-in default.
 
 use std::collections::BTreeMap;
 
@@ -306,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn the_nearest_place_wins_and_all_are_told() {
+    fn most_specific_source_wins_and_all_are_listed_as_synonyms() {
         let topic = ConfigScope::Topic(id());
         let image = image(&[
             (topic, "retention.ms", "1"),
@@ -357,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_come_in_the_brokers_types() {
+    fn settings_are_converted_to_typed_values() {
         let topic = ConfigScope::Topic(id());
         let image = image(&[
             (topic, "cleanup.policy", "compact,delete"),

@@ -1,8 +1,7 @@
-//! The table of broker settings that can be changed while the broker runs and that no topic
-//! follows.
+//! The table of dynamic broker settings that are not defaults for topic settings.
 //!
-//! Few of them act. The others tune what this broker does without, or does by other settings;
-//! tools and clients' test suites set them all the same, so they are kept and shown.
+//! Few of them have an effect. The others tune mechanisms that Synod lacks or configures
+//! differently. Tools and client test suites set them anyway, so they are stored and reported.
 
 use super::config_key::{ConfigKey, ConfigType, Effect, MAX, Rule};
 use super::group_config_table::group_broker_keys;

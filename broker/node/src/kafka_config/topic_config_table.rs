@@ -412,7 +412,7 @@ mod tests {
 
     /// The settings that a topic of Apache Kafka 4.3 has, with their defaults: tools expect all.
     #[test]
-    fn every_setting_of_kafka_is_there_with_its_default() {
+    fn table_has_every_kafka_topic_setting_with_its_default() {
         let kafka = "cleanup.policy=delete compression.gzip.level=-1 compression.lz4.level=9 \
             compression.type=producer compression.zstd.level=3 delete.retention.ms=86400000 \
             file.delete.delay.ms=60000 flush.messages=9223372036854775807 \

@@ -1,4 +1,4 @@
-//! What the leader of the store is asked, on its own broker or from another, and what it answers.
+//! Requests to the KV store's leader, local or remote, and their responses.
 
 use std::fmt;
 

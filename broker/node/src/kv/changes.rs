@@ -1,4 +1,4 @@
-//! History, a page at a time: what watches are fed with.
+//! Paginated reads of the change history, which feed watches.
 
 use synod_etcd::messages::{Event, EventType, KeyValue};
 use synod_etcd::{Error, KeyRange};

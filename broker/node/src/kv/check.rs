@@ -1,4 +1,4 @@
-//! What is wrong with a request whatever the store holds.
+//! Request validation that does not depend on the store's contents.
 
 use std::collections::BTreeSet;
 

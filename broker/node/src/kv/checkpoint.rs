@@ -1,4 +1,4 @@
-//! A checkpoint of the store: its tree's tables, with its sums as their note.
+//! A checkpoint of the store: the tree's tables, with the store's totals and quotas in their note.
 
 use std::io;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! What one request may still look at and answer, and the values that it reads from the log.
+//! A request's remaining budget for scanning and responding, and the values it reads from the log.
 
 use std::collections::VecDeque;
 

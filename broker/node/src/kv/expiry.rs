@@ -1,5 +1,5 @@
-//! When leases end, by the leader's monotonic clock. Only the leader knows: the next one gives each
-//! lease what the log says is left of it, so none ends early.
+//! Lease expiry, by the leader's monotonic clock. Deadlines exist only on the leader. A new leader
+//! gives each lease the remaining time recorded in the log, so that none expires early.
 
 use std::collections::{BTreeMap, BTreeSet};
 

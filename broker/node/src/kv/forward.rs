@@ -1,6 +1,6 @@
-//! The way from any broker to the leader of the store, and back with the response.
+//! Forwards requests from any broker to the store's leader, and returns the responses.
 //!
-//! A large response is fetched piece by piece, so that other calls pass it on the same connection.
+//! A large response is fetched in pieces, so that it does not block other calls on the connection.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

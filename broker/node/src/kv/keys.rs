@@ -1,15 +1,15 @@
-//! Where the store keeps what in its tree. Each kind of entry begins with a letter of its own, and
-//! numbers sort as their bytes do.
+//! The key layout of the store's tree. Each kind of entry has its own prefix letter, and numbers
+//! are encoded so that byte order is numeric order.
 //!
 //! | key | value |
 //! |---|---|
 //! | `k`, key | its present version |
 //! | `v`, place | each version that the log holds, deletions too; it is present or garbage |
 //! | `p`, key with an end mark, revision descending | a version that was replaced or deleted |
-//! | `g`, the revision whose compaction frees it, place | the size of a version that may go |
+//! | `g`, the revision whose compaction frees it, place | the size of a removable version |
 //! | `l`, lease | the lease |
 //! | `a`, lease, key | nothing: the key is attached to the lease |
-//! | `s`, lease | what the deletions of its keys count for, if it has any |
+//! | `s`, lease | the size charged for deleting its keys, if it has any |
 
 use std::ops::Range;
 

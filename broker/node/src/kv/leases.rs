@@ -1,4 +1,4 @@
-//! What requests about leases, and their timers, make of a store.
+//! Handlers for lease requests and lease timers.
 
 use std::sync::Arc;
 

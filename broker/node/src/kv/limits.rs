@@ -1,4 +1,4 @@
-//! Bounds of the store that are no settings.
+//! Fixed limits of the KV store, which are not configurable.
 
 /// Largest request, as in etcd.
 pub const REQUEST_SIZE: usize = 1536 << 10;

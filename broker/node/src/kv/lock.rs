@@ -1,5 +1,5 @@
-//! Locks and elections, made of transactions as etcd's client libraries make them, so that both
-//! kinds of contenders can stand in one queue.
+//! Locks and elections. They use the same transactions as etcd's client libraries, so contenders
+//! that use either implementation share one queue.
 //!
 //! Each contender has a key `NAME/LEASE`. The oldest holds the lock, and the revision that created
 //! its key is its fencing token. The others wait for the one before them.

@@ -1,13 +1,13 @@
 //! Versioned keys, leases, watches and locks with etcd's semantics, built from one log.
 //!
-//! The log has a record for each version of a key, each lease and each quota. What is no longer
-//! needed gets a tombstone, and the log is compacted by key like those of the coordinators. Every
-//! replica applies it to a [`Store`], of which checkpoints keep all but the latest changes in
-//! files. The leader's [`KvService`] answers each [`Ask`].
+//! The log has a record for each version of a key, each lease and each quota. An obsolete record
+//! gets a tombstone, and the log is compacted by key like those of the coordinators. Every replica
+//! applies it to a [`Store`], of which checkpoints keep all but the latest changes in files. The
+//! leader's [`KvService`] answers each [`Ask`].
 //!
-//! Watches and locks live on the broker that the client is connected to, and outlast a leader:
-//! [`watch`] hands out the changes that it reads from the leader, and [`lock`] makes locks of
-//! transactions.
+//! Watches and locks run on the broker that the client is connected to, and survive a leader
+//! change: [`watch`] distributes the changes that it reads from the leader, and [`lock`] builds
+//! locks from transactions.
 
 mod ask;
 mod changes;

@@ -1,6 +1,6 @@
-//! What the store's log is made of.
+//! The record format of the store's log.
 //!
-//! Numbers in keys are big-endian, values are protocol buffers, and a tombstone removes:
+//! Numbers in keys are big-endian, values are protocol buffers, and a tombstone deletes its entry:
 //!
 //! | key | value |
 //! |---|---|

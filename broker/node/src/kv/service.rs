@@ -1,4 +1,4 @@
-//! The store's leader: answers requests, ends leases, and sweeps compacted history.
+//! The service on the store's leader: handles requests, expires leases, sweeps compacted history.
 
 use std::sync::{Arc, mpsc};
 

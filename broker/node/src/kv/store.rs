@@ -1,10 +1,10 @@
 //! The state that results from the store's log. A clone is a snapshot, and costs nothing.
 //!
-//! A replay may meet a log that compaction has thinned out, where a version's successor or lease is
-//! gone and its own tombstone still to come. So no record relies on an earlier one.
+//! A replay may read a compacted log in which a version's successor or lease is already removed,
+//! while the version's own tombstone comes later. So no record may rely on an earlier one.
 //!
-//! Where an iterator yields `None`, it has passed something that is gone: each step takes about as
-//! long.
+//! Iterators yield `None` for each deleted entry that they skip, so that every step takes about the
+//! same time.
 
 use std::fmt;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Puts, deletes and transactions: what each makes of a store, as the records of one revision.
+//! Executes puts, deletes and transactions. Each results in the records of one revision.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

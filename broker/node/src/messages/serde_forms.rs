@@ -1,8 +1,8 @@
 //! The serde forms of the replicas' messages, field for field.
 //!
-//! The core depends on nothing, serde included; so its types are mirrored here for serde's `remote`
-//! derive, which makes a field that is added there an error here. What these forms encode to is
-//! part of the peers' protocol: a change of them is a new protocol version.
+//! The core has no dependencies, not even serde, so its types are mirrored here for serde's
+//! `remote` derive. A field added to the core then causes a compile error here. The encoding is
+//! part of the peer protocol: changing it requires a new protocol version.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use synod_paxos::{

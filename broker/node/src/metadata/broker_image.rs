@@ -1,4 +1,4 @@
-//! What the cluster knows of one broker.
+//! One broker's entry in the cluster metadata.
 
 use std::sync::Arc;
 

@@ -1,9 +1,10 @@
-//! What the cluster has decided about a partition's compaction.
+//! A partition's compaction state in the cluster metadata.
 //!
 //! A replica that lacks a record may get it back from one that has not dropped it yet. So a
-//! tombstone goes only when all replicas have dropped what it deletes, and a transaction's marker
-//! only when none has the transaction. That takes two decisions: up to where they compact, and,
-//! when all have done so for long enough, up to where tombstones and markers go.
+//! tombstone is removed only after all replicas have dropped the records that it deletes, and a
+//! marker only when no replica has its transaction. That takes two decisions: the offset to compact
+//! up to and, once all replicas have reached it long enough ago, the offset up to which tombstones
+//! and markers are removed.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Broker settings that say where replicas and leaders are to be.
+//! Broker settings that control the placement of replicas and leaders.
 
 use super::record::{ConfigScope, MetadataRecord};
 use super::{BrokerId, MetadataImage};

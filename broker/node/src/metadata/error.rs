@@ -1,4 +1,4 @@
-//! Why the controller refused an administrative request, in the broker's own words.
+//! Errors of administrative requests to the controller, independent of the wire protocol.
 //!
 //! Kafka's error codes are chosen from [`AdminErrorKind`] in one place at the wire edge.
 

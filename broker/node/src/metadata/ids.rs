@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ids_in_records_have_kafkas_text() {
+    fn ids_in_records_use_kafkas_text_format() {
         // Base64 of these bytes as any base64 tool prints it, without its padding.
         let text = r#""MDEyMzQ1Njc4OWFiY2RlZg""#;
         let id = TopicId::from_bytes(*b"0123456789abcdef");

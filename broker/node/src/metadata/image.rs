@@ -1,4 +1,4 @@
-//! What the cluster has decided about itself, as one immutable value.
+//! The decided cluster metadata, as one immutable value.
 //!
 //! [`MetadataImage`] is built from the metadata log and nothing else, so every broker that has read
 //! the log up to the same offset holds the same image. Cloning is cheap: parts are shared and

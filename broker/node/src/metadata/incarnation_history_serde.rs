@@ -1,4 +1,4 @@
-//! How the incarnation history of a data directory travels between brokers.
+//! Serialization of a data directory's incarnation history for messages between brokers.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use synod_log::identity::{IncarnationHistory, Start};

@@ -1,18 +1,18 @@
-//! Topics that the broker keeps its own state in: only a coordinator writes them, and they are
-//! compacted, whatever their settings say.
+//! Internal topics, which hold the broker's own state. Only coordinators write to them, and they
+//! are compacted regardless of their settings.
 //!
-//! Who could change them from outside, and what becomes of it:
+//! Requests and settings that could change them are handled as follows:
 //!
-//! | entrance | answer |
+//! | request or setting | result |
 //! |---|---|
-//! | Produce, DeleteRecords | refused |
-//! | CreatePartitions | refused: a group's partition follows from their number |
-//! | `cleanup.policy` | taken as Kafka takes it, but retention does not act on them, and compaction does |
-//! | `segment.bytes` | taken, and held to [`INTERNAL_SEGMENT_SIZE`](crate::limits::INTERNAL_SEGMENT_SIZE) |
-//! | Metadata of a missing one | does not create it |
-//! | DeleteTopics | as Kafka: it goes, with all that it held |
+//! | Produce, DeleteRecords | rejected |
+//! | CreatePartitions | rejected: a group's partition depends on the partition count |
+//! | `cleanup.policy` | accepted as in Kafka, but compaction always applies and retention never |
+//! | `segment.bytes` | accepted, capped at [`INTERNAL_SEGMENT_SIZE`](crate::limits::INTERNAL_SEGMENT_SIZE) |
+//! | Metadata for a missing topic | does not create it |
+//! | DeleteTopics | as in Kafka: deletes the topic and all its state |
 //!
-//! Kafka's clients may only describe and move [`KV_TOPIC`].
+//! Kafka's clients may only describe and reassign [`KV_TOPIC`].
 
 use synod_log::key::PartitionKey;
 

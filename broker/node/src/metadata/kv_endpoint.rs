@@ -1,5 +1,5 @@
-//! A broker's port for etcd's clients among its endpoints: a second one of HTTP, with a name.
-//! Releases that do not know it pass over it.
+//! A broker's endpoint for etcd clients. It is registered as a second, named HTTP endpoint, which
+//! older releases ignore.
 
 use std::net::IpAddr;
 

@@ -1,4 +1,4 @@
-//! What the cluster has decided about its mirrors, their topics and their partitions.
+//! Cluster metadata of mirrors, their topics and their partitions.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,8 +1,8 @@
-//! Partitions as people know them: `orders-0`.
+//! Human-readable partition names, such as `orders-0`.
 //!
-//! On disk and between brokers a partition is known by its topic's id, which stays its own when the
-//! name is used again. Whatever is told to people goes through [`named`]. Nothing else depends on
-//! what is known here, so it is one table for the process.
+//! On disk and between brokers a partition is identified by its topic's id, which stays unique even
+//! if the name is reused. All output for people goes through [`named`]. Nothing else depends on
+//! these names, so there is one global table per process.
 
 use std::collections::BTreeMap;
 use std::fmt;

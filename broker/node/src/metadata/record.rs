@@ -1,11 +1,11 @@
-//! The records of the metadata log: what the cluster has decided about itself.
+//! The records of the metadata log.
 //!
-//! A record's value is one JSON object whose `kind` names its variant, so that a dump of the log
-//! reads by itself; the record has no key. Rules that keep old logs and mixed versions readable:
+//! A record's value is one JSON object whose `kind` names its variant, so that a dump of the log is
+//! self-describing; the record has no key. Rules that keep old logs and mixed versions readable:
 //!
 //! * a kind's meaning never changes and a kind is never removed;
 //! * a field may be added only with a default that means what its absence meant;
-//! * whatever an older broker must not ignore is a new kind, which an older broker refuses.
+//! * a change that an older broker must not ignore needs a new kind, which that broker rejects.
 
 use std::sync::Arc;
 

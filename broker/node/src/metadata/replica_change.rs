@@ -1,11 +1,11 @@
-//! How a partition comes to have other replicas.
+//! The steps of a partition reassignment.
 //!
-//! Each step is a decided record, and each set of voters has rounds of its own. The leader tells
-//! the controller when a step is through; whoever leads or controls next goes on from there.
+//! Each step is a decided record, and each set of voters has its own rounds. The leader reports to
+//! the controller when a step is complete. A new leader or controller continues from there.
 //!
-//! 1. *Copying*: the adding replicas copy the log, and have no vote. From here the way back is
+//! 1. *Copying*: the adding replicas copy the log, and have no vote. Cancelling is still
 //!    free.
-//! 2. *Joint*: the new replicas vote, and the ones before as well. Whatever is decided now is on
+//! 2. *Joint*: both the new and the old replicas vote. Every batch decided in this step is on
 //!    majorities of both.
 //! 3. *Leaving*: the new replicas vote alone. Those that left keep their data until a leader of
 //!    the new ones serves.

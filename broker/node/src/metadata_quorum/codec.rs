@@ -1,6 +1,7 @@
-//! Requests to the controller and its answers as they travel between brokers.
+//! Encoding of controller requests and responses between brokers.
 //!
-//! JSON, like the metadata log: brokers of different versions understand what they have in common.
+//! It is JSON, like the metadata log, so that brokers of different versions can read the fields
+//! that they have in common.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

@@ -1,9 +1,9 @@
 //! The metadata group's replica on this broker, the state replayed from its log, and the controller
 //! while this broker leads.
 //!
-//! Pure but for the partition's files and the note of its start: no clock, no runtime. Its owner
-//! hands in ticks, what other brokers say, and requests; after each turn it calls [`Group::step`]
-//! and sends what [`Group::take_messages`] yields.
+//! It uses no clock and no runtime, and its only I/O is on the partition's files and the
+//! incarnation history. The caller passes in ticks, peer messages and requests. After each turn it
+//! calls [`Group::step`] and sends the result of [`Group::take_messages`].
 
 use std::cmp::Ordering;
 use std::sync::Arc;

@@ -1,8 +1,8 @@
-//! By which starts the metadata log knows the brokers.
+//! Finds each broker's latest incarnation in the metadata log.
 //!
-//! A replica that has just been opened does not know yet what is decided, but it may be the only
-//! one alive whose log tells of a broker's last start. So what it holds counts, decided or not:
-//! whoever asked to be registered has noted that before.
+//! A newly opened replica does not know yet which records are decided, but it may be the only live
+//! one that has a broker's latest registration. So undecided records count too. That is safe
+//! because a broker persists its incarnation before it requests the registration.
 
 use std::collections::BTreeMap;
 

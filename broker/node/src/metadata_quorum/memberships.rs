@@ -1,12 +1,12 @@
 //! How the metadata group changes its own voters.
 //!
-//! Nobody assigns its leaders, so a candidate may count on voters that were replaced long ago.
-//! Three rules make that harmless:
+//! Its leaders are elected, not assigned, so a candidate may rely on voters that were replaced long
+//! ago. Three rules make that harmless:
 //!
-//! 1. Voters change by decided membership records, from a plain set over a joint one to the next:
-//!    quorums of two steps that follow each other meet.
-//! 2. A broker keeps a membership durably before it acts on it, and promises only to candidates
-//!    that stand with that very membership.
+//! 1. Voters change by decided membership records, from a plain set via a joint one to the next:
+//!    quorums of consecutive steps intersect.
+//! 2. A broker persists a membership before it acts on it, and promises only to candidates
+//!    that have exactly that membership.
 //! 3. A controller proposes the next step only while it serves in a ballot of the newest
 //!    membership. A quorum has then promised it, and by (2) no ballot of the step before can
 //!    supersede it.

@@ -1,9 +1,9 @@
 //! The metadata group on this broker: its replica, the state replayed from its log, the controller.
 //!
-//! Requests to the controller become records of the metadata log through the one runtime for
-//! replicated state ([`StateLog`](crate::state_log::StateLog)); what is decided is applied to an
-//! image, published to the whole broker, and only then answered. [`Group`] is all of that;
-//! [`Control`] also opens the log again when it had to stop.
+//! Controller requests become records of the metadata log through the shared runtime for replicated
+//! state ([`StateLog`](crate::state_log::StateLog)). Decided records are applied to an image, which
+//! is published to the whole broker before the response is sent. [`Group`] implements this;
+//! [`Control`] also reopens the log after the replica has stopped.
 
 mod codec;
 mod group;

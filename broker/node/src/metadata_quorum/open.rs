@@ -1,4 +1,4 @@
-//! Opening the metadata group's replica: when the broker starts, and again when it had to stop.
+//! Opens the metadata group's replica, at startup and after a fault has stopped it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The way of a new image to the whole broker.
+//! Publishes a new metadata image to the rest of the broker.
 
 use std::fmt;
 

@@ -1,5 +1,6 @@
-//! What the controller does over seconds to days: it replaces silent brokers, moves replicas,
-//! chooses voters and raises the version. All that it remembers, the next one finds out again.
+//! The controller's slow background tasks (seconds to days): replacing silent brokers, reassigning
+//! replicas, choosing voters and raising the cluster version. A new controller rebuilds their
+//! state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Telling the controller of this start of the broker, until it is known.
+//! Registers this broker's incarnation with the controller, and retries until that succeeds.
 
 use std::io::{self, ErrorKind};
 use std::sync::Arc;

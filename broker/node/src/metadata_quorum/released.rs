@@ -1,4 +1,4 @@
-//! Answers that the metadata log's runtime has released, on their way to whoever asked.
+//! Responses that the metadata state log has released, queued for delivery to their requesters.
 
 use std::sync::{Arc, Mutex, PoisonError};
 

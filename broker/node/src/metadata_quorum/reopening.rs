@@ -1,4 +1,4 @@
-//! When a replica that had to stop is opened again.
+//! Schedules the attempts to reopen a stopped metadata replica.
 
 /// Until the next attempt after one that failed, in ticks of 50 ms: 10 s. What kept the files from
 /// being opened may be fixed while the broker runs.
@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_failed_attempt_is_repeated_after_a_pause_and_never_beside_another() {
+    fn failed_attempt_is_retried_after_a_pause_and_attempts_never_overlap() {
         let mut reopening = Reopening::default();
         for _ in 0..3 {
             assert!(reopening.is_due());

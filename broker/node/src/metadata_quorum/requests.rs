@@ -1,10 +1,10 @@
-//! This broker's own requests to the controller, wherever that is.
+//! This broker's requests to the local or remote controller.
 //!
-//! A request waits until a controller is known, goes to the own log or to the broker that leads,
-//! and is answered when this broker's image shows the result, or without that if the image does not
-//! catch up. It is sent again while no answer comes: the receiver recognizes a repeated one within
-//! its round. An outcome is reported as unknown only if the request may have been carried out and
-//! no answer came.
+//! A request waits until a controller is known, and then goes to the local log or to the leading
+//! broker. It completes when this broker's image shows the result, or regardless if the image does
+//! not catch up. It is resent until a response arrives; the receiver detects duplicates within its
+//! round. The outcome is reported as unknown only if the request may have been executed and no
+//! response arrived.
 
 use std::collections::BTreeMap;
 

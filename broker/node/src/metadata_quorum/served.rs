@@ -1,5 +1,4 @@
-//! Other brokers' requests to the controller here: each is carried out once, however often it
-//! comes.
+//! Deduplicates other brokers' requests to the local controller, so that each is executed once.
 
 use std::collections::BTreeMap;
 
@@ -87,7 +86,7 @@ mod tests {
     const PEER: NodeId = NodeId(2);
 
     #[test]
-    fn a_request_is_carried_out_once() {
+    fn repeated_request_is_executed_once() {
         let mut served = Served::default();
         let body = Bytes::from_static(b"answer");
         assert_eq!(served.begin(PEER, 1), Known::New);
@@ -104,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_expire_and_their_number_is_bounded() {
+    fn cached_responses_expire_and_their_number_is_bounded() {
         let mut served = Served::default();
         for id in 0..SERVED_REQUESTS as u64 {
             assert_eq!(served.begin(PEER, id), Known::New);

@@ -1,5 +1,5 @@
-//! The service over the cluster's metadata: the controller while this broker leads the metadata
-//! group, and the way to it while another one does.
+//! The metadata service. It acts as the controller while this broker leads the metadata group, and
+//! otherwise forwards requests to the controller.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The controller's watch over brokers and leaders, while this broker leads the metadata group.
+//! Monitors brokers and partition leaders while this broker is the controller.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};

@@ -1,4 +1,4 @@
-//! Access rules, and what they say of an access.
+//! ACLs and their evaluation.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -1,4 +1,4 @@
-//! Who may log in, what they may do, and how much of it: a part of the cluster's metadata.
+//! Users, ACLs and quotas, as part of the cluster metadata.
 
 mod acls;
 mod quotas;

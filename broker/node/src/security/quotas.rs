@@ -1,4 +1,4 @@
-//! Quotas: who has which, and how long whoever exceeds one has to wait.
+//! Client quotas: finding the one that applies, and computing throttle times.
 
 use std::collections::BTreeMap;
 use std::fmt;

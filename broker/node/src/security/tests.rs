@@ -27,14 +27,14 @@ fn alice(operation: Operation) -> Access<'static> {
 }
 
 #[test]
-fn an_allowance_implies_describe_and_a_denial_nothing() {
+fn allow_acl_implies_describe_and_deny_acl_implies_nothing() {
     let acls = image(&[acl(Allow, Read, Literal, "a"), acl(Deny, Read, Literal, "a")]).acls;
     let allowed = [Read, Write, Describe].map(|it| acls.decide(&alice(it), "a").allows(true));
     assert_eq!(allowed, [false, false, true]);
 }
 
 #[test]
-fn a_host_is_an_address_however_it_is_written() {
+fn acl_host_matches_any_notation_of_its_address() {
     for (host, fits) in [("::1", true), ("0:0:0:0:0:0:0:1", true), ("::2", false), ("x", false)] {
         let acls = image(&[Acl { host: host.into(), ..acl(Allow, All, Literal, "a") }]).acls;
         assert_eq!(acls.decide(&alice(Read), "a").allows(false), fits, "{host}");
@@ -42,7 +42,7 @@ fn a_host_is_an_address_however_it_is_written() {
 }
 
 #[test]
-fn some_topic_is_allowed_unless_all_that_are_allowed_are_denied() {
+fn any_topic_check_passes_unless_denials_cover_every_allowed_topic() {
     let any = |deny| {
         let acls = image(&[acl(Allow, Write, Prefixed, "ab"), deny]).acls;
         acls.decide_any(&alice(Write)).allows(false)
@@ -70,7 +70,7 @@ proptest! {
     #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..Default::default() })]
 
     #[test]
-    fn the_index_decides_as_a_look_at_every_rule(rules in rules(), name in "[aéè]{0,4}") {
+    fn index_agrees_with_a_scan_of_all_acls(rules in rules(), name in "[aéè]{0,4}") {
         let pattern = PatternFilter::Match;
         let filter = AclFilter { pattern, name: Some(name.clone()), ..AclFilter::default() };
         let fitting = rules.iter().filter(|acl| filter.matches(acl));
@@ -86,7 +86,7 @@ proptest! {
 }
 
 #[test]
-fn the_most_specific_quota_counts() {
+fn most_specific_quota_applies() {
     let part = |text| match text {
         "" => None,
         "*" => Some(Named::Default),
@@ -113,7 +113,7 @@ fn the_most_specific_quota_counts() {
 }
 
 #[test]
-fn whoever_waits_as_told_keeps_the_quota() {
+fn client_that_obeys_the_throttle_time_stays_within_its_quota() {
     let (quota, mut bucket) = (Quota::new(100.0).unwrap(), TokenBucket::default());
     let mut now = Duration::ZERO;
     for _ in 0..222 {
@@ -127,7 +127,7 @@ fn whoever_waits_as_told_keeps_the_quota() {
 
 /// A changed text would orphan existing logs.
 #[test]
-fn the_text_of_every_change_stays_as_it_is_and_a_snapshot_has_them_all() {
+fn every_change_matches_the_golden_text_and_is_included_in_a_snapshot() {
     let (mut live, mut restored) = (SecurityImage::default(), SecurityImage::default());
     for text in include_str!("golden.jsonl").lines() {
         let change: Change = serde_json::from_str(text).unwrap();

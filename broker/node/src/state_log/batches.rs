@@ -1,4 +1,4 @@
-//! Records of a replicated state's log as batches, and back.
+//! Converts between the records of a replicated state and record batches.
 
 use bytes::Bytes;
 use synod_log::batch::Batch;

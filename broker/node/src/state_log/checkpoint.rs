@@ -1,8 +1,8 @@
 //! Checkpoints: files in which a replica keeps a state that is too large to rebuild at each
 //! startup.
 //!
-//! They are the replica's own, and only save time: no peer sees them, and whatever is wrong with
-//! them is repaired by replaying the log.
+//! They are local to the replica and only save time: they are not replicated, and a corrupt or
+//! missing checkpoint is recovered by replaying the log.
 
 use std::io;
 use std::path::PathBuf;

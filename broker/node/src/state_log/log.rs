@@ -1,4 +1,4 @@
-//! The live state of one log and the requests on their way into it.
+//! The live state of one log, and its pending requests.
 
 use std::sync::mpsc;
 use std::{collections::VecDeque, fmt};

@@ -1,5 +1,5 @@
-//! Responses on their way out: when what they tell of is decided, and when it is sure that this
-//! replica still leads.
+//! Holds responses until the records that they depend on are decided, and until this replica's
+//! leadership is confirmed.
 
 use std::fmt;
 

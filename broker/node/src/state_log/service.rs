@@ -1,4 +1,4 @@
-//! What a broker does with a replicated state besides applying records to it.
+//! The interface of a service that runs on top of a replicated state.
 
 use std::any::Any;
 use std::fmt;

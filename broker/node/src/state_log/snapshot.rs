@@ -1,5 +1,5 @@
-//! A snapshot on its way into the log: a few records at a time, in turns with whatever else is
-//! proposed, so that nobody waits for all of it.
+//! Writes a snapshot into the log a few records at a time, alternating with other proposals so that
+//! no request waits for the whole snapshot.
 
 use std::fmt;
 

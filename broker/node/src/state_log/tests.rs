@@ -124,7 +124,7 @@ fn responses_are_parked_until_their_records_are_decided() {
 }
 
 #[test]
-fn waiting_requests_are_gathered_and_see_each_other() {
+fn waiting_requests_are_batched_and_see_earlier_ones() {
     let mut subject = Subject::leading();
     subject.add("a", 1);
     let first = subject.log.poll_proposal().unwrap();
@@ -143,7 +143,7 @@ fn waiting_requests_are_gathered_and_see_each_other() {
 }
 
 #[test]
-fn a_request_without_records_waits_for_a_quorum_alone_when_all_it_saw_is_decided() {
+fn read_of_decided_state_waits_only_for_a_quorum_confirmation() {
     let mut subject = Subject::leading();
     subject.read("a");
     assert_eq!(subject.log.poll_proposal(), None);
@@ -161,7 +161,7 @@ fn a_request_without_records_waits_for_a_quorum_alone_when_all_it_saw_is_decided
 }
 
 #[test]
-fn a_quorum_confirms_only_what_was_made_before_it_was_asked() {
+fn confirmation_covers_only_responses_computed_before_it_was_requested() {
     let mut subject = Subject::leading();
     let read = |subject: &mut Subject, name: &'static str| {
         let answers = Arc::clone(&subject.answers);
@@ -196,7 +196,7 @@ fn a_quorum_confirms_only_what_was_made_before_it_was_asked() {
 }
 
 #[test]
-fn losing_leadership_leaves_the_proposed_unknown_and_the_rest_undone() {
+fn losing_leadership_makes_proposed_requests_unknown_and_fails_the_rest() {
     let mut subject = Subject::leading();
     subject.add("a", 1);
     let proposal = subject.log.poll_proposal().unwrap();
@@ -219,7 +219,7 @@ fn losing_leadership_leaves_the_proposed_unknown_and_the_rest_undone() {
 }
 
 #[test]
-fn a_refused_proposal_definitely_did_not_happen() {
+fn rejected_proposal_fails_definitely() {
     let mut subject = Subject::leading();
     subject.add("a", 1);
     assert!(subject.log.poll_proposal().is_some());
@@ -230,7 +230,7 @@ fn a_refused_proposal_definitely_did_not_happen() {
 }
 
 #[test]
-fn beyond_the_bound_requests_are_refused_as_busy() {
+fn requests_beyond_the_queue_limit_are_rejected_as_busy() {
     let mut subject = Subject::leading();
     for _ in 0..WAITING_REQUESTS {
         subject.read("a");
@@ -246,7 +246,7 @@ fn beyond_the_bound_requests_are_refused_as_busy() {
 }
 
 #[test]
-fn a_proposal_stops_gathering_at_its_bounds() {
+fn proposal_stops_batching_at_its_limits() {
     let mut subject = Subject::leading();
     let many = |map: &Map| {
         let first = map.end;
@@ -265,7 +265,7 @@ fn a_proposal_stops_gathering_at_its_bounds() {
 }
 
 #[test]
-fn a_handler_with_a_bug_fails_alone() {
+fn faulty_handler_fails_only_its_own_request() {
     let mut subject = Subject::leading();
     subject.add("a", 1);
     subject.submit("bug", |_| (vec![("x".into(), 1), ("x".into(), 1001)], 0));
@@ -279,7 +279,7 @@ fn a_handler_with_a_bug_fails_alone() {
 }
 
 #[test]
-fn decided_batches_that_cannot_be_are_errors_and_change_nothing() {
+fn invalid_decided_batches_are_errors_and_change_nothing() {
     let record = |text: &str, number: u64| Map::encode(&(text.to_owned(), number));
     let garbage = EncodedRecord { key: None, value: Some(Bytes::from_static(b"?")) };
     let mut log = StateLog::new(AppliedState::<Map>::default());
@@ -321,7 +321,7 @@ fn replay_skips_what_compaction_has_dropped() {
 }
 
 #[test]
-fn a_log_is_written_again_when_most_of_it_is_waste_and_only_then() {
+fn snapshot_is_written_only_when_most_of_the_log_is_obsolete() {
     set_small_log_size(10_000);
     let mut subject = Subject::leading();
     let waste = |subject: &mut Subject, count| {
@@ -369,7 +369,7 @@ fn requests_and_a_snapshot_take_turns() {
 }
 
 #[test]
-fn a_refused_or_interrupted_snapshot_counts_for_nothing() {
+fn rejected_or_interrupted_snapshot_has_no_effect() {
     let mut subject = Subject::leading();
     subject.add("a", 1);
     let proposal = subject.log.poll_proposal().unwrap();

@@ -1,4 +1,4 @@
-//! The coordinator of the transactions of one partition of the coordinators' topic.
+//! The transaction coordinator of one partition of `__transaction_state`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Why a coordinator of transactions does not do what it is asked.
+//! Transaction coordinator errors.
 
 use synod_wire::ErrorCode;
 

@@ -1,4 +1,4 @@
-//! Which partitions of an ended transaction are sent its marker, and until when.
+//! Decides which partitions of an ended transaction get its marker, and when to stop retrying.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_last_coordinator_adds_partitions_and_only_those_that_it_knows() {
+    fn only_the_current_coordinator_adds_partitions_and_only_known_ones() {
         let image = image("t");
         let topic = image.topic("t").unwrap();
         let (log, round) = (topic.id.partition(0), topic.partitions[0].round);

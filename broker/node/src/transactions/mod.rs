@@ -8,17 +8,17 @@
 //! ```text
 //! Empty ─► Ongoing        its partitions are decided before any of them gets data
 //!   ▲         │
-//!   │      Prepared       the outcome; whoever asked is answered
-//!   │         │           markers go to all its partitions, again and again until each has one
+//!   │      Prepared       the outcome is decided; the client gets its response
+//!   │         │           markers go to all its partitions, with retries until each has one
 //!   └───── Complete       only now may the next one begin
 //! ```
 //!
-//! Clients of Kafka's `transaction.version` 2 leave it to the leaders of partitions to add them,
-//! and get a newer epoch with each transaction's end.
+//! With Kafka's `transaction.version` 2, partition leaders add their partitions to the transaction
+//! on the client's behalf, and the producer's epoch is bumped at the end of each transaction.
 //!
-//! Whoever coordinates next finds every Prepared transaction in the log, and sends its markers
-//! again. Nothing in here does IO or reads a clock: a [`Host`](crate::host::Host) hands in requests
-//! and what was decided, and markers leave as [calls](crate::calls).
+//! A new coordinator finds every Prepared transaction in the log, and resends its markers. This
+//! module does no I/O and reads no clock: a [`Host`](crate::host::Host) passes in requests and
+//! decided records, and markers are sent as [calls](crate::calls).
 
 mod coordinator;
 mod error;

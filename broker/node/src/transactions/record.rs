@@ -1,4 +1,4 @@
-//! What the coordinator's log says, free of the record's bytes.
+//! The record types of the transaction coordinator's log.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! What can be asked of a coordinator of transactions, and what it answers.
+//! Transaction coordinator request and response types.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! What becomes of a transaction: pure functions of how it stands.
+//! Transaction state transitions, as pure functions of the current state.
 
 use std::collections::BTreeSet;
 

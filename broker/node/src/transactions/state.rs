@@ -1,4 +1,4 @@
-//! What is decided about transactions: the state that results from the coordinator's log.
+//! The replicated state of transactions, which results from the coordinator's log.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! A coordinator and its log without a broker: any order of requests, lost leaderships and late
-//! markers. What the log says is judged record by record.
+//! markers. Every record in the log is checked.
 //!
-//! `SYNOD_SEEDS=n` runs more schedules, `SYNOD_SEED=n` one.
+//! `SYNOD_SEEDS=n` runs `n` schedules, and `SYNOD_SEED=n` runs only seed `n`.
 
 mod late;
 mod limits;
@@ -208,7 +208,7 @@ fn abort_succeeds_if_slow_markers_kept_its_transaction_from_opening() {
 }
 
 #[test]
-fn a_transaction_goes_its_way() {
+fn transaction_commits_and_a_repeated_commit_succeeds() {
     let mut lab = Lab::new();
     let answer = lab.init("a", None);
     let who = lab.now(answer).expect("begun");
@@ -231,7 +231,7 @@ fn a_transaction_goes_its_way() {
 }
 
 #[test]
-fn whoever_begins_at_once_waits_until_all_partitions_know() {
+fn next_transaction_waits_for_the_markers_of_the_previous_one() {
     let mut lab = Lab::new();
     let answer = lab.init("a", None);
     let who = lab.now(answer).expect("begun");
@@ -251,7 +251,7 @@ fn whoever_begins_at_once_waits_until_all_partitions_know() {
 }
 
 #[test]
-fn a_new_producer_fences_the_old_one_and_aborts_what_it_left() {
+fn new_producer_fences_the_old_one_and_aborts_its_open_transaction() {
     let mut lab = Lab::new();
     let answer = lab.init("a", None);
     let old = lab.now(answer).expect("begun");
@@ -273,7 +273,7 @@ fn a_new_producer_fences_the_old_one_and_aborts_what_it_left() {
 }
 
 #[test]
-fn a_producer_that_says_who_it_was_goes_on_and_may_ask_twice() {
+fn init_with_the_current_epoch_bumps_it_and_can_be_retried() {
     let mut lab = Lab::new();
     let answer = lab.init("a", None);
     let first = lab.now(answer).expect("begun");
@@ -292,7 +292,7 @@ fn a_producer_that_says_who_it_was_goes_on_and_may_ask_twice() {
 }
 
 #[test]
-fn a_producer_goes_on_from_a_transaction_whose_end_it_did_not_hear() {
+fn producer_that_missed_the_end_of_its_transaction_can_reinitialize() {
     for leaves in 0..4 {
         let mut lab = Lab::new();
         let answer = lab.init("a", None);
@@ -319,7 +319,7 @@ fn a_producer_goes_on_from_a_transaction_whose_end_it_did_not_hear() {
 }
 
 #[test]
-fn epochs_that_are_used_up_bring_a_new_id() {
+fn exhausted_epochs_lead_to_a_new_producer_id() {
     let mut lab = Lab::new();
     let answer = lab.init("a", None);
     let mut who = lab.now(answer).expect("begun");
@@ -337,7 +337,7 @@ fn epochs_that_are_used_up_bring_a_new_id() {
 }
 
 #[test]
-fn what_is_open_for_too_long_is_aborted_whatever_the_wall_clock_says() {
+fn timed_out_transaction_is_aborted_regardless_of_the_wall_clock() {
     let mut lab = Lab::new();
     let answer = lab.init("a", None);
     let who = lab.now(answer).expect("begun");
@@ -358,7 +358,7 @@ fn what_is_open_for_too_long_is_aborted_whatever_the_wall_clock_says() {
 }
 
 #[test]
-fn ids_that_nobody_uses_are_forgotten_and_open_ones_stay() {
+fn idle_ids_expire_and_ids_with_open_transactions_stay() {
     let mut lab = Lab::new();
     for id in ["open", "idle"] {
         let answer = lab.init(id, None);
@@ -376,7 +376,7 @@ fn ids_that_nobody_uses_are_forgotten_and_open_ones_stay() {
 }
 
 #[test]
-fn a_newer_epoch_follows_each_transaction_of_a_newer_client() {
+fn transaction_version_2_bumps_the_epoch_after_each_transaction() {
     let mut lab = Lab::new();
     let answer = lab.init("a", None);
     let first = lab.now(answer).expect("begun");
@@ -419,7 +419,7 @@ fn a_newer_epoch_follows_each_transaction_of_a_newer_client() {
 }
 
 #[test]
-fn a_newer_client_gets_another_id_when_its_epochs_are_used_up() {
+fn transaction_version_2_assigns_a_new_id_when_epochs_are_exhausted() {
     let mut lab = Lab::new();
     let answer = lab.init("a", None);
     let mut who = lab.now(answer).expect("begun");
@@ -564,7 +564,7 @@ fn run(seed: u64) {
 }
 
 #[test]
-fn outcomes_stay_epochs_never_fall_and_nothing_is_stuck() {
+fn outcomes_are_final_epochs_never_decrease_and_no_transaction_hangs() {
     let number = |name: &str| std::env::var(name).ok().and_then(|text| text.parse().ok());
     match number("SYNOD_SEED") {
         Some(seed) => run(seed),

@@ -1,4 +1,4 @@
-//! Mirrors: what operators, supervisors and partition leaders ask of the controller.
+//! Controller requests about mirrors, from operators, supervisors and partition leaders.
 
 mod operations;
 mod promotion;

@@ -1,4 +1,4 @@
-//! What operators do to mirrors.
+//! Administrative operations on mirrors.
 
 use synod_wire::mirror::{MirrorOperation as Operation, MirrorSettings, MirrorState as State};
 

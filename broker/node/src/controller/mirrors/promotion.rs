@@ -1,4 +1,4 @@
-//! The way from a mirror to a writable topic.
+//! Promotion of a mirrored topic to a writable one.
 //!
 //! A leader seals its partition when it will append no more copies. The seal is accepted only from
 //! the current round, so every later leader has seen it, and has the log up to the sealed end.

@@ -1,4 +1,4 @@
-//! Taking over a source's topics, ACLs and quotas.
+//! Copies the topics, ACLs and quotas of a mirror's source into the metadata.
 
 use std::sync::Arc;
 

@@ -121,7 +121,7 @@ fn a_failover_ends_with_the_seal_of_the_current_leader() {
 }
 
 #[test]
-fn a_mirror_moves_the_producer_ids_and_never_takes_over_a_topic() {
+fn mirror_moves_the_producer_id_range_and_rejects_existing_topics() {
     let mut cluster = Cluster::mirroring().with_topic("own", 1);
     assert!((PRODUCER_ID_RANGE..1 << 53).contains(&cluster.image.producer_id_end()));
     assert!(cluster.add("own").is_err() && cluster.named("own").mirror.is_none());

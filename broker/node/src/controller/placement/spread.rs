@@ -68,7 +68,10 @@ mod tests {
     proptest! {
         /// There is always somebody left to lead, and the least loaded lead the new ones.
         #[test]
-        fn the_lowest_are_filled_up(present in prop::collection::vec(0..9usize, 1..8), added in 0..40usize) {
+        fn new_leaders_go_to_the_brokers_with_the_fewest(
+            present in prop::collection::vec(0..9usize, 1..8),
+            added in 0..40usize
+        ) {
             let ids = (0..).map(BrokerId);
             let leaders: Vec<BrokerId> = ids
                 .zip(&present)

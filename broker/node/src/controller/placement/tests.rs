@@ -34,7 +34,7 @@ fn leaders(brokers: u32, sets: &[Vec<BrokerId>]) -> Vec<usize> {
 }
 
 #[test]
-fn too_few_brokers_or_no_replicas_is_none() {
+fn placement_fails_with_too_few_brokers_or_zero_replicas() {
     assert_eq!(place_one(&mut brokers(0), 1, 1), None);
     assert_eq!(place_one(&mut brokers(2), 1, 3), None);
     assert_eq!(place_one(&mut brokers(2), 1, 0), None);
@@ -42,7 +42,7 @@ fn too_few_brokers_or_no_replicas_is_none() {
 }
 
 #[test]
-fn existing_load_counts() {
+fn placement_accounts_for_existing_load() {
     let mut busy = candidate(1, None);
     (busy.replica_count, busy.leader_count) = (100, 100);
     let mut placement = Placement::new([busy, candidate(2, None)]);
@@ -100,7 +100,7 @@ fn adding_a_broker_moves_its_share_and_little_more() {
 
 proptest! {
     #[test]
-    fn replicas_are_distinct_and_nobody_is_overloaded(
+    fn replicas_are_distinct_and_no_broker_is_overloaded(
         count in 1..12u32, replicas in 1..5usize, partitions in 1..400usize,
     ) {
         let replicas = replicas.min(count as usize);
@@ -126,7 +126,7 @@ proptest! {
     }
 
     #[test]
-    fn replicas_stand_in_as_many_racks_as_there_are(
+    fn replicas_span_as_many_racks_as_possible(
         racks in 1..5u32, per_rack in 1..4u32, replicas in 1..5usize, partitions in 1..100usize,
     ) {
         let count = racks * per_rack;
@@ -141,7 +141,7 @@ proptest! {
     }
 
     #[test]
-    fn the_same_brokers_and_partitions_give_the_same_places(count in 1..9u32, seed: u64) {
+    fn placement_is_deterministic(count in 1..9u32, seed: u64) {
         let place = || {
             let mut placement = brokers(count);
             placement.place(topic(seed), &[], 50, 1)
@@ -151,7 +151,7 @@ proptest! {
 }
 
 #[test]
-fn lost_brokers_fill_up_what_the_others_cannot_and_never_lead() {
+fn lost_brokers_get_replicas_only_as_a_last_resort_and_never_lead() {
     let lost = |id: u32| Candidate { lost: id > 3, ..candidate(id, None) };
     let mut placement = Placement::new((1..=5).map(lost));
     for replicas in place_all(&mut placement, 50, 3) {

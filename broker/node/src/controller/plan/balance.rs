@@ -1,7 +1,7 @@
-//! Evening out replicas, bytes and leaders.
+//! Balances replica counts, bytes and leaders across brokers.
 //!
-//! Each move lowers the sum of the brokers' squared loads, so planning ends and no later plan takes
-//! it back. A broker takes no more than its share: little more than that is copied.
+//! Each reassignment lowers the sum of the brokers' squared loads, so planning terminates and no
+//! later plan reverses it. A broker receives at most its share, so little more than that is copied.
 
 use std::collections::{BTreeMap, BTreeSet};
 

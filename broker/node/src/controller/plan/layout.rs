@@ -1,4 +1,4 @@
-//! Where all replicas would be after the moves that are planned so far.
+//! The replica layout that would result from the reassignments planned so far.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Plans that are carried out until none is left.
+//! Planner tests, which apply plans until no reassignment is left.
 
 use super::*;
 use crate::controller::placement::{Placement, point_of};
@@ -142,7 +142,7 @@ fn a_new_broker_takes_its_share_and_little_more_is_copied() {
 }
 
 #[test]
-fn a_skewed_cluster_evens_out_within_its_racks() {
+fn skewed_cluster_is_balanced_within_its_racks() {
     let mut cluster = Cluster::of(3, 3, 1_000);
     assert!(!is_skewed(&cluster.image, &cluster.survey));
     (4..=9).for_each(|id| cluster.add(id));
@@ -153,7 +153,7 @@ fn a_skewed_cluster_evens_out_within_its_racks() {
 }
 
 #[test]
-fn bytes_even_out_where_the_numbers_of_replicas_are_even() {
+fn bytes_are_balanced_when_replica_counts_are_already_even() {
     let mut cluster = Cluster::of(6, 0, 600);
     for (key, known) in cluster.image.partitions() {
         let is_large = known.replicas.contains(&BrokerId(1));
@@ -165,7 +165,7 @@ fn bytes_even_out_where_the_numbers_of_replicas_are_even() {
 }
 
 #[test]
-fn replicas_that_share_a_rack_are_parted() {
+fn replicas_that_share_a_rack_are_moved_apart() {
     let mut cluster = Cluster::of(6, 0, 100);
     cluster.racks = 3;
     (1..=6).for_each(|id| cluster.add(id));

@@ -33,7 +33,7 @@ impl Cluster {
 }
 
 #[test]
-fn refusals_name_what_is_wrong() {
+fn rejected_config_change_reports_the_reason() {
     let mut cluster = Cluster::of(1).with_topic("t", 1);
     let set = |name: &str, value: &str| vec![change(name, Set(value.into()))];
     let most = set("log.cleaner.max.compaction.lag.ms", "5");
@@ -96,7 +96,7 @@ fn refusals_name_what_is_wrong() {
 }
 
 #[test]
-fn refusals_name_what_there_is_not_and_what_cannot_change() {
+fn unknown_resources_and_read_only_settings_are_rejected_by_name() {
     let mut cluster = Cluster::of(1).with_topic("t", 1);
     let set = |name: &str, value: &str| vec![change(name, Set(value.into()))];
     let broker = |id| ConfigResource::Broker(BrokerId(id));
@@ -154,7 +154,7 @@ fn refuse_all<const N: usize>(
 }
 
 #[test]
-fn a_resource_changes_as_a_whole_or_not_at_all() {
+fn changes_to_one_resource_are_atomic() {
     let mut cluster = Cluster::of(1).with_topic("t", 1).with_topic("u", 1);
     let changes = vec![change("retention.ms", Set("1".into())), change("nope", Set("1".into()))];
     let other = vec![change("retention.ms", Set("2".into()))];
@@ -165,7 +165,7 @@ fn a_resource_changes_as_a_whole_or_not_at_all() {
 }
 
 #[test]
-fn a_resource_named_twice_is_refused_each_time() {
+fn duplicate_resource_is_rejected_at_each_occurrence() {
     let mut cluster = Cluster::of(1).with_topic("t", 1);
     let set = || vec![change("retention.ms", Set("1".into()))];
     let outcomes = cluster.alter(vec![on(topic("t"), set()), on(topic("t"), set())]);
@@ -174,7 +174,7 @@ fn a_resource_named_twice_is_refused_each_time() {
 }
 
 #[test]
-fn lists_grow_and_shrink_from_what_is_in_force() {
+fn append_and_subtract_start_from_the_effective_list() {
     let mut cluster = Cluster::of(1).with_topic("t", 1);
     let mut step = |operation: ConfigOperation| {
         let changes = vec![change("cleanup.policy", operation)];
@@ -189,7 +189,7 @@ fn lists_grow_and_shrink_from_what_is_in_force() {
 }
 
 #[test]
-fn deleting_what_is_unknown_or_unset_is_not_an_error() {
+fn deleting_an_unknown_or_unset_setting_is_not_an_error() {
     let mut cluster = Cluster::of(1).with_topic("t", 1);
     let changes = vec![change("nope", Delete), change("retention.ms", Delete)];
     assert_eq!(kinds(&cluster.alter(vec![on(topic("t"), changes)])), [None]);
@@ -200,7 +200,7 @@ fn deleting_what_is_unknown_or_unset_is_not_an_error() {
 }
 
 #[test]
-fn replacing_drops_what_is_not_named() {
+fn replacing_configs_removes_the_omitted_settings() {
     let mut cluster = Cluster::of(1).with_topic("t", 1);
     let set = |name: &str, value: &str| change(name, Set(value.into()));
     let changes = vec![set("retention.ms", "1"), set("flush.ms", "3")];
@@ -226,7 +226,7 @@ fn validate_only_changes_nothing() {
 }
 
 #[test]
-fn broker_settings_are_kept_per_scope_and_followed_by_topics() {
+fn broker_settings_are_stored_per_scope_and_inherited_by_topics() {
     let mut cluster = Cluster::of(1).with_topic("t", 1);
     let set = |value: &str| vec![change("log.retention.ms", Set(value.into()))];
     let broker = ConfigResource::Broker(BrokerId(1));
@@ -263,7 +263,7 @@ fn legacy_alter_configs_ends_a_drain_or_maintenance_only_by_name() {
 }
 
 #[test]
-fn setting_puts_no_second_broker_into_maintenance() {
+fn setting_cannot_put_a_second_broker_into_maintenance() {
     let mut cluster = Cluster::of(2);
     let mut begin = |id| {
         let changes = vec![change("synod.maintenance", Set("true".into()))];

@@ -181,7 +181,7 @@ impl Net {
 }
 
 #[test]
-fn nothing_is_done_while_all_is_well() {
+fn healthy_cluster_needs_no_failover() {
     let mut net = Net::of(5).with_topic(20, 3);
     let end = net.cluster.image.end();
     net.pass(1000);
@@ -235,7 +235,7 @@ fn without_a_majority_no_leader_is_assigned_until_it_returns() {
 }
 
 #[test]
-fn one_replica_alone_waits_for_its_broker() {
+fn single_replica_partition_waits_for_its_broker() {
     let mut net = Net::of(3).with_partition(&[2]);
     net.kill(2);
     assert!(net.pass(100).is_empty());
@@ -261,7 +261,7 @@ fn a_leader_cut_off_from_its_replicas_is_replaced() {
 }
 
 #[test]
-fn a_leader_cut_off_from_the_controller_alone_leads_on() {
+fn leader_cut_off_only_from_the_controller_keeps_leading() {
     for replicas in [[2, 3, 4], [2, 3, 1]] {
         let mut net = Net::of(4).with_partition(&replicas);
         net.pass(10);
@@ -278,7 +278,7 @@ fn a_leader_cut_off_from_the_controller_alone_leads_on() {
 }
 
 #[test]
-fn a_controller_that_does_not_reach_the_replicas_lets_others_stand() {
+fn controller_that_cannot_reach_the_replicas_yields_to_another_broker() {
     let mut net = Net::of(5).with_partition(&[1, 2, 3]);
     net.pass(10);
     let should_yield = |net: &Net| should_yield(&net.cluster.image, &net.connectivity);
@@ -296,7 +296,7 @@ fn a_controller_that_does_not_reach_the_replicas_lets_others_stand() {
 }
 
 #[test]
-fn a_leader_that_cannot_have_heard_of_its_assignment_is_replaced() {
+fn leader_that_cannot_have_received_its_assignment_is_replaced() {
     let mut net = Net::of(3).with_topic(1, 1);
     net.cut(2, 1);
     net.pass(30);
@@ -310,7 +310,7 @@ fn a_leader_that_cannot_have_heard_of_its_assignment_is_replaced() {
 }
 
 #[test]
-fn one_way_cuts_count_as_cuts() {
+fn one_way_link_failure_counts_as_a_broken_link() {
     for outgoing in [true, false] {
         let mut net = Net::of(4).with_partition(&[2, 3, 4]);
         for other in [3, 4] {
@@ -323,7 +323,7 @@ fn one_way_cuts_count_as_cuts() {
 }
 
 #[test]
-fn chain_star_and_bridge_come_to_rest_after_one_round_each() {
+fn chain_star_and_bridge_topologies_stabilize_after_one_round_each() {
     // (broken links of five brokers, replicas, whether the leader has to go)
     let chain = vec![(1, 3), (1, 4), (1, 5), (2, 4), (2, 5), (3, 5)];
     let star = vec![(1, 2), (1, 4), (1, 5), (2, 4), (2, 5), (4, 5)];
@@ -352,7 +352,7 @@ fn chain_star_and_bridge_come_to_rest_after_one_round_each() {
 }
 
 #[test]
-fn a_broker_that_flaps_makes_few_rounds() {
+fn flapping_broker_causes_few_rounds() {
     let mut net = Net::of(3).with_topic(3, 3);
     let mut rounds = 0;
     for _ in 0..120 {
@@ -381,7 +381,7 @@ fn flap(net: &mut Net, links: &[(u32, u32)], times: u32) -> usize {
 }
 
 #[test]
-fn a_leader_is_waited_for_where_nobodys_links_are_steadier() {
+fn flapping_leader_is_kept_if_no_replica_has_steadier_links() {
     let mut net = Net::of(5).with_partition(&[2, 3, 4]);
     net.pass(10);
     let rounds = flap(&mut net, &[(2, 3), (2, 4), (3, 4)], 120);
@@ -413,7 +413,7 @@ fn a_successor_with_steady_links_is_preferred() {
 }
 
 #[test]
-fn a_successor_that_did_not_come_back_just_now_is_preferred() {
+fn successor_that_has_not_just_returned_is_preferred() {
     let mut net = Net::of(3).with_partition(&[2, 3, 1]);
     net.pass(CALM_TICKS);
     net.kill(3);
@@ -478,7 +478,7 @@ fn a_sole_replica_that_resigns_is_assigned_again_unless_its_log_is_corrupt() {
 }
 
 #[test]
-fn resignations_without_end_are_slowed_down() {
+fn repeated_resignations_are_rate_limited() {
     let mut net = Net::of(3).with_partition(&[2, 3, 1]);
     let mut rounds = 0;
     for _ in 0..1200 {

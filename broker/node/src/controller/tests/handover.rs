@@ -58,7 +58,7 @@ fn a_nominated_preferred_leader_gets_its_partition_back() {
 }
 
 #[test]
-fn a_preferred_leader_that_came_lately_or_is_cut_off_waits() {
+fn preferred_leader_that_just_returned_or_is_cut_off_waits() {
     let mut net = moved();
     net.cut(2, 1);
     net.cut(2, 3);
@@ -79,7 +79,7 @@ fn a_preferred_leader_that_came_lately_or_is_cut_off_waits() {
 }
 
 #[test]
-fn a_preferred_leader_whose_links_flap_waits_until_that_is_forgotten() {
+fn preferred_leader_with_flapping_links_waits_until_the_link_history_expires() {
     // To the controller, or between replicas, where the controller itself is none.
     for (links, replicas) in [([(2, 1), (2, 1)], [2, 3, 1]), ([(2, 3), (2, 4)], [2, 3, 4])] {
         let mut net = Net::of(4).with_partition(&replicas);
@@ -103,7 +103,7 @@ fn a_preferred_leader_whose_links_flap_waits_until_that_is_forgotten() {
 }
 
 #[test]
-fn a_broker_that_stops_hands_over_evenly_and_is_lost() {
+fn stopping_broker_hands_over_leadership_evenly_and_is_marked_lost() {
     let mut net = Net::of(4).with_topic(40, 3);
     let request = ShutDown { broker: BrokerId(2), incarnation: incarnation() };
     let (records, outcome) = shut_down(&net.cluster.image, &request, &net.connectivity);
@@ -123,7 +123,7 @@ fn a_broker_that_stops_hands_over_evenly_and_is_lost() {
 }
 
 #[test]
-fn what_nobody_else_can_lead_stays() {
+fn partition_without_another_eligible_leader_is_not_handed_over() {
     let mut net = Net::of(3).with_partition(&[2]);
     let request = ShutDown { broker: BrokerId(2), incarnation: incarnation() };
     let (records, _) = shut_down(&net.cluster.image, &request, &net.connectivity);
@@ -157,7 +157,7 @@ fn an_operator_moves_leaders_to_the_preferred_replicas() {
 }
 
 #[test]
-fn a_preferred_replica_that_is_not_there_is_not_elected() {
+fn unavailable_preferred_replica_is_not_elected() {
     let mut net = moved();
     net.kill(2);
     net.pass(30);
@@ -167,7 +167,7 @@ fn a_preferred_replica_that_is_not_there_is_not_elected() {
 }
 
 #[test]
-fn an_unclean_election_is_as_clean_as_any() {
+fn unclean_election_still_requires_a_majority() {
     let mut net = moved();
     let outcomes = elect(&mut net, false, Some(&[("t", 0)]));
     assert_eq!(outcomes, [Some(Kind::ElectionNotNeeded)]);

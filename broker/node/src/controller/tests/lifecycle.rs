@@ -1,4 +1,4 @@
-//! Beginnings: the cluster, controllers, brokers, producer ids.
+//! Tests of cluster formation, controller takeover, broker registration and producer ids.
 
 use synod_log::identity::{IncarnationHistory, Start};
 
@@ -33,7 +33,7 @@ fn the_first_controller_forms_the_cluster_and_later_ones_keep_it() {
 }
 
 #[test]
-fn nobody_registers_before_the_cluster_is_formed() {
+fn registration_is_rejected_before_the_cluster_is_formed() {
     let (records, outcome) = register_broker(&MetadataImage::default(), &registration(1, 1));
     assert_eq!((records, outcome.unwrap_err().kind), (vec![], Kind::InvalidRequest));
 }
@@ -65,7 +65,7 @@ fn a_new_incarnation_leads_in_new_rounds() {
 /// However often an older copy is started: its number passes that of the newest start, and the
 /// newest start is still not one of its own.
 #[test]
-fn an_older_copy_is_refused_at_every_start() {
+fn outdated_data_directory_is_rejected_at_every_startup() {
     let mut cluster = Cluster::of(1);
     let drawn = |number, random| Start { number, random: [random; 16] };
     // A directory from before incarnation histories, started for the fifth time; then its next
@@ -106,7 +106,7 @@ fn an_older_copy_is_refused_at_every_start() {
 }
 
 #[test]
-fn only_what_a_restarted_broker_still_leads_is_renewed() {
+fn restarted_broker_renews_only_the_partitions_that_it_still_leads() {
     let mut cluster = Cluster::of(2).with_topic("t", 1);
     let topic = cluster.image.topic("t").unwrap().id;
     let leader = cluster.image.partition(topic, 0).unwrap().leader;

@@ -1,4 +1,4 @@
-//! Random administration through the runtime: the live image always equals a replay.
+//! Applies random admin requests through the state log. The live image must always equal a replay.
 
 use super::*;
 use crate::controller::{

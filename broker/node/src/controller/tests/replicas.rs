@@ -1,4 +1,4 @@
-//! Other replicas for partitions: what an operator asks for, the steps, and drained brokers.
+//! Reassignment tests: operator requests, the steps of a reassignment, and drained brokers.
 
 use std::collections::BTreeSet;
 
@@ -68,7 +68,7 @@ fn old_and_new_replicas_decide_together_before_the_new_ones_do_alone() {
 }
 
 #[test]
-fn a_change_can_be_taken_back_until_the_new_replicas_decide_alone() {
+fn reassignment_can_be_cancelled_until_the_new_replicas_decide_alone() {
     for steps in 0..2 {
         let mut net = Net::of(4).with_partition(&[1, 2, 3]);
         assert_eq!(change(&mut net, None), Some(Kind::NoReassignment));
@@ -122,7 +122,7 @@ fn look(net: &mut Net) {
 }
 
 #[test]
-fn drained_brokers_lose_what_others_can_take() {
+fn drain_moves_the_replicas_that_other_brokers_can_take() {
     let mut net = founders(4).with_topic(400, 3);
     let count = ask(&mut net, Operation::Drain(2)).unwrap().move_count;
     let mut moves = plan(&net.cluster.image, &Survey::default());
@@ -151,7 +151,7 @@ fn a_broker_whose_new_disk_never_comes_can_be_drained() {
 }
 
 #[test]
-fn a_dry_run_of_a_removal_tells_of_the_drain_and_of_a_vote_that_nobody_can_take() {
+fn removal_dry_run_reports_the_drain_and_rejects_an_irreplaceable_voter() {
     let rehearse = |net: Net| {
         let operation = Operation::Remove(2);
         let request = Operate::new(operation, true);
@@ -171,7 +171,7 @@ fn an_observer_can_be_kept_from_ever_voting() {
 }
 
 #[test]
-fn one_of_two_goes_on_alone_and_the_other_not_before_it_has_caught_up() {
+fn one_of_two_replicas_continues_alone_and_the_other_must_catch_up_first() {
     let mut net = founders(3).with_partition(&[2, 3]);
     toggle(&mut net, 2);
     assert_eq!((&*partition(&net).replicas, partition(&net).reassignment()), (&*ids(&[3]), None));
@@ -203,7 +203,7 @@ fn a_lost_majority_is_given_up_only_by_unsafe_recovery() {
 }
 
 #[test]
-fn no_directory_gets_an_id_that_another_has_had() {
+fn data_directory_ids_are_never_reused() {
     let mut net = founders(3);
     let join = |net: &mut Net, number, directory: &str| {
         let request = Admit {

@@ -20,7 +20,7 @@ fn defaults_come_from_the_brokers_configuration() {
 }
 
 #[test]
-fn names_are_checked() {
+fn invalid_topic_names_are_rejected() {
     let mut cluster = Cluster::of(1).with_topic("a.b", 1);
     let long = "x".repeat(250);
     for (name, kind, message) in [
@@ -49,7 +49,7 @@ fn names_are_checked() {
 }
 
 #[test]
-fn counts_are_checked() {
+fn invalid_partition_and_replica_counts_are_rejected() {
     let mut cluster = Cluster::of(2);
     for (partitions, replicas, kind) in [
         (Some(0), None, Kind::InvalidPartitionCount),
@@ -73,7 +73,7 @@ fn counts_are_checked() {
 }
 
 #[test]
-fn a_request_and_a_cluster_take_only_so_many_partitions() {
+fn partition_count_is_limited_per_request_and_per_cluster() {
     let mut cluster = Cluster::of(1);
     let sized = |cluster: &mut Cluster, name: &str, count| NewTopic {
         partition_count: Some(count),
@@ -143,7 +143,7 @@ fn manual_assignments_are_checked() {
 }
 
 #[test]
-fn items_fail_by_themselves_and_see_the_items_before_them() {
+fn items_fail_independently_and_see_earlier_items() {
     let mut cluster = Cluster::of(1);
     let topics =
         ["ok", "bad/", "ok", "x.y", "x_y"].map(|name| cluster.topic(name)).into_iter().collect();
@@ -241,7 +241,7 @@ fn topics_are_deleted_by_name_or_id() {
 }
 
 #[test]
-fn partitions_are_added_and_never_taken_away() {
+fn partition_count_can_grow_but_not_shrink() {
     let mut cluster = Cluster::of(3).with_topic("t", 2);
     let grow = |count, assignments: Option<&[&[i32]]>| MorePartitions {
         name: "t".into(),
@@ -280,7 +280,7 @@ fn partitions_are_added_and_never_taken_away() {
 }
 
 #[test]
-fn new_partitions_are_led_by_brokers_that_are_there() {
+fn new_partitions_are_led_by_live_brokers() {
     let mut cluster = Cluster::of(3);
     let incarnation = IncarnationId([1; 16]);
     cluster.take(vec![MetadataRecord::BrokerLost { broker: BrokerId(2), incarnation }]);
@@ -305,7 +305,7 @@ fn led(cluster: &Cluster, name: &str) -> BTreeMap<BrokerId, usize> {
 }
 
 #[test]
-fn partitions_of_one_topic_share_no_leader_while_there_are_others() {
+fn partitions_of_one_topic_get_distinct_leaders_where_possible() {
     let mut cluster = Cluster::of(3);
     for name in (0..30).map(|number| format!("t{number}")) {
         let topic = NewTopic { partition_count: Some(2), ..cluster.topic(&name) };

@@ -1,4 +1,4 @@
-//! What heartbeats tell, and what their absence does.
+//! Tests of the connectivity derived from received and missed heartbeats.
 
 use std::sync::Arc;
 
@@ -57,7 +57,7 @@ fn a_link_needs_both_directions() {
 }
 
 #[test]
-fn silence_for_the_whole_time_out_ends_an_incarnation() {
+fn incarnation_is_gone_after_a_full_timeout_without_heartbeats() {
     let mut connectivity = Connectivity::new(id(1), 10);
     beat(&mut connectivity, 2, &[1]);
     pass(&mut connectivity, 9);
@@ -75,7 +75,7 @@ fn silence_for_the_whole_time_out_ends_an_incarnation() {
 }
 
 #[test]
-fn a_process_that_ended_is_not_waited_for_and_may_turn_out_to_live() {
+fn departed_broker_is_gone_immediately_but_a_heartbeat_revives_it() {
     let mut connectivity = Connectivity::new(id(1), 10);
     beat(&mut connectivity, 2, &[1]);
     assert!(
@@ -96,7 +96,7 @@ fn a_process_that_ended_is_not_waited_for_and_may_turn_out_to_live() {
 }
 
 #[test]
-fn who_hears_nothing_of_this_broker_is_as_good_as_silent() {
+fn broker_that_does_not_receive_our_heartbeats_counts_as_silent() {
     let mut connectivity = Connectivity::new(id(1), 10);
     for tick in 0..20 {
         beat(&mut connectivity, 2, &[]);
@@ -114,7 +114,7 @@ fn who_hears_nothing_of_this_broker_is_as_good_as_silent() {
 }
 
 #[test]
-fn who_is_not_heard_is_there_as_long_as_others_are_linked_to_it() {
+fn silent_broker_is_not_gone_while_others_are_linked_to_it() {
     let mut connectivity = Connectivity::new(id(1), 10);
     beat(&mut connectivity, 3, &[1, 2]);
     beat_linked(&mut connectivity, 2, 3, INCARNATION);
@@ -135,7 +135,7 @@ fn who_is_not_heard_is_there_as_long_as_others_are_linked_to_it() {
 }
 
 #[test]
-fn a_link_is_told_of_for_a_shorter_time_than_it_counts() {
+fn silent_link_stops_being_reported_before_it_times_out() {
     let mut connectivity = Connectivity::new(id(1), 10);
     beat(&mut connectivity, 2, &[1]);
     beat(&mut connectivity, 3, &[2]);
@@ -148,7 +148,7 @@ fn a_link_is_told_of_for_a_shorter_time_than_it_counts() {
 }
 
 #[test]
-fn who_was_never_heard_gets_time_to_start() {
+fn broker_without_any_heartbeat_yet_gets_time_to_start() {
     let mut connectivity = Connectivity::new(id(1), 10);
     pass(&mut connectivity, 59);
     assert!(
@@ -179,7 +179,7 @@ fn the_next_incarnation_gets_time_to_register() {
 }
 
 #[test]
-fn a_gap_and_a_new_incarnation_begin_a_new_run() {
+fn heartbeat_gap_or_new_incarnation_resets_the_steady_ticks() {
     let mut connectivity = Connectivity::new(id(1), 10);
     beat(&mut connectivity, 2, &[1]);
     pass(&mut connectivity, 9);
@@ -198,7 +198,7 @@ fn a_gap_and_a_new_incarnation_begin_a_new_run() {
 }
 
 #[test]
-fn links_are_remembered_as_they_were() {
+fn link_history_determines_whether_a_broker_is_steady_and_calm() {
     let mut connectivity = Connectivity::new(id(1), 10);
     let replicas = [id(1), id(2), id(3)];
     let all = |it: &mut Connectivity, ticks, cut: bool| {

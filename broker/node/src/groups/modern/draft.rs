@@ -1,4 +1,4 @@
-//! A group while one request changes it.
+//! A working copy of a group, which one request changes.
 
 use std::sync::Arc;
 

@@ -9,7 +9,7 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `state.rs` | a group as the log has it |
+//! | `state.rs` | a group's replicated state |
 //! | `draft.rs` | changing a group, and the records that result |
 //! | `heartbeat.rs` | joining, leaving, and moving a member towards its target assignment |
 //! | `target.rs`, `assignors.rs` | computing the target assignment |

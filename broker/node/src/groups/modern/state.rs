@@ -1,4 +1,4 @@
-//! A consumer group or a share group as the log has it.
+//! The replicated state of a consumer group or share group.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! Dead letters that a failover has interrupted. A new leader does not know which groups consume
-//! its partition, and their workers may be gone. So the coordinator reminds it.
+//! Resumes dead-letter writes that a failover interrupted. A new leader does not know which groups
+//! consume its partition, and their workers may be gone, so the coordinator notifies it.
 
 use serde::{Deserialize, Serialize};
 

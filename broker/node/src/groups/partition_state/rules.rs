@@ -1,4 +1,4 @@
-//! From the decided state and a request to records and a response.
+//! Partition state handlers: from the decided state and a request to records and a response.
 
 use std::collections::BTreeSet;
 

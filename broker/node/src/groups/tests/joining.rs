@@ -1,4 +1,4 @@
-//! Members come, stay and go.
+//! Tests of members joining, heartbeating and leaving.
 
 use super::*;
 use crate::config::GroupConfig;
@@ -38,7 +38,7 @@ fn a_first_member_waits_for_others_and_leads() {
 }
 
 #[test]
-fn the_owner_knows_when_whoever_waits_is_to_be_answered() {
+fn next_timer_is_the_deadline_of_the_pending_join() {
     let mut lab = Lab::new();
     assert_eq!(lab.coordinator.next_timer_ms(), None);
     let (_, mut waiting) = lab.send_new_join();
@@ -54,7 +54,7 @@ fn the_owner_knows_when_whoever_waits_is_to_be_answered() {
 }
 
 #[test]
-fn assignments_are_told_only_when_they_are_decided() {
+fn assignments_are_returned_only_after_they_are_decided() {
     let mut lab = Lab::prompt();
     let (id, waiting) = lab.send_new_join();
     lab.pass(100);
@@ -83,7 +83,7 @@ fn assignments_that_cannot_be_written_begin_another_rebalance() {
 }
 
 #[test]
-fn assignments_too_large_for_a_record_are_refused() {
+fn assignments_too_large_for_a_record_are_rejected() {
     let mut lab = Lab::prompt();
     let (id, waiting) = lab.send_new_join();
     lab.pass(100);
@@ -115,7 +115,7 @@ fn a_new_member_makes_the_others_join_again() {
 }
 
 #[test]
-fn who_does_not_join_again_in_time_is_out() {
+fn member_that_does_not_rejoin_in_time_is_removed() {
     let mut lab = Lab::new();
     let old = lab.stable(3);
     let (new_member, mut waiting) = lab.send_new_join();
@@ -138,7 +138,7 @@ fn who_does_not_join_again_in_time_is_out() {
 }
 
 #[test]
-fn silence_ends_a_membership() {
+fn member_without_heartbeats_is_removed() {
     let mut lab = Lab::new();
     let members = lab.stable(2);
     for _ in 0..5 {
@@ -153,7 +153,7 @@ fn silence_ends_a_membership() {
 }
 
 #[test]
-fn what_is_due_happens_before_the_next_request() {
+fn due_timers_fire_before_the_next_request_is_handled() {
     let mut lab = Lab::new();
     let members = lab.stable(2);
     lab.pass(9_900);
@@ -165,7 +165,7 @@ fn what_is_due_happens_before_the_next_request() {
 }
 
 #[test]
-fn a_pause_of_the_process_expires_nobody() {
+fn process_pause_expires_no_member() {
     let mut lab = Lab::new();
     let members = lab.stable(2);
     lab.now.mono_ms += 3_600_000;
@@ -184,7 +184,7 @@ fn a_pause_of_the_process_expires_nobody() {
 }
 
 #[test]
-fn the_last_one_to_leave_empties_the_group() {
+fn group_is_empty_after_its_last_member_leaves() {
     let mut lab = Lab::new();
     let members = lab.stable(2);
     assert_eq!(lab.send_leave(&members[0].member).now(), Ok(vec![Ok(())]));
@@ -222,7 +222,7 @@ fn an_empty_group_is_written_once_there_is_space() {
 }
 
 #[test]
-fn ids_that_nobody_comes_back_with_hold_nothing_up_for_ever() {
+fn unused_pending_member_id_expires_and_unblocks_the_rebalance() {
     let mut lab = Lab::new();
     let members = lab.stable(1);
     let pending = lab.send_join(join("")).now();
@@ -280,7 +280,7 @@ fn a_sync_must_name_the_groups_protocols() {
 }
 
 #[test]
-fn who_never_syncs_is_out() {
+fn member_that_never_syncs_is_removed() {
     let mut lab = Lab::new();
     let (first, one) = lab.send_new_join();
     let (second, two) = lab.send_new_join();
@@ -297,7 +297,7 @@ fn who_never_syncs_is_out() {
 }
 
 #[test]
-fn time_outs_and_names_are_checked() {
+fn invalid_timeouts_and_names_are_rejected() {
     let mut lab = Lab::new();
     for (session_timeout_ms, error) in [
         (5_999, GroupError::InvalidSessionTimeout),
@@ -316,7 +316,7 @@ fn time_outs_and_names_are_checked() {
 }
 
 #[test]
-fn a_full_group_takes_nobody() {
+fn full_group_rejects_new_members() {
     let config = GroupConfig { max_size: 2, ..GroupConfig::default() };
     let mut lab = Lab::with(config);
     let members = lab.stable(2);
@@ -354,7 +354,7 @@ fn a_group_full_of_dead_members_has_capacity_once_their_sessions_end() {
 }
 
 #[test]
-fn joins_again_while_nothing_changed_are_answered_at_once() {
+fn rejoin_without_changes_gets_an_immediate_response() {
     let mut lab = Lab::new();
     let members = lab.stable(2);
     let follower = lab.send_join(join(&members[1].member)).now();
@@ -372,7 +372,7 @@ fn joins_again_while_nothing_changed_are_answered_at_once() {
 }
 
 #[test]
-fn a_leader_that_joins_again_wants_a_rebalance() {
+fn rejoin_of_the_leader_triggers_a_rebalance() {
     let mut lab = Lab::new();
     let members = lab.stable(1);
     let answer = lab.send_join(join(&members[0].member)).now();
@@ -380,7 +380,7 @@ fn a_leader_that_joins_again_wants_a_rebalance() {
 }
 
 #[test]
-fn tools_see_groups_and_members() {
+fn admin_requests_report_groups_and_members() {
     let mut lab = Lab::new();
     let members = lab.stable(2);
     lab.send_commit(&Claim { group: "simple".into(), generation: -1, ..Claim::default() }, 1);
@@ -406,7 +406,7 @@ fn tools_see_groups_and_members() {
 }
 
 #[test]
-fn a_rebalance_knows_whose_doing_it_is() {
+fn rebalance_records_the_member_and_cause_that_triggered_it() {
     let mut lab = Lab::new();
     let members = lab.stable(3);
     let trigger = |lab: &Lab| lab.coordinator.groups["g"].rebalance.clone().unwrap().trigger;

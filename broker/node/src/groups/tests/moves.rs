@@ -1,9 +1,9 @@
-//! Another broker takes over in each state that a group can be in.
+//! Coordinator failover in each state of a group.
 
 use super::*;
 
 #[test]
-fn sessions_begin_again_after_a_move() {
+fn failover_restarts_sessions() {
     let mut lab = Lab::new();
     let members = lab.stable(2);
     lab.pass(9_500);
@@ -19,7 +19,7 @@ fn sessions_begin_again_after_a_move() {
 }
 
 #[test]
-fn a_move_while_members_gather() {
+fn failover_during_the_first_join_drops_the_pending_members() {
     let mut lab = Lab::new();
     let (id, waiting) = lab.send_new_join();
     lab.take_over();
@@ -30,7 +30,7 @@ fn a_move_while_members_gather() {
 }
 
 #[test]
-fn a_move_during_a_rebalance() {
+fn failover_during_a_rebalance_restores_the_last_decided_generation() {
     let mut lab = Lab::new();
     let members = lab.stable(2);
     let (new_member, waiting) = lab.send_new_join();
@@ -45,7 +45,7 @@ fn a_move_during_a_rebalance() {
 }
 
 #[test]
-fn a_move_while_assignments_are_due() {
+fn failover_before_assignments_arrive_makes_members_rejoin() {
     let mut lab = Lab::new();
     let members = lab.stable(2);
     let leader = lab.send_join(join(&members[0].member));
@@ -64,7 +64,7 @@ fn a_move_while_assignments_are_due() {
 }
 
 #[test]
-fn a_move_while_assignments_are_on_their_way_into_the_log() {
+fn failover_keeps_proposed_assignments_only_if_they_were_chosen() {
     for decided in [true, false] {
         let mut lab = Lab::new();
         let members = lab.stable(1);
@@ -87,7 +87,7 @@ fn a_move_while_assignments_are_on_their_way_into_the_log() {
 }
 
 #[test]
-fn a_move_while_the_last_one_leaves() {
+fn failover_during_the_last_leave_keeps_the_member_until_its_session_expires() {
     let mut lab = Lab::new();
     let members = lab.stable(1);
     lab.deciding = false;
@@ -101,7 +101,7 @@ fn a_move_while_the_last_one_leaves() {
 }
 
 #[test]
-fn a_move_of_a_group_without_members_keeps_its_generation() {
+fn failover_keeps_the_generation_of_an_empty_group() {
     let mut lab = Lab::new();
     let members = lab.stable(1);
     assert_eq!(lab.send_leave(&members[0].member).now(), Ok(vec![Ok(())]));
@@ -113,7 +113,7 @@ fn a_move_of_a_group_without_members_keeps_its_generation() {
 }
 
 #[test]
-fn a_move_while_a_group_is_deleted() {
+fn failover_deletes_a_group_only_if_the_deletion_was_chosen() {
     for decided in [true, false] {
         let mut lab = Lab::new();
         let claim = Claim { group: "g".into(), generation: -1, ..Claim::default() };
@@ -135,7 +135,7 @@ fn a_move_while_a_group_is_deleted() {
 }
 
 #[test]
-fn commits_in_flight_are_unknown_and_then_one_or_the_other() {
+fn commits_in_flight_during_a_failover_fail_with_not_coordinator() {
     let mut lab = Lab::new();
     let claim = Claim { group: "g".into(), generation: -1, ..Claim::default() };
     lab.deciding = false;
@@ -149,7 +149,7 @@ fn commits_in_flight_are_unknown_and_then_one_or_the_other() {
 }
 
 #[test]
-fn a_deposed_coordinator_tells_no_offsets() {
+fn replaced_coordinator_returns_no_offsets() {
     let mut lab = Lab::new();
     let claim = Claim { group: "g".into(), generation: -1, ..Claim::default() };
     assert_eq!(lab.send_commit(&claim, 1).now(), Ok(vec![Ok(())]));
@@ -171,7 +171,7 @@ fn a_deposed_coordinator_tells_no_offsets() {
 }
 
 #[test]
-fn without_a_quorum_whoever_fetches_offsets_is_to_ask_again() {
+fn offset_fetch_without_a_quorum_gets_a_retriable_error() {
     let mut lab = Lab::new();
     lab.confirming = false;
     let fetch = Fetch { group: "g".into(), partitions: None, member: None };

@@ -1,4 +1,4 @@
-//! Committed offsets: who may commit, what is kept, and for how long.
+//! Committed offsets: validation of commits, deletion and retention.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ fn outsider(group: &str) -> Claim {
 }
 
 #[test]
-fn a_commit_is_there_when_it_is_answered_and_not_before() {
+fn commit_is_visible_once_acknowledged_and_not_before() {
     let mut lab = Lab::new();
     lab.deciding = false;
     let mut commit = lab.send_commit(&outsider("g"), 7);
@@ -72,7 +72,7 @@ fn only_the_current_generation_commits() {
 }
 
 #[test]
-fn an_empty_group_takes_commits_of_outsiders_only() {
+fn empty_group_accepts_only_commits_without_a_membership() {
     let mut lab = Lab::new();
     let members = lab.stable(1);
     lab.send_leave(&members[0].member);
@@ -82,7 +82,7 @@ fn an_empty_group_takes_commits_of_outsiders_only() {
 }
 
 #[test]
-fn remarks_have_a_bound_and_offsets_none() {
+fn commit_limits_the_metadata_size_but_not_the_offset_value() {
     let mut lab = Lab::new();
     let offset = |offset, metadata: String| CommittedOffset {
         offset,
@@ -112,7 +112,7 @@ fn remarks_have_a_bound_and_offsets_none() {
 }
 
 #[test]
-fn deleting_a_group_forgets_everything() {
+fn deleting_a_group_removes_all_its_state() {
     let mut lab = Lab::new();
     let members = lab.stable(1);
     lab.send_commit(&members[0], 5);
@@ -128,7 +128,7 @@ fn deleting_a_group_forgets_everything() {
 }
 
 #[test]
-fn a_group_may_be_used_again_while_its_end_is_on_its_way() {
+fn group_can_be_reused_while_its_deletion_is_in_flight() {
     let mut lab = Lab::new();
     let members = lab.stable(1);
     lab.deciding = false;
@@ -146,7 +146,7 @@ fn a_group_may_be_used_again_while_its_end_is_on_its_way() {
 }
 
 #[test]
-fn offsets_of_subscribed_topics_cannot_be_forgotten() {
+fn offsets_of_subscribed_topics_cannot_be_deleted() {
     let mut lab = Lab::new();
     let members = lab.stable(1);
     lab.send_commit(&members[0], 5);
@@ -178,7 +178,7 @@ fn keeping_for_an_hour() -> GroupConfig {
 }
 
 #[test]
-fn old_offsets_of_unused_groups_are_forgotten() {
+fn old_offsets_of_unused_groups_expire() {
     let mut lab = Lab::with(keeping_for_an_hour());
     let members = lab.stable(1);
     lab.send_commit(&members[0], 5);
@@ -207,7 +207,7 @@ fn a_group_that_is_newer_than_its_coordinator_outlasts_the_first_retention_pass(
 }
 
 #[test]
-fn offsets_in_use_are_kept_and_those_of_left_topics_are_not() {
+fn offsets_of_subscribed_topics_are_kept_and_the_others_expire() {
     let mut lab = Lab::with(keeping_for_an_hour());
     let members = lab.stable(1);
     lab.send_commit(&members[0], 5);
@@ -225,7 +225,7 @@ fn offsets_in_use_are_kept_and_those_of_left_topics_are_not() {
 }
 
 #[test]
-fn a_jump_of_the_wall_clock_forgets_nothing() {
+fn wall_clock_jump_expires_no_offsets() {
     let mut lab = Lab::with(keeping_for_an_hour());
     lab.send_commit(&outsider("g"), 5);
     lab.now.wall_ms += 365 * 24 * 3_600_000;
@@ -240,7 +240,7 @@ fn a_jump_of_the_wall_clock_forgets_nothing() {
 }
 
 #[test]
-fn what_a_coordinator_with_a_slow_clock_wrote_is_not_old_to_the_next() {
+fn offsets_written_with_a_slow_clock_do_not_expire_early_after_a_failover() {
     let mut lab = Lab::with(keeping_for_an_hour());
     lab.send_commit(&outsider("before"), 4);
     let right_ms = std::mem::replace(&mut lab.now.wall_ms, 1);
@@ -255,7 +255,7 @@ fn what_a_coordinator_with_a_slow_clock_wrote_is_not_old_to_the_next() {
 }
 
 #[test]
-fn an_offset_may_name_its_own_end() {
+fn commit_can_set_its_own_retention() {
     let mut lab = Lab::new();
     let offsets = vec![(partition("t", 0), CommittedOffset::default())];
     let commit =
@@ -266,7 +266,7 @@ fn an_offset_may_name_its_own_end() {
 }
 
 #[test]
-fn offsets_of_deleted_topics_are_forgotten() {
+fn offsets_of_deleted_topics_are_removed() {
     let mut lab = Lab::new();
     let offset = |id| CommittedOffset { topic_id: Uuid([id; 16]), ..CommittedOffset::default() };
     let offsets = vec![
@@ -283,7 +283,7 @@ fn offsets_of_deleted_topics_are_forgotten() {
 }
 
 #[test]
-fn offsets_of_a_transaction_count_with_its_own_end() {
+fn transactional_offsets_take_effect_only_with_their_own_marker() {
     let mut lab = Lab::new();
     let write = |lab: &mut Lab, offset, last_marker| {
         let offset = CommittedOffset { offset, last_marker, ..CommittedOffset::default() };

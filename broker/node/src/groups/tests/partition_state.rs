@@ -136,7 +136,7 @@ fn states_do_not_expire_and_the_schedules_are_not_listed() {
 }
 
 #[test]
-fn state_of_a_topic_deleted_without_a_coordinator_goes_at_the_retention_check() {
+fn state_of_a_topic_deleted_without_a_coordinator_is_removed_by_retention() {
     let mut lab = Lab::new();
     lab.read_state("g", 1).unwrap();
     let mut image = MetadataImage::default();
@@ -172,7 +172,7 @@ fn at_the_memory_limit_only_small_states_of_known_partitions_are_written() {
 }
 
 #[test]
-fn record_keeps_its_bytes_and_kafkas_readers_skip_it() {
+fn record_encoding_is_stable_and_kafka_readers_skip_it() {
     let mut lab = Lab::new();
     let epoch = lab.read_state("g", 2).unwrap().epoch;
     lab.write_state(write(2, epoch, 3)).now().unwrap();

@@ -119,7 +119,9 @@ proptest! {
     /// Whatever happens in whatever order, the live state is a replay's, nobody shares a
     /// partition, and once it is quiet the group finds its feet.
     #[test]
-    fn any_schedule(steps in prop::collection::vec((0u8..14, 0usize..5, 0u64..4_000), 1..120)) {
+    fn random_schedules_keep_ownership_and_commits_consistent(
+        steps in prop::collection::vec((0u8..14, 0usize..5, 0u64..4_000), 1..120)
+    ) {
         let mut lab = Lab::new();
         let mut consumers: Vec<Consumer> = (0..5).map(|_| Consumer::default()).collect();
         let mut committed = None;
@@ -167,7 +169,7 @@ proptest! {
 /// Fifty members join, leave and die for two simulated minutes; no partition is without an owner
 /// for longer than the session time-out and three seconds.
 #[test]
-fn fifty_members_come_and_go() {
+fn churn_of_fifty_members_leaves_no_partition_unowned_for_long() {
     const SESSION_MS: u64 = 10_000;
     let mut lab = Lab::new();
     let mut consumers: Vec<Consumer> = (0..50).map(|_| Consumer::default()).collect();
@@ -208,7 +210,7 @@ fn fifty_members_come_and_go() {
 /// Ten thousand members ask to join within ten seconds, to as many groups as there are members of
 /// one group, and nothing is lost.
 #[test]
-fn a_thousand_joins_each_second() {
+fn thousand_joins_per_second_all_complete() {
     let mut lab = Lab::new();
     let mut waiting = Vec::new();
     for second in 0..10 {

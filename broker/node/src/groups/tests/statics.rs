@@ -67,7 +67,7 @@ fn a_restarted_leader_need_not_assign() {
 }
 
 #[test]
-fn a_replacement_that_cannot_be_written_did_not_happen() {
+fn member_replacement_is_rolled_back_if_its_write_fails() {
     let mut lab = Lab::new();
     let old = stable_statics(&mut lab, 1);
     lab.deciding = false;
@@ -80,7 +80,7 @@ fn a_replacement_that_cannot_be_written_did_not_happen() {
 }
 
 #[test]
-fn another_protocol_of_a_restarted_member_rebalances() {
+fn restarted_member_with_another_protocol_triggers_a_rebalance() {
     let mut lab = Lab::new();
     let old = stable_statics(&mut lab, 1);
     let other = Join { protocols: protocols(&["roundrobin"]), ..static_join("i0", "") };
@@ -96,7 +96,7 @@ fn another_protocol_of_a_restarted_member_rebalances() {
 }
 
 #[test]
-fn a_static_member_that_is_away_is_waited_for_by_its_session() {
+fn absent_static_member_is_kept_until_its_session_expires() {
     let mut lab = Lab::new();
     let old = stable_statics(&mut lab, 2);
     let (_, waiting) = lab.send_new_join();
@@ -134,7 +134,7 @@ fn when_only_static_members_are_left_and_none_joins_the_group_waits() {
 }
 
 #[test]
-fn tools_remove_static_members_by_their_static_id() {
+fn admin_request_removes_static_members_by_instance_id() {
     let mut lab = Lab::new();
     let old = stable_statics(&mut lab, 2);
     let members = vec![

@@ -1,5 +1,5 @@
-//! A small kind of state: named counters. This file, and one [`Kind`] where hosts are made, is all
-//! that a new kind takes.
+//! A minimal replicated state for tests: named counters. A new kind of state needs only a file like
+//! this one, and a [`Kind`] where the hosts are created.
 
 use std::collections::BTreeMap;
 

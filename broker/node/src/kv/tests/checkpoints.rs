@@ -1,4 +1,4 @@
-//! The store on its host, over replicas on simulated disks, beside one that keeps all in memory.
+//! The hosted store, with replicas on simulated disks, compared with a purely in-memory store.
 
 use synod_etcd::messages::{
     Compare, CompareTarget, LeaseLeasesRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest,
@@ -118,7 +118,7 @@ fn any_ask(random: &mut Random, revision: i64) -> Ask {
 }
 
 #[test]
-fn checkpoints_and_crashes_change_no_answer() {
+fn checkpoints_and_crashes_do_not_change_responses() {
     each_seed(10, |seed| {
         let (mut hosted, mut plain, mut random) = (Hosted::new(), Leader::new(), Random::new(seed));
         for _ in 0..400 {
@@ -151,7 +151,7 @@ fn startup_replays_only_what_came_after_the_checkpoint() {
 }
 
 #[test]
-fn a_corrupt_checkpoint_answers_nothing_and_the_log_is_replayed() {
+fn corrupt_checkpoint_is_not_served_and_the_log_is_replayed() {
     let mut hosted = Hosted::new();
     let all = hosted.fill();
     let (dir, storage) = (hosted.dir(), hosted.cluster.node(1).storage.clone());
@@ -214,7 +214,7 @@ fn values_that_were_written_in_another_order_cost_one_read_of_each_batch() {
 }
 
 #[test]
-fn the_log_is_worth_a_compaction_once_half_of_it_is_not_present_keys() {
+fn log_is_due_for_compaction_once_half_of_it_is_obsolete() {
     let mut hosted = Hosted::new();
     for expected in [true, false] {
         (0..10).for_each(|key| drop(hosted.ask(put(&key.to_string(), 500, 0))));
@@ -223,7 +223,7 @@ fn the_log_is_worth_a_compaction_once_half_of_it_is_not_present_keys() {
 }
 
 #[test]
-fn a_checkpoint_fits_only_its_own_records_and_nothing_compacted_behind_it() {
+fn checkpoint_is_invalid_for_another_log_or_one_compacted_beyond_it() {
     let mut hosted = Hosted::new();
     hosted.fill();
     let log = hosted.cluster.partition(1).view().log();

@@ -1,4 +1,4 @@
-//! When leases end.
+//! Lease expiry tests.
 
 use synod_etcd::messages::{LeaseKeepAliveRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest};
 
@@ -37,7 +37,7 @@ fn a_lease_ends_on_time_with_its_keys_however_the_wall_clock_jumps() {
 }
 
 #[test]
-fn the_next_leader_goes_on_from_what_was_left_unless_it_was_renewed() {
+fn new_leader_resumes_the_remaining_ttl_unless_the_lease_was_renewed() {
     let mut leader = Leader::new();
     leader.grant(1, 300);
     leader.grant(2, 300);
@@ -48,7 +48,7 @@ fn the_next_leader_goes_on_from_what_was_left_unless_it_was_renewed() {
 }
 
 #[test]
-fn a_late_renewal_ends_the_lease_for_good() {
+fn late_renewal_expires_the_lease_permanently() {
     let mut leader = Leader::new();
     leader.grant(1, 2);
     leader.now.mono_ms += 2000;
@@ -69,7 +69,7 @@ fn expiry_spares_a_new_lease_of_the_same_id() {
 }
 
 #[test]
-fn a_grant_whose_leader_goes_before_the_answer_is_not_repeated_and_ends_by_itself() {
+fn grant_interrupted_by_a_failover_is_not_retried_and_its_lease_expires() {
     let (mut leader, grant) = (Leader::new(), Ask::Grant(LeaseGrantRequest { id: 1, ttl: 5 }));
     let outcome = leader.send(grant.clone());
     let proposal = leader.service.poll_proposal().unwrap();
@@ -84,7 +84,7 @@ fn a_grant_whose_leader_goes_before_the_answer_is_not_repeated_and_ends_by_itsel
 }
 
 #[test]
-fn a_full_disk_refuses_writes_and_puts_expiry_off() {
+fn full_disk_rejects_writes_and_postpones_expiry() {
     let mut leader = Leader::new();
     leader.grant(1, 2);
     leader.now.mono_ms += 2000;
@@ -99,7 +99,7 @@ fn a_full_disk_refuses_writes_and_puts_expiry_off() {
 }
 
 #[test]
-fn requests_come_in_between_when_many_leases_end_at_once() {
+fn requests_are_served_while_many_leases_expire() {
     let mut leader = Leader::new();
     (1..=ADOPTED_LEASES as i64 + 1).for_each(|id| leader.grant(id, 2));
     leader.next_round();

@@ -1,4 +1,4 @@
-//! The service on a log without peers, where a test says when time passes and what is decided.
+//! Test harness: the KV service on a single-replica log. Tests control time and decisions.
 
 mod checkpoints;
 mod leases;

@@ -1,4 +1,4 @@
-//! A range in pages is the range in one response.
+//! Checks that a paginated range equals the same range in a single response.
 
 use synod_etcd::messages::{DeleteRangeResponse, RangeRequest, RangeResponse};
 use synod_etcd::protobuf::Message;

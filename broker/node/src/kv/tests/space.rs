@@ -23,7 +23,7 @@ fn quota(prefix: &'static str, limit: u64) -> QuotaRequest {
 }
 
 #[test]
-fn records_keep_their_bytes() {
+fn record_encoding_matches_the_golden_bytes() {
     let mut leader = Leader::new();
     leader.ask::<Done>(quota("k", 300)).unwrap();
     leader.grant(7, 9);
@@ -78,7 +78,7 @@ fn a_compacted_log_replays_to_the_same_store() {
 }
 
 #[test]
-fn a_quota_binds_its_prefix_alone_and_lets_it_shrink() {
+fn quota_limits_only_its_prefix_and_allows_shrinking() {
     let mut leader = Leader::new();
     leader.put("a/1", 1000, 0).unwrap();
     leader.ask::<Done>(quota("a/", 1000)).unwrap();
@@ -91,7 +91,7 @@ fn a_quota_binds_its_prefix_alone_and_lets_it_shrink() {
 }
 
 #[test]
-fn history_is_compacted_as_far_as_it_is_too_large() {
+fn history_is_compacted_down_to_its_size_limit() {
     let mut leader = Leader::with(&KvConfig { history_size: ByteSize(3000), ..Default::default() });
     (0..10).for_each(|_| leader.put("k", 743, 0).unwrap());
     leader.pass(3);
@@ -119,7 +119,7 @@ fn sweeping_keeps_up_with_many_writers() {
 }
 
 #[test]
-fn a_range_over_everything_reads_a_snapshot_elsewhere() {
+fn full_range_reads_a_snapshot_on_another_thread() {
     let mut leader = Leader::new();
     (0..=BRIEF_READ_KEYS).for_each(|key| leader.put(&key.to_string(), 0, 0).unwrap());
     let outcome = leader.send(RangeRequest::from(KeyRange::ALL));
@@ -130,7 +130,7 @@ fn a_range_over_everything_reads_a_snapshot_elsewhere() {
 }
 
 #[test]
-fn what_is_too_large_is_refused_and_changes_nothing() {
+fn oversized_request_is_rejected_and_changes_nothing() {
     let mut leader = Leader::new();
     leader.grant(1, 60);
     let key = |number: usize| "k".repeat(1 << 20) + &number.to_string();
@@ -146,7 +146,7 @@ fn what_is_too_large_is_refused_and_changes_nothing() {
 }
 
 #[test]
-fn a_new_quota_over_too_many_keys_is_refused() {
+fn new_quota_over_too_many_keys_is_rejected() {
     let mut store = Store::default();
     let add = |store: &mut Store, index: usize| {
         let (key, index) = (format!("k/{index}").into(), index as u32);
@@ -167,7 +167,7 @@ fn a_new_quota_over_too_many_keys_is_refused() {
 }
 
 #[test]
-fn quotas_are_few_and_their_prefixes_short() {
+fn quota_count_and_prefix_length_are_limited() {
     let mut leader = Leader::new();
     let mut set = |prefix: String, limit| {
         let set = Some(Quota { prefix: prefix.into(), limit, used: 0 });

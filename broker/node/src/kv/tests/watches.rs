@@ -1,4 +1,4 @@
-//! What the simulator's watchers do not ask for, or cannot demand.
+//! Watch behaviour that the simulator does not exercise or cannot assert.
 
 use std::task::Waker;
 
@@ -51,7 +51,7 @@ fn compaction_ends_only_a_watch_that_is_seconds_behind() {
 }
 
 #[test]
-fn a_revision_is_split_only_where_that_is_asked_for() {
+fn revision_is_fragmented_only_on_request() {
     let mut leader = Leader::new();
     (0..3).for_each(|key| leader.put(&key.to_string(), 600_000, 0).unwrap());
     leader.ask::<DeleteRangeResponse>(delete("")).unwrap();
@@ -64,7 +64,7 @@ fn a_revision_is_split_only_where_that_is_asked_for() {
 }
 
 #[test]
-fn old_values_that_fit_no_answer_end_only_the_watch_that_wants_them() {
+fn oversized_previous_values_cancel_only_the_watch_that_requests_them() {
     let mut leader = Leader::new();
     (0..64).for_each(|key| leader.put(&key.to_string(), 1 << 20, 0).unwrap());
     let watchers = [false, true].map(|prev_kv| {
@@ -92,7 +92,7 @@ fn progress_follows_the_events_that_it_covers() {
 }
 
 #[test]
-fn watches_beyond_their_memory_are_refused_until_one_ends() {
+fn watches_over_the_memory_limit_are_rejected_until_one_ends() {
     let mut leader = Leader::new();
     let Watcher(mut watches, stream) = Watcher::new(&mut leader, WatchCreateRequest::default());
     let store = leader.ask(ChangesRequest::default()).unwrap();

@@ -1,4 +1,4 @@
-//! A Bloom filter: tells of most keys that a table does not have them, without a read.
+//! A Bloom filter, which rules out most keys that a table lacks without reading the table.
 
 use bytes::Bytes;
 

@@ -33,7 +33,7 @@ fn save(tree: &mut Tree, dir: &CheckpointDir, number: u64) {
 }
 
 #[test]
-fn it_is_a_map_and_opens_as_it_was_last_flushed() {
+fn tree_behaves_like_a_map_and_reopens_with_its_last_flush() {
     each_seed(30, |seed| {
         set_small_log_size(800);
         let ((storage, mut dir), mut random) = (disk(seed), Random::new(seed));
@@ -73,7 +73,7 @@ fn it_is_a_map_and_opens_as_it_was_last_flushed() {
 }
 
 #[test]
-fn every_changed_byte_is_found_and_is_not_passed_on() {
+fn every_corrupt_byte_is_detected_and_not_merged_into_a_new_table() {
     set_small_log_size(400);
     let ((storage, dir), mut tree) = (disk(1), Tree::default());
     (b'a'..b'k').for_each(|key| tree.insert(vec![key].into(), "value".into()));
@@ -92,7 +92,7 @@ fn every_changed_byte_is_found_and_is_not_passed_on() {
 }
 
 #[test]
-fn what_is_removed_leaves_the_files_and_most_absent_keys_need_no_read() {
+fn removed_entries_leave_the_files_and_most_absent_keys_need_no_read() {
     let ((storage, dir), mut tree) = (disk(1), Tree::default());
     let key = |number: u32| Key::from_vec(format!("key/{number}").into());
     (0..5000).for_each(|number| tree.insert(key(number), Bytes::new()));

@@ -1,8 +1,9 @@
 //! The watches of one broker's clients.
 //!
-//! The broker reads all changes from the store's leader once, however many watch. A watch is only
-//! a range and the next revision that it is to be told of: nothing queues up for a client that
-//! does not read. When it reads again, it gets what the broker still has, or else history.
+//! The broker reads each change from the store's leader once, regardless of the number of watches.
+//! A watch stores only a range and the next revision to deliver, so nothing queues up for a client
+//! that does not read. When it resumes, it is served from the broker's recent changes, or else from
+//! the store's history.
 //!
 //! ```text
 //! for all:          while let Some(request) = watches.feed() { watches.handle_feed(ask(request)) }

@@ -1,4 +1,4 @@
-//! The brokers in the image: who belongs to the cluster, who is there, and what all understand.
+//! The brokers in the image: membership, liveness, and the cluster version that all support.
 
 use std::sync::Arc;
 

@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn whichever_records_are_lost_no_partition_is_and_no_round_or_producer_id_is_reused() {
+    fn salvage_keeps_all_partitions_and_reuses_no_round_or_producer_id() {
         let promise = PersistedPromise {
             promised: Ballot { round: 2, node: 1 },
             ..PersistedPromise::default()
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_restores_what_lost_records_before_it_said() {
+    fn snapshot_restores_the_state_of_lost_earlier_records() {
         let mut whole = MetadataImage::default();
         for record in records() {
             whole.apply(whole.end(), &record).expect("it follows");

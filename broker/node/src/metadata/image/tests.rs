@@ -44,7 +44,7 @@ fn image() -> MetadataImage {
 }
 
 #[test]
-fn records_that_contradict_the_image_are_refused() {
+fn records_that_contradict_the_image_are_rejected() {
     let config = |resource| MetadataRecord::ConfigSet {
         resource,
         name: "retention.ms".into(),
@@ -131,7 +131,7 @@ fn rounds_may_be_skipped_and_never_go_back() {
 }
 
 #[test]
-fn a_clone_keeps_what_it_saw() {
+fn clone_is_unaffected_by_later_records() {
     let before = image();
     let mut after = before.clone();
     after.apply(4, &assigned(0, 2, &[3, 1])).unwrap();
@@ -143,7 +143,7 @@ fn a_clone_keeps_what_it_saw() {
 }
 
 #[test]
-fn rounds_that_are_used_up_stop_the_renewal_of_all() {
+fn leadership_renewal_fails_entirely_if_one_partition_is_at_the_max_round() {
     let mut image = MetadataImage::default();
     for record in [formed(), created(T, "t"), partition(T, 0, 1, 1), partition(T, 1, 1, MAX_ROUND)]
     {
@@ -170,7 +170,7 @@ fn removing_the_last_setting_leaves_no_trace() {
 
 /// A snapshot is written bit by bit, and must not undo what is decided meanwhile.
 #[test]
-fn a_snapshot_that_is_out_of_date_is_refused() {
+fn outdated_snapshot_is_rejected() {
     let snapshot = |image: &MetadataImage| {
         let topic = Box::new(TopicImage::clone(image.topic_by_id(T).unwrap()));
         MetadataRecord::TopicSnapshot { topic }
@@ -185,7 +185,7 @@ fn a_snapshot_that_is_out_of_date_is_refused() {
 }
 
 #[test]
-fn a_snapshot_keeps_quotas_and_brings_none_back_that_changed_meanwhile() {
+fn snapshot_keeps_quotas_without_reverting_concurrent_changes() {
     use crate::security::{Change, Entity, Quota, QuotaKey};
     let set = |key, value| {
         MetadataRecord::from(Change::QuotaSet {

@@ -130,7 +130,7 @@ fn every_kind() -> Vec<MetadataRecord> {
 }
 
 #[test]
-fn text_of_every_kind_stays_as_it_is() {
+fn encoding_of_every_kind_matches_the_golden_text() {
     // A changed text would orphan existing logs.
     let (records, golden) = (every_kind(), include_str!("golden.jsonl"));
     assert_eq!(records.len(), KINDS.len(), "a new kind needs its line here");
@@ -143,7 +143,7 @@ fn text_of_every_kind_stays_as_it_is() {
 }
 
 #[test]
-fn a_start_is_told_only_where_it_is_known() {
+fn optional_start_field_of_a_registration_round_trips() {
     let text = [
         r#"{"kind":"broker_registered","broker":1,"incarnation":"MDEyMzQ1Njc4OWFiY2RlZg","#,
         r#""endpoints":[],"start":7}"#,
@@ -155,7 +155,7 @@ fn a_start_is_told_only_where_it_is_known() {
 }
 
 #[test]
-fn a_newer_kind_is_refused_by_name_and_a_newer_field_is_not() {
+fn unknown_kind_is_rejected_by_name_and_unknown_field_is_ignored() {
     let newer = br#"{"kind":"acl_created","rule":1}"#;
     let error = MetadataRecord::decode(newer).unwrap_err();
     assert!(matches!(&error, MetadataDecodeError::UnknownKind { kind } if kind == "acl_created"));
@@ -165,7 +165,7 @@ fn a_newer_kind_is_refused_by_name_and_a_newer_field_is_not() {
 }
 
 #[test]
-fn what_is_no_record_is_malformed() {
+fn invalid_record_is_reported_as_malformed() {
     let cases: [&[u8]; 8] = [
         b"",
         b"\xff",

@@ -1,4 +1,4 @@
-//! Who leads the metadata group, and what that one does about the others.
+//! Tests of controller elections, and of the controller's handling of failed brokers.
 
 use super::world::World;
 use crate::controller::{Ask, request::ShutDown};
@@ -32,7 +32,7 @@ fn groups_elect_one_leader_and_keep_it() {
 }
 
 #[test]
-fn a_minority_elects_nobody() {
+fn minority_elects_no_leader() {
     let mut world = World::of(5);
     world.start(1);
     world.start(4);
@@ -44,7 +44,7 @@ fn a_minority_elects_nobody() {
 }
 
 #[test]
-fn a_dead_controller_is_replaced_and_its_partitions_are_led_on() {
+fn dead_controller_is_replaced_and_its_partitions_get_new_leaders() {
     for size in [3, 5] {
         let mut world = World::running(size);
         world.create("t", 6, 3);
@@ -67,7 +67,7 @@ fn a_dead_controller_is_replaced_and_its_partitions_are_led_on() {
 }
 
 #[test]
-fn who_registers_is_there_before_its_first_heartbeat_comes() {
+fn registered_broker_is_live_before_its_first_heartbeat() {
     let mut world = World::running(3);
     let controller = world.controller().unwrap();
     let other = 1 + controller % 3;
@@ -87,7 +87,7 @@ fn who_registers_is_there_before_its_first_heartbeat_comes() {
 }
 
 #[test]
-fn one_after_the_other_may_die_and_come_back() {
+fn cluster_survives_brokers_crashing_one_at_a_time() {
     let mut world = World::running(3);
     world.create("t", 3, 3);
     for turn in 0..6 {
@@ -108,7 +108,7 @@ fn one_after_the_other_may_die_and_come_back() {
 }
 
 #[test]
-fn all_may_die_at_once() {
+fn cluster_recovers_after_all_brokers_crash_together() {
     for size in [3, 5] {
         let mut world = World::running(size);
         world.create("t", 5, 3);
@@ -123,7 +123,7 @@ fn all_may_die_at_once() {
 }
 
 #[test]
-fn a_controller_that_is_cut_off_is_replaced_and_told_so() {
+fn isolated_controller_is_replaced_and_follows_its_successor_on_return() {
     let mut world = World::running(3);
     let old = world.controller().unwrap();
     world.isolate(old);
@@ -208,7 +208,7 @@ fn newest_end(world: &World) -> u64 {
 }
 
 #[test]
-fn links_that_flap_make_few_rounds() {
+fn flapping_links_cause_few_rounds() {
     let mut world = World::running(3);
     world.create("t", 6, 3);
     let controller = world.controller().unwrap();
@@ -229,7 +229,7 @@ fn links_that_flap_make_few_rounds() {
 }
 
 #[test]
-fn a_broker_that_leaves_has_the_controller_elected_at_once() {
+fn controller_that_shuts_down_is_replaced_immediately() {
     let mut world = World::running(3);
     let old = world.controller().unwrap();
     let incarnation = world.image(old).broker(BrokerId(old)).unwrap().incarnation;

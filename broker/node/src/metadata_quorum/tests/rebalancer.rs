@@ -1,4 +1,4 @@
-//! What the controller does by itself after minutes or a day.
+//! Tests of the controller's automatic actions, which start after minutes or a day.
 
 use super::world::World;
 use crate::metadata::LEVEL;

@@ -1,4 +1,4 @@
-//! Metadata replicas that had to stop, and go on without a restart of their broker.
+//! Metadata replicas that stop on a fault and recover without a broker restart.
 
 use std::path::Path;
 
@@ -13,7 +13,7 @@ const SEGMENT: &str = "/metadata/00000000000000000000.log";
 const MANY: i32 = 4000;
 
 #[test]
-fn a_follower_without_space_goes_on_when_there_is_some() {
+fn follower_with_a_full_disk_resumes_when_space_is_freed() {
     let mut world = World::running(3);
     let full = 1 + world.controller().unwrap() % 3;
     world.storage(full).set_capacity(Some(0));
@@ -35,7 +35,7 @@ fn a_follower_without_space_goes_on_when_there_is_some() {
 }
 
 #[test]
-fn a_follower_without_space_reports_what_the_controller_did() {
+fn follower_with_a_full_disk_still_returns_the_controllers_response() {
     let mut world = World::running(3);
     let full = 1 + world.controller().unwrap() % 3;
     world.storage(full).set_capacity(Some(0));

@@ -1,4 +1,4 @@
-//! Requests to the controller, asked of any broker.
+//! Controller requests that are sent through any broker.
 
 use synod_log::identity::IncarnationHistory;
 
@@ -29,7 +29,7 @@ fn others(world: &World) -> Vec<u32> {
 }
 
 #[test]
-fn any_broker_answers_and_its_own_image_shows_it() {
+fn any_broker_responds_once_its_own_image_shows_the_result() {
     let mut world = World::running(3);
     for asked in 1..=3 {
         let name = format!("t{asked}");
@@ -58,7 +58,7 @@ fn any_broker_answers_and_its_own_image_shows_it() {
 }
 
 #[test]
-fn lost_requests_and_answers_are_repeated_and_carried_out_once() {
+fn lost_requests_and_responses_are_retried_and_executed_once() {
     let mut world = World::running(3);
     world.lossy = true;
     for (index, asked) in others(&world).into_iter().enumerate() {
@@ -71,7 +71,7 @@ fn lost_requests_and_answers_are_repeated_and_carried_out_once() {
 }
 
 #[test]
-fn a_request_waits_for_a_controller_and_gives_up_in_the_end() {
+fn request_waits_for_a_controller_and_eventually_times_out() {
     let mut world = World::running(3);
     let controller = world.controller().unwrap();
     let asked = others(&world)[0];
@@ -99,7 +99,7 @@ fn a_request_waits_for_a_controller_and_gives_up_in_the_end() {
 }
 
 #[test]
-fn what_a_dying_controller_may_have_done_is_unknown() {
+fn request_to_a_crashing_controller_has_an_unknown_outcome() {
     let mut world = World::running(3);
     let controller = world.controller().unwrap();
     let asked = others(&world)[0];
@@ -197,7 +197,7 @@ fn a_leader_that_fails_is_replaced_at_once_however_often_replicas_were_changed()
 
 /// What a controller remembers of resignations and of its own moves is gone with it.
 #[test]
-fn the_next_controller_is_told_again_and_moves_leaders_all_the_same() {
+fn resignation_repeated_to_the_next_controller_moves_the_leader() {
     let mut world = World::running(3);
     world.create("t", 9, 3);
     world.pass(120);
@@ -239,7 +239,7 @@ fn the_next_controller_is_told_again_and_moves_leaders_all_the_same() {
 }
 
 #[test]
-fn nobody_speaks_for_another_broker() {
+fn request_on_behalf_of_another_broker_is_rejected() {
     let mut world = World::running(3);
     world.create("t", 1, 3);
     let controller = world.controller().unwrap();
@@ -254,7 +254,7 @@ fn nobody_speaks_for_another_broker() {
 }
 
 #[test]
-fn a_broker_that_stops_hands_over_first_and_is_not_taken_back() {
+fn stopping_broker_hands_over_first_and_is_not_marked_live_again() {
     let mut world = World::running(3);
     world.create("t", 6, 3);
     let leaving = others(&world)[0];
@@ -276,7 +276,7 @@ fn a_broker_that_stops_hands_over_first_and_is_not_taken_back() {
 }
 
 #[test]
-fn a_broker_tells_again_what_it_understands() {
+fn broker_registers_again_if_its_recorded_version_is_outdated() {
     let mut world = World::of(3);
     world.level = 0;
     (1..=3).for_each(|node| world.start(node));
@@ -307,7 +307,7 @@ fn a_broker_tells_again_what_it_understands() {
 }
 
 #[test]
-fn a_copy_of_an_older_start_is_refused_for_good() {
+fn data_directory_of_an_older_incarnation_is_rejected_permanently() {
     let mut world = World::running(3);
     let victim = others(&world)[0];
     let known = world.image(1).broker(BrokerId(victim)).unwrap().clone();
@@ -334,7 +334,7 @@ fn a_copy_of_an_older_start_is_refused_for_good() {
 
 /// Thousands of topics at once, asked of a broker that has to pass the request on.
 #[test]
-fn a_large_request_is_passed_on_and_one_beyond_the_limit_is_refused_for_good() {
+fn large_request_is_forwarded_and_an_oversized_one_is_rejected_permanently() {
     let mut world = World::running(3);
     let other = 1 + world.controller().unwrap() % 3;
     let topic = |index: usize, configs| {

@@ -1,4 +1,4 @@
-//! Metadata groups wired by a scripted network: everything happens when the test says.
+//! Test harness: metadata replicas on a scripted network. The test triggers every event.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;

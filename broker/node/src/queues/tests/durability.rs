@@ -60,7 +60,7 @@ fn failed_write_is_repeated_and_pauses_deliveries() {
 }
 
 #[test]
-fn failover_keeps_ends_and_delivery_counts_but_no_locks() {
+fn failover_keeps_finished_records_and_delivery_counts_but_no_locks() {
     let mut world = World::new(|_| {});
     world.produce("----");
     world.fetch("a", 3);

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn a_late_end_ends_nothing_under_a_new_coordinator_either() {
+fn late_end_is_also_rejected_by_a_new_coordinator() {
     let mut lab = Lab::new();
     let answer = lab.init("a", None);
     let who = lab.now(answer).expect("begun");
@@ -23,7 +23,7 @@ fn a_late_end_ends_nothing_under_a_new_coordinator_either() {
 }
 
 #[test]
-fn late_end_is_rejected_behind_a_late_add_of_the_same_connection() {
+fn late_end_is_rejected_after_a_late_add_of_the_same_connection() {
     let mut lab = Lab::new();
     let answer = lab.init("a", None);
     let who = lab.now(answer).expect("begun");
