@@ -1,4 +1,4 @@
-//! What all threads of a broker share.
+//! State shared by all threads of a broker.
 
 use std::collections::{BTreeSet, HashMap};
 use std::net::{IpAddr, SocketAddr};

@@ -1,4 +1,4 @@
-//! What a request handler may use.
+//! The context of a request handler: the broker and the client's connection.
 
 mod addresses;
 mod quotas;

@@ -1,5 +1,5 @@
-//! Incremental fetch sessions (KIP-227): the broker remembers what a client wants, so that neither
-//! side repeats the list of partitions that did not change.
+//! Incremental fetch sessions (KIP-227): the broker remembers a client's partitions, so that
+//! neither side repeats the list of partitions that did not change.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -12,7 +12,7 @@ use synod_wire::{Str, Uuid};
 /// A session that was not used for this long may be evicted for a new one (Kafka's default).
 const EVICTION_AGE: Duration = Duration::from_secs(120);
 
-/// Session epoch of a request that ends its session, or wants none.
+/// Session epoch of a request that closes its session or uses none.
 const FINAL_EPOCH: i32 = -1;
 /// Session epoch of a request that opens a session.
 const INITIAL_EPOCH: i32 = 0;
@@ -34,16 +34,16 @@ impl TopicKey {
     }
 }
 
-/// The session that a request says it belongs to.
+/// The session id and session epoch that a request carries.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Claim {
     pub(crate) id: i32,
     pub(crate) epoch: i32,
-    /// Whether it names topics by their ids.
+    /// Whether the request identifies topics by id.
     pub(crate) uses_topic_ids: bool,
 }
 
-/// What a client wants from one partition.
+/// The fetch parameters for one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Wanted {
     pub(crate) topic: TopicKey,
@@ -54,8 +54,8 @@ pub(crate) struct Wanted {
     pub(crate) last_fetched_epoch: i32,
 }
 
-/// The leader that had no records for a [`Wanted`], and no objection to it. Most partitions of a
-/// tailing consumer are like that, and need not be looked up and checked again with each fetch.
+/// Caches the leader replica for a [`Wanted`] that was valid but returned no records. This applies
+/// to most partitions of a tailing consumer, and saves their lookup and validation in each fetch.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Checked {
     view: Weak<PartitionView>,
@@ -67,39 +67,41 @@ impl Checked {
         Checked { view: Arc::downgrade(view), round }
     }
 
-    /// The leader, as long as it leads the same round. Its log can only have grown then.
+    /// The cached replica, if it still leads the same round. In that case its log can only have
+    /// grown.
     pub(crate) fn view(&self) -> Option<Arc<PartitionView>> {
         self.view.upgrade().filter(|view| view.leading_round() == Some(self.round))
     }
 }
 
-/// The views of a partition that an incremental response repeats only when they moved.
+/// The offsets last reported for a partition. An incremental response repeats them only if they
+/// changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Told {
     pub(crate) high_watermark: i64,
     pub(crate) log_start_offset: i64,
 }
 
-/// One fetch request's part of a session: what to read, and how to answer.
+/// One fetch request's view of its session: the partitions to read and the kind of response.
 #[derive(Debug)]
 pub(crate) struct Turn {
     session: Option<Arc<Mutex<Session>>>,
     /// Session id for the response; 0 is "no session".
     pub(crate) session_id: i32,
-    /// Whether partitions without news are left out of the response.
+    /// Whether the response omits unchanged partitions.
     pub(crate) incremental: bool,
-    /// Partitions to read, in the order in which they are answered.
+    /// Partitions to read, in response order.
     pub(crate) wanted: Vec<Wanted>,
-    /// One for each of them.
+    /// One entry for each element of `wanted`.
     pub(crate) checked: Vec<Checked>,
 }
 
-/// Why a request does not fit its session; all make the client start over.
+/// A mismatch between a request and its session. The client then opens a new session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SessionError {
     NotFound,
     InvalidEpoch,
-    /// It names topics by id, and the session by name, or the other way round.
+    /// The request uses topic ids and the session uses names, or the reverse.
     OtherKeys,
 }
 
@@ -128,7 +130,7 @@ struct Entry {
 
 impl Entry {
     fn new(mut wanted: Wanted) -> Entry {
-        // A name in a request refers to the connection's whole read buffer.
+        // Copy the name, which would otherwise keep the connection's whole read buffer alive.
         if let TopicKey::Name(name) = &mut wanted.topic {
             *name = name.detached();
         }
@@ -146,11 +148,11 @@ impl Sessions {
         Sessions { capacity, by_id: Mutex::default() }
     }
 
-    /// Takes one request into its session. `wanted` has each partition once.
+    /// Opens, updates or closes the session of a request. `wanted` must have no duplicates.
     ///
     /// # Errors
-    /// [`SessionError`] for an unknown session, an epoch that is not the next one, or topics that
-    /// are named otherwise than before.
+    /// [`SessionError`] for an unknown session, an unexpected session epoch, or a switch between
+    /// topic names and ids.
     pub(crate) fn begin(
         &self,
         claim: Claim,
@@ -220,8 +222,8 @@ impl Sessions {
     }
 }
 
-/// An id at random, so that a client that comes from another broker, or from before a restart,
-/// does not happen upon another's session. `None` where there is nothing random.
+/// Picks an unused session id. It is random, so that an id from another broker or from before a
+/// restart does not match another client's session. `None` if the system's random source fails.
 fn free_id<T>(by_id: &HashMap<i32, T>) -> Option<i32> {
     loop {
         let id = getrandom::u32().ok()?.cast_signed() & i32::MAX;
@@ -255,15 +257,16 @@ impl Session {
 }
 
 impl Turn {
-    /// Notes what the response tells of each partition, in the order of [`Turn::wanted`], and says
-    /// which of them it has to contain. `news` is true where there are records or an error.
+    /// Records each partition's reported offsets, in the order of [`Turn::wanted`], and returns
+    /// which partitions the response must include. The flag in `answers` is true for a partition
+    /// with records, an error or a redirect.
     ///
-    /// Partitions with news go to the end of the session's list, so that one busy partition cannot
-    /// starve those behind it.
+    /// Flagged partitions move to the end of the session's list, so that one busy partition cannot
+    /// starve the others.
     pub(crate) fn finish(&self, answers: &[(Told, bool)]) -> Vec<bool> {
         let Some(session) = &self.session else { return vec![true; answers.len()] };
         let mut session = lock(session);
-        // A request that changed the session meanwhile has the later word on its partitions.
+        // If a later request has changed the session meanwhile, its changes take precedence.
         let unchanged = session.entries.len() == answers.len();
         let mut included = Vec::with_capacity(answers.len());
         for (place, &(told, news)) in answers.iter().enumerate() {
@@ -335,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn a_session_repeats_only_what_moved_and_rotates_busy_partitions() {
+    fn incremental_fetch_omits_unchanged_partitions_and_rotates_busy_ones() {
         let (sessions, now) = (Sessions::new(10), Instant::now());
         let all = vec![wanted("a", 0, 0), wanted("a", 1, 0), wanted("b", 0, 0)];
         let first = sessions.begin(claim(0, INITIAL_EPOCH), all, &[], now).expect("opens");
@@ -358,7 +361,7 @@ mod tests {
     }
 
     #[test]
-    fn a_check_is_kept_until_the_client_wants_something_else() {
+    fn cached_check_is_kept_until_the_fetch_parameters_change() {
         let (sessions, now) = (Sessions::new(10), Instant::now());
         let begin = |id, epoch, wanted| sessions.begin(claim(id, epoch), wanted, &[], now);
         let check = |mut turn: Turn, round| {
@@ -371,14 +374,14 @@ mod tests {
         check(first, 7);
         let second = begin(id, 1, vec![wanted("a", 1, 5)]).expect("goes on");
         assert_eq!(rounds(&second), [7, 0]);
-        // The second request is still parked when the third one comes.
+        // The second request is still waiting when the third arrives.
         begin(id, 2, vec![wanted("a", 0, 9)]).expect("goes on");
         check(second, 8);
         assert_eq!(rounds(&begin(id, 3, Vec::new()).expect("goes on")), [0, 8]);
     }
 
     #[test]
-    fn wrong_ids_and_epochs_are_refused_and_a_final_epoch_closes() {
+    fn wrong_session_id_or_epoch_is_rejected_and_the_final_epoch_closes_the_session() {
         let (sessions, now) = (Sessions::new(10), Instant::now());
         let begin = |id, epoch| sessions.begin(claim(id, epoch), vec![wanted("a", 0, 0)], &[], now);
         assert_eq!(begin(77, 1).expect_err("unknown"), SessionError::NotFound);
@@ -395,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn ids_of_one_broker_are_not_those_of_another() {
+    fn session_ids_differ_between_brokers() {
         let open = || {
             let wanted = vec![wanted("a", 0, 0)];
             Sessions::new(1)
@@ -407,7 +410,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_table_gives_no_session_until_one_is_old() {
+    fn full_table_opens_no_session_until_one_can_be_evicted() {
         let (sessions, now) = (Sessions::new(1), Instant::now());
         let open = |at| {
             let wanted = vec![wanted("a", 0, 0)];

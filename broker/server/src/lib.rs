@@ -1,5 +1,5 @@
-//! The Synod message-queue broker as a library: sockets, threads, Kafka's API and HTTP around what
-//! [`synod_node`] decides.
+//! The Synod broker as a library: adds sockets, threads, the Kafka API and HTTP to the IO-free
+//! logic of [`synod_node`].
 
 // Some items are public only for the simulator, which reaches them through `simulation`.
 #![cfg_attr(feature = "simulator", allow(missing_docs))]

@@ -1,4 +1,4 @@
-//! Who a data directory is in its cluster.
+//! The node identity and cluster membership stored in a data directory.
 
 use synod_log::identity::{ClusterId, DirectoryId, InitialMembership, Member};
 use synod_log::{ClaimedDir, DataDirError};

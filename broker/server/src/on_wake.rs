@@ -1,7 +1,8 @@
 //! Polling a future only after its own wake-up.
 //!
 //! A task polls all branches of a `select!` whenever one of them wakes it. For a timer, a watch
-//! channel or a cancellation token that takes a lock or replaces a waker, for each message.
+//! channel or a cancellation token, each such poll takes a lock or replaces a waker, and this would
+//! happen for every message.
 
 use std::future::poll_fn;
 use std::pin::pin;

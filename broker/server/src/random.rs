@@ -1,4 +1,4 @@
-//! Ids that nothing has had: practically unique.
+//! Random ids that are unique in practice.
 
 use std::io;
 

@@ -1,4 +1,4 @@
-//! A broker's life: open the data, start the shards, serve, stop.
+//! Broker lifecycle: opens the data directory, starts the shards, serves clients and shuts down.
 
 mod addresses;
 mod calls;
@@ -76,14 +76,14 @@ use synod_node::shard::shard_of;
 /// The line of Kafka's log that Testcontainers waits for.
 const KAFKA_READY: &str = "Transitioning from RECOVERY to RUNNING\n";
 
-/// What the program supplies, because it needs the client library.
+/// Hooks that the binary supplies, because they need the client library.
 #[derive(Clone, Copy, Debug)]
 pub struct Program {
-    /// Is called on the runtime, and waits for SIGHUP.
+    /// Waits for SIGHUP. Called on the runtime.
     pub hangup: Hangup,
-    /// Is called when the broker is ready.
+    /// Creates the web console. Called when the broker is ready.
     pub console: MakeConsole,
-    /// Is called when the broker starts, and installs a source and an operator in the hub.
+    /// Installs a source and an operator in the mirror hub. Called at startup.
     pub mirrors: fn(MirrorHost),
 }
 
@@ -97,8 +97,8 @@ type Hangup = fn() -> BoxFuture<'static, ()>;
 /// request path must be reached through a function that is neither inlined, generic nor async.
 ///
 /// # Errors
-/// See [`ServeError`]. A write or sync that fails while the broker runs ends the process at once
-/// instead, since nothing is known of what is durable any more.
+/// See [`ServeError`]. A write or sync that fails while the broker runs exits the process
+/// immediately instead, because it is no longer known which data is durable.
 #[inline]
 pub fn run(config: Config, program: Program) -> Result<(), ServeError> {
     crate::api::register_rare_apis();
@@ -138,7 +138,7 @@ async fn serve(config: Config, program: Program) -> Result<(), ServeError> {
         removed::end(peers.id(), &config);
     }
     let Some(known) = peers.newer_copy() else { return served };
-    // Not another word in the name of a broker that has gone on elsewhere.
+    // A newer copy of this data directory has run elsewhere, so send nothing more under its id.
     peers.stop();
     if let Err(error) = starts.refuse(known) {
         tracing::warn!(
@@ -221,13 +221,13 @@ impl StopSignals {
     }
 }
 
-/// Resets clients' connections to a broker that waits for others, so that they try those; does not
-/// end. A broker of its own is ready in a moment, and its clients wait for that.
+/// Resets client connections while this broker waits for its peers, so that clients try other
+/// brokers. Never returns. A single broker starts quickly, so it lets its clients wait instead.
 async fn turn_away(waits: bool, listeners: impl Iterator<Item = &Bound>) {
     let sockets = listeners.filter(|_| waits).flat_map(Bound::socket);
     let reset_all = async |socket: tokio::net::TcpListener| {
         while let Ok((client, _)) = socket.accept().await {
-            // franz-go takes an orderly close for missing TLS, and fails its records.
+            // franz-go interprets a normal close as missing TLS, and fails its records.
             let _ = client.set_zero_linger();
         }
     };
@@ -235,7 +235,7 @@ async fn turn_away(waits: bool, listeners: impl Iterator<Item = &Bound>) {
     std::future::pending().await
 }
 
-/// Takes up what other brokers send.
+/// Starts the tasks that handle messages from other brokers.
 fn serve_peers(
     broker: &Arc<Broker>,
     peers: &Peers,
@@ -268,7 +268,7 @@ struct Server {
 }
 
 impl Server {
-    /// Opens what the directory holds and starts the shards on it.
+    /// Opens the data directory's storage and starts the shards.
     fn start(entry: Entry) -> Result<Server, ServeError> {
         let Entry { config, metrics, health, listeners, http, peers, own, claimed } = entry;
         let (id, incarnation, is_sole) =
@@ -343,7 +343,7 @@ impl Server {
         Ok(Server { broker, shards, usage, storage, http, health, peers, peer_address })
     }
 
-    /// Waits until this start is registered and all its partitions are in service.
+    /// Waits until this incarnation is registered and all its partitions are in service.
     async fn wait_ready(&self) -> Result<(), ServeError> {
         let broker = &self.broker;
         let mut image = broker.image_reader().clone();
@@ -368,8 +368,8 @@ impl Server {
         }
     }
 
-    /// In a cluster: waits for the others as long as it takes, unless they want nothing to do with
-    /// this broker. Partitions that nobody can lead yet do not keep it from serving the rest.
+    /// Waits for a majority without a timeout, and fails if the peers reject this broker.
+    /// Partitions that cannot have a leader yet do not keep it from serving the others.
     async fn wait_for_peers(
         &self,
         registered: impl Future<Output = Option<u64>>,
@@ -428,17 +428,17 @@ impl Server {
             self.broker.kafka_address(),
             self.peer_address,
             self.http.local_addr(),
-            // Last, since it may have spaces.
+            // The path comes last, because it may contain spaces.
             std::path::absolute(data_dir).as_deref().unwrap_or(data_dir).display()
         );
         let kafka_line = if self.broker.config().kafka_environment { KAFKA_READY } else { "" };
         let mut stdout = std::io::stdout().lock();
-        // Whoever started the broker may have closed its output; clients are served all the same.
+        // Ignore errors: the broker must serve clients even if stdout is closed.
         let _ = write!(stdout, "{line}{kafka_line}").and_then(|()| stdout.flush());
         tracing::info!("{}", line.trim_end());
     }
 
-    /// Stops in order: no new connections, answers to what is in flight, logs closed.
+    /// Shuts down gracefully: stops accepting, finishes the requests in flight and closes the logs.
     async fn stop(self) {
         self.health.set(Readiness::Stopping);
         hand_over::hand_over(&self.broker).await;
@@ -475,7 +475,7 @@ impl Server {
     }
 }
 
-/// Bounds connections by what is set now, as long as the broker runs.
+/// Applies changes of the connection limits for as long as the broker runs.
 async fn follow_limits(broker: Arc<Broker>, slots: ConnectionSlots) {
     let mut image = broker.image_reader().clone();
     while image.changed().await.is_some() {
@@ -484,7 +484,7 @@ async fn follow_limits(broker: Arc<Broker>, slots: ConnectionSlots) {
     }
 }
 
-/// Opens the metadata log, and gathers what the cluster is told of this start.
+/// Opens the metadata log and builds this incarnation's registration.
 fn group_parts(
     broker: &Broker,
     storage: &Storage,

@@ -1,4 +1,4 @@
-//! Starting a task that nothing waits for.
+//! Spawns a detached task.
 
 use futures_util::future::FutureExt;
 

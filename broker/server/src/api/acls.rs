@@ -1,4 +1,4 @@
-//! DescribeAcls (29), CreateAcls (30), DeleteAcls (31): the access rules.
+//! DescribeAcls (29), CreateAcls (30), DeleteAcls (31): ACL management.
 
 use std::net::IpAddr;
 

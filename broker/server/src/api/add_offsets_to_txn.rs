@@ -1,4 +1,4 @@
-//! AddOffsetsToTxn (25): a transaction is about to commit offsets of a group.
+//! AddOffsetsToTxn (25): adds a group's offsets partition to a transaction.
 
 use std::collections::BTreeSet;
 

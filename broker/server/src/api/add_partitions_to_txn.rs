@@ -1,4 +1,4 @@
-//! AddPartitionsToTxn (24): a transaction is about to write to partitions.
+//! AddPartitionsToTxn (24): adds partitions to a transaction before the producer writes to them.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! The administrative APIs against a live controller without a log: what clients are answered.
+//! Tests of the admin APIs' responses, against a running controller that has no log.
 
 mod configs;
 mod consoles;

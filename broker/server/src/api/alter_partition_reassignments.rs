@@ -1,5 +1,5 @@
-//! AlterPartitionReassignments: gives partitions other replicas. The answer says that it was
-//! decided; copying goes on after that.
+//! AlterPartitionReassignments: changes the replicas of partitions. The response is sent once the
+//! reassignment is decided; the data is copied afterwards.
 
 use synod_wire::RequestHeader;
 use synod_wire::messages::alter_partition_reassignments::{

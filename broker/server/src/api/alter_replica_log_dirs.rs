@@ -1,5 +1,5 @@
-//! AlterReplicaLogDirs: a broker has one data directory, so its replicas are where they belong.
-//! Tools that put partitions back to where they were name it all the same.
+//! AlterReplicaLogDirs: never moves a replica, because a broker has one data directory. The API
+//! exists because tools name that directory when they revert a reassignment.
 
 use std::path::{Path, absolute};
 

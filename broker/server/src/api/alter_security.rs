@@ -1,4 +1,4 @@
-//! What the APIs share that change users, access rules and quotas.
+//! Code shared by the APIs that change users, ACLs and quotas.
 
 use synod_node::controller::ACL_LIMIT_MESSAGE;
 use synod_node::controller::request::SecurityItem;

@@ -1,4 +1,4 @@
-//! ApiVersions (18): what this broker serves.
+//! ApiVersions (18): the APIs and versions that this broker supports.
 
 use synod_wire::messages::api_versions::{
     ApiVersion, ApiVersionsRequest, ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey,
@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn software_texts_are_checked_as_kafka_checks_them() {
+    fn client_software_name_and_version_are_validated_as_in_kafka() {
         for good in ["librdkafka", "v2.3.0-rc1", "7", "apache-kafka-java"] {
             assert!(is_software_text(good), "{good}");
         }

@@ -1,4 +1,4 @@
-//! Settings as tools see them: the numbers that the wire has for types, sources and resources.
+//! Config entries in responses, with the protocol's codes for types, sources and resources.
 
 use crate::context::Context;
 use synod_wire::ErrorCode;

@@ -1,4 +1,4 @@
-//! The way from a group's name to its coordinator, and back with the answer.
+//! Routes a request to a group's coordinator and returns the response.
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
-//! Who leads a partition now, for clients that came to another broker: it spares them to ask for
-//! metadata.
+//! Leader hints (KIP-951) for clients that contacted the wrong broker. They save a Metadata
+//! request.
 
 use synod_wire::Str;
 use synod_wire::messages::produce::{LeaderIdAndEpoch, NodeEndpoint};

@@ -1,4 +1,4 @@
-//! DeleteRecords (21): drops the heads of partitions.
+//! DeleteRecords (21): deletes the records of a partition before a given offset.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! DescribeLogDirs: how much space partitions take in the data directory, and how much there is;
-//! for Synod's own tools also where each replica stands.
+//! DescribeLogDirs: partition sizes, and the total and free space of the data directory. Synod's
+//! own tools also get the state of each replica.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::Path;

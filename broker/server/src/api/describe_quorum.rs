@@ -1,7 +1,6 @@
-//! DescribeQuorum: how the group stands that agrees on the metadata, as this broker knows it.
+//! DescribeQuorum: the state of the metadata group, as known to this broker.
 //!
-//! Every broker hears from all others how far they have followed the metadata log, so any of them
-//! can answer.
+//! Every broker reports its metadata log offset to all others, so any broker can respond.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! DescribeTopicPartitions: what Metadata tells of topics, page by page.
+//! DescribeTopicPartitions: topic metadata with pagination.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! DescribeTransactions (65): how transactions stand that are coordinated here.
+//! DescribeTransactions (65): the state of transactions that this broker coordinates.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

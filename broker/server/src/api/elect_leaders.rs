@@ -1,4 +1,4 @@
-//! ElectLeaders: moves leadership, as a rule to the preferred replicas.
+//! ElectLeaders: moves leadership, usually to the preferred replicas.
 
 use synod_wire::messages::elect_leaders::{
     ElectLeadersRequest, ElectLeadersResponse, PartitionResult, ReplicaElectionResult,

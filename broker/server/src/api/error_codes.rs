@@ -1,4 +1,4 @@
-//! Which of Kafka's error codes stands for which refusal.
+//! Maps internal errors to Kafka's error codes.
 
 use synod_log::LogError;
 use synod_wire::ErrorCode;
@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_controller_without_space_returns_no_retriable_error() {
+    fn full_controller_disk_maps_to_kafka_storage_error() {
         let error = AdminError::new(AdminErrorKind::DiskFull, "no space");
         assert_eq!(of_admin_error(&error), ErrorCode::KAFKA_STORAGE_ERROR);
     }

@@ -1,6 +1,6 @@
 //! FindCoordinator (10): which broker coordinates a group or a transactional id.
 //!
-//! The first question creates the topic that the coordinators' logs are partitions of.
+//! The first request creates the internal topic that holds the coordinators' logs.
 
 use synod_wire::messages::find_coordinator::{
     Coordinator, FindCoordinatorRequest, FindCoordinatorResponse,

@@ -1,4 +1,4 @@
-//! Heartbeat (12): a group member's sign of life.
+//! Heartbeat (12): keeps a group member's session alive.
 
 use synod_wire::messages::heartbeat::{HeartbeatRequest, HeartbeatResponse};
 use synod_wire::security::ResourceType::Group;

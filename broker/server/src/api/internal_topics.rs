@@ -1,4 +1,4 @@
-//! Creating the topics that coordinators keep their logs in, when somebody needs them first.
+//! Creates the coordinators' internal topics on first use.
 
 use crate::context::Context;
 use crate::random::random_topic_id;

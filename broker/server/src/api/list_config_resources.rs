@@ -1,4 +1,4 @@
-//! ListConfigResources: which things have settings.
+//! ListConfigResources: the resources that have configs.
 
 use synod_wire::messages::list_config_resources::{
     ConfigResource, ListConfigResourcesRequest, ListConfigResourcesResponse,

@@ -31,7 +31,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn only_long_listings_leave_the_thread() {
+    async fn only_long_listings_are_built_on_another_thread() {
         assert_eq!(build(INLINE_LISTING_COUNT, || current().id()).await, current().id());
         assert_ne!(build(INLINE_LISTING_COUNT + 1, || current().id()).await, current().id());
     }

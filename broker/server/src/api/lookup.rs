@@ -1,4 +1,4 @@
-//! From a name in a request to a partition that may serve it.
+//! Resolves a request's topic and partition to a local replica that may serve the request.
 
 use std::sync::Arc;
 

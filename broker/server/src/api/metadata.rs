@@ -1,9 +1,9 @@
-//! Metadata: which brokers and topics there are, and who leads what.
+//! Metadata: the brokers, topics and partition leaders.
 //!
-//! Version 0 cannot say null, so its empty list means all topics. A topic that is named but does
-//! not exist is created if the client and the configuration allow it; the answer waits until the
-//! new topic can be used, so that a client's first produce need not be retried. So does an answer
-//! that would name a leader which has just died: see `succession`.
+//! Version 0 has no null list, so its empty list means all topics. A requested topic that does not
+//! exist is created if the client and the configuration allow it. The response waits until the new
+//! topic is usable, so that the client's first produce need not be retried. A response that would
+//! name a leader which has just failed also waits: see `succession`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;

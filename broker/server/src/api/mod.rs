@@ -1,4 +1,4 @@
-//! The Kafka APIs: one file per API, and here the way from a frame to its handler.
+//! The Kafka APIs, one file each. This file decodes a request and dispatches it to its handler.
 
 mod acls;
 mod activity;
@@ -100,7 +100,7 @@ use crate::context::{Context, Rights};
 use crate::net::InboundFrame;
 use crate::redirects::{ends_connection, is_data_request};
 
-/// What becomes of a request.
+/// A response, or none for `acks=0`.
 #[derive(Debug)]
 pub(crate) enum Answer {
     /// A response to send.
@@ -109,7 +109,7 @@ pub(crate) enum Answer {
     Nothing,
 }
 
-/// Why a request makes its connection end.
+/// A request error that closes the connection.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ApiError {
     #[error("malformed request: {0}")]
@@ -138,10 +138,10 @@ pub(crate) enum ApiError {
     Redirected,
 }
 
-/// An answer that is not ready yet.
+/// A response that is not ready yet.
 pub(crate) type Pending = LocalBoxFuture<'static, Result<Answer, ApiError>>;
 
-/// One request, read up to its body.
+/// A request whose header has been decoded.
 #[derive(Debug)]
 pub(crate) struct Call {
     pub(crate) context: Context,
@@ -149,8 +149,8 @@ pub(crate) struct Call {
 }
 
 impl Call {
-    /// Reads the body, and refuses one that names more partitions than the configuration allows.
-    /// Bytes behind it are ignored, as Kafka does: librdkafka sends some.
+    /// Decodes the body, and rejects it if it exceeds `limits.partitions_per_request`. Trailing
+    /// bytes are ignored, as in Kafka, because librdkafka sends some.
     fn body<R: Request + Named>(&self, mut reader: Reader) -> Result<R, ApiError> {
         let version = self.header.api_version;
         let request = R::decode(&mut reader, version);
@@ -164,7 +164,7 @@ impl Call {
         Ok(request)
     }
 
-    /// The answer that carries `response`, whose error codes are counted.
+    /// Sets the throttle time of `response`, counts its error codes and encodes it.
     fn answer<R: Request>(&self, mut response: R::Response) -> Result<Answer, ApiError> {
         if let Some(until) = self.context.muted_until() {
             let wait = until.into_std().saturating_duration_since(Instant::now());
@@ -177,11 +177,11 @@ impl Call {
     }
 }
 
-/// Starts to handle a request. What has to happen in the order of the requests has happened when
-/// this returns; the rest goes on in the returned future.
+/// Starts to handle a request. The steps that must follow request order are complete when this
+/// returns; the returned future does the rest.
 ///
 /// # Errors
-/// The connection has to end.
+/// The caller must close the connection after any error.
 pub(crate) async fn start(context: &Context, frame: InboundFrame) -> Result<Pending, ApiError> {
     let started = Instant::now();
     let InboundFrame { body, share } = frame;
@@ -204,7 +204,7 @@ pub(crate) async fn start(context: &Context, frame: InboundFrame) -> Result<Pend
         context.timed(pin!(produce::start(call, reader, share))).await?
     } else {
         let pending = context.timed(lazy(|_| dispatch(call, reader))).await?;
-        // The request's bytes are decoded; what is left of them is names.
+        // Release the memory budget: the decoded request keeps only names.
         drop(share);
         pending
     };
@@ -236,8 +236,8 @@ pub(crate) fn register_rare_apis() {
     RARE_APIS.get_or_init(|| dispatch_rare);
 }
 
-/// Declares which handler serves which API, and which [`Rights`] that takes: the one list of what
-/// this broker answers.
+/// Declares each API's versions, required permissions ([`Rights`]) and handler. This is the only
+/// list of the supported APIs, apart from Produce.
 macro_rules! apis {
     (frequent { $($frequent:tt)* } rare { $($rare:tt)* }) => {
         apis!(@tables $($frequent)* $($rare)*);
@@ -419,7 +419,8 @@ async fn create_partitions_and_wait(
     response
 }
 
-/// Only ApiVersions has an answer for versions that are not known: clients begin with it.
+/// Rejects an unsupported version. Only ApiVersions gets a response, because clients send it before
+/// they know the supported versions.
 fn refuse_version(call: &Call, served: RangeInclusive<i16>) -> Result<Pending, ApiError> {
     let RequestHeader { api_key, api_version: version, correlation_id, .. } = call.header;
     if api_key != api_versions::KEY {

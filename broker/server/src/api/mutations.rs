@@ -1,5 +1,5 @@
-//! What the APIs share that create and delete partitions: the right to, the quota, and the
-//! splitting of large requests.
+//! Code shared by the APIs that create and delete partitions: authorization, the mutation quota,
+//! and the splitting of large requests.
 
 use futures_util::future::join_all;
 use synod_node::controller::request::Outcomes;

@@ -1,6 +1,6 @@
-//! How many partitions a request names: what `limits.partitions_per_request` bounds.
+//! Counts the partitions in a request, to enforce `limits.partitions_per_request`.
 //!
-//! Every request that is served has its line here, so a new one cannot come in beside the limit.
+//! Every supported request type must be listed here, so a new API cannot bypass the limit.
 
 use synod_wire::messages::*;
 
@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn partitions_count_wherever_a_request_names_them() {
+    fn partition_count_includes_every_list_in_the_request() {
         let topic = |count| fetch::FetchTopic {
             partitions: vec![fetch::FetchPartition::default(); count],
             ..fetch::FetchTopic::default()

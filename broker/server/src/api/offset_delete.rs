@@ -1,4 +1,4 @@
-//! OffsetDelete (47): forgets offsets that a group committed.
+//! OffsetDelete (47): deletes offsets that a group committed.
 
 use synod_wire::messages::offset_delete::{
     OffsetDeleteRequest, OffsetDeleteResponse, OffsetDeleteResponsePartition,

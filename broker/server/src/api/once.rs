@@ -1,4 +1,4 @@
-//! What is named twice in one request and counts once, as in Kafka.
+//! Removes duplicate entries from a request, as Kafka does.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -27,7 +27,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_word_counts_at_the_first_place() {
+    fn duplicate_keeps_the_first_index_and_the_last_value() {
         let items = vec![("a", 1), ("b", 2), ("a", 3), ("c", 4), ("a", 5)];
         assert_eq!(each_once(items, |item| item.0), [("a", 5), ("b", 2), ("c", 4)]);
         assert_eq!(each_once(vec![("a", 1)], |item| item.0), [("a", 1)]);

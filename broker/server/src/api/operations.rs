@@ -1,4 +1,4 @@
-//! What a client may do, as the bit fields that tools ask for: bit n stands for operation n.
+//! A client's authorized operations as a bit field: bit n stands for operation n.
 
 use synod_wire::security::Operation::{
     self, Alter, AlterConfigs, ClusterAction, Create, Delete, Describe, DescribeConfigs,

@@ -49,20 +49,19 @@ pub(super) const RIGHTS: Rights = &[(Write, Topic), (Write, TransactionalId)];
 /// Versions that are decoded.
 const VERSIONS: std::ops::RangeInclusive<i16> = 3..=13;
 
-/// Versions that are advertised. Older clients than 3 do not exist any more, but librdkafka 2.0
+/// Versions that are advertised. No current client needs a version below 3, but librdkafka 2.0
 /// silently stops compressing unless the range begins at 0.
 pub(super) const ADVERTISED: std::ops::RangeInclusive<i16> = 0..=13;
 
-/// First version that tells who leads instead.
+/// First version whose response names the current leader.
 const LEADERS_FROM: i16 = 10;
 /// First version that names topics by id.
 const TOPIC_IDS_FROM: i16 = 13;
 
-/// Least time that a client's time-out is taken for: with less, a healthy sync would be reported as
-/// timed out.
+/// Lower limit on a request's timeout. With less, a normal sync would be reported as timed out.
 pub(super) const MIN_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What goes to one shard, and where its outcomes belong in the response.
+/// The batches for one shard, and the indexes of their results in the response.
 #[derive(Debug)]
 struct Dispatch {
     items: Vec<AppendItem>,
@@ -70,14 +69,14 @@ struct Dispatch {
 }
 
 impl Dispatch {
-    /// With space for a shard's usual share of a topic's batches.
+    /// Preallocates for the number of a topic's batches that usually go to one shard.
     fn for_batches(count: usize) -> Dispatch {
         let capacity = count.min(PARTITIONS_PER_SHARD);
         Dispatch { items: Vec::with_capacity(capacity), places: Vec::with_capacity(capacity) }
     }
 }
 
-/// Where an outcome belongs in the response.
+/// The topic and partition index of a result in the response.
 #[derive(Clone, Copy, Debug)]
 struct Place {
     topic: usize,
@@ -85,14 +84,14 @@ struct Place {
     log_start_offset: i64,
 }
 
-/// The outcomes that one shard owes.
+/// The pending results of one shard.
 type Due = (oneshot::Receiver<Vec<AppendOutcome>>, Vec<Place>);
 
 /// Checks the request and queues its batches with their shards, in the order of the connection's
 /// requests; the returned future waits for the outcomes.
 ///
 /// # Errors
-/// The connection has to end.
+/// The caller must close the connection after any error.
 pub(super) async fn start(
     call: Call,
     reader: Reader,
@@ -138,7 +137,7 @@ pub(super) async fn start(
     }
     drop(share);
     if acks == Acks::None {
-        // Kafka's way to tell such a producer of a refusal is to close its connection.
+        // As in Kafka, an `acks=0` producer learns of an error by losing its connection.
         let codes = response.responses.iter().flat_map(|topic| &topic.partition_responses);
         let refused = codes.into_iter().any(|partition| !partition.error_code.is_none());
         let answer = if refused { Err(ApiError::UnanswerableRefusal) } else { Ok(Answer::Nothing) };
@@ -161,14 +160,16 @@ pub(super) async fn start(
     .boxed_local())
 }
 
-/// The shard that gets all batches, if they are small. Large ones are worth two threads.
+/// The shard that gets all batches, if they are small. Large batches benefit from having the
+/// connection and the shard on separate threads.
 fn only_shard(dispatches: &BTreeMap<usize, Dispatch>) -> Option<usize> {
     let (shard, dispatch) = dispatches.first_key_value().filter(|_| dispatches.len() == 1)?;
     let is_small = |item: &AppendItem| item.batch.size() <= WAL_APPEND_MAX_SIZE as usize;
     dispatch.items.iter().all(is_small).then_some(*shard)
 }
 
-/// Checks every batch. Refusals are in the response already; what passed waits in the dispatches.
+/// Validates every batch. Returns the response with the errors filled in, and the valid batches
+/// grouped by shard.
 async fn prepare(
     call: &Call,
     request: ProduceRequest,
@@ -261,7 +262,7 @@ async fn check(
     Ok((view, item))
 }
 
-/// Validates a partition's batch, on a thread where nobody waits if that takes long.
+/// Validates a partition's batch. Expensive validation runs on a blocking thread.
 async fn look_at(
     partition: PartitionProduceData,
     config: &Arc<TopicConfig>,
@@ -279,7 +280,7 @@ async fn look_at(
     let work =
         move || validate(&mut received, &config, version, (&topic, index), Effort::Full, now);
     let full = tokio::task::spawn_blocking(work).await.unwrap_or(Ok(None))?;
-    // Nothing is left to say if the check itself failed.
+    // The validation task itself failed, so there is no more specific error.
     full.ok_or(ErrorCode::UNKNOWN_SERVER_ERROR.into())
 }
 
@@ -300,7 +301,7 @@ fn refused(index: i32, refusal: Refusal, log_start_offset: i64) -> PartitionProd
     }
 }
 
-/// Waits for what one shard owes and puts it in its places.
+/// Waits for one shard's results and writes them into the response.
 async fn collect(
     response: &mut ProduceResponse,
     due: Due,
@@ -310,7 +311,7 @@ async fn collect(
     let (outcomes, places) = due;
     let outcomes = match tokio::time::timeout_at(deadline, outcomes).await {
         Ok(Ok(outcomes)) => outcomes,
-        // The batches may still be decided: only a code that makes the producer try again is true.
+        // The batches may still be decided, so report a retriable timeout, not a definite error.
         Ok(Err(_)) | Err(_) => Vec::new(),
     };
     let mut outcomes = outcomes.into_iter();
@@ -336,7 +337,7 @@ async fn collect(
     }
 }
 
-/// Tells a producer that came to the wrong broker which one is right.
+/// Adds the current leader for each partition that this broker does not lead.
 fn name_leaders(call: &Call, response: &mut ProduceResponse) {
     let mut leaders = CurrentLeaders::new(&call.context);
     for topic in &mut response.responses {
@@ -350,7 +351,7 @@ fn name_leaders(call: &Call, response: &mut ProduceResponse) {
     response.node_endpoints = leaders.endpoints();
 }
 
-/// An offset as the wire carries it.
+/// Converts an offset to the protocol's `i64`, saturating.
 pub(super) fn wire_offset(offset: u64) -> i64 {
     i64::try_from(offset).unwrap_or(i64::MAX)
 }

@@ -1,4 +1,4 @@
-//! What consumers are answered, and when, by a partition over the simulated disk.
+//! Tests of the content and timing of responses to consumers, on a simulated disk.
 
 use std::time::Duration;
 
@@ -76,7 +76,7 @@ fn partitions(response: &FetchResponse) -> Vec<&PartitionData> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_partition_that_does_not_exist_holds_up_no_wait_for_others() {
+async fn unknown_partition_does_not_end_the_long_poll_for_other_partitions() {
     with_partition(async |context, _| {
         for (wanted, waits) in [
             (&[("t", 0), ("gone", 0)][..], true),
@@ -102,7 +102,7 @@ async fn a_partition_that_does_not_exist_holds_up_no_wait_for_others() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_comes_before_the_leader_has_taken_over_waits_for_it() {
+async fn request_waits_until_the_new_leader_has_taken_over() {
     with_partition(async |context, harness| {
         let lead = async {
             tokio::task::yield_now().await;
@@ -115,7 +115,7 @@ async fn who_comes_before_the_leader_has_taken_over_waits_for_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_is_not_decided_yet_is_waited_for() {
+async fn fetch_at_an_undecided_offset_waits() {
     with_partition(async |context, harness| {
         let answer = harness.append(plain(&["a", "b", "c"]), Acks::All);
         for (offset, code, waits) in [
@@ -175,7 +175,7 @@ async fn end_of(context: &Context, leader_epoch: i32, current: i32) -> (i32, i64
 }
 
 #[tokio::test]
-async fn the_end_is_told_with_the_leaders_own_epoch_which_every_later_leader_knows() {
+async fn latest_offset_has_the_current_leader_epoch_which_later_leaders_can_resolve() {
     const LATEST: i64 = -1;
     const EARLIEST: i64 = -2;
     with_partition(async |context, harness| {

@@ -1,5 +1,5 @@
-//! SaslHandshake (17) and SaslAuthenticate (36) where no login is due. Logins themselves are the
-//! connection's work.
+//! SaslHandshake (17) and SaslAuthenticate (36) when no authentication is expected.
+//! `clients::login` handles authentication itself.
 
 use synod_wire::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 use synod_wire::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};

@@ -1,10 +1,10 @@
-//! What clients are answered between one leader and the next.
+//! Delays responses to clients during a leader failover.
 //!
-//! Clients ask for the next leader the moment their connection breaks, which is before there is
-//! one. Told of the last leader once more, some of them ask again only after a second, others after
-//! five; so the answer waits until another broker leads, or until it is clear that there is none.
-//! They may then be at the next leader before it has taken over, and a refusal would cost them as
-//! much; so it has them wait as well.
+//! Clients request metadata as soon as their connection breaks, before a new leader exists. If the
+//! response names the old leader, some retry only after one second, others after five. So the
+//! response waits until another broker leads, or until it is clear that none will. Clients may then
+//! reach the new leader before it has taken over. An error would cause the same backoff, so the new
+//! leader delays those requests too.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

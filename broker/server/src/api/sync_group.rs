@@ -1,4 +1,4 @@
-//! SyncGroup (14): fetches a member's assignment; the leader brings all of them.
+//! SyncGroup (14): fetches a member's assignment; the group leader supplies all assignments.
 
 use bytes::Bytes;
 use synod_wire::messages::sync_group::{SyncGroupRequest, SyncGroupResponse};

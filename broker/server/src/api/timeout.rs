@@ -1,4 +1,4 @@
-//! The time that an administrative request gives the controller.
+//! Timeouts of admin requests to the controller.
 
 use std::future::Future;
 use std::time::Duration;
@@ -7,10 +7,10 @@ use futures_util::FutureExt;
 
 use synod_node::metadata::{AdminError, AdminErrorKind};
 
-/// Waits for the controller's answer as long as the client said. What was asked may still happen
-/// after that: the answer then says that it is not known.
+/// Waits up to `timeout_ms` for the controller's response. The operation may still complete after a
+/// timeout, so the error reports an unknown outcome.
 ///
-/// With no time at all the request is handed over, and the answer is not waited for, as in Kafka.
+/// With a zero or negative timeout, the request is submitted but not awaited, as in Kafka.
 pub(super) async fn within<T>(
     timeout_ms: i32,
     work: impl Future<Output = Result<T, AdminError>>,

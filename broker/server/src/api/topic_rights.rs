@@ -1,4 +1,4 @@
-//! The topics of one request, each judged once: rules may change while it is in flight.
+//! Authorizes each topic once per request, because ACLs may change while the request is in flight.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

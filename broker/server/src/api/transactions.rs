@@ -1,4 +1,4 @@
-//! The way from a transactional id to its coordinator, here or on another broker.
+//! Routes a request to a transaction coordinator, on this broker or another.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! One client's connection: requests in, answers out in the order of the requests.
+//! A client connection: reads requests and writes the responses in request order.
 
 use std::io;
 use std::pin::pin;
@@ -22,15 +22,15 @@ use crate::net::{
 };
 use crate::security::{Failure, Listener};
 
-/// Answers that are not ready yet, in the order in which they must leave.
+/// Pending responses, in the order in which they must be sent.
 type Pipeline = FuturesOrdered<LocalBoxFuture<'static, Result<Answer, ApiError>>>;
 
-/// A connection between two threads. None of its requests is in flight.
+/// A connection that is moving to another thread. It has no request in flight.
 #[derive(Debug)]
 pub(super) struct Moving {
     pub(super) to: usize,
     stream: Detached,
-    /// What was read beyond the last request.
+    /// Bytes read past the end of the last request.
     unparsed: BytesMut,
     session: Option<Session>,
     placement: Placement,
@@ -54,7 +54,7 @@ pub(super) struct Connection<'a> {
 }
 
 impl<'a> Connection<'a> {
-    /// Finds out who the client is, as its listener's protocol says.
+    /// Runs the TLS handshake and the authentication that the listener's protocol requires.
     pub(super) async fn open(
         socket: SharedSocket,
         context: &'a Context,
@@ -129,7 +129,7 @@ impl<'a> Connection<'a> {
         Login { context, listener, reader, writer, session: *session }
     }
 
-    /// Has the client log in again, once its earlier requests are answered.
+    /// Re-authenticates the client, after sending the responses to its earlier requests.
     async fn renew(&mut self, handshake: Bytes) -> Result<(), ConnectionError> {
         while let Some(answer) = self.pipeline.next().await {
             self.answer(answer?).await?;
@@ -146,13 +146,13 @@ impl<'a> Connection<'a> {
     pub(super) async fn run(&mut self) -> Result<Option<usize>, ConnectionError> {
         let mut stopping = self.context.broker().stopping();
         let mut stopped = pin!(stopping.wait_for(|stopping| *stopping).map(drop));
-        // Why nothing more is read. The requests before it are answered first.
+        // Set once reading has stopped. Earlier requests still get their responses.
         let mut end = None;
         while end.is_none() || !self.pipeline.is_empty() {
             if self.destination.is_some() && self.pipeline.is_empty() {
                 return Ok(self.destination);
             }
-            // What holds memory that others may need is read to its end.
+            // Finish reading a request that holds memory budget, even if the client is throttled.
             let muted = self.context.muted_until().filter(|_| !self.reader.holds_budget());
             let unmuted = async { sleep_until(muted.unwrap_or_else(Instant::now)).await };
             let has_capacity = self.pipeline.len() < PIPELINE_DEPTH
@@ -176,7 +176,7 @@ impl<'a> Connection<'a> {
                 }
                 frame = self.reader.next(), if end.is_none() && has_capacity => match frame {
                     Ok(Some(frame)) => end = self.start(frame).await.err().map(Err),
-                    // Without its client nobody waits for the answers that are still due.
+                    // The client closed the connection, so drop the pending responses.
                     Ok(None) => return Ok(None),
                     Err(error @ (FrameError::TooLarge { .. } | FrameError::OtherProtocol(_))) => {
                         end = Some(Err(error.into()));
@@ -189,7 +189,7 @@ impl<'a> Connection<'a> {
         end.unwrap_or(Ok(())).map(|()| None)
     }
 
-    /// Starts to handle a request; its answer takes its place behind the others.
+    /// Starts to handle a request and adds its response to the end of the pipeline.
     async fn start(&mut self, frame: InboundFrame) -> Result<(), ConnectionError> {
         let api = ApiKey(frame.body.first_chunk().map_or(-1, |key| i16::from_be_bytes(*key)));
         let Some(running) = self.order.start(api) else {
@@ -217,7 +217,7 @@ impl<'a> Connection<'a> {
         Ok(())
     }
 
-    /// Writes an answer, together with those behind it that are ready too.
+    /// Writes a response, together with any following responses that are ready.
     async fn answer(&mut self, first: Answer) -> Result<(), ConnectionError> {
         let mut segments: Vec<Bytes> = Vec::new();
         let mut size = 0;

@@ -1,4 +1,4 @@
-//! Why a connection ended before its client closed it, and who is told.
+//! Errors that close a client connection, with their metrics and log messages.
 
 use std::io;
 
@@ -22,13 +22,13 @@ pub(super) enum ConnectionError {
         "connection rate limit exceeded (connection_creation_rate or max.connection.creation.rate)"
     )]
     OverQuota,
-    /// With the mechanism.
+    /// The first field is the name of the mechanism.
     #[error("authentication failed")]
     Login(&'static str, Failure),
 }
 
 impl ConnectionError {
-    /// Counts and logs it.
+    /// Counts the error in the metrics and logs it.
     pub(super) fn report(&self, context: &Context) {
         use FrameError::{Idle, Io, NoMemory, SlowFrame, Stalled};
         let (metrics, peer) = (context.broker().metrics(), context.peer());

@@ -19,7 +19,7 @@ use crate::net::{SharedSocket, plain};
 use crate::open_connections::Registration;
 use crate::security::Listener;
 
-/// A client's socket on its way to the shard that will serve it.
+/// An accepted socket, sent to the shard that will serve it.
 #[derive(Debug)]
 pub(crate) struct Accepted {
     pub(crate) socket: SharedSocket,
@@ -28,11 +28,11 @@ pub(crate) struct Accepted {
     pub(crate) listener: Arc<Listener>,
     pub(crate) slot: ConnectionSlot,
     pub(crate) threads: ConnectionThreads,
-    /// The shard that it goes to.
+    /// The index of that shard.
     pub(crate) home: usize,
 }
 
-/// Counts connections, in all and by address, and bounds both.
+/// Enforces the connection limits, in total and per IP address.
 #[derive(Clone, Debug)]
 pub(crate) struct ConnectionSlots {
     taken: Arc<Mutex<Taken>>,
@@ -42,13 +42,13 @@ pub(crate) struct ConnectionSlots {
 struct Taken {
     total_limit: usize,
     address_limit: usize,
-    /// These addresses are not bound by `address_limit`.
+    /// Per-address overrides of `address_limit`.
     own_limits: HashMap<IpAddr, usize>,
     total: usize,
     by_address: HashMap<IpAddr, usize>,
 }
 
-/// One connection's place in [`ConnectionSlots`], given back on drop.
+/// One connection's slot in [`ConnectionSlots`], released on drop.
 #[derive(Debug)]
 pub(crate) struct ConnectionSlot {
     address: IpAddr,
@@ -61,19 +61,19 @@ impl ConnectionSlots {
         ConnectionSlots { taken: Arc::new(Mutex::new(taken)) }
     }
 
-    /// Bounds the connections that are still to come.
+    /// Sets the limits for new connections. Existing connections stay open.
     pub(crate) fn set_limits(&self, (total_limit, address_limit): (usize, usize)) {
         let mut taken = self.taken.lock().unwrap_or_else(PoisonError::into_inner);
         (taken.total_limit, taken.address_limit) = (total_limit, address_limit);
     }
 
-    /// Gives some addresses limits of their own, for the connections that are still to come.
+    /// Sets the per-address overrides for new connections.
     pub(crate) fn set_address_limits(&self, limits: HashMap<IpAddr, usize>) {
         self.taken.lock().unwrap_or_else(PoisonError::into_inner).own_limits = limits;
     }
 
-    /// A place for one more connection from `address`, unless a bound is reached. Its socket tells
-    /// whether there are descriptors left.
+    /// Takes a slot for a connection from `address`, unless a limit is reached. `socket` is used to
+    /// check that enough file descriptors remain.
     pub(crate) fn take(&self, address: IpAddr, socket: impl AsFd) -> Option<ConnectionSlot> {
         let mut taken = self.taken.lock().unwrap_or_else(PoisonError::into_inner);
         let from_address = taken.by_address.get(&address).copied().unwrap_or(0);
@@ -156,7 +156,7 @@ pub(crate) async fn accept_loop(
                     %error,
                     "cannot accept a client connection; retrying (check the open file limit)"
                 );
-                // Out of descriptors, most likely: trying again at once would only spin.
+                // Probably out of file descriptors, so an immediate retry would be a busy loop.
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }
         }
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn slots_bound_all_connections_and_those_of_one_address() {
+    fn total_and_per_address_connection_limits_are_enforced() {
         let slots = ConnectionSlots::new(3, 2);
         let (a, b) = (IpAddr::from([127, 0, 0, 1]), IpAddr::from([127, 0, 0, 2]));
         let take = |address| slots.take(address, std::io::stdin());

@@ -1,5 +1,5 @@
-//! SASL on a connection: the handshake, the tokens, and the same again before a session ends.
-//! Nothing else is read or written meanwhile.
+//! SASL authentication and re-authentication of a connection: the handshake and the token exchange.
+//! The connection handles no other request meanwhile.
 
 use std::io::ErrorKind;
 use std::time::Duration;
@@ -22,10 +22,10 @@ use crate::security::{Exchange, Failure, Listener, Step};
 
 type Result<T> = std::result::Result<T, ConnectionError>;
 
-/// Least time between two renewals of a session.
+/// Minimum time between two re-authentications.
 const RENEWAL_PAUSE: Duration = Duration::from_secs(1);
 
-/// A login that does not hold for ever.
+/// A SASL session with a limited lifetime.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Session {
     mechanism: Mechanism,
@@ -34,7 +34,7 @@ pub(super) struct Session {
 }
 
 impl Session {
-    /// Whether a request begins to renew the session. Any other needs one that has not ended.
+    /// Whether `request` starts a re-authentication. Other APIs fail once the session has expired.
     pub(super) fn is_renewed_by(&self, request: &[u8], context: &Context) -> Result<bool> {
         let now = Instant::now();
         if request.starts_with(&ApiKey::SASL_HANDSHAKE.0.to_be_bytes()) {
@@ -49,7 +49,7 @@ impl Session {
     }
 }
 
-/// Counts and logs that a client has proved who it is.
+/// Counts and logs a successful authentication.
 pub(super) fn note_login(context: &Context, mechanism: &str) {
     context.broker().metrics().security.logins.add(1);
     let (principal, listener) = (field(context.principal()), context.listener_name());
@@ -67,10 +67,10 @@ pub(super) struct Login<'a> {
 }
 
 impl Login<'_> {
-    /// From a connection's first request on.
+    /// Authenticates a new connection, which may send ApiVersions before the handshake.
     pub(super) async fn begin(mut self) -> Result<Option<Session>> {
         let mut frame = self.receive().await?;
-        // A client whose version is too new asks once more.
+        // A client repeats ApiVersions once if its first version was too new.
         for _ in 0..2 {
             if frame.body.starts_with(&ApiKey::API_VERSIONS.0.to_be_bytes()) {
                 if let Answer::Frame(answer) = api::start(self.context, frame).await?.await? {
@@ -84,7 +84,7 @@ impl Login<'_> {
         self.handshake(frame.body).await
     }
 
-    /// From a handshake on.
+    /// Authenticates the client, starting with its SaslHandshake request.
     pub(super) async fn handshake(mut self, request: Bytes) -> Result<Option<Session>> {
         let (header, reader) = read_header(request)?;
         if header.key() != ApiKey::SASL_HANDSHAKE {
@@ -104,7 +104,8 @@ impl Login<'_> {
         self.exchange(mechanism, header.api_version == 0).await
     }
 
-    /// `is_bare`: tokens travel in frames of their own, not in requests.
+    /// Exchanges SASL tokens. With `is_bare` (handshake version 0), they are sent as raw frames
+    /// instead of SaslAuthenticate requests.
     async fn exchange(&mut self, mechanism: Mechanism, is_bare: bool) -> Result<Option<Session>> {
         let mut exchange = Exchange::Begun(mechanism);
         loop {
@@ -133,7 +134,7 @@ impl Login<'_> {
                 }
                 Err(failure) => failure,
             };
-            // Told at once: the connection may be ended while it waits.
+            // Report the failure now, because the connection may be closed during the delay.
             ConnectionError::Login(mechanism.name(), failure).report(self.context);
             sleep_until(arrived + LOGIN_FAILURE_DELAY).await;
             if let Some(header) = header {
@@ -149,7 +150,7 @@ impl Login<'_> {
         }
     }
 
-    /// Notes the user of a first login; later ones have to be like it.
+    /// Records the user at first authentication. Afterwards, checks that user and mechanism match.
     fn is_same(&self, mechanism: Mechanism, user: &str) -> bool {
         self.session.is_none_or(|it| it.mechanism == mechanism) && self.context.note_user(user)
     }

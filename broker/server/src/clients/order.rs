@@ -1,15 +1,15 @@
 //! Which requests of one connection may run at the same time.
 //!
 //! Kafka handles one request of a connection at a time, and clients rely on that: librdkafka sends
-//! EndTxn behind AddPartitionsToTxn without waiting. So a request starts when all earlier ones have
-//! finished, except where the order cannot show or is kept in another way:
+//! EndTxn after AddPartitionsToTxn without waiting. So a request starts when all earlier ones have
+//! finished, except where the order is not observable or is kept in another way:
 //!
 //! | earlier | later | why the later one need not wait |
 //! |---|---|---|
 //! | Produce | Produce | their batches reach each shard in order |
 //! | Metadata | Metadata | as in Kafka, a topic that one creates may be unknown to the next |
 //! | a read | a read or Fetch | neither changes anything |
-//! | Fetch, JoinGroup, SyncGroup | any | these wait for others, perhaps for that very request |
+//! | Fetch, JoinGroup, SyncGroup | any | these may be waiting for the later request |
 
 use synod_node::planted::{PlantedBug, is_planted};
 use synod_wire::ApiKey;
@@ -21,7 +21,7 @@ enum Class {
     Produce,
     Metadata,
     Read,
-    /// The class of every API that is not known to be harmless.
+    /// The default, for every API that is not known to be safe to run concurrently.
     Exclusive,
 }
 
@@ -73,7 +73,7 @@ impl RequestOrder {
         Some(Running { _counted: (!waits_for_others).then(|| self.running.subscribe()) })
     }
 
-    /// Waits until no request runs that others have to wait for.
+    /// Waits until no running request blocks later ones.
     pub(crate) async fn idle(&self) {
         self.running.closed().await;
     }
@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_all_pairs_of_apis_only_the_listed_ones_overlap() {
+    fn only_the_listed_pairs_of_apis_run_concurrently() {
         let reads = ["ListOffsets", "OffsetFetch", "OffsetForLeaderEpoch", "ApiVersions"];
         let all = || (0..=i16::from(u8::MAX)).map(ApiKey).chain([ApiKey::OPERATE_CLUSTER]);
         for (earlier, later) in all().flat_map(|earlier| all().map(move |later| (earlier, later))) {

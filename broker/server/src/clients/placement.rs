@@ -1,4 +1,4 @@
-//! On which shard's thread a connection runs.
+//! Chooses the shard thread on which a connection runs.
 //!
 //! New connections are spread evenly. A request for a partition of another shard then wakes that
 //! thread, and its response wakes the first one. So a fast producer whose small batches all go to
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_fast_producer_for_one_other_shard_leaves_and_only_if_one_thread_is_enough() {
+    fn connection_moves_only_if_it_produces_fast_to_one_other_shard_with_spare_cpu() {
         for (shards, size, percents, expected) in [
             ([Some(1), Some(1)], FAST, [30, 40, 100], Some(1)),
             ([Some(1), Some(1)], FAST, [40, 40, 0], None),
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn it_returns_when_it_slows_down_writes_elsewhere_or_saturates_the_thread() {
+    fn connection_moves_back_if_it_slows_down_changes_shard_or_saturates_the_thread() {
         for (shards, size, percents, expected) in [
             ([Some(1), Some(1)], FAST / 2, [100, 85, 0], None),
             ([Some(1), Some(1)], FAST, [0, 95, 0], Some(0)),
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn a_thread_gets_one_connection_in_a_period() {
+    fn at_most_one_connection_moves_to_a_thread_per_period() {
         let mut world = World::new();
         let (mut first, mut second) = (world.connection(), world.connection());
         let mut period = || world.period([&mut first, &mut second], [Some(1); 2], FAST, [0; 3]);

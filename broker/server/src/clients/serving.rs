@@ -1,4 +1,4 @@
-//! A connection's life on the threads of the shards: its admission, its moves and its end.
+//! Lifecycle of a client connection: admission, moves between shard threads, and closing.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,10 +16,10 @@ use crate::broker::Broker;
 use crate::context::Context;
 use crate::security::Listener;
 
-/// How a connection's time on another thread ended: by a move, or else for good.
+/// The result of serving a connection on another thread: `Some` if it moves, `None` if it closed.
 type Served = Result<Option<Box<Moving>>, ConnectionError>;
 
-/// A connection on its way to the thread that is to serve it.
+/// A connection sent to the thread that will serve it.
 #[derive(Debug)]
 pub(crate) enum Incoming {
     Accepted(Accepted),
@@ -33,7 +33,7 @@ pub(crate) struct ConnectionThreads {
     pub(crate) usage: Arc<[ThreadUsage]>,
 }
 
-/// A connection for a thread that is not its home.
+/// A connection that moved away from its home thread, the one to which it was first assigned.
 #[derive(Debug)]
 pub(crate) struct Guest {
     moving: Box<Moving>,
@@ -42,7 +42,7 @@ pub(crate) struct Guest {
     reply: oneshot::Sender<Served>,
 }
 
-/// Longest that a new connection waits for its address's quota; then it is closed.
+/// Longest delay that the connection rate quota imposes. A connection that needs more is closed.
 const CONNECTION_WAIT: Duration = Duration::from_secs(1);
 
 /// Serves one connection until the client closes it, breaks the protocol, or the broker stops.
@@ -56,13 +56,13 @@ pub(crate) async fn serve(incoming: Incoming, broker: Arc<Broker>) {
                 let to = connection.run().await?;
                 Ok(to.map(|to| connection.detach(to)).transpose()?)
             };
-            // Its home may be gone if the broker stops.
+            // The home thread's task may have ended if the broker is stopping.
             let _ = reply.send(served.await);
         }
     }
 }
 
-/// This task lives as long as the connection, also while that runs on another thread.
+/// Serves a new connection. The task lasts until it closes, even if it moves to another thread.
 async fn serve_at_home(accepted: Accepted, broker: Arc<Broker>) {
     let Accepted { socket, context, registration: _listed, listener, slot: _slot, threads, home } =
         accepted;
@@ -93,7 +93,7 @@ async fn serve_at_home(accepted: Accepted, broker: Arc<Broker>) {
     api::share::close_sessions(&context).await;
 }
 
-/// Has another thread serve the connection, until it ends or returns.
+/// Sends the connection to another thread, and waits until it closes or moves back.
 async fn visit(
     threads: &ConnectionThreads,
     moving: Box<Moving>,

@@ -1,4 +1,4 @@
-//! Where a client reaches the brokers: at the listeners with the name of the one that it came to.
+//! The broker addresses advertised to a client: those with the listener name that it connected to.
 
 use synod_node::config::{HostPort, ListenerConfig};
 use synod_node::metadata::image::BrokerImage;

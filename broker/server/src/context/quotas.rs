@@ -1,5 +1,5 @@
-//! What a request takes of its client's quotas. A client that is over one is answered at once, with
-//! the time that it has to wait, and its connection is not read for so long.
+//! Charges requests to client quotas. A client over its quota gets an immediate response with a
+//! throttle time, and its connection is not read during that time.
 
 use std::future::poll_fn;
 use std::sync::{MutexGuard, PoisonError};

@@ -1,4 +1,4 @@
-//! What the client of a request may do. Each decision is a line of the audit log.
+//! Authorizes requests. Each decision is written to the audit log.
 
 use std::sync::PoisonError;
 
@@ -191,7 +191,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_grant_holds_for_one_thing_until_the_metadata_changes() {
+    fn grant_is_cached_per_operation_and_resource_until_the_metadata_changes() {
         let mut grants = Grants::default();
         let (read, topic) = (Operation::Read, ResourceType::Topic);
         assert!(grants.allow(1, (read, topic, "a"), || true));

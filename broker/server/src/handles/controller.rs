@@ -1,4 +1,4 @@
-//! The way from any task of the broker to the controller.
+//! A handle through which any task sends requests to the controller.
 
 use synod_node::controller::request::{Admit, Operate};
 use synod_node::controller::{
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "current_thread")]
-    async fn requests_come_back_with_what_was_decided() {
+    async fn requests_return_the_result_that_the_controller_decided() {
         let (handle, inbox) = ControllerHandle::new(2);
         let client = async move {
             handle.begin_control(begin()).await.unwrap();
@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "current_thread")]
-    async fn whoever_does_not_lead_says_so() {
+    async fn request_without_an_active_controller_returns_not_controller_or_outcome_unknown() {
         let (handle, mut inbox) = ControllerHandle::new(2);
         let mut log = StateLog::new(AppliedState::<MetadataImage>::default());
         let server = async {

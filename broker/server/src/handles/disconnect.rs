@@ -1,4 +1,4 @@
-//! The one way to tell a client that wants no answer: its connection ends.
+//! Closes a client's connection, which is the only way to report an error for `acks=0`.
 
 use std::future::poll_fn;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Hands the current image to the whole broker.
+//! Publishes the current metadata image to all threads of the broker.
 
 use std::sync::Arc;
 
@@ -68,7 +68,7 @@ mod tests {
     use synod_node::metadata::MetadataRecord;
 
     #[tokio::test(flavor = "current_thread")]
-    async fn readers_see_what_is_published_and_hear_of_it() {
+    async fn readers_are_notified_of_a_published_image() {
         let (publisher, mut reader) = ImagePublisher::new(MetadataImage::default());
         assert_eq!(reader.image().end(), 0);
         let old = reader.image();

@@ -1,4 +1,4 @@
-//! Waiting for what a shard or the controller answers.
+//! A channel for the response of a shard or the controller.
 
 use synod_node::reply::Reply;
 use tokio::sync::oneshot;

@@ -1,4 +1,4 @@
-//! The way from any task of the broker into a shard.
+//! A handle through which any task sends input to a shard.
 
 use synod_node::messages::PartitionMessage;
 use synod_node::shard::ShardRequest;

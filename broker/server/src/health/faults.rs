@@ -1,4 +1,4 @@
-//! What keeps this broker from doing its part, told once for each cause.
+//! The faults that make this broker unhealthy, grouped by cause.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_cause_is_told_once() {
+    fn faults_are_reported_grouped_by_cause() {
         let key = |partition| PartitionKey { topic: [9; 16], partition };
         let mut condition = Condition::default();
         assert!(condition.is_well());

@@ -1,9 +1,9 @@
-//! Which replicas are in sync, as brokers tell each other.
+//! In-sync replicas (ISR), derived from the reports that brokers exchange.
 //!
-//! A leader knows how far its followers are, and a broker whether its own replicas work. Each tells
-//! all others now and then which of those lag: as a rule none. So any broker can answer for any
-//! partition, and whoever has not heard of a replica does not call it in sync. Nothing about safety
-//! hangs on this.
+//! A leader knows its followers' progress, and each broker knows whether its own replicas work.
+//! Every broker periodically reports the lagging replicas, usually none, to all others. So any
+//! broker can return the ISR of any partition. A replica without a report does not count as in
+//! sync. Safety does not depend on the ISR.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_is_in_sync_when_its_leader_and_its_own_broker_say_so() {
+    fn replica_is_in_sync_if_both_its_leader_and_its_broker_report_it() {
         let world = World::new();
         assert_eq!(world.in_sync(), [1], "nobody has told anything");
         (1..=3).for_each(|broker| world.tell(broker, &[]));
@@ -301,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_told_of_an_earlier_incarnation_or_round_counts_for_nothing() {
+    fn reports_about_an_earlier_incarnation_or_round_are_ignored() {
         let mut world = World::new();
         (1..=3).for_each(|broker| world.tell(broker, &[]));
         world.register(2, 2);
@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn an_updated_scan_finds_what_a_new_one_does() {
+    fn incremental_scan_matches_a_full_scan() {
         let mut change_count = 0;
         for seed in 0..50 {
             let (mut world, mut random) = (World::new(), Random::new(seed));
@@ -378,7 +378,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_once_had_all_there_was_has_caught_up() {
+    fn broker_counts_as_caught_up_once_it_reaches_an_earlier_metadata_end() {
         let world = World::new();
         let end = world.image.end();
         let tell = |from, end| {

@@ -1,10 +1,10 @@
-//! Lost brokers of which librdkafka is still told.
+//! Lost brokers that Metadata responses still list for librdkafka.
 //!
-//! A client that hears of a leader's successor and of the leader's disappearance in one answer has
-//! to clear up two things at once. librdkafka does so on two threads, and where the second one wins
-//! the partition is left without a leader until its next round of questions a second later. So a
-//! lost broker stays in its list until it has found the next leaders. Other clients go on sending
-//! requests to any broker of the list, and wait before they try another one.
+//! If one response both names a new leader and omits the old one, librdkafka handles the two
+//! changes on different threads. If the removal wins that race, the partition has no leader until
+//! the next metadata refresh, a second later. So a lost broker stays listed until librdkafka has
+//! found the new leaders. Other clients do not get it, because they keep sending requests to any
+//! listed broker, and back off before they try another.
 
 use std::collections::BTreeMap;
 use std::time::Instant;

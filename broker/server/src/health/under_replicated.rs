@@ -1,8 +1,8 @@
-//! Replicas here that are not in sync, as clients are told, and whether that is worth a word.
+//! Tracks this broker's replicas that are outside the ISR, and decides when to report them.
 //!
-//! A replica lags for a moment now and then, and each time that its leader changes. But one that a
-//! start has yet to bring up to date counts as behind from the first moment on: whoever restarts
-//! brokers one after the other waits for it.
+//! Brief lag is normal, for example after each leader change, and is not reported. But a replica
+//! that has not caught up since startup is reported immediately, because a rolling restart must
+//! wait for it.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn a_moments_lag_is_not_told_but_a_start_is_waited_for() {
+    fn brief_lag_is_reported_only_at_startup() {
         let key = |partition| PartitionKey { topic: [1; 16], partition };
         let (behind, start) = (Behind::default(), Instant::now());
         let look =

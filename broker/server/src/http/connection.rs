@@ -1,4 +1,4 @@
-//! Accepts HTTP connections and bounds what each may cost.
+//! Accepts HTTP connections and limits the resources of each.
 
 use super::console::ConsoleSlot;
 use crate::net::{Stream, UnauthenticatedConnections, plain};
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_head_that_does_not_end_is_cut_off() {
+    async fn incomplete_request_header_times_out() {
         let (address, _stop) = start();
         let mut slow = TcpStream::connect(address).await.expect("connect");
         let begun = tokio::time::Instant::now();

@@ -1,4 +1,4 @@
-//! Whether the broker is ready, said by the broker and asked by supervisors.
+//! Readiness state, set by the broker and read by health probes.
 
 use std::sync::{Arc, OnceLock, RwLock};
 

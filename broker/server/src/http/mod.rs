@@ -1,8 +1,8 @@
-//! The HTTP port: `/metrics` for Prometheus, `/healthz` and `/readyz` for supervisors, and
-//! the way to the console.
+//! The HTTP port: `/metrics` for Prometheus, `/healthz` and `/readyz` for supervisors, and the web
+//! console.
 //!
-//! It has a thread and a runtime of its own, so a scrape never stands in the way of a shard, and a
-//! broker whose shards are stuck can still say so.
+//! It has its own thread and runtime, so a scrape never delays a shard, and a broker whose shards
+//! are stuck can still report that.
 
 mod connection;
 mod console;

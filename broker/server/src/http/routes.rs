@@ -1,4 +1,4 @@
-//! What each path answers.
+//! HTTP routes and their handlers.
 
 use super::{Health, Readiness};
 use crate::metrics::Metrics;

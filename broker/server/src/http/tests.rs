@@ -26,7 +26,7 @@ fn get(server: &HttpServer, path: &str) -> (u16, String, String) {
 }
 
 #[test]
-fn readyz_follows_the_broker_and_says_why() {
+fn readyz_returns_the_current_state_with_its_reason() {
     let health = Health::new();
     let server = start(&health);
     let (status, _, body) = get(&server, "/readyz");
@@ -57,7 +57,7 @@ fn metrics_have_prometheus_content_type() {
 }
 
 #[test]
-fn index_names_the_paths_and_others_are_refused() {
+fn index_lists_the_paths_and_other_requests_are_rejected() {
     let server = start(&Health::new());
     let (status, _, body) = get(&server, "/");
     assert_eq!(status, 200);
@@ -81,7 +81,7 @@ fn one_connection_serves_many_requests() {
 }
 
 #[test]
-fn garbage_and_oversized_heads_are_refused_and_others_still_served() {
+fn garbage_and_oversized_headers_are_rejected_and_the_server_keeps_working() {
     let server = start(&Health::new());
     // TLS and Kafka bytes on this port.
     for garbage in [&b"\x16\x03\x01\x02\x00\x01\x00"[..], b"\x00\x00\x00\x10\x00\x12\x00\x03"] {
@@ -112,7 +112,7 @@ fn stop_closes_idle_connections_and_the_port() {
 }
 
 #[test]
-fn a_taken_port_is_an_error() {
+fn start_fails_if_the_port_is_in_use() {
     let server = start(&Health::new());
     let taken = HostPort::loopback(server.local_addr().port());
     let second = HttpServer::start(&taken, Arc::new(Metrics::new()), Health::new());

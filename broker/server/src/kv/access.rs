@@ -1,4 +1,4 @@
-//! Who a client is, and what it may do. To the access rules the store is the topic of its log.
+//! Authentication and authorization of KV clients. The ACLs of the store's internal topic apply.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

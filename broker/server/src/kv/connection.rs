@@ -1,4 +1,4 @@
-//! Accepts connections, of HTTP/2 or HTTP/1.1, and bounds what each may cost.
+//! Accepts HTTP/2 and HTTP/1.1 connections and limits the resources of each.
 
 use std::convert::Infallible;
 use std::io::ErrorKind;

@@ -1,4 +1,4 @@
-//! The services Lock and Election: this broker waits in the queue for its client.
+//! etcd's Lock and Election services. The broker waits in the lock's queue on the client's behalf.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Bounds what unfinished requests and unread answers take, for each connection and for all.
+//! Limits the memory of incomplete requests and unread responses, per connection and in total.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn greedy_connections_leave_others_their_own_share() {
+    fn each_connection_keeps_its_reserve_when_the_shared_budget_is_exhausted() {
         let port = Memory::default();
         let known = || Some(port.of_new_connection()).inspect(Memory::note_known).unwrap();
         let greedy: Vec<_> = (0..PORT_SIZE / CONNECTION_SIZE).map(|_| known()).collect();
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_does_not_read_is_stalled_only_while_others_find_no_space() {
+    async fn slow_reader_counts_as_stalled_only_while_the_shared_budget_is_exhausted() {
         let port = Memory::default();
         let known = || Some(port.of_new_connection()).inspect(Memory::note_known).unwrap();
         let stalls = async |it: &Memory| {

@@ -1,7 +1,7 @@
 //! The port for etcd's clients: gRPC and its JSON gateway.
 //!
-//! `connection` takes clients, `routes` hands each request to its method, `exchange` reads and
-//! writes either encoding. Most methods are one question to the store's leader.
+//! `connection` accepts clients, `routes` hands each request to its method, `exchange` reads and
+//! writes either encoding. Most methods are one request to the store's leader.
 
 mod access;
 mod connection;

@@ -1,4 +1,4 @@
-//! From a request to its method.
+//! Dispatches a KV request to its method.
 
 use std::sync::Arc;
 use std::time::Instant;

@@ -1,4 +1,4 @@
-//! Drives the broker's [`Watches`]: one task feeds them, and each stream takes what is its own.
+//! Drives the broker's [`Watches`]: one task supplies events, and each stream takes its own.
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -1,4 +1,4 @@
-//! The memory budget for what was received and not processed yet.
+//! The memory budget for messages received from peers and not yet processed.
 
 use std::sync::Arc;
 
@@ -37,7 +37,7 @@ mod tests {
     use futures_util::FutureExt;
 
     #[tokio::test]
-    async fn the_budget_is_bounded_and_is_given_back() {
+    async fn exhausted_budget_blocks_until_a_share_is_dropped() {
         let budget = InboundBudget::new();
         let all = budget.take(usize::MAX).await;
         assert!(budget.take(1).now_or_never().is_none());

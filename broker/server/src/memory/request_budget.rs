@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn small_requests_find_space_beside_large_ones_and_before_those_that_wait() {
+    fn small_requests_use_the_reserve_while_large_ones_wait() {
         let budget = Budget::new(100);
         let _all = budget.take(88).now_or_never().expect("free");
         let mut large = Box::pin(budget.take(50));

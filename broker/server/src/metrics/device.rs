@@ -1,4 +1,4 @@
-//! What the broker has of its device, and what its clock shows.
+//! Disk space and clock metrics.
 
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};

@@ -1,7 +1,8 @@
-//! Every family that `/metrics` shows, with its name and meaning.
+//! The metric families of `/metrics`, with their names and help texts.
 //!
-//! Names that begin with `synod_` are ours; `kafka_…` are kafka_exporter's, so that dashboards and
-//! alerts made for it go on working; `process_…` are what Prometheus clients call them everywhere.
+//! Names that begin with `synod_` are Synod's own. `kafka_…` names match kafka_exporter, so that
+//! its dashboards and alerts keep working. `process_…` are the standard names of Prometheus
+//! clients.
 
 use super::budgets::budgets;
 use super::encode::{CONTENT_TYPE, Encoder, Kind, label};

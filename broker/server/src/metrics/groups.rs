@@ -1,6 +1,6 @@
-//! What is shown of consumer groups. Lag, offsets and members stand under kafka_exporter's names.
+//! Consumer group metrics. Lag, offsets and members use kafka_exporter's names.
 //!
-//! A group is told by one broker of the cluster: its coordinator.
+//! Only a group's coordinator reports the group.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

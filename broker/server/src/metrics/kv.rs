@@ -1,4 +1,4 @@
-//! The store of keys and its port. A broker that has neither tells nothing of them.
+//! Metrics of the KV store and its port. A broker that has neither omits them.
 
 use std::sync::{Arc, OnceLock};
 

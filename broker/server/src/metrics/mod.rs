@@ -1,8 +1,8 @@
-//! What the broker counts, and how Prometheus reads it.
+//! The broker's metrics and their Prometheus exposition.
 //!
 //! Counting is a handful of relaxed atomic additions: no lock, no allocation, no formatting. Only
-//! [`TopicsMetrics`] take a lock, so partitions keep the `Arc` of their topic. What partitions and
-//! budgets know already is not counted twice: a scrape pulls it through [`Source`].
+//! [`TopicsMetrics`] take a lock, so partitions keep the `Arc` of their topic. Values that
+//! partitions and budgets already track are not duplicated: a scrape reads them through [`Source`].
 
 mod budgets;
 mod device;

@@ -26,7 +26,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     #[test]
-    fn names_are_kafkas_and_never_shared() {
+    fn api_and_error_labels_use_kafka_names_and_are_unique() {
         assert_eq!(api_name(0), "Produce");
         assert_eq!(api_name(127), "Unknown_127");
         assert_eq!(error_name(3), "UNKNOWN_TOPIC_OR_PARTITION");

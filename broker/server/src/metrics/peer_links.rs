@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn links_are_told_apart_and_absent_without_peers() {
+    fn link_metrics_are_labelled_by_peer_and_channel_and_absent_without_peers() {
         let metrics = Metrics::new();
         assert!(!metrics.exposition().contains("synod_peer"));
         metrics.link(2, "control").connected.set(1);

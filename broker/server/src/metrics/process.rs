@@ -1,4 +1,4 @@
-//! What the operating system says about this process, read from `/proc` at each scrape.
+//! Process metrics, read from `/proc` at each scrape.
 
 use std::fs;
 
@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parses_what_linux_writes() {
+    fn linux_proc_files_are_parsed() {
         let stat = "42 (a (b) c) S 1 42 42 0 -1 4194560 100 0 0 0 250 50 0 0 20 0 7 0 1000 0 0";
         let status = "Name:\tx\nVmSize:\t  2048 kB\nVmRSS:\t   512 kB\nThreads:\t7\n";
         let limits = "Limit  Soft Limit  Hard Limit  Units\n\
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_is_none() {
+    fn missing_fields_parse_as_none() {
         assert_eq!(parse("", "", "", ""), Process::default());
         assert_eq!(parse("1 (x) S", "VmRSS:", "Max open files unlimited", ""), Process::default());
     }

@@ -1,4 +1,4 @@
-//! Logins, denials, quotas, and the files of certificates.
+//! Metrics of authentication, denied requests, quotas and certificate files.
 
 use super::encode::{Encoder, Kind};
 use super::{Counter, Gauge};

@@ -1,4 +1,4 @@
-//! What a scrape pulls from the running broker instead of having it counted.
+//! Metrics that are read from the broker's state at scrape time instead of being counted.
 
 use std::sync::Arc;
 

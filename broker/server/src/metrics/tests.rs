@@ -227,7 +227,7 @@ fn exposition_matches_the_golden_file() {
 }
 
 #[test]
-fn values_arrive_where_they_belong() {
+fn each_value_appears_in_its_series() {
     let series = parse(&full().exposition());
     for (name, value) in [
         ("synod_connections", 2.0),
@@ -261,7 +261,7 @@ fn values_arrive_where_they_belong() {
 }
 
 #[test]
-fn histograms_cumulate_up_to_their_count() {
+fn histogram_buckets_are_cumulative() {
     let series = parse(&full().exposition());
     let produce: Vec<f64> = values::BUCKETS
         .iter()
@@ -288,7 +288,7 @@ fn an_idle_broker_exposes_valid_text() {
 }
 
 #[test]
-fn any_key_and_any_code_are_counted_somewhere() {
+fn unknown_api_keys_and_error_codes_are_counted() {
     let metrics = Metrics::new();
     for key in [i16::MIN, -1, 0, 92, 127, 128, i16::MAX] {
         metrics.request(key, Duration::ZERO);
@@ -305,7 +305,7 @@ fn any_key_and_any_code_are_counted_somewhere() {
 }
 
 #[test]
-fn a_topic_is_one_set_of_counters_until_forgotten() {
+fn topic_counters_are_shared_until_the_topic_is_removed() {
     let metrics = Metrics::new();
     let first = metrics.topics().topic(&topic_named("a"));
     first.sent_size.add(5);

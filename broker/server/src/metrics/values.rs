@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bounds_rise_and_match_their_text() {
+    fn bucket_bounds_increase_and_match_their_labels() {
         assert!(BUCKETS.is_sorted_by(|a, b| a.0 < b.0));
         for (ns, text) in BUCKETS {
             let seconds: f64 = text.parse().expect("a number");
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_on_a_bound_belongs_to_its_bucket() {
+    fn bucket_upper_bounds_are_inclusive() {
         let histogram = Histogram::default();
         histogram.record(Duration::ZERO);
         histogram.record(Duration::from_micros(25));

@@ -2,8 +2,8 @@
 
 use std::net::SocketAddr;
 
-/// The address as its own family writes it: a listener for both sees IPv4's as `::ffff:a.b.c.d`,
-/// which sockets for IPv6 alone cannot reach.
+/// Converts an IPv4-mapped address to plain IPv4. A dual-stack listener sees IPv4 addresses as
+/// `::ffff:a.b.c.d`, which IPv6-only sockets cannot reach.
 pub(crate) fn plain(mut address: SocketAddr) -> SocketAddr {
     address.set_ip(address.ip().to_canonical());
     address

@@ -16,14 +16,14 @@ use crate::limits::{
 };
 use crate::memory::request_budget::{Budget, BudgetShare};
 
-/// Bytes asked of the socket when nothing is known about what comes.
+/// Read size when the size of the next request is unknown.
 const READ_SIZE: usize = 16 << 10;
 
-/// The same after a large frame. The next one is probably large too, and what is read before its
-/// size is known has to be copied to its own buffer.
+/// Read size after a large frame. The next frame is probably large too, and bytes read before its
+/// size is known must be copied to its own buffer.
 pub(crate) const HEAD_SIZE: usize = 1 << 10;
 
-/// If a request has another behind it, this many are expected: a producer has five in flight.
+/// Requests to reserve buffer space for if a client pipelines. A producer has five in flight.
 const PIPELINED_COUNT: usize = 4;
 
 /// One request's bytes, with the share of the budget that they hold.
@@ -33,7 +33,7 @@ pub(crate) struct InboundFrame {
     pub(crate) share: BudgetShare,
 }
 
-/// Why a connection cannot be read any further.
+/// An error after which the connection cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum FrameError {
     #[error("{0}")]
@@ -59,7 +59,7 @@ pub(crate) enum FrameError {
     Truncated,
 }
 
-/// Takes requests off a socket one by one; [`FrameReader::next`] may be cancelled at any await.
+/// Reads requests from a socket one by one. [`FrameReader::next`] is cancel safe.
 #[derive(Debug)]
 pub(crate) struct FrameReader {
     socket: ReadHalf,
@@ -69,7 +69,7 @@ pub(crate) struct FrameReader {
     budget: Arc<Budget>,
     /// The request that is arriving, once it is known to be a large one.
     arrival: Option<Arrival>,
-    /// The next request probably has a similar size.
+    /// The size of the last request, as an estimate for the next one.
     last_size: usize,
     /// The size of a new buffer.
     read_size: usize,
@@ -78,24 +78,25 @@ pub(crate) struct FrameReader {
     pace: Pace,
 }
 
-/// A large request that has its share of the budget.
+/// A partly read large request that holds a share of the memory budget.
 #[derive(Debug)]
 struct Arrival {
     share: BudgetShare,
-    /// How long it waited for that, unread.
+    /// How long the request waited for its share. The socket was not read meanwhile.
     waited: Duration,
-    /// When it got it.
+    /// When the share was granted.
     began: Instant,
-    /// When bytes came last.
+    /// When bytes last arrived.
     heard: Instant,
 }
 
 impl Arrival {
-    /// When others may have the request's memory, unless bytes come before that.
+    /// The time at which the request counts as stalled, unless more bytes arrive. It then loses its
+    /// memory if another request needs it.
     ///
-    /// Its client went on sending while the request waited, until the buffers between them were
-    /// full. If no more than these comes then, the client had stopped long ago. So of many that
-    /// stopped together none has its full time after all others.
+    /// The wait for the budget counts against the timeout. An active client fills the socket
+    /// buffers during that wait and resumes at once, so if only the buffered bytes arrive, the
+    /// client stopped long ago. This keeps the timeouts of many stalled clients from adding up.
     fn stalls_at(&self) -> Instant {
         let time_limit = STALL_TIMEOUT.saturating_sub(self.waited).max(self.heard - self.began);
         self.heard + time_limit.clamp(STALL_GRACE, STALL_TIMEOUT)
@@ -124,34 +125,34 @@ impl FrameReader {
         }
     }
 
-    /// The socket, and what was read from it beyond the last request.
+    /// Returns the socket and the bytes read past the last request.
     pub(crate) fn into_parts(self) -> (ReadHalf, BytesMut) {
         (self.socket, self.buffer)
     }
 
-    /// Makes a new reader begin with what [an earlier one](FrameReader::into_parts) had read.
+    /// Gives a new reader the buffered bytes of [an earlier one](FrameReader::into_parts).
     pub(crate) fn resume(&mut self, buffer: BytesMut) {
         (self.within_frame, self.buffer) = (!buffer.is_empty(), buffer);
         self.renew_deadline();
     }
 
-    /// Lets requests be so large from now on.
+    /// Sets the maximum size of subsequent requests.
     pub(crate) fn set_frame_limit(&mut self, limit: usize) {
         self.frame_limit = limit;
     }
 
-    /// Gives the client its whole time again: a request was taken, or nobody was reading.
+    /// Restarts the read timeout, after a complete request or after the broker paused reading.
     pub(crate) fn renew_deadline(&mut self) {
         self.deadline =
             Instant::now() + if self.within_frame { FRAME_READ_TIMEOUT } else { self.idle_timeout };
     }
 
-    /// Whether a request has begun to arrive that holds memory of the budget.
+    /// Whether a partly read request holds a share of the memory budget.
     pub(crate) fn holds_budget(&self) -> bool {
         self.arrival.is_some()
     }
 
-    /// The next request, or `None` where the client closed between two of them.
+    /// Reads the next request. `None` if the client closed the connection between requests.
     ///
     /// # Errors
     /// See [`FrameError`]; the connection cannot be used after one.
@@ -170,13 +171,13 @@ impl FrameReader {
                     let now = Instant::now();
                     self.arrival =
                         Some(Arrival { share, waited: now - asked, began: now, heard: now });
-                    // Nothing was read meanwhile; that was not the client's doing.
+                    // Restart the timeout: the client did not cause the wait for the budget.
                     self.deadline = now + FRAME_READ_TIMEOUT;
                 }
                 let next = if self.arrival.is_some() { size } else { size.min(FREE_FRAME_SIZE) };
                 if self.buffer.capacity() < 4 + next {
-                    // With space to spare, the last read shows that the socket has nothing more,
-                    // or brings the head of the next request.
+                    // With spare capacity, the last read either shows that the socket is drained or
+                    // returns the start of the next request.
                     let more = (next - have + HEAD_SIZE).max(self.read_size);
                     let reserved = reserve(&mut self.buffer, more);
                     reserved.map_err(|_| FrameError::NoMemory { size })?;
@@ -216,7 +217,7 @@ impl FrameReader {
         let mut frame = self.buffer.split_to(4 + size);
         let mut body = frame.split_off(4).freeze();
         if size >= LARGE_SIZE {
-            // What follows must not keep the memory.
+            // Copy the remaining bytes, so that they do not keep the large buffer alive.
             self.buffer = BytesMut::from(&self.buffer[..]);
             body = Bytes::from_owner(Large(body));
         }
@@ -231,7 +232,7 @@ impl FrameReader {
         Ok(InboundFrame { body, share })
     }
 
-    /// Reads what the socket has; false at its end.
+    /// Reads the available bytes into the buffer. Returns false at the end of the stream.
     async fn fill(&mut self) -> Result<bool, FrameError> {
         let is_head = self.sends_large() && !self.within_frame;
         let limit = if is_head { HEAD_SIZE } else { TRANSFER_TURN_SIZE };
@@ -241,14 +242,15 @@ impl FrameReader {
             if let ReadHalf::Left(plain) = &self.socket {
                 self.pace.wait(plain.readable()).await?;
             }
-            // Memory is reserved only when bytes wait, so that idle connections hold no buffer.
+            // Allocate only once the socket is readable, so that idle connections hold no buffer.
             if self.buffer.capacity() <= self.buffer.len() + expected {
                 self.buffer.reserve(self.read_size);
             }
-            // A read that does not fill the buffer has taken all there is: it is not asked again.
+            // A read that does not fill the buffer has drained the socket, so no second read is
+            // needed.
             self.socket.read_buf(&mut (&mut self.buffer).limit(limit)).await
         };
-        // Memory that others wait for is not for a request that makes no progress.
+        // Abort a stalled request if other requests are waiting for its memory.
         let stalls_at = self.arrival.as_ref().map(Arrival::stalls_at);
         let stalled = async {
             tokio::time::sleep_until(stalls_at.unwrap_or(self.deadline)).await;
@@ -278,11 +280,10 @@ impl FrameReader {
     }
 }
 
-/// From this size of a request on, to give its memory back to the system takes longer than the
-/// others on a thread may wait.
+/// Freeing a request of at least this size would block the thread's other tasks for too long.
 const LARGE_SIZE: usize = 1 << 20;
 
-/// A large request's memory. It is given back on another thread, whoever needs it last.
+/// A large request's buffer. It is freed on a blocking thread when its last user drops it.
 struct Large(Bytes);
 
 impl AsRef<[u8]> for Large {
@@ -300,8 +301,8 @@ impl Drop for Large {
     }
 }
 
-/// Reserves memory for so many more bytes. Where there is no memory for a large request, that is an
-/// error and not the end of the process.
+/// Reserves `size` more bytes. A failed large allocation returns an error instead of aborting the
+/// process.
 fn reserve(buffer: &mut BytesMut, size: usize) -> Result<(), TryReserveError> {
     if size <= FREE_FRAME_SIZE || buffer.try_reclaim(size) {
         buffer.reserve(size);
@@ -314,7 +315,7 @@ fn reserve(buffer: &mut BytesMut, size: usize) -> Result<(), TryReserveError> {
     Ok(())
 }
 
-/// Names the protocol whose opening bytes these are, where it is surely not Kafka's.
+/// Recognizes HTTP, TLS and SSH by their first bytes.
 fn other_protocol(prefix: &[u8; 4]) -> Option<&'static str> {
     match prefix {
         b"GET " | b"POST" | b"PUT " | b"HEAD" | b"DELE" | b"OPTI" | b"PATC" | b"PRI " => {
@@ -356,7 +357,7 @@ mod tests {
         (FrameReader::new(read, limit, Duration::from_secs(600), budget.clone()), write)
     }
 
-    /// A client that sent a request of `size` bytes up to `sent` of them, and the broker's side.
+    /// Connects a client that sends `sent` bytes of a request of `size` bytes. Returns both ends.
     async fn request_in_part(
         size: usize,
         sent: usize,
@@ -370,7 +371,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_for_a_large_request_is_reserved_in_one_piece_or_refused() {
+    fn large_reservation_allocates_once_or_returns_an_error() {
         let mut buffer = BytesMut::from(&b"begun"[..]);
         reserve(&mut buffer, 1 << 60).expect_err("no machine has that");
         assert_eq!(buffer, b"begun"[..]);
@@ -445,7 +446,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn wrong_sizes_and_other_protocols_are_named() {
+    async fn invalid_sizes_and_other_protocols_get_specific_errors() {
         for (bytes, expected) in [
             (&b"GET / HTTP/1.1\r\n"[..], "HTTP"),
             (&[0x16, 3, 1, 0, 200][..], "TLS"),
@@ -463,7 +464,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_frame_that_drips_is_given_up() {
+    async fn incomplete_frame_times_out() {
         let (mut client, server) = pair().await;
         let (mut reader, _write, _) = reader(server, 1000);
         client.write_all(&[0, 0, 0, 9, 1]).await.expect("write");
@@ -471,7 +472,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_large_request_that_stands_still_holds_up_nobody_for_long() {
+    async fn stalled_large_request_is_aborted_when_another_needs_its_memory() {
         const SIZE: usize = 600_000;
         let budget = Arc::new(Budget::new(1 << 20));
         let began = Instant::now();
@@ -486,13 +487,13 @@ mod tests {
         let (error, other, small) = tokio::join!(stuck, other.next(), small);
         assert!(small.expect("a frame") < STALL_TIMEOUT, "a small request waits for nobody");
         assert!(matches!(error, Err(FrameError::Stalled)), "{error:?}");
-        // It has the memory for itself, so that it may take its time.
+        // No other request waits for its memory, so only the frame timeout applies.
         assert!(matches!(other, Err(FrameError::SlowFrame)), "{other:?}");
         assert!(began.elapsed() >= FRAME_READ_TIMEOUT);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn only_a_client_that_sent_a_large_request_gets_budget_for_an_announced_one() {
+    async fn length_prefix_reserves_budget_only_after_an_earlier_large_request() {
         const SIZE: usize = FREE_FRAME_SIZE + 1;
         for (first, held) in [(FREE_FRAME_SIZE, 0), (SIZE, SIZE)] {
             let budget = Arc::new(Budget::new(1 << 20));
@@ -504,9 +505,9 @@ mod tests {
         }
     }
 
-    /// None has its full time after all others.
+    /// Their stall timeouts must not add up.
     #[tokio::test(start_paused = true)]
-    async fn large_requests_that_stopped_together_are_given_up_together() {
+    async fn large_requests_that_stall_together_time_out_together() {
         const SIZE: usize = 600_000;
         let budget = Arc::new(Budget::new(1 << 20));
         let began = Instant::now();
@@ -515,12 +516,12 @@ mod tests {
             stuck.push(request_in_part(SIZE, 100_000, &budget).await);
         }
         let given_up = join_all(stuck.into_iter().map(async |(_client, mut reader, _write)| {
-            // Its connection goes with it.
+            // The connection is dropped as soon as the read fails.
             reader.next().await
         }));
         let (mut client, mut reader, _write) = request_in_part(SIZE, 100_000, &budget).await;
         let whole = async {
-            // All others wait by then.
+            // Let all other requests queue for the budget first.
             tokio::time::sleep(STALL_TIMEOUT / 2).await;
             let rest = vec![7; SIZE - 100_000];
             let (frame, written) = tokio::join!(reader.next(), client.write_all(&rest));
@@ -534,7 +535,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn segments_of_any_shape_arrive_whole() {
+    async fn vectored_write_delivers_buffers_of_any_size() {
         let (mut client, server) = pair().await;
         let (_reader, mut write, _) = reader(server, 1000);
         let segments: Vec<Bytes> = (0..500usize)

@@ -1,4 +1,4 @@
-//! What all connections need: TLS, frames of Kafka's protocol, writing in pieces, taking turns.
+//! Networking shared by all connections: TLS, Kafka framing, vectored writes and fair scheduling.
 
 mod address;
 mod frame;

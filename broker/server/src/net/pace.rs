@@ -1,4 +1,4 @@
-//! Large transfers take turns with all else on their thread.
+//! Makes large transfers yield to the other tasks on their thread.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -7,15 +7,15 @@ use tokio::task::yield_now;
 
 use crate::limits::TRANSFER_TURN_SIZE;
 
-/// How much a connection has moved since others had their turn. A socket that always has more, or
-/// always takes more, would keep its thread for as long as the whole transfer takes.
+/// Counts the bytes that a connection has transferred since it last yielded. A socket that is
+/// always ready would otherwise occupy its thread for the whole transfer.
 #[derive(Debug, Default)]
 pub(crate) struct Pace {
     moved: usize,
 }
 
 impl Pace {
-    /// Awaits `ready`. If that has to wait, others have had their turn.
+    /// Awaits `ready`. Resets the count if it has to wait, because other tasks then run.
     pub(crate) async fn wait<T>(&mut self, ready: impl Future<Output = T>) -> T {
         let mut ready = pin!(ready);
         poll_fn(|context| {
@@ -28,7 +28,7 @@ impl Pace {
         .await
     }
 
-    /// Notes that so many bytes were read or written; lets others have their turn if it is due.
+    /// Counts `size` bytes as read or written, and yields after [`TRANSFER_TURN_SIZE`] bytes.
     pub(crate) async fn moved(&mut self, size: usize) {
         self.moved += size;
         if self.moved >= TRANSFER_TURN_SIZE {

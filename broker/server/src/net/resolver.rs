@@ -1,8 +1,8 @@
 //! DNS lookups that outlive the attempt to connect which started them.
 //!
-//! One silent name server makes every lookup take seconds, longer than a dial may. So a lookup runs
-//! on a thread of its own, one at a time for each name, and a caller that does not get its result
-//! soon takes that of the last successful one.
+//! One unresponsive name server makes every lookup take seconds, longer than the connect timeout.
+//! So each lookup runs on its own thread, one at a time per name. If it is slow, the caller uses
+//! the result of the last successful lookup.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -16,7 +16,7 @@ use tokio::sync::watch;
 /// How long a caller waits for a lookup in flight.
 const LOOKUP_WAIT: Duration = Duration::from_millis(250);
 
-/// Lookups in flight, and names that are remembered. Unauthenticated peers can name any host.
+/// Limits on lookups in flight and cached names, since unauthenticated peers can name any host.
 const MOST_LOOKUPS: usize = 64;
 const MOST_NAMES: usize = 8192;
 
@@ -77,7 +77,7 @@ impl Resolver {
         Ok(addresses)
     }
 
-    /// Starts a lookup, unless one of this name is in flight, or too many of others.
+    /// Starts a lookup, unless one for this name is in flight or [`MOST_LOOKUPS`] is reached.
     fn refresh(&self, host: &str) -> watch::Receiver<Name> {
         let mut names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
         if names.len() >= MOST_NAMES {

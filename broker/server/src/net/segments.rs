@@ -1,4 +1,4 @@
-//! Writing many pieces of memory as one stream of bytes.
+//! Vectored writes of a list of buffers.
 
 use std::future::poll_fn;
 use std::io::{self, IoSlice};
@@ -17,11 +17,11 @@ use crate::limits::{SOCKET_WRITE_SIZE, WRITE_SLICES};
 /// After waiting this long for the receiver, mapped records may have left the page cache.
 const EVICTION_TIME: Duration = Duration::from_millis(200);
 
-/// Pieces that are to be written one behind the other, and how far that has come.
+/// The buffers that remain to be written, in order.
 #[derive(Debug)]
 pub(crate) struct Segments<'a> {
     rest: &'a [Bytes],
-    /// Bytes of the first piece that are written.
+    /// Bytes of the first buffer that are already written.
     skip: usize,
     /// When the socket was first full.
     blocked_at: Option<Instant>,
@@ -32,10 +32,10 @@ impl<'a> Segments<'a> {
         Segments { rest: segments, skip: 0, blocked_at: None }
     }
 
-    /// Writes everything, in as few vectored writes as the socket takes.
+    /// Writes all buffers with as few vectored writes as possible.
     ///
     /// # Errors
-    /// The connection broke, or took no byte for the time `stall`.
+    /// The connection broke, or a write made no progress for the duration `stall`.
     pub(crate) async fn write(
         mut self,
         socket: &mut (impl AsyncWrite + Unpin),
@@ -92,7 +92,7 @@ impl<'a> Segments<'a> {
         }
     }
 
-    /// What the next write may take.
+    /// The slices for the next write, limited in count and total size.
     fn slices(&self) -> SmallVec<[IoSlice<'a>; 4]> {
         let mut slices = SmallVec::with_capacity(WRITE_SLICES.min(self.rest.len()));
         let (mut skip, mut remaining) = (self.skip, SOCKET_WRITE_SIZE);
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn a_socket_that_takes_everything_leaves_others_their_turns() {
+    fn write_to_an_always_ready_socket_yields_to_other_tasks() {
         let segments = [1, 8 * SOCKET_WRITE_SIZE, 7].map(|size| Bytes::from(vec![0; size]));
         let (mut written, mut turns) = (Vec::new(), 1);
         {

@@ -19,7 +19,7 @@ pub(crate) struct SharedSocket(Arc<Mutex<State>>);
 #[derive(Debug, Default)]
 enum State {
     Attached(TcpStream),
-    /// On its way from one runtime to another.
+    /// Not registered with any runtime, while it moves between two.
     Detached(std::net::TcpStream),
     #[default]
     Closed,
@@ -52,8 +52,9 @@ impl SharedSocket {
         Ok(())
     }
 
-    /// Ends the stream towards the peer, and makes further writes fail. It never waits, so it has
-    /// no effect while another thread is in a read or write of this socket.
+    /// Shuts down the write side, so the peer sees the end of the stream and further writes fail.
+    /// It never waits, so it has no effect while another thread is in a read or write of this
+    /// socket.
     pub(crate) fn try_shut_down(&self) {
         // An error means that the connection has ended already.
         match self.0.try_lock().as_deref_mut() {
@@ -71,7 +72,7 @@ impl SharedSocket {
         *self.state() = State::Closed;
     }
 
-    /// Closes an attached socket with a TCP reset. If a new connection ends in order instead,
+    /// Closes an attached socket with a TCP reset. If a new connection is closed normally instead,
     /// franz-go concludes that the port needs TLS, and fails its records.
     pub(crate) fn reset(&self) {
         if let State::Attached(tcp) = std::mem::take(&mut *self.state()) {

@@ -21,18 +21,18 @@ type Tls = Box<TlsStream<Socket>>;
 
 pub(crate) type ReadHalf = Either<SharedSocket, tokio::io::ReadHalf<Tls>>;
 
-/// Whoever writes has to flush: TLS keeps what the socket did not take.
+/// Callers must flush after writing: TLS buffers the bytes that the socket did not accept.
 pub(crate) type WriteHalf = Either<SharedSocket, tokio::io::WriteHalf<Tls>>;
 
 #[derive(Debug)]
 pub(crate) struct Stream(pub(crate) Either<SharedSocket, Tls>);
 
-/// A stream on its way from one runtime to another.
+/// A stream that is moving from one runtime to another.
 #[derive(Debug)]
 pub(crate) struct Detached(Stream);
 
 impl Stream {
-    /// Takes a connection, after the handshake if there is to be one.
+    /// Wraps an accepted connection, and runs the TLS handshake if `tls` is set.
     pub(crate) async fn accept(
         tcp: impl Into<SharedSocket>,
         tls: Option<Arc<ServerConfig>>,
@@ -46,7 +46,7 @@ impl Stream {
         Ok(Stream(Right(Box::new(tls.into()))))
     }
 
-    /// As [`Stream::accept`], for the side that has dialed.
+    /// The client-side counterpart of [`Stream::accept`].
     pub(crate) async fn connect(
         tcp: TcpStream,
         tls: Option<(Arc<ClientConfig>, ServerName<'static>)>,
@@ -58,7 +58,7 @@ impl Stream {
         Ok(Stream(Right(Box::new(tls.into()))))
     }
 
-    /// The verified certificate of the other side, if it has shown one.
+    /// The peer's verified certificate, if it presented one.
     pub(crate) fn certificate(&self) -> Option<&CertificateDer<'static>> {
         let Right(tls) = &self.0 else { return None };
         tls.get_ref().1.peer_certificates()?.first()
@@ -107,14 +107,14 @@ impl From<TcpStream> for Stream {
 }
 
 impl Detached {
-    /// Makes it a stream of this runtime.
+    /// Registers the stream with the current runtime.
     pub(crate) fn attach(self) -> io::Result<Stream> {
         self.0.socket().attach().map(|()| self.0)
     }
 }
 
-/// The socket below TLS. It reads ahead, since rustls asks for 4 KiB at a time: the further the
-/// more has come, and an idle one holds no memory.
+/// The socket below TLS. It reads ahead, because rustls reads only 4 KiB at a time. The read-ahead
+/// grows with the bytes received, and an idle socket holds no buffer.
 #[derive(Debug)]
 pub(crate) struct Socket {
     tcp: SharedSocket,

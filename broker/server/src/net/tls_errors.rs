@@ -11,7 +11,7 @@ use rustls::Error::{InvalidCertificate, NoCertificatesPresented};
 const ALGORITHMS: &str = "the certificate chain has an unsupported key or signature type, such as \
     SHA-1, MD5, DSA or Ed448; reissue it with SHA-256, and RSA, ECDSA or Ed25519";
 
-/// The error of a handshake, explained if it is one of TLS.
+/// Adds cause and remedy to a TLS handshake error. Other errors are returned unchanged.
 pub(super) fn explained(error: io::Error) -> io::Error {
     let text = error.get_ref().and_then(|it| it.downcast_ref()).map(explain_tls_error);
     text.map(|text| io::Error::new(error.kind(), text)).unwrap_or(error)

@@ -1,4 +1,4 @@
-//! Connections that have not said yet who they are.
+//! Limits on unauthenticated connections.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 
-/// Bounds their number, and so their memory. One more is not refused, since silent ones would then
-/// keep everybody out: the oldest of the address that has most is closed.
+/// Limits the number of unauthenticated connections, and so their memory. At the limit, it closes
+/// the oldest connection of the address that has the most. Rejecting new connections instead would
+/// let idle ones lock out all clients.
 #[derive(Debug)]
 pub(crate) struct UnauthenticatedConnections {
     limit: usize,

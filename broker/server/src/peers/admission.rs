@@ -1,5 +1,5 @@
-//! How an empty data directory becomes part of a running cluster: it asks any broker, which asks
-//! the controller, and gets the membership that includes it.
+//! Admits a broker with an empty data directory to a running cluster. It sends a request to any
+//! broker, which forwards it to the controller, and receives the membership that includes it.
 
 use std::io;
 use std::net::IpAddr;

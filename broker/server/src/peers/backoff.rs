@@ -1,4 +1,4 @@
-//! How long a link waits before it dials again.
+//! Exponential backoff between a link's connection attempts.
 
 use std::time::Duration;
 
@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_double_up_to_the_limit_and_begin_again() {
+    fn backoff_doubles_up_to_the_limit_and_restarts_after_a_reset() {
         let mut backoff = Backoff::new(5);
         let mut full = DIAL_PAUSE;
         for _ in 0..20 {

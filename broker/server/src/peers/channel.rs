@@ -1,4 +1,4 @@
-//! What connections between brokers are for.
+//! Channels: the kinds of connections between brokers.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! When each peer was heard last.
+//! The time of the last heartbeat from each peer.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -149,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_peer_is_heard_from_the_note_on() {
+    fn heartbeat_time_is_recorded_per_known_peer() {
         let (a, b, unknown) = (NodeId(2), NodeId(3), NodeId(4));
         let contacts = Contacts::among(3);
         let before = Instant::now();
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn an_older_copy_is_remembered_until_the_newest_is_heard() {
+    fn older_copy_flag_is_cleared_by_the_next_heartbeat() {
         let contacts = Contacts::among(3);
         contacts.note_older_copy(NodeId(2));
         assert!(contacts.is_older_copy(NodeId(2)) && !contacts.is_older_copy(NodeId(3)));
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_is_silent_is_gone() {
+    fn majority_is_lost_while_most_brokers_send_no_heartbeats() {
         let contacts = Contacts::among(3);
         let lost = contacts.majority_lost().expect("nobody has been heard");
         assert_eq!((lost.gone, lost.total), (vec![2, 3], 3));

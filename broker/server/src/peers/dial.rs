@@ -1,4 +1,4 @@
-//! Reaching a peer: connection, introduction, answer.
+//! Connects to a peer and runs the handshake.
 
 use std::io;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! Who dials? For those between two brokers, who pass connections on.
+//! Identifies the connecting broker from a connection's first bytes, for proxies between brokers.
 
 use bytes::BytesMut;
 use tokio_util::codec::Decoder;
@@ -44,7 +44,7 @@ mod tests {
     use synod_node::messages::Incarnation;
 
     #[test]
-    fn a_broker_is_known_by_its_introduction_and_nobody_else_is() {
+    fn dialer_is_identified_only_from_a_complete_valid_hello() {
         let from = Introduction {
             node: 300,
             directory: [1; 16],

@@ -1,14 +1,14 @@
-//! How a cluster of several brokers forms, once for ever.
+//! Formation of a cluster of several brokers, which happens only once.
 //!
-//! Every voter that belongs to no cluster yet dials the addresses of all others, over and over, and
-//! tells whom it found there: node by node, the id of the data directory. As soon as all tell the
-//! same, that list is the cluster, and its hash is the cluster's id. Each voter makes both durable
-//! before it does anything that the cluster could count on. So two lists of one cluster would need
-//! a voter that told both.
+//! Every voter that has no cluster yet repeatedly connects to all others, and reports the data
+//! directory id that it found for each node. Once all voters report the same list, that list is the
+//! membership, and its hash is the cluster id. Each voter makes both durable before it does
+//! anything that the cluster could rely on. So a cluster could have two lists only if one voter
+//! reported both.
 //!
-//! A voter that meets a member of a formed cluster takes over that member's list, if the list has
-//! its own directory. One that comes with another directory has lost what it promised, or is not
-//! who it says: it becomes a member only by an admission, under another id.
+//! A voter that reaches a member of a formed cluster adopts that member's list, if the list
+//! contains its own directory. A voter with a different directory has lost its promises, or is not
+//! the node that it claims to be. It can join only by admission, under another id.
 
 use std::sync::Arc;
 use std::time::Instant;

@@ -1,18 +1,18 @@
 //! Frames on a connection between brokers.
 //!
 //! ```text
-//! u32  length         of everything behind it
+//! u32  length         of everything after this field
 //! u32  crc32          of length, version, kind, header length and header
 //! u8   version        of the protocol
-//! u8   kind           what the header is
+//! u8   kind           type of the header
 //! u32  header length
 //! …    header         postcard
 //! …    payload        record batches, raw: they carry checksums of their own
 //! ```
 //!
-//! Big-endian. The part before the header has the same shape in every version, so that brokers of
-//! different versions can tell each other so. The checksum is looked at as soon as the header is
-//! there: nothing waits for a payload that garbage announces.
+//! Integers are big-endian. The part before the header has the same layout in every version, so
+//! that brokers can report a version mismatch. The checksum is verified as soon as the header has
+//! arrived, so the reader never waits for a payload whose length is corrupt.
 
 use std::io;
 
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_come_out_as_they_went_in_however_they_are_cut() {
+    fn frames_round_trip_when_split_at_any_byte() {
         let bytes = [frame(b"head", b"payload"), frame(b"", b""), frame(b"x", b"")].concat();
         for cut in 0..bytes.len() {
             let mut decoder = FrameDecoder::for_messages();
@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_frame_is_an_error_at_the_end_of_the_connection() {
+    fn truncated_frame_is_an_error_at_the_end_of_the_stream() {
         let whole = frame(b"head", b"payload");
         for length in 1..whole.len() {
             let mut buffer = BytesMut::from(&whole[..length]);
@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn limits_hold_before_anything_is_reserved() {
+    fn size_limits_are_checked_before_memory_is_reserved() {
         let huge = u32::MAX.to_be_bytes();
         for mut decoder in [FrameDecoder::for_hello(), FrameDecoder::for_messages()] {
             let mut buffer = BytesMut::from(&huge[..]);
@@ -332,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn another_version_is_named_and_so_is_an_unknown_kind() {
+    fn unknown_version_and_unknown_kind_get_specific_errors() {
         let change = |index: usize, value: u8| {
             let mut bytes = frame(b"h", b"");
             bytes[index] = value;
@@ -346,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_that_is_too_large_is_not_made() {
+    fn encoding_an_oversized_frame_fails() {
         let oversized = |mut head: Vec<u8>| {
             head.resize(PREFIX_SIZE + PEER_HEADER_SIZE + 1, 0);
             Ok(head)

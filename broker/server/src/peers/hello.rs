@@ -1,8 +1,8 @@
-//! How two brokers get to know each other before anything else is said.
+//! The handshake that starts every connection between brokers.
 //!
-//! The dialer introduces itself, the other side answers with its own introduction and, if it
-//! refuses the connection, with the reason. Both compare the introductions with what they know of
-//! themselves, by the same rules, so both notice what does not fit and say so in their own logs.
+//! The dialer sends its introduction. The other side responds with its own and, if it rejects the
+//! connection, with the reason. Both validate the introductions by the same rules, so both detect
+//! and log any mismatch.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -437,7 +437,7 @@ mod tests {
     }
 
     #[test]
-    fn members_fit_and_so_do_voters_that_have_no_cluster_yet() {
+    fn handshake_accepts_members_and_voters_without_a_cluster() {
         for (own, other) in [
             (formed(1), formed(2)),
             (formed(1), unformed(2)),
@@ -449,7 +449,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_is_named_alike_on_both_sides() {
+    fn both_sides_detect_the_same_mismatch() {
         let other_list = Introduction { voters: "1@a:1".into(), ..formed(2) };
         let other_cluster = Introduction { cluster: Some([8; 16]), ..formed(2) };
         let lost = Introduction { directory: [77; 16], ..unformed(2) };
@@ -472,7 +472,7 @@ mod tests {
     }
 
     #[test]
-    fn an_older_copy_is_known_by_the_start_that_it_does_not_go_back_to() {
+    fn older_copy_is_detected_by_an_incarnation_missing_from_its_history() {
         let start = |number, random| Incarnation { start: number, random: [random; 16] };
         let of = |incarnation, since, starts: &[Incarnation]| {
             let starts = starts.iter().map(|start| (*start).into()).collect();
@@ -502,7 +502,7 @@ mod tests {
     }
 
     #[test]
-    fn a_journal_that_went_back_gives_an_older_copy_away() {
+    fn older_copy_is_detected_by_its_rolled_back_journal() {
         let start = |number| Incarnation { start: number, random: [number as u8; 16] };
         let of = |number, found, now| {
             let progress = Some(Progress { found, now });
@@ -524,7 +524,7 @@ mod tests {
     }
 
     #[test]
-    fn introductions_survive_the_way_and_fit_their_limit() {
+    fn largest_introduction_round_trips_within_the_frame_limit() {
         let list: Vec<String> = (0..7)
             .map(|index| format!("{}{index}@{}:65535", 214_748_364_u32, "h".repeat(255)))
             .collect();

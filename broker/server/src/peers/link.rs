@@ -1,4 +1,4 @@
-//! One outgoing connection to a peer, made again whenever it breaks.
+//! An outgoing connection to a peer, which reconnects whenever it breaks.
 
 use std::collections::BTreeMap;
 use std::io;

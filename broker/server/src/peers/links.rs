@@ -1,4 +1,4 @@
-//! The links of one channel to all peers, as many as the membership has at any time.
+//! One channel's links to all peers, updated when the membership changes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

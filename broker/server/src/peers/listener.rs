@@ -1,4 +1,4 @@
-//! The port for other brokers: who comes in, and where they are led.
+//! The peer port: accepts and checks connections from other brokers, and routes them by channel.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};

@@ -1,4 +1,4 @@
-//! Saying in the log what is wrong with a peer, without flooding it.
+//! Rate limit for repeated log messages about a peer.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_same_is_said_once_and_news_at_once() {
+    fn repeated_message_is_suppressed_and_a_new_one_is_logged() {
         let log_limiter = LogLimiter::default();
         assert!(log_limiter.is_due("node 2", "refused"));
         assert!(!log_limiter.is_due("node 2", "refused"));

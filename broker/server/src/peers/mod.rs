@@ -1,20 +1,20 @@
-//! What brokers say to each other: a framed, checksummed, versioned protocol on a port of its own.
+//! The protocol between brokers: framed, checksummed and versioned, on a separate port.
 //!
 //! Each broker dials every other: one connection for control (heartbeats, the metadata group,
 //! requests to the controller, lag of groups) and one for each of its shards. Connections are
-//! one-directional; answers travel on the other side's own. Messages may be lost, never corrupted,
+//! one-directional; responses use the peer's own connection. Messages may be lost, never corrupted,
 //! and within one connection never repeated or reordered; Paxos needs no more.
 //!
 //! | file | owns |
 //! |---|---|
-//! | `frame`, `pack` | bytes of frames; messages in frames |
-//! | `hello`, `dial`, `registry` | introductions; making a connection; what is known of whom |
-//! | `queue`, `link`, `links` | what waits; one connection out; those of one channel |
-//! | `contacts`, `presence` | when peers were heard; whose process has ended |
+//! | `frame`, `pack` | frame format; packing messages into frames |
+//! | `hello`, `dial`, `registry` | handshake; connecting; known state of each peer |
+//! | `queue`, `link`, `links` | send queue; one outgoing connection; all links of a channel |
+//! | `contacts`, `presence` | last heartbeats; detection of exited peers |
 //! | `formation`, `admission` | founding a cluster; joining one |
 //! | `calls` | requests to other brokers for transactions and the KV store |
 //! | `ping` | keepalives, which the reading side of a connection sends |
-//! | `listener`, `reader` | connections in; what they carry |
+//! | `listener`, `reader` | accepting connections; reading their messages |
 
 mod admission;
 mod backoff;

@@ -1,4 +1,4 @@
-//! Messages in frames: what one turn sends to one peer travels together.
+//! Packs messages into frames. The messages of one event loop turn to one peer are sent together.
 
 use bytes::{Buf, Bytes};
 use serde::{Deserialize, Serialize};

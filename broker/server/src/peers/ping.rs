@@ -1,8 +1,9 @@
-//! Signs of life against the stream of a connection's messages.
+//! Keepalives, sent in the opposite direction to a connection's messages.
 //!
-//! Messages travel one way only, so a dialer whose peer is gone without a word (its host was
-//! replaced, something between them forgot the connection) would talk to nobody for ever: TCP need
-//! not notice, least of all through a proxy. So the side that reads says now and then that it does.
+//! Messages travel in one direction only. If the peer disappears without closing the connection
+//! (its host was replaced, or a middlebox dropped the connection), the dialer could keep sending
+//! forever: TCP may not notice, especially through a proxy. So the reading side sends periodic
+//! keepalives.
 
 use std::io::{Error, ErrorKind};
 
@@ -75,7 +76,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_reader_that_is_gone_or_talks_nonsense_is_lost() {
+    async fn connection_fails_if_the_reader_closes_sends_garbage_or_times_out() {
         assert_eq!(lost_when(async |_| {}).await, ErrorKind::ConnectionReset);
         let nonsense = async |mut reader: TcpStream| {
             reader.write_all(&[BEAT, BEAT + 1]).await.expect("space");
@@ -87,7 +88,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn whoever_beats_is_not_lost() {
+    async fn keepalives_prevent_the_timeout() {
         let (dialer, reader) = pair().await;
         let (_kept, write) = reader.into_split();
         let lost = timeout(2 * PEER_PING_TIMEOUT, lost(dialer.into_split().0));

@@ -1,9 +1,9 @@
-//! Whether a peer's process lives, as its connections tell.
+//! Detects from a peer's connections that its process has exited.
 //!
-//! When a process ends, its host resets its connections and refuses new ones: nobody need wait for
-//! its silence to last. A proxy or a firewall between two brokers may do the same to one that
-//! lives. So a peer has departed only when nothing is left of it: its own connection is closed as
-//! well. Whoever acts on it treats it as silence, which the next heartbeat ends.
+//! When a process exits, its host resets its connections and refuses new ones, so there is no need
+//! to wait for the heartbeat timeout. A proxy or firewall can cause the same errors for a running
+//! peer. So a peer counts as departed only if its own connection to this broker is closed as well.
+//! A departure is treated like a heartbeat timeout: the next heartbeat cancels it.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -107,7 +107,7 @@ mod tests {
     const PEER: NodeId = NodeId(2);
 
     #[test]
-    fn a_peer_has_departed_when_nothing_is_left_of_it() {
+    fn peer_has_departed_only_if_it_refuses_connections_and_its_own_is_closed() {
         let presences = Presences::default();
         let reader = presences.reader();
         let departed = || reader.borrow()[&PEER].departed().map(|incarnation| incarnation.start);

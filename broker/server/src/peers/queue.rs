@@ -1,4 +1,4 @@
-//! What waits to be sent over one link: bounded in count and bytes, and never waited for.
+//! A link's send queue, limited in message count and bytes. Senders never block.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_waits_for_a_connection_that_is_not_there() {
+    fn messages_are_dropped_while_disconnected() {
         let queue = Queue::default();
         assert!(!queue.push(request(1, 10)));
         queue.connected();
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn order_is_kept_and_the_latest_heartbeat_passes_all() {
+    fn messages_keep_their_order_and_the_latest_heartbeat_goes_first() {
         let queue = Queue::default();
         queue.connected();
         for message in [request(1, 5), heartbeat(1), request(2, 5), heartbeat(2), request(3, 5)] {
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_waiter_is_woken_by_what_is_queued() {
+    async fn push_wakes_the_waiting_task() {
         let queue = std::sync::Arc::new(Queue::default());
         queue.connected();
         let waiting = tokio::spawn({

@@ -1,4 +1,4 @@
-//! Taking messages off an introduced connection and handing them to those they are for.
+//! Reads a peer connection's messages after the handshake, and routes them to their recipients.
 
 use std::io;
 use std::sync::Arc;
@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn large_batches_are_checked_before_their_shard_has_them() {
+    async fn large_batches_are_verified_before_they_reach_their_shard() {
         let mut messages = [
             message(BRIEF_CHECK_SIZE, false),
             message(BRIEF_CHECK_SIZE, true),

@@ -1,4 +1,4 @@
-//! This broker among its peers: what it says of itself, and what it has learnt of them by dialing.
+//! This broker's own introduction, and the state of its peers as learned by connecting to them.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};

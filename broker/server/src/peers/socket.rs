@@ -1,4 +1,4 @@
-//! Options of a connection between brokers.
+//! Socket options of a connection between brokers.
 
 use std::io;
 

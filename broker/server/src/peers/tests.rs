@@ -119,7 +119,7 @@ async fn receive(side: &mut Side) -> (NodeId, ControlMessage) {
 }
 
 #[tokio::test]
-async fn messages_arrive_in_order_and_heartbeats_make_contact() {
+async fn messages_arrive_in_order_and_only_two_way_heartbeats_count_as_contact() {
     let (a, mut b, _) = pair().await;
     let links = a.peers.control_links();
     connected(&a, 2).await;
@@ -141,7 +141,7 @@ async fn messages_arrive_in_order_and_heartbeats_make_contact() {
 }
 
 #[tokio::test]
-async fn a_link_comes_back_after_the_peers_restart() {
+async fn link_reconnects_after_the_peer_restarts() {
     let (a, b, addresses) = pair().await;
     let links = a.peers.control_links();
     connected(&a, 2).await;
@@ -188,7 +188,7 @@ fn second_of_1(addresses: &[SocketAddr]) -> Peers {
 }
 
 #[tokio::test]
-async fn two_processes_of_one_node_are_told_apart_by_its_address() {
+async fn second_process_of_a_node_fails_because_the_first_responds_at_its_address() {
     let (_a, _b, addresses) = pair().await;
     let second = second_of_1(&addresses);
     let _links = second.control_links();
@@ -200,7 +200,7 @@ async fn two_processes_of_one_node_are_told_apart_by_its_address() {
 
 /// A snapshot of a running machine: no start since then gives it away, but what its peer heard.
 #[tokio::test]
-async fn a_broker_whose_journal_went_back_hears_that_it_is_an_older_copy() {
+async fn broker_with_a_rolled_back_journal_is_rejected_as_an_older_copy() {
     let (disk, path) = (MemoryStorage::new(0), Path::new("/journal"));
     let identity = Identity { cluster_id: ClusterId([7; 16]), node_id: 1 };
     JournalStore::create(&disk, path, identity).expect("healthy");
@@ -226,7 +226,7 @@ async fn a_broker_whose_journal_went_back_hears_that_it_is_an_older_copy() {
 }
 
 #[tokio::test]
-async fn a_peer_that_never_reads_holds_nobody_up() {
+async fn peer_that_never_reads_does_not_block_the_sender() {
     let (a, b, _) = pair().await;
     let links = a.peers.control_links();
     connected(&a, 2).await;

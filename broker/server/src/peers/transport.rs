@@ -1,4 +1,4 @@
-//! What the calls of [`synod_node::calls`] get from the server: links, metadata and the clock.
+//! The server's transport for [`synod_node::calls`]: links, metadata and the clock.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Passes what arrives from other brokers to this broker's calls. Both tasks run until it stops.
+//! Passes peer messages and link changes to this broker's calls. Both tasks run until shutdown.
 
 use std::sync::Arc;
 

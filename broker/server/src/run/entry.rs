@@ -1,7 +1,7 @@
-//! The first part of a start: a directory, sockets, and the cluster that this broker is part of.
+//! The first phase of startup: claims the data directory, binds the sockets and joins the cluster.
 //!
-//! Nothing here reads or writes what the broker has promised. That begins once it is durable of
-//! which cluster the directory is.
+//! This phase does not read or write Paxos promises. They are used only after the directory's
+//! cluster id is durable.
 
 use std::sync::Arc;
 

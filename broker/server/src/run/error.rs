@@ -1,4 +1,4 @@
-//! Why a broker does not start.
+//! Startup errors.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! Telling all brokers which replicas lag, as far as this one knows.
+//! Sends this broker's report of lagging replicas to all brokers.
 
 use std::collections::BTreeMap;
 use std::pin::pin;

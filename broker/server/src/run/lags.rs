@@ -1,5 +1,5 @@
-//! Lag of groups in partitions without a replica here: the coordinator's broker asks their leaders
-//! now and then. Only what is shown depends on it.
+//! Consumer lag for partitions without a local replica. The coordinator's broker periodically
+//! queries their leaders. The results are used only for monitoring.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn only_who_was_asked_is_believed_and_only_about_that() {
+    fn lag_response_is_accepted_only_from_the_queried_broker_for_queried_partitions() {
         let lags = Lags::default();
         let (leader, other) = (NodeId(2), NodeId(3));
         let questions = |places: &[LagAsked]| [(leader, places.iter().copied().collect())].into();

@@ -1,4 +1,4 @@
-//! What the system lets this process have.
+//! Raises the process's open file limit.
 
 use synod_log::descriptors;
 

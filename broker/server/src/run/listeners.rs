@@ -1,4 +1,4 @@
-//! The sockets that a broker listens on, and what others are told of them.
+//! The broker's listening sockets and advertised endpoints.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener};

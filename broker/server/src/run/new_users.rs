@@ -1,5 +1,5 @@
-//! Users whom `synod user create --data-dir` has left for this start: the first administrator, or
-//! one who is locked out.
+//! Creates the users that `synod user create --data-dir` has stored for the next startup: the first
+//! administrator, or one who is locked out.
 
 use std::fs::{self, File};
 use std::io::ErrorKind;

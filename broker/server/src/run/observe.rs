@@ -1,4 +1,4 @@
-//! What a scrape of the metrics sees of the running broker.
+//! Takes a snapshot of the running broker for a metrics scrape.
 
 use std::collections::BTreeSet;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! What a scrape of the metrics sees of consumer groups.
+//! Takes a snapshot of the consumer groups for a metrics scrape.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

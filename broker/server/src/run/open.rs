@@ -1,4 +1,4 @@
-//! Opening what the directory holds.
+//! Opens the storage and the metadata log in the data directory.
 
 use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;

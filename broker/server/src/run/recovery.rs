@@ -1,4 +1,4 @@
-//! Going on with one stopped broker's metadata log, after most voters have lost their disks.
+//! Recovers a cluster from one stopped broker's metadata log, after most voters lost their disks.
 
 use std::error::Error;
 use std::path::Path;

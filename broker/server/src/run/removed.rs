@@ -1,4 +1,4 @@
-//! The end of a broker that was decommissioned or replaced: its process exits, or stays idle.
+//! Shutdown of a broker that was decommissioned or replaced: its process exits, or stays idle.
 
 use std::env;
 use std::os::unix::process::CommandExt;

@@ -1,4 +1,4 @@
-//! Giving up corrupt records of a stopped broker that no other broker has: `synod log repair`.
+//! `synod log repair`: discards a stopped broker's corrupt records that no other broker has.
 
 use std::collections::BTreeMap;
 use std::error::Error;

@@ -1,4 +1,4 @@
-//! Saying in the log what is wrong with the broker: once when it begins, and when it is over.
+//! Logs each broker fault once when it begins and once when it ends.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

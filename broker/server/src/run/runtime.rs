@@ -1,4 +1,4 @@
-//! Runtimes that go on when the system has no more threads to give.
+//! Tokio runtimes that keep working when the system cannot create more threads.
 
 use std::io;
 use std::thread;

@@ -1,4 +1,4 @@
-//! Where all shards' partitions are durable.
+//! The storage that all shards share: data directory, journal and sync thread pool.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! What a certificate says of itself. Whether to believe it is decided in `trust`.
+//! Parses the fields of an X.509 certificate. `trust` validates certificates.
 
 use rustls::pki_types::CertificateDer;
 use synod_security::subject::{KEYWORDS, escaped};
@@ -116,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_subject_reads_as_java_writes_it() {
+    fn subject_is_formatted_as_in_java() {
         let mut params = CertificateParams::default();
         (params.not_before, params.not_after) =
             (date_time_ymd(1970, 1, 2), date_time_ymd(2100, 1, 1));

@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn redirects_are_followed_through_a_proxy_that_alone_gets_its_password() {
+    async fn redirects_are_followed_through_a_proxy_without_leaking_its_password() {
         let made = rcgen::generate_simple_self_signed(["127.0.0.1".into()]).unwrap();
         let server = ServerConfig::builder_with_provider(provider());
         let server = server.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn proxy_variables_count_except_for_loopback_and_no_proxy() {
+    fn proxy_variables_apply_except_to_loopback_and_no_proxy_hosts() {
         let variables = [("https_proxy", "proxy:3128"), ("NO_PROXY", ".lan")];
         let proxies = proxies(|name| Some(variables.iter().find(|it| it.0 == name)?.1.into()));
         let urls = [

@@ -1,4 +1,4 @@
-//! Where an issuer's keys come from: a file, or a URL that is asked again now and then.
+//! Loads an issuer's keys (JWKS) from a file, or from a URL that is fetched periodically.
 
 use std::error::Error;
 use std::path::Path;
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn keys_are_fetched_when_they_are_old_or_one_is_missing_but_not_often() {
+    async fn stale_or_missing_keys_are_fetched_again_with_a_rate_limit() {
         let made = rcgen::generate_simple_self_signed(["127.0.0.1".into()]).unwrap();
         let tls = ServerConfig::builder_with_provider(synod_security::provider());
         let tls = tls.with_safe_default_protocol_versions().unwrap().with_no_client_auth();

@@ -1,5 +1,5 @@
-//! JSON Web Tokens, and the public keys that sign them. A token that is not signed, or signed with
-//! a shared secret, is never believed.
+//! JSON Web Tokens, and the public keys that verify them. A token that is not signed, or signed
+//! with a shared secret, is always rejected.
 
 use std::time::Duration;
 
@@ -161,7 +161,7 @@ mod tests {
 
     /// OpenSSL has signed these, one with each algorithm.
     #[test]
-    fn tokens_hold_for_their_time_and_only_as_they_were_signed() {
+    fn token_is_accepted_only_unmodified_and_within_its_validity_period() {
         let signed: Value = serde_json::from_str(include_str!("tokens.json")).unwrap();
         let tokens = signed["tokens"].as_array().unwrap();
         assert_eq!(tokens.len(), 9);
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn every_claim_is_looked_at() {
+    fn every_claim_is_validated() {
         let pair = Ed25519KeyPair::from_seed_unchecked(&[7; 32]).unwrap();
         let encode = |bytes: &[u8]| BASE64_URL_SAFE_NO_PAD.encode(bytes);
         let keys = json!({"keys": [{"kty": "OKP", "x": encode(pair.public_key().as_ref())}]});

@@ -1,4 +1,4 @@
-//! How clients and brokers prove who they are: certificates, passwords and tokens.
+//! Authentication of clients and brokers: certificates, passwords and tokens.
 
 pub(crate) mod audit;
 mod certificate;

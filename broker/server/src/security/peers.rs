@@ -1,5 +1,5 @@
-//! Mutual TLS between brokers. A certificate is for one node, by the name `node-ID.synod.internal`:
-//! no client's certificate passes for a broker's, and no broker's for another's.
+//! Mutual TLS between brokers. A certificate identifies one node by the name
+//! `node-ID.synod.internal`, so neither a client nor another broker can impersonate that node.
 
 use std::sync::Arc;
 
@@ -196,7 +196,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wildcard_passes_for_no_broker_that_dials_or_is_dialed() {
+    fn wildcard_name_is_rejected_for_incoming_and_outgoing_peer_connections() {
         let names = ["*.synod.internal".into(), "NODE-1.synod.internal".into()];
         let made = rcgen::generate_simple_self_signed(names).unwrap().cert;
         let trust = Trust::parse(made.pem().as_bytes(), ClientAuth::Required).unwrap();

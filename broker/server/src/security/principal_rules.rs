@@ -1,4 +1,4 @@
-//! From a certificate's subject to a user's name, as Kafka's `ssl.principal.mapping.rules` say it.
+//! Maps a certificate's subject to a user name, like Kafka's `ssl.principal.mapping.rules`.
 
 use std::str::FromStr;
 
@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_rule_that_fits_the_whole_subject_counts() {
+    fn first_rule_that_matches_the_whole_subject_applies() {
         let text = r"RULE:CN=(\w+),OU=apps/$1_app/L, RULE:^CN=(.*?),O=a\/b$/b\/$1/U";
         let name = |rules: &str, subject| rules.parse::<PrincipalRules>().unwrap().apply(subject);
         assert_eq!(name(text, "CN=Shop,OU=apps").unwrap(), "shop_app");

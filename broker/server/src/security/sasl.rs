@@ -1,4 +1,4 @@
-//! The mechanisms of SASL: a client's tokens in, answers out, until it is known who the client is.
+//! SASL mechanisms: responds to a client's tokens until it is authenticated.
 
 use std::time::Duration;
 

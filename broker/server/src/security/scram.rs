@@ -1,7 +1,7 @@
 //! Passwords: the server's side of SCRAM (RFC 5802), and PLAIN against the same credentials.
 //!
-//! A user who does not exist gets a credential that is made up, and fails where a wrong password
-//! does: neither answers nor their times tell who exists.
+//! An unknown user gets a fake credential, and fails at the same step as a wrong password. So
+//! neither the responses nor their timing reveal which users exist.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use subtle::ConstantTimeEq;
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn the_exchange_of_rfc_7677_passes_and_no_other() {
+    fn rfc_7677_exchange_succeeds_and_fails_if_modified_or_replayed() {
         let (security, nonce) = (security(4096), "%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0");
         let exchange = |first: &str, nonce, last: &str| {
             let find = |user: &str| Account::find(&security, user, &[Sha256]);
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_user_who_does_not_exist_costs_what_one_does_who_exists() {
+    fn unknown_user_gets_a_stable_fake_credential_with_the_same_hashing_cost() {
         let mut security = security(5000);
         let find = |security: &_, user| Account::find(security, user, &ScramMechanism::ALL);
         let nobody = find(&security, "nobody");

@@ -1,4 +1,4 @@
-//! How much of their quotas this broker's clients have used.
+//! Tracks the quota usage of this broker's clients.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};

@@ -1,6 +1,6 @@
-//! From files of certificates and keys to what rustls needs.
+//! Builds rustls configurations from certificate and key files.
 //!
-//! No session is resumed, so each connection is held against the authorities and the date of now.
+//! Session resumption is off, so each connection is validated against the current CAs and time.
 
 use std::mem;
 use std::path::Path;

@@ -1,7 +1,7 @@
-//! What etcd's clients get for their password, and show with each request.
+//! Auth tokens, which etcd clients obtain with their password and send with each request.
 //!
 //! A token is `USER.END.SIGNATURE`. It is signed with the cluster's secret and the user's stored
-//! key, so every broker can check it, and it ends with the password.
+//! key, so every broker can check it, and a password change invalidates it.
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64, Engine};
 use synod_node::security::SecurityImage;

@@ -1,6 +1,7 @@
-//! Values that are made from files, and made again when those change.
+//! Values that are loaded from files, and reloaded when the files change.
 //!
-//! Content counts, not dates: mounts of secrets swap links, and copies keep their dates.
+//! Changes are detected by content, not by modification time: mounted secrets are updated by
+//! swapping symlinks, and copied files may keep their timestamps.
 
 use std::fmt;
 use std::fs::File;

@@ -95,7 +95,7 @@ async fn a_topic_is_described_in_every_version() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn what_cannot_be_described_is_told_per_resource() {
+async fn describe_configs_returns_an_error_for_each_invalid_resource() {
     with_broker(Config::default(), async |context| {
         for ((kind, name), code) in [
             ((TOPIC, "zzz"), 3),
@@ -148,7 +148,7 @@ async fn brokers_are_described() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn incremental_changes_are_carried_out_or_refused() {
+async fn incremental_changes_are_applied_if_valid_and_rejected_otherwise() {
     with_broker(Config::default(), async |context| {
         context.controller().auto_create_topic("t").await.unwrap();
         let (topic, broker) = ((TOPIC, "t"), (BROKER, "1"));
@@ -190,7 +190,7 @@ async fn incremental_changes_are_carried_out_or_refused() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn what_can_be_changed_on_a_running_broker_is_kept_and_shown() {
+async fn dynamic_broker_configs_are_stored_and_described() {
     with_broker(Config::default(), async |context| {
         for (name, value) in [
             ("sasl.kerberos.min.time.before.relogin", "58000"),
@@ -239,7 +239,7 @@ async fn a_replication_throttle_is_described_only_while_it_is_set() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn refused_resources_do_not_shift_the_answers_of_others() {
+async fn rejected_resources_do_not_shift_the_results_of_others() {
     with_broker(Config::default(), async |context| {
         for name in ["a", "b"] {
             context.controller().auto_create_topic(name).await.unwrap();
@@ -295,7 +295,7 @@ async fn refused_resources_do_not_shift_the_answers_of_others() {
 }
 
 #[tokio::test]
-async fn a_protection_that_would_only_be_kept_is_refused() {
+async fn dynamic_change_of_a_static_security_setting_is_rejected() {
     let mut config = Config::default();
     config.tls.client_auth = "requested".parse().unwrap();
     with_broker(config, async |context| {

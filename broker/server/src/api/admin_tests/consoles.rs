@@ -1,4 +1,4 @@
-//! What consoles and mirroring tools ask for, though there is nothing of it here.
+//! Tests of the APIs that consoles and mirroring tools call even if a feature is unused or off.
 
 use synod_wire::ErrorCode;
 use synod_wire::messages::create_acls::{AclCreation, CreateAclsRequest};
@@ -15,7 +15,7 @@ use super::*;
 use crate::api::{acls, describe_quorum, list_config_resources, list_transactions, quotas};
 
 #[tokio::test(flavor = "current_thread")]
-async fn access_rules_are_switched_off_and_the_newer_group_protocol_is_refused() {
+async fn acl_apis_return_security_disabled_without_an_authorizer() {
     with_broker(Config::default(), async |context| {
         let described = call(
             context,
@@ -38,7 +38,7 @@ async fn access_rules_are_switched_off_and_the_newer_group_protocol_is_refused()
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn what_there_is_none_of_is_an_empty_list() {
+async fn quota_list_is_empty_and_unknown_transaction_states_are_reported() {
     with_broker(Config::default(), async |context| {
         let handler = async |c, h, r| quotas::describe(c, &h, r).await;
         let quotas = call(context, handler, 1, DescribeClientQuotasRequest::default()).await;
@@ -53,7 +53,7 @@ async fn what_there_is_none_of_is_an_empty_list() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn the_metadata_group_is_told_with_its_voters_known_or_not() {
+async fn describe_quorum_lists_voters_even_if_their_offsets_are_unknown() {
     let cluster = "1@a:1,2@b:2,3@c:3".parse().expect("three voters");
     with_broker(Config { cluster: Some(cluster), ..Config::default() }, async |context| {
         let partitions = vec![PartitionRequest { partition_index: 0 }];
@@ -74,7 +74,7 @@ async fn the_metadata_group_is_told_with_its_voters_known_or_not() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn everything_with_settings_is_listed_once() {
+async fn list_config_resources_returns_each_resource_once() {
     with_broker(Config::default(), async |context| {
         context.controller().auto_create_topic("t").await.unwrap();
         for (version, resource_types, expected) in [

@@ -1,4 +1,4 @@
-//! What clients cannot do to the topics that the broker keeps its own state in.
+//! Tests that clients cannot modify internal topics.
 
 use synod_wire::RequestHeader;
 use synod_wire::messages::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
@@ -25,7 +25,7 @@ async fn delete_records(context: &Context, name: &str, partition_index: i32) -> 
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn records_and_partitions_of_internal_topics_are_not_a_clients_to_change() {
+async fn clients_cannot_change_records_or_partitions_of_internal_topics() {
     with_broker(Config::default(), async |context| {
         assert_eq!(delete_records(context, OFFSETS, 0).await, 3, "it is not there yet");
         let policy = CreatableTopicConfig { name: text("cleanup.policy"), value: some("delete") };

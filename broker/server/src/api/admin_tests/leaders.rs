@@ -54,7 +54,7 @@ async fn lose_broker_2(context: &Context) {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn a_lost_broker_leads_nothing_and_is_listed_no_longer_than_clients_need() {
+async fn lost_broker_leads_no_partition_and_stays_listed_briefly_for_librdkafka() {
     with_broker(quiet(), async |context| {
         two_brokers(context).await;
         let ask = async || {
@@ -97,7 +97,7 @@ async fn a_lost_broker_leads_nothing_and_is_listed_no_longer_than_clients_need()
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn elections_are_answered_per_partition_in_every_version() {
+async fn elect_leaders_returns_a_result_per_partition_in_every_version() {
     with_broker(quiet(), async |context| {
         two_brokers(context).await;
         lose_broker_2(context).await;

@@ -1,4 +1,4 @@
-//! Metadata, DescribeCluster and the small ones.
+//! Tests of Metadata, DescribeCluster and several smaller APIs.
 
 use synod_node::metadata::TRANSACTION_LEVEL;
 use synod_wire::messages::api_versions::ApiVersionsRequest;
@@ -29,7 +29,7 @@ fn named(names: &[&str]) -> MetadataRequest {
 
 /// As a listener for both families sees a client that comes by IPv4.
 #[tokio::test(flavor = "current_thread")]
-async fn clients_that_come_by_ipv4_are_told_an_ipv4_address() {
+async fn ipv4_clients_get_an_ipv4_broker_address() {
     with_broker(quiet(), async |context| {
         let mapped = |port| ([0, 0, 0, 0, 0, 0xffff, 0x0a00, 0x0001], port).into();
         let context = Context::new(context.broker().clone(), None, mapped(9092), mapped(50_000));
@@ -62,7 +62,7 @@ fn topics(response: &MetadataResponse) -> Vec<(&str, i16)> {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn the_cluster_is_told_in_every_version() {
+async fn metadata_describes_the_cluster_in_every_version() {
     with_broker(quiet(), async |context| {
         existing(context, &["t"]).await;
         for version in 0..=12 {
@@ -112,7 +112,7 @@ async fn an_empty_list_means_all_in_version_0_and_none_later() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn what_does_not_exist_is_told_by_its_code() {
+async fn unknown_and_invalid_topics_get_their_error_codes() {
     with_broker(quiet(), async |context| {
         existing(context, &["t"]).await;
         let long = "x".repeat(250);
@@ -175,7 +175,7 @@ async fn topics_are_found_by_id_from_version_12_on() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn what_a_client_may_do_is_told_when_asked() {
+async fn authorized_operations_are_returned_only_on_request() {
     with_broker(quiet(), async |context| {
         existing(context, &["t"]).await;
         let request = MetadataRequest {
@@ -195,7 +195,7 @@ async fn what_a_client_may_do_is_told_when_asked() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn other_brokers_are_told_as_they_registered() {
+async fn other_brokers_are_listed_with_their_registered_address_and_rack() {
     let advertise = Some("here.example:1234".parse().unwrap());
     with_broker(Config { advertise, ..quiet() }, async |context| {
         let incarnation = IncarnationId([3; 16]);
@@ -229,7 +229,7 @@ async fn describe_cluster(
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn describe_cluster_tells_brokers_and_refuses_other_endpoints() {
+async fn describe_cluster_lists_brokers_and_rejects_other_endpoint_types() {
     with_broker(quiet(), async |context| {
         for version in 0..=2 {
             let request = DescribeClusterRequest {
@@ -254,7 +254,7 @@ async fn describe_cluster_tells_brokers_and_refuses_other_endpoints() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn reassignments_are_none() {
+async fn reassignment_list_is_empty_on_a_new_cluster() {
     with_broker(quiet(), async |context| {
         let handler = |context, header: RequestHeader, request| async move {
             crate::api::list_partition_reassignments::handle(context, &header, request).await
@@ -291,7 +291,7 @@ async fn log_dirs_report_free_space() {
 }
 
 #[tokio::test]
-async fn newer_transactions_stay_hidden_while_a_broker_is_older() {
+async fn transaction_version_2_is_not_advertised_while_a_broker_is_older() {
     with_broker(Config::default(), async |context| {
         let mut last_epoch = -1;
         for (level, shown) in [(TRANSACTION_LEVEL - 1, None), (TRANSACTION_LEVEL, Some(2))] {

@@ -41,7 +41,7 @@ fn codes(response: &CreateTopicsResponse) -> Vec<(&str, i16)> {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn a_created_topic_is_told_with_all_its_settings() {
+async fn create_topics_returns_all_configs_of_the_new_topic() {
     with_broker(Config::default(), async |context| {
         for version in 2..=7 {
             let name = format!("v{version}");
@@ -70,7 +70,7 @@ async fn a_created_topic_is_told_with_all_its_settings() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn topics_fail_by_themselves_and_repeated_names_once_at_the_end() {
+async fn topics_fail_independently_and_duplicate_names_get_one_error_at_the_end() {
     with_broker(Config::default(), async |context| {
         let config = CreatableTopicConfig { name: text("nope"), value: some("1") };
         let null = CreatableTopicConfig { name: text("retention.ms"), value: None };
@@ -115,7 +115,7 @@ async fn topics_fail_by_themselves_and_repeated_names_once_at_the_end() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn validate_only_and_no_time_at_all() {
+async fn validate_only_creates_nothing_and_a_zero_timeout_still_creates() {
     with_broker(Config::default(), async |context| {
         let only = CreateTopicsRequest {
             validate_only: true,
@@ -157,7 +157,7 @@ fn outcome(response: &DeleteTopicsResponse) -> Vec<(Option<&str>, i16)> {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn large_request_has_the_outcomes_of_a_single_change() {
+async fn split_request_has_the_same_results_as_a_single_change() {
     with_broker(Config::default(), async |context| {
         let mut names: Vec<_> = (0..3 * TOPICS_PER_CHANGE).map(|it| format!("t.{it:03}")).collect();
         names.push("t_000".into());
@@ -266,7 +266,7 @@ async fn partitions_are_created() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn whoever_creates_a_topic_with_two_replicas_is_warned() {
+async fn creating_a_topic_with_two_replicas_returns_a_warning() {
     with_broker(Config::default(), async |context| {
         for broker in 2..=3 {
             let incarnation = IncarnationId([broker as u8; 16]);

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use synod_log::batch::BatchHeader;
 use synod_log::transactions::AbortedTransaction;
 
-/// The headers of whole batches that lie back to back.
+/// Iterates over the headers of consecutive complete batches.
 fn headers(mut run: &[u8]) -> impl Iterator<Item = BatchHeader> {
     iter::from_fn(move || {
         let header = BatchHeader::parse_whole(run).ok()?;

@@ -1,5 +1,5 @@
-//! Consumers that say which rack they are in (KIP-392): the leader sends them to a follower there,
-//! and followers answer them. Whoever names no rack reads from the leader alone.
+//! Fetching from followers (KIP-392). The leader redirects a consumer that names its rack to a
+//! follower in that rack. A consumer without a rack reads only from the leader.
 
 use std::cmp::Reverse;
 
@@ -13,8 +13,8 @@ use crate::fetch_sessions::Wanted;
 use synod_node::metadata::{BrokerId, TopicId};
 use synod_node::partition::PartitionView;
 
-/// The follower that a consumer in `rack` should read from instead of this leader: of those there
-/// that are in sync and have the offset, the one that has most.
+/// Chooses the preferred read replica for a consumer in `rack`: among the in-sync followers in that
+/// rack that have the offset, the one with the longest log.
 pub(super) async fn preferred(
     context: &Context,
     view: &PartitionView,
@@ -40,12 +40,12 @@ pub(super) async fn preferred(
     able.max_by_key(|(id, end)| (*end, Reverse(*id))).map(|(id, _)| id)
 }
 
-/// Reads from a follower what it knows to be decided. What is not, it may hear of in a moment; what
-/// else it cannot serve is for the leader to judge.
+/// Reads decided records from this follower. A later offset may be decided soon, so the fetch waits
+/// for it. Any other failure sends the client to the leader.
 ///
 /// # Errors
-/// `OFFSET_NOT_AVAILABLE`: nothing before the offset is known to be missing, so wait.
-/// `NOT_LEADER_OR_FOLLOWER`: ask the leader.
+/// `OFFSET_NOT_AVAILABLE`: the offset is above this follower's high watermark, so wait.
+/// `NOT_LEADER_OR_FOLLOWER`: the client must fetch from the leader.
 pub(super) async fn read_here(
     view: &PartitionView,
     wanted: &Wanted,

@@ -37,42 +37,43 @@ const STORAGE_ERROR_VERSION: i16 = 6;
 /// First version whose clients all cope with a response that has only an empty batch. On such a
 /// response kafka-go (10) goes back to offset 1, and kafka-python 2.0 (4) raises an exception.
 const LONE_EMPTY_BATCH_VERSION: i16 = 11;
-/// First version that can say where logs diverge.
+/// First version whose response can report a diverging leader epoch.
 const DIVERGENCE_VERSION: i16 = 12;
 /// First version that names topics by id.
 const TOPIC_IDS_FROM: i16 = 13;
-/// First version that tells who leads instead.
+/// First version whose response names the current leader.
 const LEADERS_FROM: i16 = 16;
 
-/// Longest that a fetch is parked, whatever the client asks for.
+/// Upper limit on a request's `max_wait_ms`.
 const MAX_WAIT: Duration = Duration::from_secs(600);
 
-/// What one look at the partitions found.
+/// The result of one pass over the requested partitions.
 #[derive(Debug)]
 struct Look {
     partitions: Vec<PartitionData>,
     /// Bytes of records.
     size: usize,
-    /// Whether the client has to hear of something at once, records or not.
+    /// Whether an error or a redirect requires an immediate response, even without records.
     urgent: bool,
     /// Partitions that do not exist.
     unknown_count: usize,
-    /// Where the leaders are that the partitions name.
+    /// Endpoints of the leaders that `partitions` names.
     leaders: Vec<NodeEndpoint>,
 }
 
 impl Look {
-    /// Whether this is worth an answer before the client's time is over.
+    /// Whether to respond before `max_wait_ms` has passed.
     ///
-    /// Partitions that did not exist when they were asked for, `unknown_before`, are no news:
-    /// clients go on asking for them among others, and would do so without a pause.
+    /// The `unknown_before` partitions that were already unknown when the request arrived do not
+    /// end the wait. Clients keep requesting them along with others, and would do so in a busy
+    /// loop.
     fn is_due(&self, min_size: usize, unknown_before: usize) -> bool {
         let nothing_else = self.unknown_count == self.partitions.len();
         self.urgent || nothing_else || self.unknown_count > unknown_before || self.size >= min_size
     }
 }
 
-/// Answers a Fetch request, when enough is there or its time is over.
+/// Handles a Fetch request. Responds when `min_bytes` are available or `max_wait_ms` has passed.
 pub(crate) async fn handle(
     context: &Context,
     header: &RequestHeader,
@@ -107,17 +108,17 @@ pub(crate) async fn handle(
     respond(turn, look)
 }
 
-/// How long a fetch may be parked.
+/// Converts a request's `max_wait_ms`, clamped to between zero and [`MAX_WAIT`].
 pub(super) fn max_wait(max_wait_ms: i32) -> Duration {
     Duration::from_millis(u64::try_from(max_wait_ms).unwrap_or(0)).min(MAX_WAIT)
 }
 
-/// The topics of a session that this client may not read now. An id that names none stays unknown
-/// while the request waits: its topic might come, and has not been judged.
+/// The session's topics that this client may not read. An unknown topic id stays unknown while the
+/// request waits: the topic could be created meanwhile, and its ACLs were not checked.
 fn denied(context: &Context, request: &FetchRequest, turn: &Turn) -> HashMap<TopicKey, ErrorCode> {
     let lookup = Lookup::new(context);
     let topics = turn.wanted.chunk_by(|a, b| a.topic == b.topic).map(|same| &same[0].topic);
-    // Who calls itself a replica is served as a consumer, but needs a broker's right as well.
+    // A client that sends a replica id is served as a consumer, but also needs ClusterAction.
     let is_replica = request.replica_id.max(request.replica_state.replica_id) >= 0;
     let allowed = if is_replica { context.check_cluster() } else { Ok(()) };
     let allowed = allowed.or(Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED));
@@ -159,7 +160,7 @@ fn begin(context: &Context, version: i16, request: &FetchRequest) -> Result<Turn
     sessions.begin(claim, wanted, &forgotten, Instant::now())
 }
 
-/// Whether only what is committed is to be read.
+/// Whether the isolation level is `read_committed`.
 pub(super) fn is_isolated(isolation_level: i8) -> Result<bool, ErrorCode> {
     match isolation_level {
         0 => Ok(false),
@@ -168,7 +169,7 @@ pub(super) fn is_isolated(isolation_level: i8) -> Result<bool, ErrorCode> {
     }
 }
 
-/// What bounds a response.
+/// The limits and options that apply to one response.
 #[derive(Debug)]
 struct Limits<'a> {
     denied: HashMap<TopicKey, ErrorCode>,
@@ -176,12 +177,12 @@ struct Limits<'a> {
     response_size: usize,
     isolated: Result<bool, ErrorCode>,
     version: i16,
-    /// The client's, which may then read from followers.
+    /// The client's rack. A client that has one may read from followers.
     rack: Option<&'a str>,
 }
 
-/// What is left of a response's size limit. `first`: a batch may be larger than every limit, so
-/// that a client always gets on.
+/// The remaining size limit of a response. If `first` is set, one batch may exceed every limit, so
+/// that the client always makes progress.
 #[derive(Clone, Copy, Debug)]
 struct ResponseBudget {
     size: usize,
@@ -202,7 +203,7 @@ impl Limits<'_> {
         }
     }
 
-    /// The code as clients of the request's version know it.
+    /// Maps an error code to one that the request's version supports.
     fn code(&self, code: ErrorCode) -> ErrorCode {
         match code {
             ErrorCode::KAFKA_STORAGE_ERROR if self.version < STORAGE_ERROR_VERSION => {
@@ -213,7 +214,7 @@ impl Limits<'_> {
     }
 }
 
-/// Waits until enough is there, something urgent happened, the time is over or the broker stops.
+/// Long poll: waits until the response is due, the deadline passes or the broker stops.
 async fn park(
     context: &Context,
     turn: &mut Turn,
@@ -223,7 +224,7 @@ async fn park(
 ) -> Look {
     let news = Arc::<News>::default();
     let lookup = Lookup::new(context);
-    // Registered first, looked at afterwards: what is decided in between is not missed.
+    // Register before reading, so that records decided in between are not missed.
     let hosted = |it: &Wanted| lookup.hosted(lookup.name(&it.topic).ok()?, it.partition).ok();
     let _registrations: Vec<Registration> = zip(&turn.wanted, &turn.checked)
         .filter_map(|(wanted, checked)| checked.view().or_else(|| hosted(wanted)))
@@ -245,7 +246,7 @@ async fn park(
     }
 }
 
-/// Reads what is there now.
+/// Reads all requested partitions once, without waiting for new records.
 async fn look(context: &Context, turn: &mut Turn, limits: &Limits<'_>) -> Look {
     let lookup = Lookup::new(context);
     let partitions = Vec::with_capacity(turn.wanted.len());
@@ -257,7 +258,8 @@ async fn look(context: &Context, turn: &mut Turn, limits: &Limits<'_>) -> Look {
         let answer = answer(context, &lookup, wanted, checked, limits, budget).await;
         let mut answer = answer.unwrap_or_else(|code| refused(wanted.partition, limits.code(code)));
         match answer.error_code {
-            // It may be in a moment. If it is not when the client's time is over, the leader knows.
+            // The follower may get the offset soon, so keep waiting. If the fetch times out first,
+            // this code sends the client to the leader.
             ErrorCode::OFFSET_NOT_AVAILABLE => {
                 answer.error_code = ErrorCode::NOT_LEADER_OR_FOLLOWER;
             }
@@ -279,12 +281,12 @@ async fn look(context: &Context, turn: &mut Turn, limits: &Limits<'_>) -> Look {
     found
 }
 
-/// Whether an answer tells the client to go on elsewhere: at another offset or another broker.
+/// Whether the response redirects the client to another offset or another broker.
 fn is_directed(answer: &PartitionData) -> bool {
     answer.diverging_epoch.end_offset >= 0 || answer.preferred_read_replica >= 0
 }
 
-/// Reads one partition, or says who should.
+/// Reads one partition, or names the preferred read replica.
 async fn answer(
     context: &Context,
     lookup: &Lookup<'_>,
@@ -335,7 +337,7 @@ async fn answer(
     Ok(answer)
 }
 
-/// A partition's offsets, and the end of what the client may read.
+/// A response with only the partition's offsets, and the offset up to which the client may read.
 fn without_records(view: &PartitionView, wanted: &Wanted, isolated: bool) -> (PartitionData, u64) {
     let last_stable_offset = view.last_stable_offset();
     let high_watermark = view.high_watermark();
@@ -350,7 +352,7 @@ fn without_records(view: &PartitionView, wanted: &Wanted, isolated: bool) -> (Pa
     (answer, if isolated { last_stable_offset } else { high_watermark })
 }
 
-/// Reads what this replica holds of one partition.
+/// Reads one partition from the local replica.
 async fn read(
     view: &PartitionView,
     wanted: &Wanted,
@@ -371,7 +373,7 @@ async fn read(
         return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
     }
     let size = usize::try_from(wanted.max_size).unwrap_or(0).min(left);
-    // What is not decided yet, or not committed, is there, and not to be had yet.
+    // Undecided or uncommitted offsets are in range, but cannot be read yet.
     if from >= end || (size == 0 && !first) {
         return Ok(answer);
     }
@@ -396,16 +398,16 @@ async fn read(
                 partition = %named(view.key()), from, %error,
                 "cannot read the log for a fetch; returning an error to the client"
             );
-            // Others hold it and will lead in a moment, while this replica is repaired: a code
-            // after which clients ask again.
+            // Another replica has the records and will soon lead while this one is repaired, so
+            // return a retriable error.
             let heals = matches!(error, LogError::Corrupt { .. }) && view.in_sync_count() > 1;
             Err(if heals { ErrorCode::KAFKA_STORAGE_ERROR } else { of_log_error(&error) })
         }
     }
 }
 
-/// Reads from the first batch with records on, so that empty batches use up neither `size` nor the
-/// right to one batch of any size.
+/// Skips leading empty batches, so that they count neither against `size` nor as the one batch that
+/// may exceed it.
 async fn read_records(
     log: &LogView,
     mut from: u64,
@@ -427,7 +429,7 @@ async fn read_records(
     }
 }
 
-/// Reads on a thread that may wait for the device.
+/// Reads records that are not in the page cache, on a blocking thread.
 async fn read_cold(
     log: &LogView,
     from: u64,
@@ -437,16 +439,17 @@ async fn read_cold(
 ) -> Result<Slice, LogError> {
     let cold = log.clone();
     let read = move || {
-        // Whoever reads old records goes on to the next ones: the device fetches them meanwhile.
+        // A consumer of old records will request the following ones next, so prefetch them.
         cold.prefetch(from, size + COLD_READ_AHEAD);
         cold.load(from, size);
         cold.read(from, size, first, end)
     };
-    // Without an answer the broker is stopping, or the next read shows what is wrong.
+    // If the task fails, either the broker is stopping or repeating the read here exposes the
+    // cause.
     tokio::task::spawn_blocking(read).await.unwrap_or_else(|_| log.read(from, size, first, end))
 }
 
-/// Where the client's log and this one part, if the client says what it read last.
+/// The point where the client's log diverges from this one, if it sent `last_fetched_epoch`.
 fn diverging_epoch(view: &PartitionView, wanted: &Wanted, end: u64) -> Option<EpochEndOffset> {
     if wanted.last_fetched_epoch < 0 {
         return None;
@@ -468,7 +471,7 @@ fn refused(partition_index: i32, error_code: ErrorCode) -> PartitionData {
     }
 }
 
-/// Tells a client that came to the wrong broker, or knows only an earlier leader, who leads now.
+/// Adds the current leader for a client that used the wrong broker or a stale leader epoch.
 fn name_leaders(context: &Context, turn: &Turn, look: &mut Look) {
     let mut leaders = CurrentLeaders::new(context);
     for (wanted, partition) in turn.wanted.iter().zip(&mut look.partitions) {
@@ -480,7 +483,8 @@ fn name_leaders(context: &Context, turn: &Turn, look: &mut Look) {
     look.leaders = leaders.endpoints();
 }
 
-/// Keeps what the session has to tell, grouped by topic in the session's order.
+/// Builds the response from the partitions that the session must report, grouped by topic in the
+/// session's order.
 fn respond(turn: Turn, look: Look) -> FetchResponse {
     let answers: Vec<(Told, bool)> = look
         .partitions
@@ -527,7 +531,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn old_consumers_are_told_of_a_bad_disk_in_words_that_they_know() {
+    fn storage_error_becomes_not_leader_before_version_6() {
         const BAD_DISK: ErrorCode = ErrorCode::KAFKA_STORAGE_ERROR;
         for (version, told) in
             [(4, ErrorCode::NOT_LEADER_OR_FOLLOWER), (5, ErrorCode::NOT_LEADER_OR_FOLLOWER)]

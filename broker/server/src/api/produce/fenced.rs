@@ -1,4 +1,4 @@
-//! Batches for a topic with `fence.lock`: their producer's token, and whether it holds the lock.
+//! Fencing for topics with `fence.lock`: checks that the producer's token holds the lock.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use synod_wire::ErrorCode;
 use crate::api::Call;
 use crate::kv_leader::{ask, assigned};
 
-/// Makes the claims of one request.
+/// Builds the fencing claims for the batches of one request.
 #[derive(Debug, Default)]
 pub(super) struct Claims {
     /// Locks that could not be read. The request does not wait for them again with each partition.
@@ -22,7 +22,8 @@ pub(super) struct Claims {
 }
 
 impl Claims {
-    /// The shard has the last word, also on an old token: it alone knows a repeat.
+    /// Builds the claim for one batch. The shard makes the final decision, even for a stale token,
+    /// because only it can recognize a duplicate batch.
     pub(super) async fn make(
         &mut self,
         call: &Call,
@@ -39,7 +40,7 @@ impl Claims {
         let round = view.leading_round().ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
         let mut claim = Claim { fence: Fence { lock: lock.clone(), round, token }, holds: false };
         if claim.is_above(view.fence().as_deref()) {
-            // Producers try again after this code.
+            // Producers retry after this error.
             let unknown =
                 || refuse(ErrorCode::NOT_ENOUGH_REPLICAS, format!("cannot read the lock {lock}"));
             let holder = Box::pin(self.holder(call, &lock)).await.ok_or_else(unknown)?;

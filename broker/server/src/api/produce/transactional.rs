@@ -1,4 +1,4 @@
-//! Batches of transactions on their way to the shards.
+//! Verifies transactional batches before they are sent to the shards.
 
 use std::collections::BTreeMap;
 
@@ -15,15 +15,15 @@ use synod_node::groups::TopicPartition;
 use synod_node::metadata::TopicId;
 use synod_node::partition::{AppendItem, Verified};
 
-/// Whether it is certain that no batch belongs to a transaction, whatever id the request names.
+/// Whether all batches are known to be non-transactional, regardless of the transactional id.
 pub(super) fn is_plain(request: &ProduceRequest) -> bool {
     let partitions = request.topic_data.iter().flat_map(|topic| &topic.partition_data);
     let mut batches = partitions.filter_map(|partition| partition.records.as_deref());
     batches.all(|batch| BatchHeader::parse(batch).is_ok_and(|it| !it.is_transactional()))
 }
 
-/// Has the coordinator verify each batch that may begin a transaction in its partition, and refuses
-/// those that are part of none.
+/// Verifies with the coordinator each batch that may begin a transaction in its partition. Rejects
+/// batches that belong to no open transaction.
 pub(super) async fn check_transactions(
     call: &Call,
     id: Option<&Str>,

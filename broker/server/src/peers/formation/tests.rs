@@ -1,4 +1,4 @@
-//! Voters that find each other over real sockets, or find something else.
+//! Tests of cluster formation over real sockets, including misconfigured voters.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -79,7 +79,7 @@ async fn refusal(voter: &mut Voter, words: &[&str]) {
 }
 
 #[tokio::test]
-async fn voters_form_one_cluster_once_all_are_there() {
+async fn voters_form_one_cluster_once_all_have_started() {
     let mut bound = bind(3).await;
     let addresses: Vec<SocketAddr> = bound.iter().map(|(_, address)| *address).collect();
     let list = list(&addresses);
@@ -128,7 +128,7 @@ async fn rebind(address: SocketAddr) -> TcpListener {
 }
 
 #[tokio::test]
-async fn different_lists_are_told_on_both_sides() {
+async fn both_brokers_report_a_cluster_list_mismatch() {
     let bound = bind(3).await;
     let addresses: Vec<SocketAddr> = bound.iter().map(|(_, address)| *address).collect();
     let (all, two) = (list(&addresses), list(&addresses[..2]));
@@ -141,7 +141,7 @@ async fn different_lists_are_told_on_both_sides() {
 }
 
 #[tokio::test]
-async fn a_list_that_leads_to_the_wrong_places_is_told() {
+async fn swapped_addresses_in_the_cluster_list_are_reported() {
     let mut bound = bind(2).await;
     let (second, address_2) = bound.pop().expect("two");
     let (first, address_1) = bound.pop().expect("two");
@@ -154,7 +154,7 @@ async fn a_list_that_leads_to_the_wrong_places_is_told() {
 }
 
 #[tokio::test]
-async fn a_dns_name_that_leads_to_the_wrong_broker_is_waited_for() {
+async fn dns_name_that_resolves_to_the_wrong_broker_is_retried() {
     let mut bound = bind(2).await;
     let list = list(&[bound[0].1, bound[1].1]).replace("127.0.0.1", "localhost");
     let (second, _) = bound.pop().expect("two");
@@ -179,7 +179,7 @@ async fn two_brokers_with_one_node_id_do_not_form_a_cluster() {
 }
 
 #[test]
-fn the_clusters_id_is_of_its_members_in_any_order() {
+fn cluster_id_depends_on_the_members_but_not_on_their_order() {
     let (a, b) = ((1, [1; 16]), (2, [2; 16]));
     assert_eq!(membership_of(vec![a, b]), membership_of(vec![b, a]));
     let others = [vec![a], vec![(2, [1; 16]), (1, [2; 16])], vec![a, (2, [3; 16])], vec![a, b, b]];

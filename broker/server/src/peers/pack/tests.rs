@@ -1,4 +1,4 @@
-//! Every kind of message there and back, and bytes that nobody packed.
+//! Round-trip tests for every kind of message, and tests with malformed input.
 
 use bytes::BytesMut;
 use proptest::prelude::*;
@@ -195,7 +195,7 @@ fn control_message() -> impl Strategy<Value = ControlMessage> {
 
 proptest! {
     #[test]
-    fn messages_come_out_as_they_went_in(
+    fn messages_round_trip(
         messages in prop::collection::vec(control_message(), 0..6),
     ) {
         let expected: Vec<ControlMessage> = messages.iter().cloned().map(joined).collect();
@@ -204,7 +204,7 @@ proptest! {
 
     /// The cost covers the form, so that bounds by cost are bounds by size.
     #[test]
-    fn nothing_is_larger_than_its_cost(message in control_message()) {
+    fn encoded_size_never_exceeds_the_estimated_cost(message in control_message()) {
         let cost = message.cost();
         prop_assert!(encode(vec![message]).len() <= cost);
     }
@@ -212,7 +212,7 @@ proptest! {
     /// Whatever happens to any byte, decoding ends: with the same messages (a byte of the payload
     /// changed, which has checksums of its own) or with an error, never with a panic.
     #[test]
-    fn corruption_is_an_error_or_in_the_payload(
+    fn truncation_and_corruption_outside_the_payload_are_detected(
         messages in prop::collection::vec(control_message(), 1..4),
         flip in 1..=255u8,
     ) {
@@ -228,13 +228,13 @@ proptest! {
     }
 
     #[test]
-    fn garbage_is_refused(bytes in prop::collection::vec(any::<u8>(), 1..300)) {
+    fn random_bytes_are_rejected(bytes in prop::collection::vec(any::<u8>(), 1..300)) {
         prop_assert!(decode(&bytes).is_err());
     }
 
     /// A right checksum over a senseless header: what a broken peer might send.
     #[test]
-    fn senseless_headers_are_refused_or_read(
+    fn random_headers_with_a_valid_checksum_do_not_panic(
         header in prop::collection::vec(any::<u8>(), 0..200),
         payload in prop::collection::vec(any::<u8>(), 0..50),
     ) {
@@ -279,7 +279,7 @@ fn the_largest_message_fits_a_frame() {
 }
 
 #[test]
-fn frames_of_other_connections_and_repeated_ones_are_refused() {
+fn replayed_frames_and_frames_of_other_connections_are_rejected() {
     let message = ControlMessage::Request { id: 1, body: Bytes::new() };
     let frame = encode(vec![message]);
     let unpack_one = |sequence: &mut Sequence| {

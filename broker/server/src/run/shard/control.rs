@@ -12,10 +12,10 @@ use synod_node::metadata_quorum::{GroupParts, MetadataConfig};
 use synod_node::partition::PartitionError;
 use synod_node::shard::Shard;
 
-/// Requests and messages that are taken from their queues at a time.
+/// Most requests or messages taken from a queue at a time.
 const TURN: usize = 256;
 
-/// The metadata group, to begin on one shard.
+/// The parts needed to start the metadata group on a shard.
 #[derive(Debug)]
 pub(in crate::run) struct ControlParts {
     pub(in crate::run) group: GroupParts,
@@ -23,15 +23,15 @@ pub(in crate::run) struct ControlParts {
     pub(in crate::run) queues: ControlQueues,
 }
 
-/// What reaches the metadata group here, and the way out.
+/// The metadata group's input queues and outgoing links.
 #[derive(Debug)]
 pub(in crate::run) struct ControlQueues {
     requests: Inbox<ControllerRequest>,
-    /// What other brokers say on their control connections.
+    /// Messages from the control connections of other brokers.
     incoming: Inbox<Received>,
     links: ControlLinks,
     presences: PresenceReader,
-    /// The connections told something since the last turn.
+    /// Whether a peer's connection state has changed since the last turn.
     presence_changed: bool,
 }
 
@@ -46,20 +46,20 @@ impl ControlQueues {
         ControlQueues { requests, incoming, links, presences, presence_changed: false }
     }
 
-    /// Waits until there is a message, or a request where there is space for one; for ever on
-    /// shards without the metadata group.
+    /// Waits for a message, a change of a peer's presence or, if `has_capacity`, a request. Never
+    /// returns on a shard without the metadata group.
     pub(super) async fn ready(queues: &mut Option<ControlQueues>, has_capacity: bool) {
         let Some(queues) = queues else { return pending().await };
         let ControlQueues { requests, incoming, presences, presence_changed, .. } = queues;
         tokio::select! {
             () = requests.fill(), if has_capacity => {}
             () = incoming.fill() => {}
-            // It fails once the broker's links have ended for good.
+            // This fails only after the broker's links have shut down.
             Ok(()) = presences.changed() => *presence_changed = true,
         }
     }
 
-    /// Hands over what has arrived.
+    /// Passes the received messages, peer departures and requests to the shard.
     ///
     /// # Errors
     /// The metadata log failed.
@@ -69,7 +69,7 @@ impl ControlQueues {
         }
         let Some(control) = shard.control() else { return Ok(()) };
         if std::mem::take(&mut self.presence_changed) {
-            // After all that they said.
+            // Handle a peer's departure only after its last messages.
             for (node, presence) in self.presences.borrow().iter() {
                 if let Some(incarnation) = presence.departed() {
                     control.handle_departed(*node, incarnation);
@@ -85,7 +85,7 @@ impl ControlQueues {
     }
 }
 
-/// A queue and what was taken out of it.
+/// A channel, and the items received from it but not yet handled.
 #[derive(Debug)]
 struct Inbox<T> {
     queue: mpsc::Receiver<T>,
@@ -98,7 +98,7 @@ impl<T> Inbox<T> {
         Inbox { queue, taken: Vec::new(), open: true }
     }
 
-    /// Waits until something was taken; for ever once nobody can put anything in.
+    /// Waits until it has received at least one item. Never returns once the channel is closed.
     async fn fill(&mut self) {
         if self.open && self.queue.recv_many(&mut self.taken, TURN).await > 0 {
             return;

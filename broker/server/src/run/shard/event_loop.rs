@@ -1,5 +1,5 @@
-//! A shard's event loop: takes all that has arrived, lets the shard decide, and starts what comes
-//! of it.
+//! A shard's event loop. Each iteration (a *turn*) passes the pending input to the shard, then
+//! sends the resulting messages and starts the resulting IO.
 
 use std::future::{pending, poll_fn};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -38,22 +38,23 @@ use synod_node::partition::{PartitionError, replica_config};
 use synod_node::shard::{Configs, Done, Place, Shard, ShardParts, Work};
 use synod_node::state_log::Now;
 
-/// What an event loop is made of.
+/// The arguments of [`EventLoop::new`].
 #[derive(Debug)]
 pub(in crate::run) struct EventLoopParts {
     pub(in crate::run) index: usize,
     pub(in crate::run) broker: Arc<Broker>,
     pub(in crate::run) storage: Storage,
-    /// Directories of this shard's partitions that were found at the start.
+    /// This shard's partitions whose directories were found at startup.
     pub(in crate::run) leftovers: Vec<PartitionKey>,
     pub(in crate::run) inbox: mpsc::Receiver<ToShard>,
     pub(in crate::run) image: ImageReader,
-    /// Says up to which image this shard has opened, changed and closed its partitions.
+    /// Publishes the metadata offset up to which this shard has opened, changed and closed
+    /// partitions.
     pub(in crate::run) carried_out: watch::Sender<u64>,
-    /// The way to the same shard of the other brokers.
+    /// Links to the corresponding shard of the other brokers.
     pub(in crate::run) links: Links,
     pub(in crate::run) contacts: Arc<Contacts>,
-    /// Where the metadata group is.
+    /// Set only for the shard that runs the metadata group.
     pub(in crate::run) control: Option<ControlParts>,
 }
 
@@ -139,8 +140,8 @@ impl EventLoop {
     /// Runs until it is asked to stop.
     ///
     /// # Errors
-    /// A write or sync failed for good. What is durable is not known any more, so the process has
-    /// to end without answering anything else.
+    /// A write or sync failed permanently. It is no longer known which data is durable, so the
+    /// process must exit without sending further responses.
     pub(super) async fn run(mut self) -> Result<(), PartitionError> {
         let (mut images, mut ticks) = (pin!(images(self.image.clone())), pin!(ticks()));
         let (mut events, mut messages) = (Vec::new(), Vec::new());
@@ -152,8 +153,8 @@ impl EventLoop {
             if self.sync_here(std::mem::take(&mut only_follows)).await? {
                 continue;
             }
-            // While other threads keep this loop busy, nothing below waits. Connections and links,
-            // and so the heartbeats, run only if it does.
+            // Under constant input the `select!` below never waits. Yield explicitly, or this
+            // thread's connections and links, and so the heartbeats, would starve.
             busy += turn_began.elapsed();
             if busy >= SHARD_TIME_SLICE {
                 busy = Duration::ZERO;
@@ -171,7 +172,7 @@ impl EventLoop {
                 () = until(self.started, self.shard.next_timer_ms()) => timer = true,
                 () = yield_now(), if self.shard.has_more() => {}
             }
-            // Whatever else has arrived meanwhile shares this turn, its writes and its syncs.
+            // Add other pending input to this turn, so that it shares the writes and syncs.
             self.events.take(&mut events);
             self.fill_turn(&mut messages);
             turn_began = Instant::now();
@@ -193,7 +194,7 @@ impl EventLoop {
                     ToShard::Stop { reply } => {
                         let (marks, is_clean) = self.shard.stop();
                         self.storage.journal.submit_lazy(marks);
-                        // Whoever asked may be gone.
+                        // The requester may have stopped waiting.
                         let _ = reply.send(is_clean);
                         return Ok(());
                     }
@@ -227,7 +228,7 @@ impl EventLoop {
         self.shard.handle_tick(now, &heard)
     }
 
-    /// Takes as much from the inbox as one turn may have.
+    /// Takes input from the inbox, up to the limits of one turn.
     fn fill_turn(&mut self, taken: &mut Vec<ToShard>) {
         let count = |it: &ToShard| match it {
             ToShard::Messages { messages, .. } => messages.len(),
@@ -256,7 +257,7 @@ impl EventLoop {
         }
     }
 
-    /// Sends and starts what the turn has left to do.
+    /// Sends the turn's messages, and starts its journal writes, syncs and background work.
     fn carry_out(&mut self) {
         let outputs = self.shard.outputs();
         for (to, messages) in outputs.messages.drain(..) {
@@ -297,7 +298,7 @@ impl EventLoop {
     fn start_work(&self, work: Work) {
         let (storage, events) = (self.storage.clone(), self.events.clone());
         match work {
-            // Beside the syncs, whose device it uses.
+            // This work uses the same disk as the syncs, so it runs in their thread pool.
             Work::Maintenance(..) | Work::Prepare(_) | Work::Purge(_) => {
                 self.storage.pool.submit_background(
                     move || run(work, &storage),
@@ -337,7 +338,7 @@ fn ticks() -> impl Stream {
     unfold(interval, async |mut it| Some((on_wake(it.tick()).await, it)))
 }
 
-/// Waits for a moment after the start of the loop.
+/// Sleeps until `at_ms` milliseconds after `started`, or forever if it is `None`.
 async fn until(started: Instant, at_ms: Option<u64>) {
     match at_ms {
         Some(at_ms) => sleep_until((started + Duration::from_millis(at_ms)).into()).await,

@@ -1,4 +1,4 @@
-//! What other threads report back to a shard.
+//! Completion events that other threads send to a shard.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::{Poll, Waker};
@@ -8,19 +8,19 @@ use synod_log::sync::{JobPanicked, JobReport};
 
 use synod_node::shard::Done;
 
-/// One report.
+/// The result of a job that ran on another thread.
 #[derive(Debug)]
 pub(super) enum Event {
     /// A sync returned.
     Synced(JobReport<Done>),
     /// Other work is done.
     Done(Result<Done, JobPanicked>),
-    /// A journal submission is durable, or can never be.
+    /// A journal write is durable, or has failed permanently.
     Journaled(Vec<JournalRecord>, Result<(), JournalError>),
 }
 
-/// The queue of reports. It holds at most one report per piece of work that the shard gave away,
-/// so its size is bounded by what the shard has in flight.
+/// The event queue. It holds at most one event per job, so the shard's jobs in flight bound its
+/// size.
 #[derive(Debug, Default)]
 pub(super) struct Events(Mutex<Queue>);
 
@@ -31,7 +31,7 @@ struct Queue {
 }
 
 impl Events {
-    /// Queues a report and wakes the shard. Callable from any thread; never blocks for long.
+    /// Queues an event and wakes the shard. Callable from any thread; never blocks for long.
     pub(super) fn push(&self, event: Event) {
         let mut queue = self.lock();
         queue.events.push(event);
@@ -42,7 +42,7 @@ impl Events {
         }
     }
 
-    /// Ready if there is a report; otherwise `waker` is woken by the next one.
+    /// Ready if there is an event; otherwise `waker` is woken by the next one.
     pub(super) fn poll_ready(&self, waker: &Waker) -> Poll<()> {
         let mut queue = self.lock();
         if !queue.events.is_empty() {
@@ -56,7 +56,7 @@ impl Events {
         self.lock().events.is_empty()
     }
 
-    /// Moves all reports to the end of `events`.
+    /// Moves all queued events to the end of `events`.
     pub(super) fn take(&self, events: &mut Vec<Event>) {
         events.append(&mut self.lock().events);
     }
@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_report_that_a_turn_has_taken_does_not_start_another_turn() {
+    fn queue_is_not_ready_after_its_events_are_taken() {
         let (events, mut taken) = (Events::default(), Vec::new());
         events.push(Event::Done(Ok(Done::Ran)));
         assert!(events.poll_ready(Waker::noop()).is_ready());

@@ -13,7 +13,7 @@ use synod_node::queues;
 use synod_node::schedule;
 use synod_node::transactions::{self, TRANSACTIONS_TOPIC};
 
-/// Every kind of state that has a topic for its logs.
+/// The replicated services, each of which stores its state in an internal topic.
 pub(super) fn kinds(broker: &Broker) -> Vec<Kind> {
     let config = Arc::new(broker.config().groups.clone());
     let (counters, shown) = (broker.group_counters().clone(), broker.group_overviews().clone());

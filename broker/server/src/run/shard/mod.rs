@@ -1,4 +1,4 @@
-//! Driving a shard: a thread with an event loop, and the connections that live on it.
+//! Runs a shard: one thread with the event loop and the connections assigned to it.
 
 mod control;
 mod event_loop;

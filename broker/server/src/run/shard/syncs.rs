@@ -1,10 +1,10 @@
-//! Where syncs run: on threads of their own, or here when nobody would have to wait.
+//! Decides whether a sync runs in the thread pool or inline, on the shard's thread.
 //!
-//! Handing a sync to another thread and hearing of its end costs two wake-ups of idle cores, about
-//! as much as a quick device needs for the sync itself. So the only sync of a turn is done on the
-//! shard's own thread if it is small, and if syncs are quick lately, asked for rarely, and nothing
-//! else is due. What comes at their own pace would wait for them: checks and copies then better go
-//! on beside them.
+//! Using the pool costs two wake-ups of idle cores, about as long as the sync itself takes on a
+//! fast disk. So a turn's only sync runs inline if it is small, recent syncs were fast and
+//! infrequent, and no other work is pending. If requests arrive as fast as syncs complete, an
+//! inline sync would delay them. The pool then lets their validation and copying overlap with the
+//! sync.
 
 use std::time::{Duration, Instant};
 
@@ -19,28 +19,28 @@ use synod_node::shard::Sync;
 /// The syncs of one shard.
 #[derive(Debug, Default)]
 pub(super) struct Syncs {
-    /// How long they take lately; `None` before the first one.
+    /// Moving average of the sync duration; `None` before the first sync.
     recent: Option<Duration>,
-    /// How long the quickest ones take lately, which load changes little.
+    /// Duration of the fastest recent syncs, which depends little on load.
     quickest: Option<Duration>,
-    /// When one was asked for last.
+    /// When a sync was last requested.
     asked: Option<Instant>,
-    /// The only one of the turn, which may be done here.
+    /// The turn's only sync, if it may run inline.
     lone: Option<Sync>,
-    /// How many are in flight: the device would have another one wait for them.
+    /// Number of syncs in flight. A further sync would queue behind them on the disk.
     out: usize,
 }
 
 impl Syncs {
-    /// Takes in how long a sync took. One slow sync ends quick times, several quick ones bring
-    /// them back.
+    /// Records a sync's duration. One slow sync disables inline syncs, and several fast ones enable
+    /// them again.
     pub(super) fn note(&mut self, took: Duration) {
         self.out = self.out.saturating_sub(1);
         self.recent = Some(self.recent.map_or(took, |recent| (recent * 3 + took) / 4));
         self.quickest = Some(self.quickest.map_or(took, |it| took.min(it + it / 64)));
     }
 
-    /// Whether the device needs long even for its quickest syncs.
+    /// Whether even the fastest recent syncs took at least [`SLOW_SYNC`].
     pub(super) fn are_slow(&self) -> bool {
         self.quickest.is_some_and(|quickest| quickest >= SLOW_SYNC)
     }
@@ -49,8 +49,8 @@ impl Syncs {
         self.recent.is_some_and(|recent| recent <= QUICK_SYNC)
     }
 
-    /// Notes that syncs are asked for. Whether they are asked for so rarely that most of the time
-    /// none is in flight.
+    /// Records a sync request. Returns whether requests are so infrequent that usually no sync is
+    /// in flight.
     fn are_rare(&mut self, now: Instant) -> bool {
         let since = self.asked.replace(now).map(|asked| now - asked);
         since.zip(self.recent).is_none_or(|(since, recent)| since > recent * 2)
@@ -58,8 +58,7 @@ impl Syncs {
 }
 
 impl EventLoop {
-    /// Starts the syncs that the turn asked for, or keeps its only one for
-    /// [`EventLoop::sync_here`].
+    /// Starts the turn's syncs, or keeps a single one for [`EventLoop::sync_here`].
     pub(super) fn start_syncs(&mut self) {
         let syncs = &mut self.shard.outputs().syncs;
         if syncs.is_empty() {
@@ -76,18 +75,18 @@ impl EventLoop {
         }
     }
 
-    /// Does the turn's only sync on this thread, if it is still alone when everything that was to
-    /// be sent is sent. Returns whether it did.
+    /// Runs the turn's only sync inline, if no other work is pending after the turn's output was
+    /// sent. Otherwise submits it to the pool. Returns whether a sync ran inline.
     ///
     /// `only_follows`: the turn took a single message of a peer and nothing else. It then has
     /// nothing to send before the sync.
     ///
     /// # Errors
-    /// The sync failed: nothing is known of what is durable any more.
+    /// The sync failed, so it is no longer known which data is durable.
     pub(super) async fn sync_here(&mut self, only_follows: bool) -> Result<bool, PartitionError> {
         let Some(sync) = self.syncs.lone.take() else { return Ok(false) };
         if !only_follows {
-            // Connections and links have their turn meanwhile.
+            // Let connections and links send their output first.
             tokio::task::yield_now().await;
         }
         if !(self.inbox.is_empty() && self.events.is_empty()) || self.shard.has_more() {
@@ -120,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_comes_at_the_pace_of_syncs_is_not_rare() {
+    fn back_to_back_syncs_do_not_count_as_rare() {
         let mut syncs = Syncs::default();
         let (took, begun) = (QUICK_SYNC / 3, Instant::now());
         syncs.note(took);
@@ -130,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn syncs_are_slow_only_if_none_was_quick_for_long() {
+    fn syncs_count_as_slow_only_after_many_slow_ones_in_a_row() {
         let mut syncs = Syncs::default();
         syncs.note(SLOW_SYNC / 4);
         (0..20).for_each(|_| syncs.note(SLOW_SYNC * 10));
@@ -142,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stall_ends_quick_times_until_it_is_forgotten() {
+    fn one_slow_sync_disables_inline_syncs_until_several_are_fast() {
         let mut syncs = Syncs::default();
         assert!(!syncs.are_quick(), "nothing is known yet");
         syncs.note(QUICK_SYNC / 3);

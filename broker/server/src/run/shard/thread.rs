@@ -1,4 +1,4 @@
-//! The thread of one shard: its event loop, and the connections that live on it.
+//! The thread of one shard, which runs its event loop and its connections.
 
 use std::future::poll_fn;
 use std::io;
@@ -22,13 +22,14 @@ use crate::run::{removed, runtime};
 use synod_node::metadata::AdminError;
 use synod_node::partition::PartitionError;
 
-/// Sockets on their way to one shard.
+/// Capacity of a shard's queue of new client connections.
 const ACCEPTED_QUEUE: usize = 128;
 
-/// Connections that are taken in one turn. A flood waits in the kernel, where it costs least.
+/// Most new connections started before yielding. A flood waits in the kernel's backlog, where it
+/// costs least.
 const ACCEPTED_TURN: usize = 16;
 
-/// Other brokers' connections on their way to one shard.
+/// Capacity of a shard's queue of new peer connections.
 const INTRODUCED_QUEUE: usize = 128;
 
 /// A running shard.
@@ -41,10 +42,10 @@ pub(in crate::run) struct ShardThread {
 }
 
 impl ShardThread {
-    /// Starts the thread; `parts` is made on it.
+    /// Starts the thread and calls `parts` on it.
     ///
     /// # Errors
-    /// The system refuses a thread.
+    /// The system cannot create a thread.
     pub(in crate::run) fn start(
         index: usize,
         broker: Arc<Broker>,
@@ -56,7 +57,8 @@ impl ShardThread {
         let (peers, introduced) = mpsc::channel(INTRODUCED_QUEUE);
         let tracker = TaskTracker::new();
         let serving = tracker.clone();
-        // A runtime must not be dropped here, as it would be with a thread that does not start.
+        // Send the runtime after the thread has started. If the closure owned it, a failed spawn
+        // would drop it in this async context, which panics.
         let (give, given) = std::sync::mpsc::sync_channel::<Runtime>(1);
         let thread =
             std::thread::Builder::new().name(format!("shard-{index}")).spawn(move || {
@@ -72,7 +74,7 @@ impl ShardThread {
                     Ok(Err(PartitionError::Refused(it))) if it == AdminError::released(id) => {
                         removed::end(id, broker.config())
                     }
-                    // Nothing has failed but the start.
+                    // The cluster rejected this broker. Its storage is intact, so do not mark it.
                     Ok(Err(error @ PartitionError::Refused(_))) => end(&error.to_string()),
                     Ok(Err(error)) => die(&storage, &error.to_string()),
                     Err(panic) => die(&storage, &format!("shard {index} panicked: {panic}")),
@@ -83,12 +85,12 @@ impl ShardThread {
         Ok(ShardThread { connections, peers, tracker, thread })
     }
 
-    /// Where new connections for this shard go.
+    /// The sender for this shard's new client connections.
     pub(in crate::run) fn connections(&self) -> mpsc::Sender<Incoming> {
         self.connections.clone()
     }
 
-    /// Where other brokers' connections for this shard go.
+    /// The sender for this shard's new peer connections.
     pub(in crate::run) fn peers(&self) -> mpsc::Sender<Introduced> {
         self.peers.clone()
     }
@@ -99,7 +101,7 @@ impl ShardThread {
         self.tracker.wait().await;
     }
 
-    /// Waits for the thread's end.
+    /// Waits for the thread to exit.
     pub(in crate::run) fn join(self) {
         drop(self.connections);
         if self.thread.join().is_err() {
@@ -123,7 +125,7 @@ async fn serve_connections(
     }
 }
 
-/// Reads what other brokers send, beside the shard that most of it is for.
+/// Reads peer connections on the thread of the shard that receives most of their messages.
 async fn read_peers(mut introduced: mpsc::Receiver<Introduced>, timer: TaskTimer) {
     while let Some(introduced) = introduced.recv().await {
         let reader = introduced.read_for(timer.broker.shards().to_vec());
@@ -140,7 +142,7 @@ struct TaskTimer {
 }
 
 impl TaskTimer {
-    /// Runs a task, and notes its time and its long turns: all others wait meanwhile.
+    /// Runs a task, and records its busy time and each slow `poll`, which blocks all other tasks.
     async fn run<T>(self, task: impl Future<Output = T>) -> T {
         let mut task = pin!(task);
         poll_fn(|cx| {
@@ -157,8 +159,9 @@ impl TaskTimer {
     }
 }
 
-/// Ends the process at once. A failed write or sync, or a bug in a shard, leaves unknown what is
-/// durable; the next startup logs the note, but recovers safely without it.
+/// Records the failure in the data directory and exits immediately. After a failed write or sync,
+/// or a bug in a shard, it is unknown which data is durable. The next startup logs the recorded
+/// reason, but recovers safely without it.
 fn die(storage: &Storage, reason: &str) -> ! {
     if let Err(error) = storage.data_dir.mark_suspect(reason) {
         tracing::error!(
