@@ -1,4 +1,5 @@
-//! Topics come and go through the controller, and the run learns of what was decided.
+//! A simulated administrator: creates and deletes topics through the controller, and tracks the
+//! decided changes.
 
 use std::sync::mpsc::{self, TryRecvError};
 use synod_log::key::PartitionKey;

@@ -1,4 +1,4 @@
-//! What is going to happen, by simulated time.
+//! The queue of future events, ordered by simulated time.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;

@@ -1,4 +1,4 @@
-//! The bugs that can be planted, wherever they live, under one kind of name.
+//! One type and naming scheme for the bugs that can be planted in the core, the log and the broker.
 
 use synod_node::planted;
 

@@ -1,4 +1,4 @@
-//! The transport of a process's calls.
+//! The simulated transport for calls between brokers.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};

@@ -1,4 +1,5 @@
-//! The load: producers with retries, consumers, deletions of records, and probes after the heal.
+//! The workload: producers with retries, consumers, deletions of records, and probes after the
+//! faults end.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! A compacted topic, with writers of a few keys and readers that follow.
+//! A compacted topic, with writers of a few keys and tailing readers.
 
 use synod_log::key::PartitionKey;
 use synod_log::random::Random;

@@ -1,5 +1,5 @@
-//! Members of a consumer group (KIP-848). They take their time to revoke partitions, miss
-//! responses, leave, and sometimes go on after they were silent for too long.
+//! Members of a consumer group (KIP-848). They revoke partitions slowly, miss responses, leave, and
+//! sometimes continue after their session has expired.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc::{self, TryRecvError};

@@ -1,8 +1,9 @@
-//! Who hosts and who leads what, as the run knows it: decided by the brokers' own controller, or
-//! by a script that assigns leaders by what it sees of the cluster, and errs when told to.
+//! The run's view of replica and leader assignments. They come from the brokers' real controller,
+//! or from a script that assigns leaders from its view of the cluster and can be set to choose
+//! wrongly.
 //!
-//! Safety must not rest on what the script does; liveness after the heal does, and then it sees
-//! the truth.
+//! Safety must not depend on the script. Liveness after the faults end does, so the script then
+//! sees the cluster's true state.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

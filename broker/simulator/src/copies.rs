@@ -1,7 +1,8 @@
-//! Older copies of a disk: a backup that is restored, a virtual machine that is set back.
+//! Older copies of a disk, such as a restored backup or a reverted virtual machine.
 //!
-//! The copy forgot what its broker has promised and accepted since. Wherever a peer knows a later
-//! start of that broker, the copy is refused before it votes, however often it is started.
+//! The copy lacks everything that its broker has promised and accepted since. If a peer knows a
+//! later incarnation of that broker, the copy is rejected before it votes, however often it is
+//! started.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Durable bytes that change behind everybody's back.
+//! Injects silent corruption into durable data.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -1,7 +1,7 @@
-//! The first part of a start: a disk is taken, and either belongs to a cluster or has to form one.
+//! The first phase of startup: claims a disk, and forms a cluster if the disk belongs to none.
 //!
-//! The decisions are the product's: the data directory's node identity, what introductions fit
-//! together, when voters agree on who they are. Only the dials are simulated.
+//! The broker's real code handles the node identity, validates introductions and decides when
+//! voters agree on the membership. Only the connections are simulated.
 
 use std::path::Path;
 use std::sync::mpsc::{Receiver, TryRecvError};

@@ -1,4 +1,4 @@
-//! What can happen in a run.
+//! The events of a simulation.
 
 use synod_log::key::PartitionKey;
 

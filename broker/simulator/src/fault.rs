@@ -1,4 +1,4 @@
-//! What goes wrong, and when: drawn before the run, so that shrinking can leave some of it out.
+//! The fault plan. It is generated before the run, so that shrinking can omit individual faults.
 
 use synod_log::random::Random;
 

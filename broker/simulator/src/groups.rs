@@ -1,5 +1,5 @@
-//! Consumer groups: members that join, commit offsets and look up what they committed, as consumers
-//! do, and sometimes go on after they were silent for too long.
+//! Consumer group members that join, commit offsets and fetch them, and sometimes continue after
+//! their session has expired.
 
 use bytes::Bytes;
 use std::sync::mpsc::{self, TryRecvError};

@@ -1,4 +1,4 @@
-//! What clients did and heard: every batch, every attempt, every answer.
+//! The client history: every batch, attempt and response.
 
 use synod_log::key::PartitionKey;
 

@@ -1,27 +1,27 @@
 //! The deterministic simulator: a cluster of real replicas from one seed.
 //!
-//! What is real: the consensus core, the partitions that join it to the durable log, the log, its
-//! recovery, the journal's store, the data directory. What is simulated: the devices below them
-//! (the simulated disk), the network, the time, the machines, the clients. A seed draws how large
-//! the cluster is, how bad the network, and what goes wrong when; the same seed is the same run.
+//! It runs the real consensus core, partitions, log, recovery, journal store and data directory.
+//! Disks, network, time, machines and clients are simulated. The seed determines the cluster's
+//! size, the network conditions and the faults, so the same seed reproduces the same run.
 //!
-//! A run has two phases. While faults strike, every turn of every broker is held against the
-//! [`invariants`]. Then everything heals, and the cluster has to come back to life in time.
+//! A run has two phases. While faults are injected, the [`invariants`] are checked after every
+//! event loop turn of every broker. Then all faults end, and the cluster must recover before a
+//! deadline.
 //!
 //! ```text
-//! cli, run, shrink    one seed or many, failing ones made smaller
-//! options, fault      what a seed draws before it runs
-//! world               the agenda: what happens next, and to whom
-//! machine, process    one broker: a disk that stays, a process that comes and goes
+//! cli, run, shrink    running seeds and shrinking failures
+//! options, fault      parameters and fault plan, generated from the seed
+//! world               simulation state and event dispatch
+//! machine, process    one broker: its persistent disk and its restartable process
 //! journal             group commit in simulated time
-//! network             delay, loss, repetition, reordering, cuts
+//! network             delay, loss, duplication, reordering, cuts
 //! controller          which broker is assigned to lead
-//! clients, history    what is asked of brokers, and what they answered
+//! clients, history    client requests and their recorded responses
 //! third_party         producers that behave as librdkafka and Java's client do
-//! observe, snapshot   what replicas hold, after each turn
-//! copies              disks that are set back to what they were
-//! liveness            what has to happen after the faults
-//! bug                 what can be planted to prove that it is found
+//! observe, snapshot   replica state, checked after each turn
+//! copies              disks restored from an older copy
+//! liveness            progress checks after the faults end
+//! bug                 planted bugs, which the checks must detect
 //! ```
 
 // Empty without the feature: see `Cargo.toml`.

@@ -1,4 +1,4 @@
-//! After the faults: everything heals, and then the cluster has to come back to life.
+//! Liveness check: after all faults end, the cluster must make progress again.
 
 use bytes::Bytes;
 use synod_log::key::PartitionKey;

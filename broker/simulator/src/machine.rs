@@ -1,4 +1,4 @@
-//! One broker's machine: a disk that stays, and a process that comes and goes.
+//! A simulated machine: a persistent disk, and a broker process that can crash and restart.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;

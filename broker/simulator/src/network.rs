@@ -1,4 +1,5 @@
-//! The network between brokers: per directed link delay, loss, repetition, reordering, clogs, cuts.
+//! The simulated network. Each directed link can delay, lose, duplicate and reorder messages,
+//! stall, or be cut.
 
 use super::agenda::Micros;
 use super::process::Packet;

@@ -1,4 +1,4 @@
-//! Looking at a broker after each of its turns: what its replicas hold against the invariants.
+//! Checks a broker's replicas against the invariants after each of its turns.
 
 use std::sync::Arc;
 

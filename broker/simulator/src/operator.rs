@@ -1,4 +1,4 @@
-//! An operator who drains, replaces, removes and upgrades brokers at any moment, wise or not.
+//! A simulated operator that drains, replaces, removes and upgrades brokers, even at unsafe times.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! What one seed's run is like: its size, its load, its weather, and which faults it knows.
+//! The parameters of one seed's run: cluster size, load, network conditions and enabled faults.
 
 use synod_log::random::Random;
 

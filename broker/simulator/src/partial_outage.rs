@@ -1,4 +1,4 @@
-//! One broker half works for a long time, and clients must go on writing and reading.
+//! Partial outages: clients must keep writing and reading while one broker stays degraded.
 //!
 //! The simulated clients find leaders by themselves. How real ones are made to look for them is
 //! tested against live brokers.

@@ -1,6 +1,6 @@
 //! One broker's process: the real shard over the simulated disk, driven by simulated events.
 //!
-//! It does what a shard's event loop does, in simulated time. Whatever it holds is gone when the
+//! It does what a shard's event loop does, in simulated time. Its in-memory state is lost when the
 //! process ends.
 
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! What clients ask of brokers, and what they hear.
+//! Requests of simulated clients, and their responses.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Running one seed, and reporting what came of it.
+//! Runs one seed and reports the outcome.
 
 use std::cell::{Cell, RefCell};
 use std::fmt;

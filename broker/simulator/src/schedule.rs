@@ -1,5 +1,5 @@
-//! Schedules with a purpose: the network parts around a leader in one certain way, and a replica
-//! that reaches a majority has to lead in time, with few new rounds.
+//! Scripted network partitions around a leader. A replica that can reach a majority must become
+//! leader before a deadline, and within a few rounds.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! Making a failing run smaller: leaves out faults for as long as it still fails in the same way.
+//! Shrinks a failing run: removes faults as long as the run still fails in the same way.
 
 use super::run::{Outcome, Run};
 

@@ -1,5 +1,5 @@
-//! What the invariants read of a replica after a turn. Most turns change one replica or none, and
-//! the others need no second check.
+//! The replica state that the invariants check after a turn. Most turns change one replica or none,
+//! and the others need no second check.
 
 use synod_log::key::PartitionKey;
 use synod_node::partition::Partition;

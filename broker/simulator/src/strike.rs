@@ -1,4 +1,4 @@
-//! Letting faults happen, and taking them back.
+//! Injects faults and reverts them.
 
 use std::sync::Arc;
 

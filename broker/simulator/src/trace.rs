@@ -1,4 +1,4 @@
-//! What a run did, as one number: equal after equal runs. And as text, on request.
+//! A run's trace: a hash that is equal for identical runs, and optionally a text log.
 
 use std::fmt;
 

@@ -1,7 +1,7 @@
 //! Transactions: producers that begin, write to several partitions, commit or abort, time out and
 //! retry, or are replaced by another of the same transactional id.
 //!
-//! Requests may take long: then they come in the middle of a later transaction.
+//! Requests can be delayed so long that they arrive during a later transaction.
 
 use std::collections::BTreeMap;
 use std::sync::Weak;

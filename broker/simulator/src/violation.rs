@@ -1,4 +1,4 @@
-//! A broken promise: what a run fails with.
+//! An invariant violation, which fails the run.
 
 use std::fmt;
 

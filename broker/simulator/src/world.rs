@@ -1,4 +1,4 @@
-//! The whole run: machines, network, controller, clients, and one agenda of what happens next.
+//! The state of a simulation: machines, network, controller, clients and the event queue.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! What must hold, whatever happens: one file for each invariant, numbered as in the fault model.
+//! Safety invariants, one file each, numbered as in the fault model.
 //!
 //! | invariant | checked |
 //! |---|---|
@@ -12,7 +12,7 @@
 //! | S9 high watermark, S10 fetched is decided | for each fetch |
 //! | S9 last stable offset | after each turn of a leader |
 //! | S11 transactions are whole | for each marker, and at the end over all that was written |
-//! | S12 committed offsets | for each answer to a member of a group |
+//! | S12 committed offsets | for each response to a member of a group |
 //! | S13 one owner per partition | for each accepted heartbeat in a consumer group |
 //! | S15 state matches its log | the metadata image after each turn, producers at the end |
 //! | S16 definite errors | at the end |
@@ -23,7 +23,7 @@
 //! | S21 bounded queues | after each turn |
 //! | S22 deleted stays deleted | after each turn of a leader |
 //! | S23 compaction keeps the last values | for each reader that comes to the end, and at the end |
-//! | S24 keys, watches, leases and locks | at the end, each answer against the log |
+//! | S24 keys, watches, leases and locks | at the end, each response against the log |
 //! | S25 deliveries to third-party producers | for each response, and at the end against the log |
 //! | S26 share groups | for each response to a worker, and at the end against the logs |
 //! | S27 scheduled delivery | for each delivered record, and at the end |

@@ -1,5 +1,5 @@
-//! S1: one value per (partition, offset), for ever. Also S10's and S6's measure: whatever any
-//! replica ever reported as decided is kept here, and everything else is held against it.
+//! S1: each (partition, offset) only ever has one value. This module keeps every value that any
+//! replica has reported as decided; S6 and S10 also compare against those.
 
 use std::collections::BTreeMap;
 

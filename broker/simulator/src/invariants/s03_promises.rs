@@ -1,5 +1,6 @@
-//! S3: what was said is durable. Promised and accepted ballots, accepted ends and deletions that a
-//! replica told of never go back, over any crash; and promised is never below accepted.
+//! S3: state that a replica has reported is durable. Its promised and accepted ballots, accepted
+//! ends and deletions never go back after a crash. The promised ballot is never below the accepted
+//! one.
 
 use std::collections::BTreeMap;
 

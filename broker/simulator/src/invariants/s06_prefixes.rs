@@ -1,4 +1,4 @@
-//! S6: decided prefixes are equal, byte for byte. Checked when all is quiet.
+//! S6: decided prefixes are equal, byte for byte. Checked at the end of the run.
 
 use bytes::Bytes;
 use synod_log::batch::BatchHeader;

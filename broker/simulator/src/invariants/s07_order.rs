@@ -1,5 +1,5 @@
-//! S7: per idempotent producer, the order of the log is the order of its sequence numbers, without
-//! a gap; and acks come for what is there.
+//! S7: an idempotent producer's batches are in the log in sequence order, without gaps. Acks refer
+//! to batches that are in the log.
 
 use std::collections::BTreeMap;
 

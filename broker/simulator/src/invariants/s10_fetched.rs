@@ -1,4 +1,4 @@
-//! S10: only decided bytes are fetched, their checksums right, in order and without a gap.
+//! S10: fetches return only decided batches, with valid checksums, in order and without gaps.
 
 use synod_log::batch::{Batch, BatchHeader};
 use synod_log::key::PartitionKey;

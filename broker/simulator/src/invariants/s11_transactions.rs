@@ -1,4 +1,4 @@
-//! S11: all of a transaction counts or nothing, whoever coordinates and whatever comes late.
+//! S11: transactions are atomic, despite coordinator changes and delayed requests.
 
 use std::collections::{BTreeMap, BTreeSet};
 

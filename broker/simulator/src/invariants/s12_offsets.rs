@@ -1,5 +1,5 @@
-//! S12: a committed offset changes only by a commit of the current generation; and with S9, it
-//! never goes back for a group whose members commit ever greater ones.
+//! S12: only a commit of the current generation changes a committed offset. Together with S9, the
+//! offset never decreases if the group's members commit increasing offsets.
 
 use std::collections::BTreeMap;
 

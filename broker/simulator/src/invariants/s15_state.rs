@@ -1,7 +1,7 @@
 //! S15: what brokers serve from memory equals the result of replaying a log.
 //!
-//! The metadata image of every broker equals the replay of the decided metadata log, up to wherever
-//! that broker is; at the end the producers that a replica knows equal the replay of its log.
+//! The metadata image of every broker equals the replay of the decided metadata log, up to that
+//! broker's offset; at the end the producers that a replica knows equal the replay of its log.
 
 use std::collections::{BTreeMap, BTreeSet};
 

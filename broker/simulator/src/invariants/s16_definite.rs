@@ -1,4 +1,4 @@
-//! S16: a definite error is definite. A batch all of whose attempts were refused is nowhere.
+//! S16: a batch is in no log if all its attempts failed with a definite error.
 
 use crate::history::History;
 use crate::violation::{Checked, demand};

@@ -1,6 +1,6 @@
-//! S17: corruption never spreads, and a faulty replica never denies: it does not promise as if it
-//! had never held what it lost. An intact one does not call itself faulty, and none comes back with
-//! more than it had: what was cut stays cut.
+//! S17: corruption never spreads, and a replica that lost data never promises as if it had not
+//! accepted that data. An intact replica does not report itself as faulty. Truncated data does not
+//! reappear after a restart.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,5 @@
-//! S18: quorums of live configurations intersect: no majority under one ballot's replica set can be
-//! without a member of any majority under the next one's.
+//! S18: quorums of live configurations intersect. Every majority of one ballot's replica set shares
+//! a member with every majority of the next ballot's.
 
 use std::collections::BTreeMap;
 

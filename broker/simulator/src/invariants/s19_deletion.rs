@@ -1,5 +1,5 @@
-//! S19: data is deleted only by decision: a log starts no later than a client asked for, and a
-//! partition's directory goes only with its topic.
+//! S19: data is deleted only on request. A log's start offset never exceeds the one that a client
+//! requested, and a partition's directory is removed only with its topic.
 
 use std::collections::{BTreeMap, BTreeSet};
 

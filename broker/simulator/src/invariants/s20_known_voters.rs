@@ -1,6 +1,5 @@
-//! S20: an unknown incarnation never votes: whoever promises or accepts does so from the data
-//! directory that its id has had from the beginning, and not from an older copy of it; and there
-//! is one cluster only.
+//! S20: an unknown incarnation never votes. A replica promises and accepts only from its id's
+//! original data directory, never from an older copy of it. Only one cluster forms.
 
 use std::collections::BTreeMap;
 

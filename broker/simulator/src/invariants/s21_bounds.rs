@@ -1,4 +1,4 @@
-//! S21: memory and queues are bounded: what waits in a process is limited by its load.
+//! S21: memory and queues are bounded: a process never queues more than its load can explain.
 
 use crate::violation::{Checked, demand};
 

@@ -1,4 +1,4 @@
-//! S22: what a client was told is deleted stays deleted: no later leader serves it.
+//! S22: after a deletion is acknowledged, no later leader serves the deleted records.
 
 use std::collections::BTreeMap;
 

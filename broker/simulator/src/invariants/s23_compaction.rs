@@ -1,6 +1,6 @@
-//! S23: compaction loses no value and brings none back. By key, whoever reads the committed records
-//! of a compacted log comes to what all that was ever committed comes to, and no offset gets
-//! another record.
+//! S23: compaction neither loses a value nor restores an old one. Reading the committed records of
+//! a compacted log gives the same final value for each key as the full history. The record at an
+//! offset never changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 

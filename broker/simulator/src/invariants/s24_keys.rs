@@ -1,8 +1,9 @@
-//! S24: the store of keys is strictly serializable, watches tell all of it in order, a lock has one
-//! holder, and tokens in a fenced log never fall.
+//! S24: the KV store is strictly serializable, watches deliver every change in order, a lock has
+//! one holder, and the tokens in a fenced log never decrease.
 //!
-//! Each answer names a revision. That may not be older than one which anybody was told before the
-//! request, and the answer has to be what a plain list of all decided versions gives for it.
+//! Each response has a revision, which must not be older than any revision returned before the
+//! request was sent. The response must match a simple model, the list of all decided versions, at
+//! that revision.
 
 use std::collections::BTreeMap;
 

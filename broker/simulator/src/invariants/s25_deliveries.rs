@@ -1,4 +1,5 @@
-//! S25: committed records are what third-party producers were told, once and in order.
+//! S25: the committed records match the results that third-party producers received, without
+//! duplicates and in order.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,5 @@
-//! S26: share groups, judged only by what their workers send and receive, and by the final logs.
+//! S26: share groups, checked only against what their workers send and receive, and against the
+//! final logs.
 //!
 //! A worker does not know when the broker handled its request, only that it was between sending and
 //! the response. Each check assumes whichever moment favours the broker.

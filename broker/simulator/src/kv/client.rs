@@ -1,4 +1,4 @@
-//! What a client of the store can do: ask, produce, sleep and draw numbers.
+//! The operations of a simulated KV client: send a request, produce, sleep, get random numbers.
 
 use std::cell::{Cell, RefCell, RefMut};
 use std::future::poll_fn;

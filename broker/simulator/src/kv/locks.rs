@@ -1,5 +1,5 @@
-//! Contenders for a lock, who write to the topic that it fences. They sleep at the worst moments,
-//! lose their leases, and go on as if nothing had happened.
+//! Clients that compete for a lock and write to the topic that it fences. They stall at critical
+//! moments, lose their leases, and keep writing.
 
 use bytes::Bytes;
 use synod_etcd::messages::{

@@ -1,7 +1,7 @@
-//! Clients of the store of keys, with Jepsen's workloads: register, set, append, watch and lock.
+//! Clients of the KV store, with Jepsen's workloads: register, set, append, watch and lock.
 //!
-//! Each client is a future that is polled every few milliseconds of simulated time, so it reads
-//! from top to bottom. It meets the world only through the [`Stage`].
+//! Each client is a future that is polled every few milliseconds of simulated time, so its code is
+//! sequential. It accesses the simulation only through the [`Stage`].
 
 mod client;
 mod locks;

@@ -1,4 +1,4 @@
-//! Watchers that stall, ask for progress and change brokers, on brokers whose feeds stall, too.
+//! Watch clients that stall, request progress and switch brokers. The brokers' feeds also stall.
 
 use std::cell::RefCell;
 use std::rc::Rc;
