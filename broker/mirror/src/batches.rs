@@ -1,4 +1,4 @@
-//! Turns what a source returns into batches that continue a log.
+//! Converts data fetched from a source into batches that can be appended to the local log.
 
 use bytes::Bytes;
 use synod_log::batch::{Batch, BatchError, BatchHeader, Marker};

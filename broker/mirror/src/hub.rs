@@ -1,4 +1,4 @@
-//! What the copiers of one broker share: the source, the way to the controller, and their status.
+//! State shared by a broker's copiers: the source, requests to the controller, and their status.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};

@@ -7,7 +7,7 @@
 //! | `batches` | checking fetched batches, and closing the holes between them |
 //! | `copier` | one partition's leader: locating, fetching, appending, sealing |
 //! | `lag` | how far a partition is behind |
-//! | `hub` | what the copiers of a broker share |
+//! | `hub` | state shared by a broker's copiers |
 //! | `status` | the status of whole mirrors |
 
 #![allow(missing_docs, reason = "an internal package: what names and types say is not repeated")]

@@ -1,4 +1,4 @@
-//! What is asked of a mirror's source.
+//! The interface to a mirror's source cluster: requests and responses.
 
 use std::fmt;
 use std::sync::Arc;

@@ -7,7 +7,7 @@
 //! | `link` | connections to a source, its credentials and its identity |
 //! | `reader` | the reads of this broker's partitions from one source |
 //! | `supervisor` | on the controller: topics, settings, groups, ACLs, quotas and promotions |
-//! | `operations` | what operators ask for |
+//! | `operations` | operators' commands |
 
 mod host;
 mod link;

@@ -1,4 +1,4 @@
-//! What operators ask for. The source is contacted here, and the controller decides.
+//! Operators' mirror commands. The source is contacted here, and the controller decides.
 
 use std::rc::Rc;
 

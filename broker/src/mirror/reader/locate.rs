@@ -1,4 +1,4 @@
-//! Finds the leaders of a source's partitions, and asks each for its part of their logs.
+//! Finds the leaders of a source's partitions, and queries their offsets and leader epochs.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;

@@ -1,4 +1,4 @@
-//! What a new mirror would copy, and what it would not.
+//! Dry run of a new mirror: reports what it would and would not copy.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;

@@ -1,4 +1,4 @@
-//! Which topics of a source are copied, and adding them and their partitions.
+//! Selects the source topics to copy, and adds them and their partitions to the mirror.
 
 use std::collections::BTreeMap;
 
