@@ -1,7 +1,7 @@
 //! Log events on stderr and in the audit log, as lines of text or JSON objects.
 //!
-//! What a client sent goes into an event only through [`shown`](synod_node::text::shown), which
-//! escapes it and cuts it.
+//! Text from a client enters an event only through [`shown`](synod_node::text::shown), which
+//! escapes and truncates it.
 
 use crate::config::{Config, LogFormat, LogLevel};
 use std::fs::OpenOptions;

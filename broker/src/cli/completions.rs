@@ -1,4 +1,4 @@
-//! `synod completions`, and the answers to the shells that it has taught to ask.
+//! `synod completions`: prints the shell script, and responds to its completion requests.
 
 use std::ffi::OsString;
 use std::process::ExitCode;

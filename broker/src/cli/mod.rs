@@ -1,4 +1,4 @@
-//! The `synod` command line: which commands there are, and how their errors are told.
+//! The `synod` command line: its commands and error reporting.
 //!
 //! Results go to stdout, everything else to stderr. An error is one line that begins with
 //! `synod:`. Exit codes: 0 done, 1 the operation failed, 2 the command line or the configuration

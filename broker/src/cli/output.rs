@@ -1,4 +1,4 @@
-//! How commands print.
+//! Prints the output and errors of commands.
 
 use std::fmt;
 use std::io::{ErrorKind, IsTerminal, Write};

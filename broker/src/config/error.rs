@@ -1,4 +1,4 @@
-//! What can be wrong with a configuration, each told in one line that says what to do.
+//! Configuration errors. Each message is one line that includes the remedy.
 
 use super::layers::Source;
 use std::fmt;

@@ -1,4 +1,5 @@
-//! Merges the layers: defaults, file, Kafka's variables, ours, flags; each later one wins.
+//! Merges the configuration layers, in increasing precedence: defaults, file, `KAFKA_*` variables,
+//! `SYNOD_*` variables, flags.
 
 use super::error::{nearest, quoted};
 use super::kafka::{self, Entry, Outcome, Status, UNRESOLVED, environment};

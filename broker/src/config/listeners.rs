@@ -1,7 +1,7 @@
-//! Named listeners, in our words and in Kafka's.
+//! Named listeners, configured in Synod's or Kafka's syntax.
 //!
-//! Both come to the same: values by listener and key. A listener is the broker's configuration with
-//! those values on top.
+//! Both are parsed into values by listener and key. For each listener, these values override the
+//! broker's configuration.
 
 use std::collections::BTreeMap;
 

@@ -1,8 +1,9 @@
-//! The broker's configuration: flags over `SYNOD_…` environment over a TOML file over defaults.
+//! The broker's configuration. In decreasing precedence: flags, `SYNOD_…` variables, a TOML file,
+//! defaults.
 //!
 //! Every setting is one row of the table in [`settings`]: its key, its documentation, how its text
-//! is read and how it is shown. The file, the environment and the flags all hand in text, so a
-//! value means the same and fails with the same words wherever it was written.
+//! is read and how it is shown. The file, the environment and the flags all supply text, so a value
+//! has the same meaning and the same errors in each.
 
 mod error;
 mod kafka;

@@ -1,4 +1,4 @@
-//! The types of settings: how their text is read and shown.
+//! The value types of settings, with their parsing and formatting.
 
 use std::path::PathBuf;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Clients that note all they do in a history.
+//! Clients that record all their operations in a history.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

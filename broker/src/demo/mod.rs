@@ -1,7 +1,7 @@
-//! `synod demo`: a cluster of child processes on one machine, started, harmed, healed and judged.
+//! `synod demo`: starts a local cluster of child processes, injects faults and checks the result.
 //!
-//! Its parts serve the tests of real processes, too: [`brokers`] starts, kills and pauses
-//! `synod serve` processes, [`links`] is the network between them, [`workload`] runs clients that
+//! The tests with real processes also use its modules: [`brokers`] starts, kills and pauses
+//! `synod serve` processes, [`proxy`] is the network between them, [`workload`] runs clients that
 //! record what they see.
 
 pub mod brokers;

@@ -1,4 +1,4 @@
-//! A loopback port that stays ours while nobody listens on it.
+//! Reserves a loopback port, even while no process listens on it.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};

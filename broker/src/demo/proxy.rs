@@ -1,10 +1,9 @@
-//! The network between the brokers of one machine, with faults on demand.
+//! A proxy that injects network faults between the brokers of one machine.
 //!
-//! One listener stands in for each broker: its address is the one in `--cluster`, and it passes
-//! connections on to where the broker really listens. Brokers dial one another in both directions,
-//! so that the traffic from one to another is what travels on the connections it dialed; the first
-//! frame on each tells who dials. That makes every directed link a thing of its own, to be slowed,
-//! silenced or cut while the brokers run.
+//! Each broker has one proxy listener, whose address is the one in `--cluster`. It forwards
+//! connections to the broker's real port. A broker sends messages only on connections that it
+//! opened, and the first frame identifies it. So each directed link can be delayed, blackholed or
+//! cut separately while the brokers run.
 
 mod pump;
 

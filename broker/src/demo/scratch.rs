@@ -1,4 +1,4 @@
-//! A temporary directory that goes when the demonstration does.
+//! A temporary directory that is deleted when the demo ends.
 
 use std::path::{Path, PathBuf};
 use std::{env, fs, io, process};

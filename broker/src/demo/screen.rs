@@ -1,4 +1,4 @@
-//! What the demonstration looks like: a picture that renews itself on a terminal, else plain lines.
+//! The demo's output: a live display on a terminal, otherwise plain lines.
 
 use std::fmt::Write as _;
 use std::io::{self, IsTerminal, Write};

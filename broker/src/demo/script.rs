@@ -1,4 +1,4 @@
-//! What happens in the demonstration, and when.
+//! The steps of the demo and their timing.
 
 use std::collections::BTreeMap;
 use std::io;

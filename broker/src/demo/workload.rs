@@ -1,4 +1,4 @@
-//! A workload: senders and readers that run until they are stopped, and the judgement of it all.
+//! A workload: producers and consumers that run until stopped, and the check of their history.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Reads a segment file from front to back, whatever its state, and tells what it holds.
+//! Reads a segment file sequentially, even a corrupt one, and prints its contents.
 
 use super::show::{self, Style};
 use bytes::Bytes;

@@ -1,4 +1,4 @@
-//! `synod log …`: looks at the files of a broker that is not running.
+//! `synod log …`: inspects the files of a broker that is not running.
 
 mod check;
 mod dump;

@@ -1,4 +1,4 @@
-//! The names of the topics that a data directory holds, from the metadata group's own log in it.
+//! Reads topic names from the metadata log in a data directory.
 
 use std::path::{Path, PathBuf};
 

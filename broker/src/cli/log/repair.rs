@@ -1,4 +1,4 @@
-//! `synod log repair`: gives up corrupt records that no other broker has.
+//! `synod log repair`: discards corrupt records that no other broker has.
 
 use std::fmt::Write as _;
 use std::path::PathBuf;

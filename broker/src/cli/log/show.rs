@@ -1,4 +1,4 @@
-//! How a batch, a record and corruption look, as text and as JSON.
+//! Formats batches, records and corruption reports as text or JSON.
 
 use super::dump::Outcome;
 use bytes::Bytes;

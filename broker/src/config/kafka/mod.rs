@@ -2,8 +2,8 @@
 //!
 //! [`table`] says what each key means here. [`keys`] applies it to one key at a time, and [`node`]
 //! to the keys that describe a node's listeners and its place in the cluster together. Neither does
-//! IO. What cannot be honoured is [`Status::Unresolved`] if a broker without it would be more open
-//! or would delete records earlier.
+//! IO. An unsupported key is [`Status::Unresolved`] if a broker without it would be less secure or
+//! would delete records earlier.
 
 pub(super) mod environment;
 mod import;

@@ -1,4 +1,4 @@
-//! The bytes of one connection: read, kept as long as the link wants, written.
+//! Forwards the bytes of one connection, with the link's configured delay.
 
 use std::io;
 use std::time::Duration;

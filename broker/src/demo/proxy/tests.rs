@@ -1,4 +1,4 @@
-//! The proxy against plain sockets. Here a dialer's hello is one byte: its number.
+//! Tests of the proxy with plain sockets. The handshake here is one byte: the dialer's number.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, TcpStream as Socket};
