@@ -1,6 +1,6 @@
-//! What the produce path allocates and copies: printed, never judged. The broker runs in this
-//! process under a counting allocator; the load comes from another process, so only the broker
-//! counts.
+//! Prints the allocations and copies of the produce path, without asserting limits. The broker runs
+//! in this process under a counting allocator. The load comes from another process, so it is not
+//! counted.
 //!
 //! ```text
 //! cargo test --release -p synod-broker --test allocations -- --nocapture

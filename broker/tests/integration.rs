@@ -1,6 +1,6 @@
 //! Tests against live brokers, in one binary: most of them wait most of the time, and the tests of
-//! a binary run beside each other. One that changes or measures its whole process is a binary of
-//! its own in this directory.
+//! a binary run in parallel. A test that changes or measures its whole process is a binary of its
+//! own in this directory.
 //!
 //! A test that is slow, or needs third-party programs or root, is marked `#[ignore = "KIND"]`.
 //! `.ci/test KIND` runs it; `CONTRIBUTING.md` lists the kinds.

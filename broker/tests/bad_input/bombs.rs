@@ -1,4 +1,4 @@
-//! Small requests that stand for large work.
+//! Decompression bombs: small requests that cause a large amount of work.
 
 use std::io::{self, Read};
 

@@ -1,4 +1,4 @@
-//! Frames cut short, too large, slow, or of another protocol.
+//! Frames that are truncated, too large, slow, or of another protocol.
 
 use std::thread;
 use std::time::{Duration, Instant};

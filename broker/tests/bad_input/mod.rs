@@ -1,7 +1,7 @@
-//! Bytes that no well-meaning client sends. Whatever comes: no panic, no unbounded memory, nothing
-//! lost, and everybody else is served meanwhile.
+//! Malformed and hostile input. The broker must not panic, use unbounded memory or lose data, and
+//! must keep serving other clients.
 //!
-//! What single requests with wrong content are answered is the differential suite's matter.
+//! The differential suite checks the responses to individual invalid requests.
 
 mod bombs;
 mod floods;

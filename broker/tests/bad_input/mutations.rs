@@ -1,4 +1,4 @@
-//! Valid requests with single bytes changed, and plain noise.
+//! Valid requests with single bytes changed, and random bytes.
 
 use std::time::Duration;
 

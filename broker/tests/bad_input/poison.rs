@@ -1,4 +1,4 @@
-//! Batches with wrong bytes under a right checksum: what the broker takes, every consumer can read.
+//! Corrupt batches with a valid checksum. Consumers must be able to read every accepted batch.
 
 use bytes::Bytes;
 use kafka_protocol::records::{

@@ -1,5 +1,5 @@
-//! Faults aimed at the broker that leads, or at the one that controls: a replica that reaches a
-//! majority leads within the time promised, and stays.
+//! Faults that target a leader or the controller. A replica that can reach a majority must become
+//! leader within the guaranteed time, and remain leader.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What brokers say of the cluster: the same from each, and all of it by command.
+//! All brokers must describe the cluster identically, and the CLI must show that information.
 
 use std::process::{Command, Output};
 

@@ -1,4 +1,4 @@
-//! A cluster under test: started, looked at, and told about when a test fails.
+//! A test cluster: startup, inspection, and diagnostics when a test fails.
 
 use std::ffi::OsString;
 use std::ops::{Deref, DerefMut};

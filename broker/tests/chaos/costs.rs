@@ -1,4 +1,4 @@
-//! What a failover costs those who are left.
+//! The cost of a failover for the surviving brokers, in journal syncs and frames.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! `synod demo`, as whoever runs it sees it.
+//! End-to-end test of `synod demo`.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Leaders and controllers that vanish, or move as planned: how long until somebody else leads.
+//! Failover time after a leader or controller fails, or hands over its leadership.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! Today's brokers start on data directories that released versions wrote.
 //!
-//! `broker/tests/fixtures/write` shows what the third release was given. The second got the same,
-//! without the features of cluster versions 6 and 7.
+//! `broker/tests/fixtures/write` shows the data written with the third release. The second got the
+//! same, without the features of cluster versions 6 and 7.
 
 use std::fs;
 use std::path::Path;

@@ -1,7 +1,7 @@
-//! A follower that is slow or cut off: what does producing cost while the majority is well?
+//! The effect of a slow or disconnected follower on produce latency, with a healthy majority.
 //!
-//! Machines are never equally fast for long, so healthy and harmed times take turns within one run.
-//! That no producer is stalled is judged; how much longer an answer takes is told.
+//! Machine speed varies over time, so one run alternates between healthy and faulty periods. The
+//! test asserts that no producer stalls, and only prints the added latency.
 
 use std::time::Duration;
 

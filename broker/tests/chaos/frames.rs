@@ -1,5 +1,5 @@
-//! Frames that are changed, cut, repeated or made up on a connection whose two ends know each
-//! other: the one that gets them closes the connection, takes nothing of it, and all goes on.
+//! Modified, truncated, replayed or forged frames on an established connection between brokers. The
+//! receiver must discard the frame and close the connection, and the cluster must keep working.
 
 use std::time::Duration;
 

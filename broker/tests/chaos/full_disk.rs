@@ -1,5 +1,4 @@
-//! A broker whose disk is full: the others go on, and it follows again by itself when there is
-//! space.
+//! A broker with a full disk. The others keep working, and it catches up once space is free.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};

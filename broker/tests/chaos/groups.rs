@@ -1,4 +1,4 @@
-//! A large group whose members come, go and die: how long partitions are without an owner.
+//! Measures how long partitions have no owner while members of a large group join, leave and crash.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -1,5 +1,5 @@
-//! What single brokers say of a topic, asked one by one: a client that asks any broker may hear
-//! from one that is cut off from the news.
+//! Requests a topic's metadata from each broker separately, because an arbitrary broker may be
+//! disconnected and return stale metadata.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,8 +1,8 @@
-//! Real brokers under real faults, judged by what their clients saw.
+//! Fault injection on real brokers, checked against the histories that clients record.
 //!
 //! Each test starts a cluster of `synod serve` processes on loopback, joined by a proxy for each
-//! directed link, and kills, pauses and cuts while recording clients work. What took how long is
-//! printed, not judged: only bounds that catch a cluster that does not come back fail a test.
+//! directed link, and kills brokers, pauses them and cuts links under client load. Durations are
+//! printed, not asserted: timeouts only detect a cluster that does not recover.
 //! `docs/internals/testing.md` lists the variables that make the runs longer.
 
 mod aimed;

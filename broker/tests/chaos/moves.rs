@@ -1,4 +1,4 @@
-//! Replicas that move while records are written and brokers die.
+//! Reassignments while records are produced and brokers are killed.
 
 use std::fs;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! What an operator does to a cluster under test. Commands are printed with their output.
+//! Runs operator commands on a test cluster, and prints them with their output.
 
 use std::fs;
 use std::process::Stdio;

@@ -1,4 +1,4 @@
-//! A majority lost, or everything: what still works, and how it comes back.
+//! Loss of a majority or of all brokers: the operations that still work, and recovery.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Real power cuts: kill -9 proves nothing about durability, the page cache survives it.
+//! Power cuts. `kill -9` cannot test durability, because the page cache survives it.
 //!
 //! All brokers keep their data on one file system, so that one cut hits all in the same moment.
 

@@ -1,4 +1,4 @@
-//! One record after the other into single partitions: how long does a fault keep each waiting?
+//! Probes that produce one record at a time to each partition, to measure stalls during a fault.
 
 use std::time::Duration;
 

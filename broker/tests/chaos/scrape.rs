@@ -1,4 +1,4 @@
-//! What a broker tells of itself: its metrics and its log.
+//! Reads a broker's metrics, health endpoints and log.
 
 use std::fs;
 use std::io::{Read, Write};

@@ -1,4 +1,4 @@
-//! Somebody between two brokers who changes one frame when told.
+//! A proxy between two brokers that tampers with one frame on demand.
 
 use std::collections::VecDeque;
 use std::io::{self, Read, Write};

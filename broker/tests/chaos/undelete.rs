@@ -1,4 +1,4 @@
-//! Deleted topics in a cluster whose brokers fail, come and go.
+//! Deleted topics in a cluster whose brokers fail, join and leave.
 
 use serde_json::json;
 

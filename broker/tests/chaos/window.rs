@@ -1,8 +1,7 @@
-//! Stretches of time in which something happens to a cluster.
+//! Time windows for measuring how long a cluster takes to react.
 //!
-//! A promise about time is one about the brokers, not about who else uses the machine. So the
-//! kernel is asked how long their threads stood ready without being given a processor, and that is
-//! taken off.
+//! Timing guarantees should not depend on other load on the machine. So the time that the brokers'
+//! threads spent waiting for a CPU, as reported by the kernel, is subtracted.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -1,5 +1,5 @@
-//! Transactions that are large or many, that come too late, or whose records are taken away: what
-//! can be committed is, and nothing is stuck.
+//! Transactions that are large, numerous or late, or whose records are deleted. Each must commit if
+//! it can, and none may hang.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Who may use the console, and what it may cost the broker.
+//! Access control and resource limits of the console.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};

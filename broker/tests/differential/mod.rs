@@ -1,9 +1,10 @@
-//! Behaviour at the edges, case by case, against what a real Apache Kafka answers.
+//! Differential tests: compares Synod's responses in edge cases with those of Apache Kafka (the
+//! *oracle*).
 //!
-//! `oracle.txt` holds the oracle's answers, one line for each case. Without further settings the
-//! suite runs the cases against a `synod serve` of its own and compares; what differs on purpose
-//! stands in `differences.toml`. With `SYNOD_ORACLE_BROKERS=host:port` it runs them against the
-//! oracle and checks the recorded answers; with `SYNOD_ORACLE_RECORD=1` as well it records them
+//! `oracle.txt` holds the oracle's responses, one line for each case. Without further settings the
+//! suite runs the cases against a `synod serve` of its own and compares; intended differences are
+//! listed in `differences.toml`. With `SYNOD_ORACLE_BROKERS=host:port` it runs them against the
+//! oracle and checks the recorded responses; with `SYNOD_ORACLE_RECORD=1` as well it records them
 //! again.
 
 mod cases;

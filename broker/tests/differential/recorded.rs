@@ -1,4 +1,4 @@
-//! The oracle's answers as they are checked in, and what is known to differ from them.
+//! Kafka's recorded responses, and Synod's known differences from them.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};

@@ -1,5 +1,5 @@
-//! The same cases where there are three brokers: answers are the same where partitions have
-//! followers, and wait for no more than a majority. Each is asked while another stands still.
+//! The differential cases on three brokers. Replicated partitions must give the same responses, and
+//! wait only for a majority: each broker is tested while another is paused.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! The administration interfaces of the clients: each driver tours its own and tells what it saw.
+//! The admin APIs of third-party clients. Each driver exercises its API and reports the results.
 
 use serde_json::{Value, json};
 

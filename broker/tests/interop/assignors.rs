@@ -1,5 +1,5 @@
-//! Groups of our client and Java's, spread by each assignor and led by either: what the members
-//! tell each other has to mean the same to both.
+//! Groups that mix Synod's and Java's clients, with each assignor and either client as leader. Both
+//! must interpret subscriptions and assignments in the same way.
 
 use std::collections::BTreeSet;
 use std::fs::File;

@@ -1,5 +1,5 @@
-//! A compacted topic as clients that nobody here wrote see it: before, between and after
-//! compactions, and with its leader killed, all come to the same value of each key.
+//! Third-party clients read a compacted topic before, between and after compactions, and after its
+//! leader is killed. All must get the same final value for each key.
 
 use std::collections::BTreeMap;
 use std::time::Instant;

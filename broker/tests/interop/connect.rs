@@ -1,5 +1,5 @@
-//! A worker of Kafka Connect that copies a file into a topic exactly once, while a broker and
-//! itself die.
+//! A Kafka Connect worker copies a file into a topic exactly once, while a broker and the worker
+//! are killed.
 
 use std::fs::{self, File};
 use std::io::{Read, Write};

@@ -1,4 +1,4 @@
-//! The records that every client writes and reads, chosen for their edges.
+//! The records that every client writes and reads, chosen to cover edge cases.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,5 +1,5 @@
-//! Clients that nobody here wrote, while the leader of their partition is killed: they go on
-//! without a restart, and every record is there once, in order.
+//! Third-party clients while their partition's leader is killed. They must continue without a
+//! restart, and every record must be stored once, in order.
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::Stdio;

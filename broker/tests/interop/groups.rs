@@ -1,4 +1,4 @@
-//! Consumer groups of every client: two members, one of them killed, a third that goes on later.
+//! Consumer groups with every client: one of two members is killed, and a third resumes later.
 
 use std::collections::BTreeMap;
 use std::thread;

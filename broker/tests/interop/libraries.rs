@@ -1,4 +1,4 @@
-//! What single libraries do beyond the shared records.
+//! Tests specific to one client library.
 
 use serde_json::json;
 

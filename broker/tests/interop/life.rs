@@ -1,5 +1,5 @@
-//! A year of a cluster's life in a minute, under load from Java, librdkafka and our client. With
-//! `--nocapture` it prints a transcript of the commands.
+//! Cluster lifecycle (growth, repair, shrinking, upgrade) under load from Java, librdkafka and
+//! Synod's client. With `--nocapture` it prints a transcript of the commands.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -1,4 +1,5 @@
-//! What any client writes, every client reads: same content, order, offsets and times.
+//! Each client reads the records of every client, with equal content, order, offsets and
+//! timestamps.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Members of a group that read until they are told to stop: of the own client and of others.
+//! Group members that consume until stopped, using Synod's client or a third-party one.
 
 use std::path::{Path, PathBuf};
 use std::thread;

@@ -1,5 +1,5 @@
-//! The coordinator is killed in the middle of a rebalance: what was not decided is forgotten, and
-//! the members find each other again by themselves.
+//! The coordinator is killed during a rebalance. Undecided state is lost, and the members must
+//! rejoin without intervention.
 
 use std::time::Instant;
 

@@ -1,4 +1,4 @@
-//! What a group's coordinators wrote, as anybody can read it in `__consumer_offsets`.
+//! Reads the records that group coordinators wrote to `__consumer_offsets`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

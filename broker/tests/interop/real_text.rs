@@ -1,4 +1,5 @@
-//! Text that people wrote: every line in with one client, out with another, compared by checksum.
+//! Natural-language text: one client produces each line, another consumes it, and the checksums
+//! must match.
 
 use std::fs;
 use std::path::Path;

@@ -1,5 +1,4 @@
-//! The offsets topic is compacted, and whoever reads what is left, a restarted broker or Kafka's
-//! own tools, finds the same.
+//! After compaction of the offsets topic, a restarted broker and Kafka's tools read the same state.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

@@ -1,7 +1,8 @@
-//! Every library by every way in, on one broker whose users and rules Kafka's own tools have made.
+//! Every client library with every authentication method, on one broker whose users and ACLs were
+//! created with Kafka's tools.
 //!
-//! Each way has a user, and a topic and a group of the same name that are open to that user alone:
-//! whoever writes and reads there was taken for the right principal.
+//! Each method has its own user, and a topic and group of the same name that only this user may
+//! access. So a successful write and read proves that the client got the right principal.
 
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};

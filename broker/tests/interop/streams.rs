@@ -1,4 +1,4 @@
-//! An application of Kafka Streams that counts exactly once, while brokers and itself die.
+//! A Kafka Streams application counts exactly once, while it and the brokers are killed.
 
 use std::path::Path;
 use std::sync::Arc;

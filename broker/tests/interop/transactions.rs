@@ -1,5 +1,5 @@
-//! Transactions of clients that nobody here wrote, while brokers die: all of each or nothing, in
-//! order, once.
+//! Transactions of third-party clients while brokers are killed. They must be atomic, ordered and
+//! free of duplicates.
 
 use std::collections::BTreeMap;
 use std::thread::JoinHandle;

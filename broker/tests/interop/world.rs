@@ -1,4 +1,4 @@
-//! Three brokers as processes, and somebody who looks at them.
+//! A test cluster of three broker processes, with an admin client.
 
 use std::time::{Duration, Instant};
 

@@ -1,6 +1,6 @@
-//! The same requests to etcd and to a broker get the same answers.
+//! Differential tests: etcd and Synod must give the same responses to the same requests.
 //!
-//! `etcd.txt` has a request in a line, and under it each message of etcd's answer after `= `.
+//! `etcd.txt` has one request per line. Each message of etcd's response follows, prefixed by `= `.
 
 use std::fs;
 use std::net::TcpStream;

@@ -1,4 +1,4 @@
-//! Three brokers, of which some die.
+//! The KV store on three brokers, some of which are killed.
 
 use std::collections::BTreeSet;
 use std::process::Command;

@@ -1,6 +1,6 @@
 //! A client of the JSON gateway that shares no code with the broker.
 //!
-//! In requests, `'text'` stands for its base64, and names need no quotes. In answers keys and
+//! In requests, `'text'` stands for its base64, and names need no quotes. In responses, keys and
 //! values are decoded.
 
 use std::io::{BufRead, BufReader, Write};

@@ -1,4 +1,4 @@
-//! Bad input, a full store, and clients that do not read or go away.
+//! Bad input, a full store, and clients that stop reading or disconnect.
 
 use std::net::TcpStream;
 

@@ -1,4 +1,4 @@
-//! The port of a closed cluster, and the store's log as Kafka's clients meet it.
+//! The KV port of a secured cluster, and Kafka clients' access to the store's log.
 
 use std::io::Read;
 use std::net::TcpStream;

@@ -1,4 +1,4 @@
-//! Two clusters of three brokers that stand in for each other.
+//! Failover and failback between two clusters of three brokers.
 
 use super::{Cli, SMALL, WAIT_TIMEOUT};
 use crate::support::cli::json;

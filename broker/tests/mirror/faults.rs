@@ -1,4 +1,4 @@
-//! Sources that fail, and mirrors that make no sense.
+//! Failing sources and invalid mirror configurations.
 
 use std::process::{Command, Stdio};
 

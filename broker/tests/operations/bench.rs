@@ -1,6 +1,5 @@
-//! `synod bench` against a live broker, with tiny loads: every measurement runs to its end, its
-//! figures agree with each other, and its check of what was acknowledged is no formality. How fast
-//! anything is decides nothing here.
+//! `synod bench` against a live broker, with tiny loads. Every benchmark must finish, report
+//! consistent figures and really verify the acknowledged records. Speed is not asserted.
 
 use std::process::{Command, Output, Stdio};
 

@@ -1,4 +1,4 @@
-//! The built `synod` binary as a shell sees it: what goes where, and the exit codes.
+//! The `synod` binary's use of stdout and stderr, and its exit codes.
 
 use std::io::Read;
 use std::process::{Command, Output, Stdio};

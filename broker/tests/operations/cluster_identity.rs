@@ -1,5 +1,5 @@
-//! Who may take part in a cluster, with real processes: every wrong start gets a clear error on the
-//! right side, nobody wrong ever votes, and the cluster goes on.
+//! Cluster identity checks with real processes. Every invalid startup gets a clear error on the
+//! appropriate broker, an invalid broker never votes, and the cluster keeps working.
 
 mod joining;
 

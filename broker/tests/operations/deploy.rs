@@ -1,4 +1,4 @@
-//! The files under `deploy/` and the documentation speak of settings and metrics that exist.
+//! Checks that all settings and metrics named in `deploy/` and in the documentation exist.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

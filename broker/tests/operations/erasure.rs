@@ -1,4 +1,4 @@
-//! Deleted records leave every file of every broker, although nothing more is produced.
+//! Deleted records are erased from every file of every broker, even if nothing more is produced.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};

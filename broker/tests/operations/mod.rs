@@ -1,5 +1,5 @@
-//! What an operator meets: the command line, the HTTP port, measurements, the identity of a cluster
-//! and the files in `deploy/`.
+//! Tests of operator interfaces: the command line, the HTTP port, benchmarks, cluster identity and
+//! the files in `deploy/`.
 
 mod bench;
 mod cli;

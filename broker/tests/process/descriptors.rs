@@ -1,4 +1,4 @@
-//! A broker that may open few files takes records all the same, says what is short, and lives.
+//! A broker with a low open file limit still accepts records, reports the limit and keeps running.
 
 use std::io::Read as _;
 use std::net::TcpStream;

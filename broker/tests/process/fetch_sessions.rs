@@ -1,4 +1,4 @@
-//! A fetch session hears of every change to a partition that had been idle.
+//! A fetch session reports every change to a partition that had been idle.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::delete_records_request::{

@@ -1,4 +1,4 @@
-//! `kill -9` under load: nothing acked is lost, nothing comes twice.
+//! `kill -9` under load: no acked record is lost or duplicated.
 
 use std::collections::BTreeSet;
 use std::env;

@@ -1,4 +1,4 @@
-//! The broker as a process: killed, stopped, restarted, and started where it must refuse.
+//! Tests of the broker process: kill, shutdown, restart, and startups that must fail.
 
 #[path = "../support/mod.rs"]
 mod support;

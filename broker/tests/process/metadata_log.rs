@@ -1,4 +1,4 @@
-//! However much has been decided about a cluster, its metadata log is no longer than what holds.
+//! The size of the metadata log depends on the current metadata, not on the number of past changes.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;

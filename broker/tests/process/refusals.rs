@@ -1,4 +1,4 @@
-//! Starts that must fail: with one line that says why, a failing status, and no harm done.
+//! Startups that must fail with a one-line reason and a non-zero status, leaving the data intact.
 
 use std::fs;
 use std::net::TcpListener;

@@ -1,4 +1,4 @@
-//! What a broker knows, it knows after a restart.
+//! A broker's state survives a restart.
 
 use kafka_protocol::messages::delete_topics_request::DeleteTopicsRequest;
 use kafka_protocol::messages::metadata_request::MetadataRequest;

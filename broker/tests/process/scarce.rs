@@ -1,4 +1,4 @@
-//! A broker for which the system has no more threads, or no more memory.
+//! A broker that cannot create more threads or allocate more memory.
 
 use std::io::{ErrorKind, Write as _};
 use std::net::TcpStream;

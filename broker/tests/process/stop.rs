@@ -1,4 +1,4 @@
-//! SIGTERM: what is parked is answered, what is acked is synced, exit status 0.
+//! SIGTERM: waiting requests get responses, acked records are synced, and the exit status is 0.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};

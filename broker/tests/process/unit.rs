@@ -1,4 +1,4 @@
-//! The service unit's list of system calls has all that a broker makes.
+//! The systemd unit's system call filter allows every call that a broker makes.
 
 use std::collections::BTreeSet;
 use std::thread;

@@ -1,4 +1,4 @@
-//! `synod debug bundle`: what it holds, and that no secret is among it.
+//! `synod debug bundle`: its contents, which must include no secret.
 
 use std::fs;
 use std::net::TcpListener;

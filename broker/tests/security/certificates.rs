@@ -1,4 +1,4 @@
-//! Which certificates a broker believes, and how it takes new ones of its own.
+//! Certificate validation, and reloading of the broker's own certificate.
 
 use std::net::TcpStream;
 use std::time::{Duration, SystemTime};

@@ -1,4 +1,4 @@
-//! The commands, as they are typed, against closed brokers.
+//! CLI commands against secured brokers.
 
 use std::net::TcpListener;
 

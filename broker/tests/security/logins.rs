@@ -1,4 +1,4 @@
-//! What a client gets before it has logged in and after its session, and what the audit log says.
+//! Limits before authentication, session expiry, and the audit log.
 
 use std::io::Write;
 use std::net::TcpStream;

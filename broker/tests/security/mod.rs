@@ -1,5 +1,5 @@
-//! Live brokers that are closed: certificates, logins, quotas, the audit log, and the manual's
-//! recipes. What each API is allowed is in `differential`, other people's clients in `interop`.
+//! Tests of secured brokers: certificates, authentication, quotas, the audit log and the manual's
+//! procedures. `differential` covers each API's permissions, and `interop` third-party clients.
 
 mod bundle;
 mod certificates;

@@ -1,4 +1,4 @@
-//! Who is taken for a broker.
+//! Authentication between brokers.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};

@@ -1,5 +1,4 @@
-//! What becomes of a client that is over a quota. The quotas are so small that no machine is slow
-//! enough to keep them.
+//! Throttling of clients that exceed a quota. The quotas are so low that any machine exceeds them.
 
 use std::time::{Duration, Instant};
 

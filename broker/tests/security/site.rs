@@ -1,4 +1,4 @@
-//! A directory with an authority, certificates for three nodes and for alice, and brokers in it.
+//! A test directory with a CA, certificates for three nodes and for alice, and the brokers' data.
 
 use std::fs;
 use std::io::{Read, Write};

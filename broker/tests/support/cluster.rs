@@ -1,4 +1,4 @@
-//! Three brokers as processes, nothing between them.
+//! Starts three broker processes that connect directly, without proxies.
 
 use std::time::Duration;
 

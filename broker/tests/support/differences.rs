@@ -1,7 +1,7 @@
-//! The checked-in list of what Synod does otherwise than a Kafka broker, on purpose or for now.
+//! The checked-in list of Synod's intended or temporary differences from Kafka.
 //!
-//! A suite asks the list about each case. An entry that no case needed fails the suite: the list
-//! can only shrink, and an entry goes away with the difference it excuses.
+//! A suite looks up each case in the list. An unused entry fails the suite, so an entry must be
+//! removed when its difference is fixed.
 
 use std::collections::BTreeMap;
 use std::fs;

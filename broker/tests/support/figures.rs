@@ -1,4 +1,4 @@
-//! Durations, and how they are told.
+//! Collects durations and formats their percentiles.
 
 use std::fmt;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Somebody who signs tokens for OAUTHBEARER.
+//! A test issuer that signs OAUTHBEARER tokens.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! What the tests against a live broker share: the broker process, raw Kafka connections,
+//! Support code for tests against a live broker: the broker process, raw Kafka connections,
 //! hand-made record batches and the list of expected differences.
 //!
 //! Frames are built and read with `kafka-protocol`, not with Synod's own codec: an error made

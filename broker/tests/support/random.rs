@@ -1,4 +1,4 @@
-//! The seed of tests that vary.
+//! The seed of randomized tests.
 
 use std::env;
 

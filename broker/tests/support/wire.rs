@@ -1,4 +1,4 @@
-//! A raw Kafka connection: frames in, frames out, nothing retried, every wait bounded.
+//! A raw Kafka connection that sends and receives frames, with timeouts and without retries.
 
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpStream};

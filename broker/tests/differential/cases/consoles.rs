@@ -1,4 +1,4 @@
-//! What consoles and newer clients ask of any broker, whether or not it has the feature.
+//! Requests that consoles and newer clients send whether or not the broker has the feature.
 
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;

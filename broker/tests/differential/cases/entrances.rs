@@ -1,4 +1,4 @@
-//! Every way to set a limit, for a batch to pass one, and into an internal topic.
+//! All API paths that set a limit, let a batch exceed one, or modify an internal topic.
 
 use std::io::Write;
 

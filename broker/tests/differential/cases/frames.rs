@@ -1,4 +1,4 @@
-//! Frames and headers: what is answered, and what ends the connection.
+//! Frames and headers: which get a response, and which close the connection.
 
 use bytes::{BufMut, Bytes};
 use kafka_protocol::messages::api_versions_request::ApiVersionsRequest;

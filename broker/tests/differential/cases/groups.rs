@@ -1,4 +1,4 @@
-//! Group membership: the same scripted members against both.
+//! Group membership: the same scripted members against Synod and Kafka.
 
 use std::thread;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! A transaction that its coordinator has lost sight of: an administrator finds and ends it.
+//! A hanging transaction, unknown to its coordinator, which an administrator finds and ends.
 
 use kafka_protocol::messages::describe_producers_request::{
     DescribeProducersRequest, TopicRequest,

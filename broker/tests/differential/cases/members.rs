@@ -1,5 +1,5 @@
-//! Scripted group members: each a connection of its own that sends what it is told to, and names in
-//! place of the random ids that brokers give out.
+//! Scripted group members, each with its own connection. Fixed names replace the random member ids
+//! that brokers assign.
 
 use bytes::Bytes;
 use kafka_protocol::messages::join_group_request::{JoinGroupRequest, JoinGroupRequestProtocol};

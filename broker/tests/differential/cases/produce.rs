@@ -1,4 +1,4 @@
-//! Produce: who may write where, and what a batch must look like.
+//! Produce: valid destinations and batch validation.
 
 use bytes::Bytes;
 use kafka_protocol::messages::metadata_request::MetadataRequest;

@@ -1,4 +1,4 @@
-//! Giving partitions other replicas: what is refused, where each has one.
+//! Reassignment requests and their errors, for partitions with one replica.
 
 use kafka_protocol::messages::BrokerId;
 use kafka_protocol::messages::alter_partition_reassignments_request::{

@@ -1,4 +1,4 @@
-//! What is stored of a batch, and what topics that change do to requests in flight.
+//! How batches are stored, and how topic changes affect requests in flight.
 
 use std::time::Instant;
 

@@ -1,5 +1,5 @@
-//! One transaction in each version of its requests, beside a producer that it has superseded:
-//! versions differ in the codes that they know.
+//! One transaction in each request version, along with a fenced producer. The versions differ in
+//! their error codes.
 
 use kafka_protocol::messages::add_partitions_to_txn_request::{
     AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,

@@ -1,4 +1,5 @@
-//! Transactions: who may begin, write, commit offsets and end; and what readers see meanwhile.
+//! Transactions: validation of each step (begin, produce, commit offsets, end), and the records
+//! visible to consumers meanwhile.
 
 use std::time::Instant;
 

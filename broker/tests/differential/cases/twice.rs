@@ -1,4 +1,4 @@
-//! What is named twice in one request: answered once, twice, or refused.
+//! Duplicate entries in one request, which get one result, two results or an error.
 
 use kafka_protocol::messages::delete_records_request::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,

@@ -1,4 +1,4 @@
-//! Configs, and what concerns the cluster as a whole.
+//! Authorization of config requests and cluster-wide requests.
 
 use kafka_protocol::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,

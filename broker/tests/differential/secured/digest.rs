@@ -1,7 +1,8 @@
-//! Any response in one line: its errors, and what it gives away.
+//! Summarizes any response in one line: its errors and the information that it discloses.
 //!
-//! It is read from the response's `Debug`, so that a new API needs no code here. Lists are sorted:
-//! the oracle answers in the order of its hash tables. Fields that say nothing are left out.
+//! The summary is parsed from the response's `Debug` output, so that a new API needs no code here.
+//! Lists are sorted: the oracle responds in the order of its hash tables. Uninformative fields are
+//! omitted.
 
 use std::fmt::Debug;
 use std::str::Lines;

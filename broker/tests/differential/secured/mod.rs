@@ -1,5 +1,5 @@
-//! The same comparison with an authorizer and SASL on both sides, and the matrix of rights: every
-//! API that the broker lists has a row, in which it is asked with and without what it needs.
+//! Differential tests with an authorizer and SASL on both brokers. The permission matrix has a row
+//! for every advertised API, which is called with and without the permissions that it needs.
 
 mod cluster;
 mod digest;

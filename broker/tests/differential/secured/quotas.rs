@@ -1,4 +1,4 @@
-//! The APIs for quotas. None that is set here holds anybody up.
+//! The quota APIs. None of the quotas set here throttles a client.
 
 use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use kafka_protocol::messages::describe_client_quotas_request::ComponentData;

@@ -1,4 +1,4 @@
-//! Writing and reading. The topics `t` and `u` are made here, for all later cases as well.
+//! Authorization of writes and reads. Creates the topics `t` and `u`, which later cases also use.
 
 use kafka_protocol::messages::delete_records_request::{
     DeleteRecordsPartition, DeleteRecordsTopic,

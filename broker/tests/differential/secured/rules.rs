@@ -1,4 +1,4 @@
-//! Which rule fits whom, and the APIs that create, describe and delete rules.
+//! ACL matching, and the APIs that create, describe and delete ACLs.
 
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter as Filter;

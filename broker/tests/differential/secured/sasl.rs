@@ -1,4 +1,4 @@
-//! The exchange of SASL, in and out of order. SCRAM is worked out here, not by our client.
+//! The SASL exchange, in valid and invalid order. SCRAM is computed here, not by Synod's client.
 
 use std::fmt::Debug;
 

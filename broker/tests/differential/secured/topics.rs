@@ -1,4 +1,4 @@
-//! Looking at topics, making, growing and deleting them.
+//! Authorization of describing, creating, extending and deleting topics.
 
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;

@@ -1,6 +1,6 @@
-//! Asks one broker as several users, each with rules of their own, and keeps the answers.
+//! Sends requests to one broker as several users with different ACLs, and records the responses.
 //!
-//! Rules are written as [`rule`] reads them; several are joined by commas.
+//! ACLs use the syntax that [`rule`] parses, separated by commas.
 
 use std::fmt::Debug;
 use std::ops::RangeInclusive;

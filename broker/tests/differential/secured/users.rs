@@ -1,4 +1,4 @@
-//! The APIs for users of SCRAM.
+//! The APIs for SCRAM credentials.
 
 use bytes::Bytes;
 use kafka_protocol::messages::alter_user_scram_credentials_request::{

@@ -1,4 +1,4 @@
-//! Turns what the clients saw of each topic into a history, and has the checker judge it.
+//! Builds each topic's history from the clients' observations, and runs the checker on it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};

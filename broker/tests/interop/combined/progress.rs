@@ -1,4 +1,4 @@
-//! Tells a workload that is stuck from one that has a long backlog.
+//! Distinguishes a workload that is stuck from one that has a long backlog.
 
 use std::fmt::Debug;
 use std::time::Instant;

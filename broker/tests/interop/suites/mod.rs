@@ -1,4 +1,4 @@
-//! The test suites that other clients bring along, run against three brokers of ours.
+//! Runs the test suites of third-party clients against three Synod brokers.
 //!
 //! `expected.toml` names each of their tests that does not pass, with the reason. The list may only
 //! shrink: an entry whose test passes by now fails the run, as does a test that fails without one.
