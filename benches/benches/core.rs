@@ -1,4 +1,4 @@
-//! The consensus core: what one proposal costs, with one voter and with three.
+//! Benchmarks of the consensus core: the cost of one proposal, with one voter and with three.
 
 use std::collections::VecDeque;
 

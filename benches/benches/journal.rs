@@ -1,4 +1,4 @@
-//! The broker's journal: promises of one failover, marks of one round, and its group commit.
+//! Benchmarks of the journal: a failover's promises, a round of durability marks, group commit.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The Kafka codec and record batches, as every request goes through them.
+//! Benchmarks of the Kafka codec and of record batches, which are on every request's path.
 
 use std::hint::black_box;
 

@@ -1,4 +1,4 @@
-//! The figures of `synod-ceiling --json`: what the machine allows without any protocol.
+//! The output of `synod-ceiling --json`: the machine's limits without protocol overhead.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! Why a measurement fails.
+//! Benchmark errors.
 
 use std::io;
 

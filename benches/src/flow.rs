@@ -1,4 +1,4 @@
-//! Records on their way: waits for the fate of each, lane by lane, and keeps the figures.
+//! Records in flight: awaits each delivery result, lane by lane, and collects the statistics.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

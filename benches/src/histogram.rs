@@ -1,4 +1,4 @@
-//! Latencies.
+//! Latency histogram and percentiles.
 
 use std::time::Duration;
 

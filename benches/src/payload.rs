@@ -1,4 +1,4 @@
-//! What the records contain: bytes that follow from a record's place in the run.
+//! Record payloads, derived deterministically from each record's index in the run.
 
 use bytes::{BufMut, Bytes, BytesMut};
 

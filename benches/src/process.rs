@@ -1,4 +1,4 @@
-//! What other processes use, from `/proc`.
+//! Resource usage of other processes, read from `/proc`.
 
 use std::fs;
 

@@ -1,4 +1,4 @@
-//! Reads partitions up to offsets that are known before.
+//! Reads partitions up to given end offsets.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

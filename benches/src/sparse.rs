@@ -1,5 +1,6 @@
-//! Much data that takes hardly any space: batches of zeros, written into the segment files of a
-//! broker that is down. Only a batch's head is written; the zeros are a hole in the file.
+//! Builds large logs that use little disk space, by writing batches of zeros into the segment files
+//! of a stopped broker. Only the start of a batch is written; the zeros are a hole in a sparse
+//! file.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;

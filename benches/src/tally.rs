@@ -1,4 +1,4 @@
-//! What became of the records of a run, and whether what was read back agrees.
+//! Tracks the delivery result of each record, and compares the results with the records read back.
 //!
 //! Nearly all records are acknowledged, so only the others are remembered: memory grows with
 //! failures, not with records.

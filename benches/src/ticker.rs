@@ -1,5 +1,4 @@
-//! A timer that is exact enough for schedules of microseconds; the runtime's own counts in
-//! milliseconds.
+//! A timer with microsecond precision. Tokio's timer has only millisecond resolution.
 
 use std::io;
 use std::time::Instant;

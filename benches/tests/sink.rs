@@ -1,4 +1,4 @@
-//! The sink is taken for a broker: a producer writes to it and hears where its records stand.
+//! Tests that a producer can use the sink as a broker and receives the offsets of its records.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};

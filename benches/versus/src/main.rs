@@ -1,9 +1,9 @@
-//! Synod's client beside the C library under its Rust wrapper: the same broker, the same settings,
-//! the same records, in turns.
+//! Compares Synod's client with librdkafka (through its Rust wrapper). They run alternately, with
+//! the same broker, settings and records.
 //!
-//! The C library is measured twice: as it is fastest (`callback`: one callback for each record
-//! written, and a poll loop), and as asynchronous programs use it (`future`). Ours has one API, and
-//! hands out a future for every record.
+//! librdkafka is measured twice: in its fastest mode (`callback`: one callback for each record
+//! written, and a poll loop), and as asynchronous programs use it (`future`). Synod's client has
+//! one API, which returns a future for every record.
 
 mod ours;
 mod table;

@@ -1,4 +1,4 @@
-//! Medians, and how ours compares.
+//! The result table: medians, and Synod's client relative to librdkafka.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! The C library under its Rust wrapper, with the settings that ours has.
+//! librdkafka through its Rust wrapper, with the same settings as Synod's client.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! What a consumer gets from the device if its partition has a file of its own, and if the batches
-//! of all partitions lie in one file in the order of their arrival.
+//! Compares the speed of reading a backlog from disk in two layouts: one file per partition, and
+//! one file with the batches of all partitions in arrival order.
 
 use std::fs::File;
 use std::io::{self, Write};

@@ -1,4 +1,4 @@
-//! The other end: sends batches and waits until they are safe.
+//! The benchmark's client: sends batches and waits until they are acknowledged.
 
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};

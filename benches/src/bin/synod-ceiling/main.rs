@@ -1,6 +1,6 @@
-//! What this machine allows: bytes over loopback TCP, written and synced by one process, or by
-//! three of which two must have them. No protocol, no checks: what a broker reaches is told as a
-//! share of this.
+//! Measures the hardware limit for a broker on this machine. Bytes arrive over loopback TCP, and
+//! are written and synced by one process, or by a majority of three. There is no protocol and no
+//! validation. A broker's results are reported as a ratio to these figures.
 //!
 //! ```text
 //! cargo run --profile dist -p synod-benches --bin synod-ceiling -- --dir DIR

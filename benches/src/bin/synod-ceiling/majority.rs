@@ -1,4 +1,4 @@
-//! How many bytes a majority has.
+//! Tracks how many bytes a majority of the replicas has stored.
 
 /// How far each process has synced the stream, in bytes.
 #[derive(Debug)]

@@ -1,7 +1,7 @@
-//! A process that writes and syncs what its connection brings, and passes it on.
+//! A replica process: writes and syncs the bytes that it receives, and forwards them.
 //!
-//! The stream has no form: an answer tells how many bytes of it are safe. Whatever has arrived when
-//! the process looks is written and synced at once, as every group commit does.
+//! The stream has no framing: a response is the number of bytes that are durable. All bytes that
+//! have arrived are written and synced together, as in a group commit.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};

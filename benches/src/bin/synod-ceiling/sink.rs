@@ -1,5 +1,6 @@
-//! A broker that costs next to nothing: it responds to producers and keeps nothing, or only
-//! verifies, [writes and syncs](crate::store). No broker can exceed what a client reaches with it.
+//! A minimal broker that acknowledges produce requests. It discards the batches, or only verifies,
+//! [writes and syncs](crate::store) them. A client's throughput against it is an upper bound for
+//! any real broker.
 
 use std::collections::HashMap;
 use std::io::{self, Read, Write};

@@ -1,5 +1,5 @@
-//! The least that a durable broker does with batches: write them, and sync before it responds.
-//! It adds no checksums, indexes or durability marks.
+//! Minimal durable storage for the sink: writes batches and syncs them before the response. It adds
+//! no checksums, indexes or durability marks.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

@@ -1,4 +1,4 @@
-//! What rustls does by itself: one thread encrypts into a loopback socket, and another decrypts.
+//! Throughput of rustls alone: one thread encrypts into a loopback socket, and another decrypts.
 
 use std::error::Error;
 use std::io::{self, BufReader, Read, Write};
