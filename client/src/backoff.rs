@@ -1,10 +1,10 @@
-//! Pauses between attempts.
+//! Exponential backoff between retries.
 
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
-/// Grows exponentially from `first` to `max`, each pause shortened at random by up to a fifth so
-/// that many clients do not come back in step.
+/// A delay that grows exponentially from `first` to `max`. Jitter shortens each delay by up to a
+/// fifth, so that clients do not all retry at the same time.
 #[derive(Debug, Clone)]
 pub(crate) struct Backoff {
     first: Duration,
@@ -25,7 +25,7 @@ impl Backoff {
         full - full.mul_f64(0.2 * random_fraction())
     }
 
-    /// The next failure starts from the first pause again.
+    /// Resets the delay to `first`.
     pub(crate) fn reset(&mut self) {
         self.attempts = 0;
     }

@@ -5,8 +5,8 @@ use std::time::Duration;
 use crate::Error;
 use crate::security::{Sasl, Tls};
 
-/// How to reach a cluster. All durations and sizes have working defaults; only the brokers are
-/// needed.
+/// Connection settings for a cluster. Only the bootstrap addresses are required; all timeouts and
+/// sizes have defaults.
 ///
 /// ```
 /// use synod_client::ClientConfig;
@@ -33,8 +33,8 @@ impl std::panic::UnwindSafe for ClientConfig {}
 impl std::panic::RefUnwindSafe for ClientConfig {}
 
 impl ClientConfig {
-    /// A client of the cluster that has these brokers, given as `host:port`. Not all need to be
-    /// named, and not all named ones need to be up.
+    /// Creates a configuration with these bootstrap addresses, given as `host:port`. The list need
+    /// not include every broker, and only one of them must be reachable.
     pub fn new<A: Into<String>>(brokers: impl IntoIterator<Item = A>) -> Self {
         let address = |address: A| address.into().into_boxed_str();
         Self {
@@ -53,33 +53,33 @@ impl ClientConfig {
         }
     }
 
-    /// The name by which brokers know this client in logs and quotas. Default `synod`.
+    /// The client id, which brokers use in logs and quotas. Default `synod`.
     pub fn client_id(mut self, client_id: impl Into<String>) -> Self {
         self.client_id = client_id.into().into_boxed_str();
         self
     }
 
-    /// Encrypts all connections. Default: none is.
+    /// Enables TLS on all connections. Default: plaintext.
     pub fn tls(mut self, tls: Tls) -> Self {
         self.tls = Some(tls);
         self
     }
 
-    /// Logs in on all connections. Default: on none.
+    /// Enables SASL authentication on all connections. Default: disabled.
     pub fn sasl(mut self, sasl: Sasl) -> Self {
         self.sasl = Some(sasl);
         self
     }
 
-    /// Longest wait for one address to accept a connection, and again for each step that follows:
-    /// TLS, its versions, the login. Default 5 s.
+    /// Timeout for connecting to one address, and separately for each later step: the TLS
+    /// handshake, API version negotiation and authentication. Default 5 s.
     pub fn connect_timeout(mut self, timeout: Duration) -> Self {
         self.connect_timeout = timeout;
         self
     }
 
-    /// Longest wait for the answer to one request; a broker that is late loses the connection.
-    /// While a quota holds this client back, no broker is late. Default 30 s.
+    /// Timeout for the response to one request; its expiry closes the connection. It does not
+    /// expire while a quota throttles this client. Default 30 s.
     pub fn request_timeout(mut self, timeout: Duration) -> Self {
         self.request_timeout = timeout;
         self
@@ -91,35 +91,35 @@ impl ClientConfig {
         self
     }
 
-    /// How long a broker may be silent before it is suspected: then questions that any broker can
-    /// answer go to another one as well, and the cluster is asked who leads the silent one's
-    /// partitions by now. No request is given up for a suspicion alone. Default 500 ms.
+    /// Time without a response after which a broker is suspected to have failed. The client then
+    /// also sends requests that any broker can serve to another broker, and refreshes the metadata
+    /// to find new partition leaders. Suspicion alone never fails a request. Default 500 ms.
     pub fn suspect_after(mut self, silence: Duration) -> Self {
         self.suspect_after = silence;
         self
     }
 
-    /// Age at which what is known about topics and leaders is asked again. Default 5 minutes.
+    /// Age at which cached metadata is refreshed. Default 5 minutes.
     pub fn metadata_max_age(mut self, age: Duration) -> Self {
         self.metadata_max_age = age;
         self
     }
 
-    /// Pause after the first failed attempt, and the longest one. Default 50 ms and 1 s.
+    /// Initial and maximum delay between retries. Default 50 ms and 1 s.
     pub fn backoff(mut self, first: Duration, max: Duration) -> Self {
         self.backoff_first = first;
         self.backoff_max = max;
         self
     }
 
-    /// Largest response taken from a broker, in bytes; a larger one ends the connection before any
-    /// memory is given to it. Default 100 MiB.
+    /// Maximum response size in bytes. A larger response closes the connection before memory is
+    /// allocated for it. Default 100 MiB.
     pub fn max_response_size(mut self, size: usize) -> Self {
         self.max_response_size = size;
         self
     }
 
-    /// Checks what can be checked without a network.
+    /// Validates the settings without using the network.
     pub(crate) fn validate(&self) -> Result<(), Error> {
         if self.brokers.is_empty() {
             return Err(Error::config(

@@ -1,4 +1,4 @@
-//! The broker that coordinates one group, or one transactional id.
+//! Discovery of, and requests to, the coordinator of a group or a transactional id.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -11,15 +11,15 @@ use crate::backoff::Backoff;
 use crate::cluster::Channel;
 use crate::{Cluster, Connection, Error};
 
-/// Kafka's numbers for what is coordinated.
+/// FindCoordinator key types.
 const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
 
-/// The first pause while the markers of the last transaction are on their way, which takes
-/// milliseconds, and the longest.
+/// Initial and maximum retry delay while the previous transaction's markers are being written,
+/// which takes milliseconds.
 const MARKERS_PAUSES: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(20));
 
-/// The way to a coordinator. Cheap to clone; clones share what they learn.
+/// A handle to a coordinator. Cheap to clone; clones share the cached broker id.
 #[derive(Debug, Clone)]
 pub(crate) struct Coordinator {
     cluster: Cluster,
@@ -27,7 +27,7 @@ pub(crate) struct Coordinator {
     /// The group, or the transactional id.
     group: Arc<str>,
     kind: i8,
-    /// The broker it was last, until something says otherwise.
+    /// The coordinator's cached broker id.
     known: Arc<Mutex<Option<i32>>>,
 }
 
@@ -36,7 +36,7 @@ impl Coordinator {
         Self { channel: cluster.channel(), cluster, group, kind: GROUP, known: Arc::default() }
     }
 
-    /// The way to the coordinator of a transactional id.
+    /// Creates a handle to the coordinator of a transactional id.
     pub(crate) fn of_transactions(cluster: Cluster, id: Arc<str>) -> Self {
         Self { kind: TRANSACTION, ..Self::new(cluster, id) }
     }
@@ -65,7 +65,7 @@ impl Coordinator {
         }
     }
 
-    /// Asks the cluster who the coordinator is.
+    /// Looks up the coordinator's broker id and caches it.
     pub(crate) async fn find(&self) -> Result<i32, Error> {
         let key = Str::from(&*self.group);
         let request = FindCoordinatorRequest {
@@ -88,18 +88,18 @@ impl Coordinator {
         Ok(id)
     }
 
-    /// It is elsewhere, or cannot be reached: the next request looks for it.
+    /// Clears the cached broker id, so that the next request looks up the coordinator again.
     pub(crate) fn forget(&self) {
         *self.known.lock().unwrap_or_else(PoisonError::into_inner) = None;
     }
 
-    /// Drops a connection that kept silent.
+    /// Discards an unresponsive connection and the cached broker id.
     pub(crate) fn discard(&self, id: i32, silent: &Connection) {
         self.forget();
         self.channel.discard(id, silent);
     }
 
-    /// Looks after an error whether the coordinator must be found again.
+    /// Clears the cached broker id if the error indicates that the coordinator may have changed.
     pub(crate) fn learn(&self, error: &Error) {
         let is_here = matches!(error.code(), Some(code) if code != ErrorCode::NOT_COORDINATOR
             && code != ErrorCode::COORDINATOR_NOT_AVAILABLE);
@@ -108,11 +108,11 @@ impl Coordinator {
         }
     }
 
-    /// Sends a request that is answered at once, and checks the answer. A coordinator that moved or
-    /// hangs is looked for again, until the operation time-out.
+    /// Sends a request that expects an immediate response, and checks the response. If the
+    /// coordinator has changed or hangs, looks it up again and retries until the operation timeout.
     ///
     /// # Errors
-    /// What `check` finds and no repetition can change; else the error of the last attempt.
+    /// The first non-retriable error, including one from `check`, or the error of the last attempt.
     pub(crate) async fn ask<R: Request>(
         &self,
         request: &R,

@@ -1,4 +1,4 @@
-//! The one error type of the client.
+//! The client's error type.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,11 +6,11 @@ use std::time::Duration;
 use synod_wire::ErrorCode;
 use synod_wire::batch::BatchError;
 
-/// What went wrong, whether trying again can help ([`Error::is_retriable`]) and what to do about it
-/// ([`Error::remedy`]).
+/// A client error. [`Error::is_retriable`] reports whether a retry can help, and [`Error::remedy`]
+/// suggests how to handle it.
 ///
-/// The client retries by itself what can be retried, within the time-outs of its configuration. An
-/// error that comes out is either fatal or outlived that time.
+/// The client retries retriable errors within its configured timeouts. An error returned to the
+/// application is either fatal or has outlasted those timeouts.
 ///
 /// ```
 /// # fn example(error: synod_client::Error) {
@@ -25,64 +25,63 @@ use synod_wire::batch::BatchError;
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// An option or an argument makes no sense.
+    /// A setting or an argument is invalid.
     #[error("{0}")]
     Config(Box<str>),
-    /// A broker's address does not answer.
+    /// Connecting to a broker failed.
     #[error("cannot connect to {address}: {reason}")]
     Connect {
         /// The address as configured or as the cluster advertises it.
         address: Box<str>,
-        /// What the operating system says.
+        /// The cause, such as the operating system's error message.
         reason: Box<str>,
     },
-    /// None of the bootstrap addresses answers.
+    /// No known broker or bootstrap address is reachable.
     #[error("no broker can be reached: {reasons}")]
     NoBroker {
-        /// Each address with its reason.
+        /// The error of each address.
         reasons: Box<str>,
     },
-    /// The connection ended before the answer came. A request that changes something may have taken
-    /// effect.
+    /// The connection closed before the response arrived. The request may still have taken effect.
     #[error("connection to {address} ended: {reason}")]
     Disconnected {
         /// The broker's address.
         address: Box<str>,
-        /// Why, as far as known.
+        /// The cause, if known.
         reason: Box<str>,
     },
-    /// No answer in time. A request that changes something may have taken effect.
+    /// The response did not arrive in time. The request may still have taken effect.
     #[error("no response from {address} within {} ms", .after.as_millis())]
     Timeout {
         /// The broker's address.
         address: Box<str>,
-        /// How long was waited.
+        /// The timeout that expired.
         after: Duration,
     },
-    /// The other side does not speak the protocol, or not correctly.
+    /// The peer violated the Kafka protocol, or does not use it.
     #[error("{address} does not speak the Kafka protocol correctly: {reason}")]
     Protocol {
         /// The broker's address.
         address: Box<str>,
-        /// What was wrong with its bytes.
+        /// A description of the violation.
         reason: Box<str>,
     },
-    /// The broker has no version of a request that this client knows.
+    /// The broker and this client have no version of an API in common.
     #[error("{address} supports no version of {api} that this client supports")]
     Unsupported {
         /// The broker's address.
         address: Box<str>,
-        /// The request.
+        /// The API's name.
         api: &'static str,
     },
-    /// The broker answered with an error code.
+    /// The broker responded with an error code.
     #[error("{context}: {message} ({})", .code.name())]
     Broker {
         /// Kafka's code.
         code: ErrorCode,
-        /// What was asked for, such as `orders-3`.
+        /// The resource that the request concerned, such as `orders-3`.
         context: Box<str>,
-        /// The broker's own words, or the code's standard ones.
+        /// The broker's error message, or the code's standard message.
         message: Box<str>,
     },
     /// A record is larger than the producer may send.
@@ -105,9 +104,9 @@ pub enum Error {
         topic: Arc<str>,
         /// Partition of the record.
         partition: i32,
-        /// The delivery time-out.
+        /// The delivery timeout.
         after: Duration,
-        /// Whether it was sent at least once: then its fate is unknown.
+        /// Whether an attempt to send it may have succeeded, so that its outcome is unknown.
         sent: bool,
         /// The error of the last attempt.
         last: Option<Arc<Error>>,
@@ -115,33 +114,33 @@ pub enum Error {
     /// Fetched or produced records are corrupt.
     #[error("{context}: {source}")]
     Corrupt {
-        /// Where, such as `orders-3, offset 17`.
+        /// The location, such as `orders-3, offset 17`.
         context: Box<str>,
-        /// What is wrong with them.
+        /// The underlying batch error.
         source: BatchError,
     },
     /// The producer or consumer was closed.
     #[error("the client is closed")]
     Closed,
-    /// One side does not accept the other's certificate, or only one speaks TLS.
+    /// A certificate was rejected, or only one side uses TLS.
     #[error("TLS connection to {address} failed: {reason}")]
     Tls {
         /// The broker's address.
         address: Box<str>,
-        /// What is wrong, in one sentence.
+        /// The cause, in one sentence.
         reason: Box<str>,
     },
-    /// The broker refuses the login, or has not proved itself in it.
+    /// SASL failed: the broker rejected the authentication, or did not prove its own identity.
     #[error("cannot authenticate to {address}: {reason}")]
     Authentication {
         /// The broker's address.
         address: Box<str>,
-        /// What is wrong, in one sentence.
+        /// The cause, in one sentence.
         reason: Box<str>,
     },
 }
 
-/// What can be done about an [`Error`].
+/// The suggested way to handle an [`Error`].
 ///
 /// ```no_run
 /// use synod_client::Remedy;
@@ -159,15 +158,15 @@ pub enum Error {
 /// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Remedy {
-    /// Try the same again after a moment.
+    /// Retry after a short delay.
     Retry,
-    /// Learn from the cluster who leads now, then try again.
+    /// Refresh the metadata to find the current leader, then retry.
     RefreshMetadata,
     /// Connect again, then try again.
     Reconnect,
-    /// Change the request or the configuration; trying again gives the same answer.
+    /// Change the request or the configuration; a retry would fail in the same way.
     Fix,
-    /// Neither side can go on with this: report it.
+    /// The error is not recoverable: report it.
     GiveUp,
 }
 
@@ -187,7 +186,7 @@ impl Error {
         matches!(self.remedy(), Remedy::Retry | Remedy::RefreshMetadata | Remedy::Reconnect)
     }
 
-    /// What can be done.
+    /// The suggested way to handle this error.
     pub fn remedy(&self) -> Remedy {
         match self {
             Self::Config(_) | Self::RecordTooLarge { .. } | Self::Closed => Remedy::Fix,
@@ -202,7 +201,7 @@ impl Error {
         }
     }
 
-    /// The broker's error code, if a broker answered with one.
+    /// The broker's error code, if the error has one.
     ///
     /// ```no_run
     /// use synod_client::admin::NewTopic;
@@ -223,12 +222,12 @@ impl Error {
         }
     }
 
-    /// Whether a connection was refused for who one of its sides is.
+    /// Whether this is a TLS or SASL failure.
     pub(crate) fn is_distrust(&self) -> bool {
         matches!(self, Self::Tls { .. } | Self::Authentication { .. })
     }
 
-    /// The error for a code in a response; the broker's own words win over the standard ones.
+    /// Builds the error for a response code. Prefers the broker's message to the standard one.
     pub(crate) fn broker(
         code: ErrorCode,
         context: impl Into<Box<str>>,
@@ -250,13 +249,13 @@ impl Error {
         if code == ErrorCode::NONE { Ok(()) } else { Err(Self::broker(code, context(), message)) }
     }
 
-    /// An error of the caller.
+    /// Builds the error for an invalid setting or argument.
     pub(crate) fn config(reason: impl Into<String>) -> Self {
         Self::Config(reason.into().into())
     }
 }
 
-/// Codes that tell of a moved leader, coordinator or controller need fresh metadata first.
+/// Maps an error code to its remedy. A leader or controller change needs a metadata refresh.
 fn remedy_of(code: ErrorCode) -> Remedy {
     match code {
         ErrorCode::NOT_LEADER_OR_FOLLOWER

@@ -4,12 +4,11 @@
 //! * [`producer::Producer`] writes records: idempotent, batched, with back-pressure.
 //! * [`consumer::Consumer`] reads partitions, alone or in a consumer group.
 //! * [`consumer::ShareConsumer`] takes records from a queue, as a member of a share group.
-//! * [`admin::Admin`] creates and changes topics, access rules, users and quotas.
+//! * [`admin::Admin`] manages topics, ACLs, users and quotas.
 //! * [`security`] has TLS and SASL.
-//! * [`history::History`] judges what clients saw: is it what the cluster promised?
+//! * [`history::History`] checks the operations that clients observed for violated guarantees.
 //! * [`Connection`] sends any single request to any broker.
-//! * `cli` is the command line. Without the default feature of that name it is left out, with what
-//!   only it needs.
+//! * `cli` is the command line. Disable the default feature `cli` to omit it and its dependencies.
 //!
 //! ```no_run
 //! use synod_client::producer::{Producer, ProducerConfig, ProducerRecord};
@@ -23,8 +22,8 @@
 //! # }
 //! ```
 //!
-//! All of it is cancellation-safe: a future that is dropped leaves nothing half done in the client.
-//! What comes from brokers is bounded before memory is given to it, and never trusted.
+//! The whole API is cancellation-safe: dropping a future leaves the client in a consistent state.
+//! Broker responses are untrusted, and their sizes are checked before memory is allocated.
 
 #![deny(missing_docs)]
 // Requests are built so that they stay valid when the codec's messages gain fields.

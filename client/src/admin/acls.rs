@@ -1,4 +1,4 @@
-//! Access rules.
+//! Listing, creating and deleting ACLs.
 
 use synod_wire::messages::create_acls::{AclCreation, CreateAclsRequest};
 use synod_wire::messages::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
@@ -14,7 +14,7 @@ use crate::Error;
 const CONTEXT: &str = "ACLs";
 
 impl Admin {
-    /// All access rules, in order.
+    /// Returns all ACLs, sorted.
     ///
     /// # Errors
     /// [`Error::Broker`] when the cluster has no authorizer, or this client may not describe it.
@@ -37,7 +37,7 @@ impl Admin {
         Ok(acls)
     }
 
-    /// Adds rules. That one is there already is not an error.
+    /// Creates ACLs. An ACL that already exists is not an error.
     ///
     /// ```no_run
     /// use synod_client::security::{Acl, Operation, PatternType, Permission, ResourceType};
@@ -56,7 +56,7 @@ impl Admin {
     /// ```
     ///
     /// # Errors
-    /// [`Error::Broker`] for the first that is refused; others may have been added.
+    /// [`Error::Broker`] for the first rejected ACL; others may have been created.
     pub async fn create_acls(&self, acls: &[Acl]) -> Result<(), Error> {
         let creations = acls.iter().map(|acl| AclCreation {
             resource_type: acl.resource_type.code(),
@@ -75,7 +75,7 @@ impl Admin {
         changed.await.map(drop)
     }
 
-    /// Removes these very rules. That one is not there is not an error.
+    /// Deletes the ACLs that match these exactly. An ACL that does not exist is not an error.
     ///
     /// ```no_run
     /// # async fn example(admin: synod_client::admin::Admin) -> Result<(), synod_client::Error> {
@@ -86,7 +86,7 @@ impl Admin {
     /// ```
     ///
     /// # Errors
-    /// [`Error::Broker`] for the first that is refused; others may have been removed.
+    /// [`Error::Broker`] for the first rejected deletion; other ACLs may have been deleted.
     pub async fn delete_acls(&self, acls: &[Acl]) -> Result<(), Error> {
         let filters = acls.iter().map(|acl| DeleteAclsFilter {
             resource_type_filter: acl.resource_type.code(),

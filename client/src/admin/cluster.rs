@@ -1,4 +1,4 @@
-//! The cluster itself: brokers and their disks.
+//! Describing the cluster, its brokers and their log directories.
 
 use synod_wire::messages::describe_cluster::DescribeClusterRequest;
 use synod_wire::messages::describe_log_dirs::DescribeLogDirsRequest;
@@ -20,7 +20,7 @@ use crate::cluster::{Broker, TopicPartition};
 pub struct ClusterDescription {
     /// The cluster's id.
     pub cluster_id: String,
-    /// The broker that takes administrative requests, if there is one now.
+    /// The controller's broker id, if there currently is a controller.
     pub controller: Option<i32>,
     /// All live brokers in order of their ids.
     pub brokers: Vec<Broker>,
@@ -40,9 +40,9 @@ pub struct ClusterDescription {
 pub struct LogDir {
     /// Its path on the broker.
     pub path: String,
-    /// Size of the file system in bytes, if the broker says.
+    /// Size of the file system in bytes, if the broker reports it.
     pub total_size: Option<u64>,
-    /// Free bytes of the file system, if the broker says.
+    /// Free bytes of the file system, if the broker reports them.
     pub usable_size: Option<u64>,
     /// The partitions in it.
     pub replicas: Vec<ReplicaSize>,
@@ -80,7 +80,7 @@ impl Admin {
     /// ```
     ///
     /// # Errors
-    /// What kept the cluster from answering.
+    /// No broker responded, or the request was rejected.
     pub async fn describe_cluster(&self) -> Result<ClusterDescription, Error> {
         let request =
             DescribeClusterRequest { endpoint_type: 1, ..DescribeClusterRequest::default() };
@@ -121,7 +121,7 @@ impl Admin {
     /// ```
     ///
     /// # Errors
-    /// What kept the broker from answering.
+    /// The broker did not respond, or reported an error.
     pub async fn log_dirs(&self, broker: i32) -> Result<Vec<LogDir>, Error> {
         let request = DescribeLogDirsRequest { topics: None, ..DescribeLogDirsRequest::default() };
         let attempt = || async {

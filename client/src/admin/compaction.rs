@@ -1,4 +1,4 @@
-//! How far compacted topics are compacted.
+//! Compaction progress of compacted topics.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,7 +7,7 @@ use super::quorum::read;
 use crate::Error;
 use crate::cluster::TopicPartition;
 
-/// How far one replica of a compacted topic has dropped outdated records.
+/// Compaction progress of one replica of a compacted topic.
 ///
 /// ```no_run
 /// # async fn example(admin: synod_client::admin::Admin) -> Result<(), synod_client::Error> {
@@ -22,9 +22,9 @@ use crate::cluster::TopicPartition;
 pub struct ReplicaCompaction {
     /// Before this offset only the last record of each key is left.
     pub end: u64,
-    /// When that was last begun, in milliseconds since 1970; `None`: never.
+    /// When the last compaction started, in Unix milliseconds; `None` if there has been none.
     pub time_ms: Option<i64>,
-    /// The share of what could be compacted that is not.
+    /// Percentage of the compactable data that has not been compacted yet.
     pub dirty_percent: u8,
 }
 
@@ -35,7 +35,7 @@ struct Reported {
 }
 
 impl Admin {
-    /// How far one broker's replicas of compacted topics are.
+    /// Returns the compaction progress of one broker's replicas of compacted topics.
     ///
     /// ```no_run
     /// # async fn example(admin: synod_client::admin::Admin) -> Result<(), synod_client::Error> {
@@ -46,7 +46,7 @@ impl Admin {
     /// ```
     ///
     /// # Errors
-    /// What kept the broker from answering, or that it is not one of Synod's.
+    /// The broker did not respond, rejected the request, or is not a Synod broker.
     pub async fn compactions(
         &self,
         broker: i32,

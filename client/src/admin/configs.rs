@@ -14,7 +14,7 @@ use super::topics::moved;
 use super::{Admin, only};
 use crate::Error;
 
-/// What has settings.
+/// A resource that has settings: a topic or a broker.
 ///
 /// ```
 /// use synod_client::admin::ConfigResource;
@@ -75,9 +75,9 @@ pub enum ConfigSource {
     DynamicDefault,
     /// Set in the broker's own configuration.
     StaticBroker,
-    /// Not set at all.
+    /// Not set; the default applies.
     Default,
-    /// Something this client does not know.
+    /// A source that this client does not recognize.
     Unknown,
 }
 
@@ -131,13 +131,13 @@ pub struct ConfigEntry {
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ConfigChange {
-    /// Give it this value.
+    /// Sets the setting to a value.
     Set(String, String),
-    /// Put it back to its default.
+    /// Resets the setting to its default.
     Unset(String),
-    /// Add to a list.
+    /// Appends a value to a list setting.
     Append(String, String),
-    /// Take from a list.
+    /// Removes a value from a list setting.
     Subtract(String, String),
 }
 
@@ -171,7 +171,7 @@ impl Admin {
             ..DescribeConfigsRequest::default()
         };
         let attempt = || async {
-            // A broker is asked itself; topics are known to every broker.
+            // Only a broker itself knows its settings; every broker knows those of topics.
             let response = match resource {
                 ConfigResource::Topic(_) => self.cluster.ask_any(&request).await?,
                 ConfigResource::Broker(id) => {
@@ -186,7 +186,7 @@ impl Admin {
         self.cluster.retry(attempt).await
     }
 
-    /// Changes settings, all or none of them. `validate_only` checks and changes nothing.
+    /// Changes settings atomically. With `validate_only`, only validates the changes.
     ///
     /// ```no_run
     /// use synod_client::admin::{ConfigChange, ConfigResource};
@@ -219,7 +219,7 @@ impl Admin {
         };
         let context = || resource.to_string();
         let response = if let ConfigResource::Broker(id) = resource {
-            // No other broker takes it.
+            // Only that broker accepts changes to its settings.
             self.cluster.retry(|| self.cluster.broker(*id)).await?.send(&request).await?
         } else {
             self.change(&request, |response| {

@@ -60,7 +60,7 @@ impl Admin {
         Ok(entries)
     }
 
-    /// Changes configs of a group, all or none. `validate_only` checks and changes nothing.
+    /// Changes configs of a group atomically. With `validate_only`, only validates the changes.
     ///
     /// ```no_run
     /// use synod_client::admin::ConfigChange;

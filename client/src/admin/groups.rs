@@ -1,4 +1,4 @@
-//! Consumer groups, from outside.
+//! Consumer group administration.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -23,10 +23,10 @@ use crate::consumer::group::member;
 use crate::consumer::group::offsets;
 use crate::coordinator::Coordinator;
 
-/// Its partitions' leaders coordinate the groups that hash to them.
+/// The leader of each partition of this topic coordinates the groups that hash to the partition.
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
-/// A group as a list shows it.
+/// A group as listed by [`Admin::groups`].
 ///
 /// ```no_run
 /// # async fn example(admin: synod_client::admin::Admin) -> Result<(), synod_client::Error> {
@@ -40,15 +40,15 @@ const OFFSETS_TOPIC: &str = "__consumer_offsets";
 pub struct ListedGroup {
     /// Its id.
     pub id: String,
-    /// `Stable`, `Empty` and so on; empty with brokers that do not say.
+    /// `Stable`, `Empty` and so on; empty if the broker does not report it.
     pub state: String,
-    /// The kind of group: `consumer` for consumers, other words for others.
+    /// The group's protocol type, such as `consumer`.
     pub protocol_type: String,
     /// The broker that coordinates it.
     pub coordinator: i32,
 }
 
-/// What [`Admin::reachable_groups`] found.
+/// The result of [`Admin::reachable_groups`].
 ///
 /// ```
 /// let nothing = synod_client::admin::ReachableGroups::default();
@@ -59,9 +59,9 @@ pub struct ListedGroup {
 pub struct ReachableGroups {
     /// Groups in order of their ids.
     pub groups: Vec<ListedGroup>,
-    /// Brokers that did not answer, each with its reason.
+    /// Brokers whose groups could not be listed, each with its error.
     pub silent: BTreeMap<i32, Error>,
-    /// Partitions of the offsets topic that nobody leads: their groups have no coordinator.
+    /// Partitions of the offsets topic without a leader. Their groups have no coordinator.
     pub leaderless: Vec<i32>,
 }
 
@@ -92,7 +92,7 @@ pub struct GroupDescription {
     pub state: String,
     /// The kind of group: `consumer` for consumers.
     pub protocol_type: String,
-    /// How partitions are spread, such as `range`; empty without members.
+    /// The partition assignor, such as `range`; empty without members.
     pub protocol: String,
     /// The broker that coordinates it.
     pub coordinator: i32,
@@ -116,9 +116,9 @@ pub struct GroupMember {
     pub id: String,
     /// Its static id, if it has one.
     pub instance_id: Option<String>,
-    /// What it calls itself.
+    /// Its client id.
     pub client_id: String,
-    /// Where it connects from.
+    /// The host that it connects from.
     pub host: String,
     /// The partitions it reads.
     pub assignment: BTreeSet<TopicPartition>,
@@ -138,14 +138,14 @@ impl Admin {
     /// ```
     ///
     /// # Errors
-    /// What kept a broker from answering: then the list would not be whole.
+    /// A coordinator is unavailable or rejected the request, so the list would be incomplete.
     pub async fn groups(&self) -> Result<Vec<ListedGroup>, Error> {
         let found = self.reachable_groups().await;
         found.first_error().map_or(Ok(found.groups), Err)
     }
 
-    /// The groups of those coordinators that answer within the operation time-out, and which others
-    /// there are.
+    /// Lists the groups of the coordinators that respond within the operation timeout, and reports
+    /// which coordinators are unavailable.
     ///
     /// ```no_run
     /// # async fn example(admin: synod_client::admin::Admin) {
@@ -164,7 +164,7 @@ impl Admin {
             *last.lock().unwrap_or_else(PoisonError::into_inner) = found;
             error.map_or(Ok(()), Err)
         };
-        // Its error is in what was found last.
+        // The last attempt's error is already recorded in `last`.
         let _ = self.cluster.retry(attempt).await;
         last.into_inner().unwrap_or_else(PoisonError::into_inner)
     }
@@ -191,7 +191,7 @@ impl Admin {
             }
         }
         found.groups.sort_by(|a, b| a.id.cmp(&b.id));
-        // While a group moves, two may tell of it.
+        // During a coordinator change, two brokers may list the same group.
         found.groups.dedup_by(|a, b| a.id == b.id);
         if let Ok(topic) = offsets {
             let leaderless = topic.partitions.iter().filter(|p| p.leader.is_none());
@@ -224,7 +224,7 @@ impl Admin {
         let response = coordinator
             .ask(&request, |response| {
                 match response.groups.first().map_or(ErrorCode::NONE, |group| group.error_code) {
-                    // Newer brokers add this to the state `Dead`, which says the same.
+                    // Newer brokers send this code with the state `Dead`, which means the same.
                     ErrorCode::GROUP_ID_NOT_FOUND => Ok(()),
                     code => Error::check(code, context, None),
                 }
@@ -257,7 +257,7 @@ impl Admin {
         answer.await.map(drop)
     }
 
-    /// What a group has committed.
+    /// Returns a group's committed offsets.
     ///
     /// ```no_run
     /// # async fn example(admin: synod_client::admin::Admin)
@@ -270,7 +270,7 @@ impl Admin {
     /// ```
     ///
     /// # Errors
-    /// What kept the coordinator from answering.
+    /// The coordinator did not respond, or rejected the request.
     pub async fn group_offsets(
         &self,
         id: &str,
@@ -301,7 +301,7 @@ impl Admin {
     /// ```
     ///
     /// # Errors
-    /// What kept the coordinator from answering. A group with members refuses each partition with
+    /// The coordinator did not respond. If the group has members, each partition's result is
     /// `UNKNOWN_MEMBER_ID`.
     pub async fn alter_group_offsets(
         &self,
@@ -430,7 +430,7 @@ async fn consumer_group(coordinator: &Coordinator) -> Result<Option<GroupDescrip
 fn described(group: DescribedGroup, coordinator: i32) -> Result<GroupDescription, Error> {
     let mut members = Vec::new();
     for found in group.members {
-        // Other kinds of groups have assignments that only they can read.
+        // Assignments of other protocol types are opaque.
         let is_readable =
             &*group.protocol_type == "consumer" && !found.member_assignment.is_empty();
         let assignment = is_readable.then(|| Assignment::decode(found.member_assignment));

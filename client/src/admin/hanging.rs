@@ -1,4 +1,4 @@
-//! Transactions that a partition has open and no coordinator will ever end.
+//! Hanging transactions: open on a partition, but unknown to every coordinator.
 
 use synod_wire::ErrorCode;
 use synod_wire::messages::describe_producers::{DescribeProducersRequest, TopicRequest};
@@ -10,11 +10,11 @@ use super::{Admin, only};
 use crate::cluster::{Isolation, OffsetSpec, PerPartition, TopicPartition};
 use crate::{Connection, Error};
 
-/// The leaders of its partitions are the coordinators.
+/// The leaders of this topic's partitions are the transaction coordinators.
 const STATE_TOPIC: &str = "__transaction_state";
 
-/// A transaction that a partition has open and no coordinator knows. Readers of committed records
-/// do not get past it.
+/// A transaction that is open on a partition but unknown to every coordinator. Consumers with
+/// `read_committed` isolation cannot read past it.
 ///
 /// ```no_run
 /// # async fn example(admin: synod_client::admin::Admin) -> Result<(), synod_client::Error> {
@@ -26,7 +26,7 @@ const STATE_TOPIC: &str = "__transaction_state";
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HangingTransaction {
-    /// Where it is open.
+    /// The partition on which it is open.
     pub partition: TopicPartition,
     /// Id of the producer that wrote it.
     pub producer_id: i64,
@@ -38,8 +38,8 @@ pub struct HangingTransaction {
 }
 
 impl Admin {
-    /// The hanging transactions of all partitions. The caller must be allowed to describe every
-    /// transactional id: brokers are silent about the others, which then seem to hang.
+    /// Returns the hanging transactions of all partitions. The caller needs Describe on every
+    /// transactional id: brokers omit unauthorized ids, whose transactions then appear to hang.
     ///
     /// ```no_run
     /// # async fn example(admin: synod_client::admin::Admin) -> Result<(), synod_client::Error> {
@@ -49,7 +49,7 @@ impl Admin {
     /// ```
     ///
     /// # Errors
-    /// What kept a leader or a coordinator from answering.
+    /// A request to a partition leader or a coordinator failed.
     pub async fn hanging_transactions(&self) -> Result<Vec<HangingTransaction>, Error> {
         let topics = self.topics().await?;
         let partitions = topics.iter().flat_map(|topic| {
@@ -71,7 +71,7 @@ impl Admin {
     /// ```
     ///
     /// # Errors
-    /// What kept the leader or a coordinator from answering. Some may be aborted by then.
+    /// A request to the leader or a coordinator failed. Some transactions may already be aborted.
     pub async fn abort_hanging_transactions(
         &self,
         partition: TopicPartition,
@@ -85,8 +85,9 @@ impl Admin {
         Ok(all)
     }
 
-    /// A coordinator knows of a partition from before a transaction's first record until after its
-    /// marker. So one hangs if it is open both before and after the coordinators deny it.
+    /// A coordinator tracks a partition from before a transaction's first record until after its
+    /// marker. So a transaction hangs if it is open both before and after the check that no
+    /// coordinator tracks it.
     async fn hanging_in(
         &self,
         partitions: Vec<TopicPartition>,
@@ -136,8 +137,8 @@ impl Admin {
         Ok(open)
     }
 
-    /// The broker and the leader epoch of each coordinator, when all of them serve: a broker that
-    /// does not lead yet lists nothing, without an error.
+    /// Returns the broker and leader epoch of each coordinator, once all of them serve requests. A
+    /// broker that is not yet the leader would list no transactions and report no error.
     async fn coordinators(&self) -> Result<Vec<(Option<i32>, i32)>, Error> {
         let topics = self.topics().await?;
         let logs = topics.iter().find(|it| &*it.name == STATE_TOPIC);

@@ -1,4 +1,4 @@
-//! Where a cluster serves its keys.
+//! Discovery of the KV store's endpoints.
 
 use serde::Deserialize;
 use synod_wire::messages::describe_cluster::DescribeClusterRequest;
@@ -13,7 +13,7 @@ struct Registered {
 }
 
 impl Admin {
-    /// The URLs of the brokers' ports for etcd's clients; those of lost brokers last.
+    /// Returns the URLs of the brokers' etcd listeners, with those of lost brokers last.
     pub(crate) async fn kv_urls(&self) -> Result<Vec<String>, Error> {
         let request =
             DescribeClusterRequest { endpoint_type: 1, synod: true, ..Default::default() };

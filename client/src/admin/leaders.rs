@@ -12,9 +12,9 @@ use crate::Error;
 use crate::cluster::{PerPartition, TopicPartition};
 
 impl Admin {
-    /// Makes the preferred replicas lead these partitions, or all (`None`): those that stand first
-    /// in their replica sets. One that leads already is a success; with `None` only partitions
-    /// whose leader changes, or should and cannot, are in the result.
+    /// Elects the preferred leader (the first replica) of these partitions, or of all for `None`. A
+    /// partition that already has its preferred leader succeeds. With `None`, the result contains
+    /// only partitions whose leader changed or whose election failed.
     ///
     /// ```no_run
     /// # async fn example(admin: synod_client::admin::Admin) -> Result<(), synod_client::Error> {
@@ -26,8 +26,8 @@ impl Admin {
     /// ```
     ///
     /// # Errors
-    /// What kept the controller from answering; in the result for example
-    /// `PREFERRED_LEADER_NOT_AVAILABLE`.
+    /// The controller did not respond, or rejected the request. Per-partition errors, such as
+    /// `PREFERRED_LEADER_NOT_AVAILABLE`, are in the result.
     pub async fn elect_leaders(
         &self,
         partitions: Option<&[TopicPartition]>,

@@ -45,7 +45,7 @@ impl Admin {
     /// Creates or changes a mirror. A promotion or a failover continues after this returns.
     ///
     /// # Errors
-    /// Why the controller rejects the operation.
+    /// The controller did not respond, or rejected the operation.
     pub async fn change_mirror(&self, name: &str, operation: MirrorOperation) -> Result<(), Error> {
         let command = MirrorCommand::Mirror(name.into(), operation);
         self.command::<serde::de::IgnoredAny>(&format!("mirror {name}"), &command).await.map(drop)

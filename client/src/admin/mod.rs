@@ -76,10 +76,10 @@ pub use users::User;
 
 /// Administers a cluster. Cheap to clone.
 ///
-/// Operations that only read are retried for the whole operation time-out. Those that change
-/// something are retried only while it is certain that they did nothing: after an
-/// [`Error::Timeout`] or [`Error::Disconnected`] look first what happened. Reads that follow a
-/// change go to the broker that acknowledged it, so they show the change.
+/// Read operations are retried until the operation timeout. Changes are retried only if they
+/// certainly had no effect: after an [`Error::Timeout`] or [`Error::Disconnected`], check whether
+/// the change was applied before repeating it. Reads that follow a change go to the broker that
+/// acknowledged it, so they show the change.
 ///
 /// ```no_run
 /// use synod_client::admin::{Admin, NewTopic};
@@ -95,7 +95,7 @@ pub struct Admin {
 }
 
 impl Admin {
-    /// Administers this cluster.
+    /// Creates an admin client for this cluster.
     pub fn new(cluster: Cluster) -> Self {
         Self { cluster }
     }
@@ -108,11 +108,11 @@ impl Admin {
     /// Milliseconds that a broker may take to carry out a change.
     fn timeout_ms(&self) -> i32 {
         let timeout = self.cluster.config().request_timeout;
-        // The broker gives up a little before us, so that its answer says why.
+        // The broker times out slightly before the client, so its response can give the reason.
         i32::try_from((timeout - timeout / 10).as_millis()).unwrap_or(i32::MAX)
     }
 
-    /// Sends a change to the controller; `check` finds errors in the answer that concern the whole.
+    /// Sends a change to the controller. `check` extracts request-level errors from the response.
     async fn change<R: Request>(
         &self,
         request: &R,
@@ -134,21 +134,21 @@ impl Admin {
                     check(&response)?;
                     Ok(Ok(response))
                 }
-                // It may have been carried out: not to be repeated blindly.
+                // The change may have been applied, so it must not be retried automatically.
                 Err(error) => Ok(Err(error)),
             }
         };
         self.cluster.retry(attempt).await?
     }
 
-    /// Returns once the cluster no longer counts `controller` among its live brokers. Asks only
-    /// when an answer has been long in coming. That another broker is named as controller says
-    /// nothing: Apache Kafka names any.
+    /// Returns once the metadata no longer lists `controller` as a live broker. Polls only after
+    /// the response is overdue. A different controller id in the metadata proves nothing, because
+    /// Apache Kafka reports an arbitrary broker as the controller.
     async fn lost(&self, controller: Option<i32>) {
         let mut pause = self.cluster.config().suspect_after;
         loop {
             sleep(pause).await;
-            // If nobody answers now, the request in flight is all there is.
+            // If the refresh fails, keep waiting for the request in flight.
             let known = self.cluster.refresh_metadata().await;
             if let (Ok(known), Some(id)) = (known, controller)
                 && known.broker(id).is_none()
@@ -159,7 +159,7 @@ impl Admin {
         }
     }
 
-    /// Sends a question to any broker.
+    /// Sends a read-only request to any broker, with retries.
     async fn ask<R: Request>(
         &self,
         request: &R,
@@ -174,7 +174,7 @@ impl Admin {
     }
 }
 
-/// The only item of an answer about one thing.
+/// Extracts the result from the response to a single-item request.
 fn only<T>(items: Vec<T>, what: &str) -> Result<T, Error> {
     items.into_iter().next().ok_or_else(|| {
         let code = ErrorCode::UNKNOWN_SERVER_ERROR;
@@ -182,9 +182,9 @@ fn only<T>(items: Vec<T>, what: &str) -> Result<T, Error> {
     })
 }
 
-/// What the code and the message of an answer say.
+/// Converts a response's error code and message to a `Result`.
 fn answered(what: &str, code: ErrorCode, message: &Option<Str>) -> Result<(), Error> {
-    // With this refusal Kafka quotes the whole request.
+    // Drop the message of this error: Kafka quotes the whole request in it.
     let message = message.as_deref().filter(|_| code != ErrorCode::CLUSTER_AUTHORIZATION_FAILED);
     Error::check(code, || what.to_owned(), message)
 }

@@ -1,4 +1,4 @@
-//! Having a cluster of Synod's brokers grow, shrink, heal and upgrade.
+//! Synod's cluster operations: scaling, repair and upgrades.
 
 use synod_wire::messages::operate_cluster::OperateClusterRequest;
 
@@ -8,8 +8,8 @@ use super::{Admin, ClusterOperation, Outlook, answered};
 use crate::Error;
 
 impl Admin {
-    /// Has an operation decided, or only tried, and tells what the cluster has to do from then on.
-    /// It does that by itself; [`ClusterOperation::Look`] tells how far it is.
+    /// Submits an operation, or only plans it with `dry_run`, and returns the remaining work. The
+    /// cluster does that work in the background; [`ClusterOperation::Look`] reports its progress.
     ///
     /// ```no_run
     /// # use synod_client::admin::{Admin, ClusterOperation};
@@ -21,7 +21,7 @@ impl Admin {
     /// ```
     ///
     /// # Errors
-    /// Why the controller refuses; [`Error::Unsupported`] from other brokers than Synod's.
+    /// The controller rejected the operation; [`Error::Unsupported`] if it is not a Synod broker.
     pub async fn operate(
         &self,
         operation: &ClusterOperation,
@@ -39,7 +39,7 @@ impl Admin {
             true => ask(request).await,
             false => self.change(&request, |it| moved(it.error_code, || "cluster".into())).await,
         };
-        // The broker that was asked may be the one that ends, before it knows why.
+        // The request may have gone to the broker being removed, which can exit before it responds.
         let is_unsure = response.as_ref().map_or_else(Error::is_retriable, |it| {
             it.error_code == synod_wire::ErrorCode::REQUEST_TIMED_OUT
         });

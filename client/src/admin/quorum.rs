@@ -1,4 +1,4 @@
-//! What only Synod's brokers tell: registered brokers, and where each replica stands.
+//! Synod-specific status: registered brokers and the state of each replica.
 
 use std::fmt;
 use std::ops::Range;
@@ -25,29 +25,29 @@ use crate::cluster::TopicPartition;
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RegisteredBroker {
-    /// Its number.
+    /// Its broker id.
     pub id: i32,
-    /// Where clients reach it, `host:port`.
+    /// Its address for clients, as `host:port`.
     pub kafka: String,
-    /// Where other brokers reach it.
+    /// Its address for other brokers.
     pub peer: Option<String>,
-    /// Where its metrics are.
+    /// The address of its metrics endpoint.
     pub http: Option<String>,
     /// Its failure domain.
     pub rack: Option<String>,
-    /// How many times its data directory has been started.
+    /// The number of startups with its data directory.
     pub start: u64,
     /// Id of its present incarnation.
     pub incarnation: String,
-    /// The controller hears nothing from it.
+    /// Whether the controller has lost contact with it.
     pub lost: bool,
-    /// It is lost because its data directory is an older copy, which other brokers refuse.
+    /// Whether it is lost because its data directory is an older copy, which other brokers reject.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub older_copy: bool,
 }
 
-/// A registered broker with what operators have asked of it. Programs build and match the public
-/// type, so that one gets no more fields.
+/// A registered broker with its operator-set state. This is a separate type because applications
+/// construct and match [`RegisteredBroker`], so adding fields there would break them.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct BrokerStatus {
     #[serde(flatten)]
@@ -81,7 +81,7 @@ impl BrokerStatus {
 pub struct Ballot {
     /// Its number; Kafka's leader epoch.
     pub round: u32,
-    /// The broker that leads it, or stands for it.
+    /// The broker that is the leader or candidate of this ballot.
     pub node: u32,
 }
 
@@ -91,7 +91,7 @@ impl fmt::Display for Ballot {
     }
 }
 
-/// What a replica does.
+/// A replica's current role.
 ///
 /// ```
 /// use synod_client::admin::ReplicaRole;
@@ -100,17 +100,17 @@ impl fmt::Display for Ballot {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ReplicaRole {
-    /// It follows, or has heard of no leader yet.
+    /// A follower, or a replica that knows no leader yet.
     Follower,
-    /// It asks the others for their promises.
+    /// A candidate that is collecting promises from the other replicas.
     Candidate,
-    /// It leads and may not serve yet, or hears of no majority.
+    /// A leader that cannot serve requests yet, or has lost contact with the majority.
     Unready,
-    /// It leads.
+    /// A leader that serves requests.
     Leader,
-    /// It had to stop because of its disk.
+    /// Stopped after a disk failure.
     Stopped,
-    /// Something that this version does not know.
+    /// A role that this client does not recognize.
     #[serde(other)]
     Other,
 }
@@ -128,7 +128,7 @@ impl fmt::Display for ReplicaRole {
     }
 }
 
-/// What keeps a replica from doing its part.
+/// A fault that impairs a replica.
 ///
 /// ```no_run
 /// use synod_client::admin::ReplicaFault;
@@ -144,16 +144,16 @@ impl fmt::Display for ReplicaRole {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ReplicaFault {
-    /// It takes no records for want of space or of open files.
+    /// It rejects records because the broker is out of disk space or file descriptors.
     Shortage,
-    /// Records that it should hold cannot be read.
+    /// Some of its records are corrupt or unreadable.
     Damaged,
-    /// Something that this version does not know.
+    /// A fault that this client does not recognize.
     #[serde(other)]
     Other,
 }
 
-/// Where one replica stands. Ends are exclusive.
+/// The state of one replica. End offsets are exclusive.
 ///
 /// ```no_run
 /// # async fn example(admin: synod_client::admin::Admin) -> Result<(), synod_client::Error> {
@@ -165,7 +165,7 @@ pub enum ReplicaFault {
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaStatus {
-    /// What it does.
+    /// Its current role.
     pub role: ReplicaRole,
     /// The ballot that it has promised.
     pub promised: Ballot,
@@ -179,13 +179,13 @@ pub struct ReplicaStatus {
     pub durable_end: u64,
     /// First offset that it does not hold.
     pub log_end: u64,
-    /// Up to here it may have accepted what it cannot read.
+    /// End of the offsets that it may have accepted but can no longer read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub faulty_end: Option<u64>,
-    /// Acknowledged offsets that it knows it cannot read, with gaps or not.
+    /// Ranges of acknowledged offsets that are known to be unreadable; not always contiguous.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unreadable: Vec<Range<u64>>,
-    /// What keeps it from doing its part, if anything.
+    /// Its current fault, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trouble: Option<ReplicaFault>,
 }
@@ -203,7 +203,7 @@ impl Admin {
     /// ```
     ///
     /// # Errors
-    /// What kept the cluster from answering, or that it does not consist of Synod's brokers.
+    /// The request failed, or this is not a Synod cluster.
     pub async fn registered_brokers(&self) -> Result<Vec<RegisteredBroker>, Error> {
         Ok(self.broker_statuses().await?.into_iter().map(|status| status.broker).collect())
     }
@@ -231,7 +231,7 @@ impl Admin {
     /// latter are not listed while the voters have no majority.
     ///
     /// # Errors
-    /// What kept the cluster from answering.
+    /// No broker responded.
     #[cfg(feature = "cli")]
     pub(crate) async fn metadata_voters(&self) -> Result<(Vec<i32>, Vec<i32>), Error> {
         use synod_wire::messages::describe_quorum::{
@@ -243,7 +243,7 @@ impl Admin {
         let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
         let observers = partitions.clone().flat_map(|partition| &partition.observers);
         let voters = partitions.flat_map(|partition| &partition.current_voters);
-        // Without a leader only their addresses are told.
+        // Without a leader, the response lists only the voters' addresses.
         let nodes = response.nodes.iter().map(|node| node.node_id);
         let mut ids: Vec<i32> = voters.map(|voter| voter.replica_id).chain(nodes).collect();
         ids.sort_unstable();
@@ -251,7 +251,7 @@ impl Admin {
         Ok((ids, observers.map(|it| it.replica_id).collect()))
     }
 
-    /// Where the replicas of one broker stand, those of the metadata group included.
+    /// Returns the status of one broker's replicas, including that of the metadata group.
     ///
     /// ```no_run
     /// # async fn example(admin: synod_client::admin::Admin) -> Result<(), synod_client::Error> {
@@ -262,7 +262,7 @@ impl Admin {
     /// ```
     ///
     /// # Errors
-    /// What kept the broker from answering, or that it is not one of Synod's.
+    /// The broker did not respond, rejected the request, or is not a Synod broker.
     pub async fn replicas(
         &self,
         broker: i32,
@@ -290,7 +290,7 @@ impl Admin {
         Ok((replicas, fault))
     }
 
-    /// What a broker says of its replicas, each in one text.
+    /// Returns a broker's JSON report for each of its replicas.
     pub(super) async fn replica_reports(
         &self,
         broker: i32,
@@ -323,7 +323,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_newer_brokers_add_is_passed_over() {
+    fn unknown_fields_and_roles_are_tolerated() {
         let text = r#"{"role":"dancer","promised":{"round":7,"node":2},"new":[1],
             "accepted":{"round":6,"node":1},"log_start":1,"decided_end":2,"durable_end":3,
             "log_end":4}"#;

@@ -1,4 +1,4 @@
-//! Limits for users, clients and addresses.
+//! Quotas for users, client ids and IP addresses.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -14,8 +14,8 @@ use synod_wire::security::Escaped;
 use super::{Admin, answered};
 use crate::Error;
 
-/// Whom a quota is for: a user, a client id, both, or an address. The name `None` stands for each
-/// one that has no quota of its own.
+/// The entity that a quota applies to: a user, a client id, both, or an IP address. The name `None`
+/// is the default entity, which covers each one without a quota of its own.
 ///
 /// ```
 /// let entity = synod_client::admin::QuotaEntity::default().user(Some("alice")).client_id(None);
@@ -25,17 +25,17 @@ use crate::Error;
 pub struct QuotaEntity(BTreeMap<String, Option<String>>);
 
 impl QuotaEntity {
-    /// For this user, named without `User:`.
+    /// Sets the user name, without the `User:` prefix.
     pub fn user(self, name: Option<&str>) -> Self {
         self.with("user", name)
     }
 
-    /// For clients with this id.
+    /// Sets the client id.
     pub fn client_id(self, name: Option<&str>) -> Self {
         self.with("client-id", name)
     }
 
-    /// For this address.
+    /// Sets the IP address.
     pub fn ip(self, address: Option<&str>) -> Self {
         self.with("ip", address)
     }
@@ -62,7 +62,7 @@ impl fmt::Display for QuotaEntity {
 }
 
 impl Admin {
-    /// All quotas, by whom they are for and by key.
+    /// Returns all quotas, by entity and quota key.
     ///
     /// # Errors
     /// [`Error::Broker`] when this client may not see the cluster's settings.
@@ -78,7 +78,7 @@ impl Admin {
         Ok(entries.collect())
     }
 
-    /// Sets quotas, and removes those whose value is `None`. Each holds on every broker by itself.
+    /// Sets quotas, and removes those whose value is `None`. Quotas are enforced per broker.
     ///
     /// ```no_run
     /// # async fn example(admin: synod_client::admin::Admin) -> Result<(), synod_client::Error> {
@@ -88,7 +88,7 @@ impl Admin {
     /// ```
     ///
     /// # Errors
-    /// [`Error::Broker`] when a key, a value or the entity is refused.
+    /// [`Error::Broker`] when a key, a value or the entity is rejected.
     pub async fn alter_quotas(
         &self,
         entity: &QuotaEntity,

@@ -1,4 +1,4 @@
-//! Giving partitions other replicas.
+//! Partition reassignment.
 
 use std::collections::BTreeMap;
 
@@ -28,18 +28,18 @@ use crate::cluster::{PerPartition, TopicPartition};
 pub struct Reassignment {
     /// The partition.
     pub partition: TopicPartition,
-    /// All its replicas, the adding replicas and those that leave included.
+    /// All its replicas, including those being added and removed.
     pub replicas: Vec<i32>,
-    /// Brokers that become replicas.
+    /// Replicas being added.
     pub adding: Vec<i32>,
-    /// Brokers that are replicas no longer when it is done.
+    /// Replicas that are removed when the reassignment completes.
     pub removing: Vec<i32>,
 }
 
 impl Admin {
-    /// Has these partitions come to other replicas: the brokers of `replicas`, the preferred leader
-    /// first. `None` takes back what is in progress. The answer says that it was decided; copying
-    /// goes on after that, and [`Admin::reassignments`] tells of it.
+    /// Reassigns these partitions to the brokers in `replicas`, preferred leader first. `None`
+    /// cancels a reassignment in progress. Returns once the change is decided; copying continues in
+    /// the background, and [`Admin::reassignments`] lists the unfinished partitions.
     ///
     /// ```no_run
     /// # use synod_client::cluster::TopicPartition;
@@ -53,8 +53,8 @@ impl Admin {
     /// ```
     ///
     /// # Errors
-    /// What kept the controller from answering; in the result for example
-    /// `INVALID_REPLICA_ASSIGNMENT` or `NO_REASSIGNMENT_IN_PROGRESS`.
+    /// The controller did not respond, or rejected the request. Per-partition errors, such as
+    /// `INVALID_REPLICA_ASSIGNMENT` or `NO_REASSIGNMENT_IN_PROGRESS`, are in the result.
     pub async fn reassign(
         &self,
         partitions: &[TopicPartition],
@@ -112,7 +112,7 @@ impl Admin {
     /// ```
     ///
     /// # Errors
-    /// What kept the brokers from answering.
+    /// The controller did not respond, or rejected the request.
     pub async fn reassignments(&self) -> Result<Vec<Reassignment>, Error> {
         let timeout_ms = self.timeout_ms();
         let request = ListPartitionReassignmentsRequest { timeout_ms, ..Default::default() };

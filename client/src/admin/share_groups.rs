@@ -1,4 +1,4 @@
-//! Share groups, from outside: their members and start offsets.
+//! Share group administration: members and start offsets.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +21,7 @@ use super::{Admin, GroupDescription, GroupMember, answered, only};
 use crate::Error;
 use crate::cluster::{PerPartition, TopicPartition};
 
-/// How far a share group has come in one partition.
+/// A share group's progress in one partition.
 ///
 /// ```no_run
 /// # async fn example(admin: synod_client::admin::Admin) -> Result<(), synod_client::Error> {
@@ -38,7 +38,7 @@ pub struct ShareOffset {
     pub start_offset: Option<i64>,
     /// The number of unfinished records, if the broker knows it.
     pub lag: Option<i64>,
-    /// What only Synod reports.
+    /// Record counts by state, which only Synod brokers report.
     pub counts: Option<ShareCounts>,
 }
 
@@ -103,7 +103,7 @@ impl Admin {
     /// See [`ShareOffset`] for an example.
     ///
     /// # Errors
-    /// What kept the coordinator from responding.
+    /// The coordinator did not respond, or rejected the request.
     pub async fn share_group_offsets(&self, id: &str) -> Result<PerPartition<ShareOffset>, Error> {
         let (coordinator, what) = (self.coordinator(id), format!("share group {id}"));
         let group = DescribeShareGroupOffsetsRequestGroup { group_id: id.into(), topics: None };
@@ -169,8 +169,8 @@ impl Admin {
         Ok(results)
     }
 
-    /// Deletes all that a share group without members knows of these topics. Returns a result for
-    /// each topic.
+    /// Deletes a share group's state for these topics. The group must have no members. Returns a
+    /// result for each topic.
     ///
     /// ```no_run
     /// # async fn example(admin: synod_client::admin::Admin) -> Result<(), synod_client::Error> {

@@ -70,13 +70,13 @@ impl NewTopic {
 pub struct CreatedTopic {
     /// Its name.
     pub name: String,
-    /// Its id; zero if the broker does not say.
+    /// Its id; zero if the broker does not report it.
     pub id: Uuid,
-    /// Number of partitions, if the broker says.
+    /// Number of partitions, if the broker reports it.
     pub partitions: Option<i32>,
-    /// Number of replicas of each, if the broker says.
+    /// Replication factor, if the broker reports it.
     pub replicas: Option<i16>,
-    /// What the broker finds unwise about it.
+    /// The broker's warning about the new topic, if any.
     pub warning: Option<String>,
 }
 
@@ -99,7 +99,7 @@ impl Admin {
         self.send_topic(topic, false).await
     }
 
-    /// Whether a topic could be created; creates nothing.
+    /// Validates the creation of a topic without creating it.
     ///
     /// ```no_run
     /// use synod_client::admin::NewTopic;
@@ -170,13 +170,13 @@ impl Admin {
     /// ```
     ///
     /// # Errors
-    /// What kept the cluster from answering.
+    /// No broker responded.
     pub async fn topics(&self) -> Result<Vec<Arc<Topic>>, Error> {
         let metadata = self.cluster.retry(|| self.cluster.all_topics()).await?;
         Ok(metadata.topics().cloned().collect())
     }
 
-    /// One topic, as it is now.
+    /// Fetches the current metadata of one topic.
     ///
     /// ```no_run
     /// # async fn example(admin: synod_client::admin::Admin) -> Result<(), synod_client::Error> {
@@ -188,12 +188,12 @@ impl Admin {
     /// ```
     ///
     /// # Errors
-    /// [`Error::Broker`] with `UNKNOWN_TOPIC_OR_PARTITION` when there is none.
+    /// [`Error::Broker`] with `UNKNOWN_TOPIC_OR_PARTITION` if the topic does not exist.
     pub async fn topic(&self, name: &str) -> Result<Arc<Topic>, Error> {
-        // Always asks: what is known may be old.
+        // Always send a request: the cached metadata may be stale.
         let attempt = || async {
             match self.cluster.refresh_topic(name).await {
-                // Retriable for a leader that may lag behind, but here it is the answer.
+                // This code is normally retriable, because a leader may lag. Here it is final.
                 Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {
                     Ok(Err(error))
                 }
@@ -238,7 +238,7 @@ impl Admin {
         Ok(())
     }
 
-    /// Gives a topic more partitions; `total` is how many it shall have in the end.
+    /// Increases a topic's partition count to `total`.
     ///
     /// ```no_run
     /// # async fn example(admin: synod_client::admin::Admin)
@@ -249,12 +249,12 @@ impl Admin {
     /// ```
     ///
     /// # Errors
-    /// [`Error::Broker`], for example `INVALID_PARTITIONS` when that is not more than it has.
+    /// [`Error::Broker`], for example `INVALID_PARTITIONS` if `total` is not an increase.
     pub async fn create_partitions(&self, topic: &str, total: i32) -> Result<(), Error> {
         self.send_partitions(topic, total, false).await
     }
 
-    /// Whether a topic could be given more partitions; changes nothing.
+    /// Validates an increase of a topic's partition count without applying it.
     ///
     /// ```no_run
     /// # async fn example(admin: synod_client::admin::Admin) -> Result<(), synod_client::Error> {
@@ -300,14 +300,14 @@ impl Admin {
     }
 }
 
-/// An error only when the controller is elsewhere, which is worth another attempt: other codes are
-/// the answer.
+/// Returns an error only for codes that are safe to retry, such as `NOT_CONTROLLER`. Other codes
+/// are final, and the caller reports them.
 pub(super) fn moved(code: ErrorCode, context: impl FnOnce() -> String) -> Result<(), Error> {
     if code == ErrorCode::NONE {
         return Ok(());
     }
     let error = Error::broker(code, context(), None);
     let elsewhere = code == ErrorCode::NOT_CONTROLLER || error.remedy() == Remedy::Retry;
-    // A time-out says nothing about what was done.
+    // After a timeout, the change may or may not have been applied.
     if elsewhere && code != ErrorCode::REQUEST_TIMED_OUT { Err(error) } else { Ok(()) }
 }

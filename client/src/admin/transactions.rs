@@ -1,4 +1,4 @@
-//! Transactions, from outside.
+//! Transaction administration.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,10 +14,10 @@ use crate::Error;
 use crate::cluster::TopicPartition;
 use crate::coordinator::Coordinator;
 
-/// For a producer that will never write.
+/// Transaction timeout of the fencing producer, which never writes.
 const TIMEOUT_MS: i32 = 60_000;
 
-/// A transactional id as a list shows it.
+/// A transactional id as listed by [`Admin::transactions`].
 ///
 /// ```no_run
 /// # async fn example(admin: synod_client::admin::Admin) -> Result<(), synod_client::Error> {
@@ -33,13 +33,13 @@ pub struct ListedTransaction {
     pub id: String,
     /// `Ongoing` for an open one, `CompleteCommit`, `Empty` and so on.
     pub state: String,
-    /// Id of the producer that has it.
+    /// The producer id assigned to the transactional id.
     pub producer_id: i64,
     /// The broker that coordinates it.
     pub coordinator: i32,
 }
 
-/// How the last transaction of a transactional id stands.
+/// The state of a transactional id's latest transaction.
 ///
 /// ```no_run
 /// # async fn example(admin: synod_client::admin::Admin) -> Result<(), synod_client::Error> {
@@ -55,22 +55,22 @@ pub struct TransactionDescription {
     pub id: String,
     /// `Ongoing` for an open one, `CompleteCommit`, `Empty` and so on.
     pub state: String,
-    /// Id of the producer that has it.
+    /// The producer id assigned to the transactional id.
     pub producer_id: i64,
-    /// The producer's epoch: whoever has an older one can do nothing more.
+    /// The producer epoch. Producers with an older one are fenced.
     pub producer_epoch: i16,
-    /// How long it may stay open.
+    /// The transaction timeout.
     pub timeout: Duration,
     /// When the open transaction began, in ms since 1970.
     pub started_ms: Option<i64>,
-    /// What it writes to.
+    /// The partitions in the transaction.
     pub partitions: Vec<TopicPartition>,
     /// The broker that coordinates it.
     pub coordinator: i32,
 }
 
 impl Admin {
-    /// All transactional ids that the cluster remembers, in order.
+    /// Returns all transactional ids that the coordinators know, sorted.
     ///
     /// ```no_run
     /// # async fn example(admin: synod_client::admin::Admin) -> Result<(), synod_client::Error> {
@@ -82,7 +82,7 @@ impl Admin {
     /// ```
     ///
     /// # Errors
-    /// What kept one of the brokers from answering.
+    /// A broker did not respond, or rejected the request.
     pub async fn transactions(&self) -> Result<Vec<ListedTransaction>, Error> {
         self.cluster.retry(|| self.ask_for_transactions()).await
     }
@@ -104,12 +104,12 @@ impl Admin {
         let answers: Result<Vec<_>, Error> = join_all(asked).await.into_iter().collect();
         let mut all: Vec<_> = answers?.into_iter().flatten().collect();
         all.sort_by(|a, b| a.id.cmp(&b.id));
-        // While a coordinator moves, two may tell of its transactions.
+        // During a coordinator change, two brokers may list the same transactional id.
         all.dedup_by(|a, b| a.id == b.id);
         Ok(all)
     }
 
-    /// How the last transaction of a transactional id stands.
+    /// Describes the latest transaction of a transactional id.
     ///
     /// ```no_run
     /// # async fn example(admin: synod_client::admin::Admin) -> Result<(), synod_client::Error> {
@@ -119,7 +119,7 @@ impl Admin {
     /// ```
     ///
     /// # Errors
-    /// [`Error::Broker`], with `TRANSACTIONAL_ID_NOT_FOUND` for an id that nobody uses.
+    /// [`Error::Broker`], with `TRANSACTIONAL_ID_NOT_FOUND` for an unknown id.
     pub async fn transaction(&self, id: &str) -> Result<TransactionDescription, Error> {
         let coordinator = self.transaction_coordinator(id);
         let request = DescribeTransactionsRequest { transactional_ids: vec![id.into()] };
@@ -133,8 +133,8 @@ impl Admin {
         Ok(described(state, coordinator.connect().await?.0))
     }
 
-    /// Aborts the open transaction of a transactional id, if there is one. Its producer can do
-    /// nothing more; the next one with this id can.
+    /// Aborts the open transaction of a transactional id, if there is one. This fences the current
+    /// producer; a new producer can use the id.
     ///
     /// ```no_run
     /// # async fn example(admin: synod_client::admin::Admin) -> Result<(), synod_client::Error> {
@@ -144,9 +144,9 @@ impl Admin {
     /// ```
     ///
     /// # Errors
-    /// [`Error::Broker`], with `TRANSACTIONAL_ID_NOT_FOUND` for an id that nobody uses.
+    /// [`Error::Broker`], with `TRANSACTIONAL_ID_NOT_FOUND` for an unknown id.
     pub async fn abort_transaction(&self, id: &str) -> Result<(), Error> {
-        // Beginning as a new producer would make an unknown id known.
+        // Check that the id exists, because InitProducerId would create it.
         self.transaction(id).await?;
         let request = InitProducerIdRequest {
             transactional_id: Some(id.into()),

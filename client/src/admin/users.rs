@@ -1,4 +1,4 @@
-//! Users that log in with a password.
+//! SCRAM user administration.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +30,7 @@ use crate::security::{random, scram};
 pub struct User {
     /// Its name, without `User:`.
     pub name: String,
-    /// Its mechanisms, and how often the password is hashed for each.
+    /// The iteration count of each of its SCRAM mechanisms.
     pub iterations: BTreeMap<ScramMechanism, i32>,
 }
 
@@ -40,7 +40,7 @@ impl Admin {
     /// # Errors
     /// [`Error::Broker`] when this client may not describe the cluster.
     pub async fn users(&self) -> Result<Vec<User>, Error> {
-        // Null means all too, but Kafka does not answer when it has to deny that.
+        // Null also means all users, but Kafka sends no response when it denies such a request.
         let request = DescribeUserScramCredentialsRequest { users: Some(Vec::new()) };
         let asked = self.ask(&request, |it| answered("users", it.error_code, &it.error_message));
         let mut users = Vec::new();
@@ -55,12 +55,12 @@ impl Admin {
         Ok(users)
     }
 
-    /// Makes a user, or replaces its password, for every mechanism. Brokers take 4096 to 16384
-    /// iterations. What is sent is as good as the password for logging in: use TLS.
+    /// Creates a user, or replaces its password, for every SCRAM mechanism. Brokers accept 4096 to
+    /// 16384 iterations. The salted password in the request is enough to authenticate, so use TLS.
     ///
     /// # Errors
-    /// [`Error::Broker`] when it is refused. Brokers change one mechanism at a time, so after any
-    /// error the old password may still hold for one.
+    /// [`Error::Broker`] if the change is rejected. Brokers change one mechanism at a time, so
+    /// after any error the old password may still be valid for a mechanism.
     pub async fn set_password(
         &self,
         user: &str,
@@ -82,7 +82,7 @@ impl Admin {
         Ok(())
     }
 
-    /// Removes a user's password for every mechanism. Its access rules and quotas stay.
+    /// Removes a user's password for every mechanism. Its ACLs and quotas are kept.
     ///
     /// # Errors
     /// [`Error::Broker`], with `RESOURCE_NOT_FOUND` when there is no such user.

@@ -1,4 +1,4 @@
-//! Questions that any broker can answer.
+//! Requests that any broker can serve, with failover between brokers.
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -9,21 +9,21 @@ use super::{Broker, Cluster};
 use crate::backoff::random_below;
 use crate::{Connection, Error};
 
-/// A broker that kept silent comes last for this many times the suspicion time.
+/// An unresponsive broker is tried last for this multiple of `suspect_after`.
 const SHUNNED_FACTOR: u32 = 10;
 
-/// A way to some broker.
+/// A candidate destination for a request.
 #[derive(Debug)]
 enum Way {
-    /// With the broker's id, if it is known who that is.
+    /// An open connection, with the broker's id if it is known.
     Open(Option<i32>, Connection),
     Broker(i32),
-    /// A bootstrap address: it may lead where no broker says it is.
+    /// A bootstrap address, which may differ from every advertised address.
     Address(String),
 }
 
 impl Way {
-    /// The broker it leads to, if that is known before an answer.
+    /// The destination's broker id, if it is known in advance.
     fn broker(&self) -> Option<i32> {
         match self {
             Self::Open(id, _) => *id,
@@ -45,20 +45,20 @@ impl Cluster {
     /// ```
     ///
     /// # Errors
-    /// [`Error::NoBroker`] with every address's reason.
+    /// [`Error::NoBroker`] with the error of each address.
     pub async fn any_broker(&self) -> Result<Connection, Error> {
         self.race(None, |connection| async { Ok(connection) }).await
     }
 
-    /// For the length of the request timeout, questions go to the controller first: other brokers
-    /// learn of a change after it is acknowledged. The preference ends because a former controller
-    /// that is cut off from the cluster still names itself.
+    /// Sends read requests to the controller first, for the length of the request timeout: other
+    /// brokers learn of a change after it is acknowledged. The preference expires because a former
+    /// controller that is cut off from the cluster still reports itself as the controller.
     pub(crate) fn prefer_controller(&self) {
         self.state().controller_preferred_at = Some(Instant::now());
     }
 
-    /// Sends a question to any broker. When one keeps silent, another is asked as well, and the
-    /// first answer counts: a broker that hangs costs a moment and no more.
+    /// Sends a read request to any broker. If that broker is unresponsive, also sends it to another
+    /// and uses the first response, so a hung broker causes only a short delay.
     pub(crate) async fn ask_any<R: Request>(&self, request: &R) -> Result<R::Response, Error> {
         let since = self.state().controller_preferred_at;
         let is_preferred = since.is_some_and(|it| it.elapsed() < self.inner.config.request_timeout);
@@ -74,7 +74,8 @@ impl Cluster {
         self.race(first, |connection| async move { connection.send(request).await }).await
     }
 
-    /// Tries one way after the other, the next as soon as one fails or keeps silent for a while.
+    /// Tries each destination in turn. Starts the next attempt when one fails, or after
+    /// `suspect_after` without a response.
     async fn race<T, F>(
         &self,
         first: Option<i32>,
@@ -107,13 +108,13 @@ impl Cluster {
         }
     }
 
-    /// Lets a broker that kept silent come last for a while.
+    /// Temporarily moves an unresponsive broker to the end of the candidate list.
     fn shun(&self, id: i32) {
         let until = Instant::now() + self.inner.config.suspect_after * SHUNNED_FACTOR;
         self.state().shunned.insert(id, until);
     }
 
-    /// Takes a way to a connection and tries it.
+    /// Connects to a destination, if necessary, and runs `attempt` on the connection.
     async fn walk<T, F>(&self, way: Way, attempt: &impl Fn(Connection) -> F) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
@@ -122,7 +123,7 @@ impl Cluster {
             Way::Broker(id) => (Some(id), String::new()),
             Way::Address(address) => (None, address),
             Way::Open(id, connection) => match attempt(connection.clone()).await {
-                // It had ended unnoticed; the broker itself may be well.
+                // The connection was stale. The broker may be healthy, so reconnect.
                 Err(Error::Disconnected { .. }) => (id, connection.address().to_owned()),
                 other => return other,
             },
@@ -138,9 +139,9 @@ impl Cluster {
         attempt(connection).await
     }
 
-    /// `first`; then known brokers from a random one on, so that no single one's picture of the
-    /// cluster is asked for ever; then the bootstrap addresses likewise. What lately kept silent
-    /// comes last.
+    /// Orders the destinations: `first`, the known brokers, the bootstrap addresses, and finally
+    /// recently unresponsive brokers. Known brokers and bootstrap addresses are rotated at random,
+    /// so that the client does not always depend on one broker's view of the cluster.
     fn ways(&self, first: Option<i32>) -> Vec<Way> {
         let suspect_after = self.inner.config.suspect_after;
         let (silent, open): (Vec<_>, Vec<_>) =
@@ -178,16 +179,16 @@ impl Cluster {
     }
 }
 
-/// What all failures together mean.
+/// Combines the errors of all attempts into one.
 fn conclusion(mut failures: Vec<Error>) -> Error {
-    // All brokers know the same users: one that is down would say no too.
+    // All brokers have the same users, so an unreachable one would also reject the credentials.
     if let Some(refused) = failures.iter().find(|it| matches!(it, Error::Authentication { .. })) {
         return refused.clone();
     }
     let is_passing = failures.iter().any(Error::is_retriable);
     let reasons: Vec<_> = failures.iter().map(Error::to_string).collect();
     match failures.pop() {
-        // All agree that it cannot be: that is the answer.
+        // No error is retriable, so report the last one as final.
         Some(error) if !is_passing => error,
         _ => Error::NoBroker { reasons: reasons.join("; ").into() },
     }

@@ -9,18 +9,18 @@ use synod_wire::ErrorCode;
 use super::Cluster;
 use crate::{Connection, Error};
 
-/// The channel of single questions and changes, shared by all.
+/// The shared channel, for one-off read and admin requests.
 pub(super) const SHARED: u64 = 0;
 
-/// Place of a connection, with the address it leads to.
+/// A cached connection and its address.
 pub(super) type Slot = Arc<tokio::sync::Mutex<Option<(String, Connection)>>>;
 
-/// Connections, one to each broker, that one part of the client has to itself.
+/// A set of connections, one per broker, dedicated to one component of the client.
 ///
-/// Answers come in the order of the requests. So what may take long, such as a fetch that waits for
-/// records, must not stand in front of what is wanted at once.
+/// Responses arrive in request order. Separate channels keep a slow request, such as a fetch that
+/// waits for records, from blocking urgent ones.
 ///
-/// Clones share them; they end with the last clone.
+/// Clones share the connections, which close when the last clone is dropped.
 #[derive(Debug, Clone)]
 pub(crate) struct Channel {
     own: Arc<Own>,
@@ -43,7 +43,7 @@ impl Channel {
         self.own.cluster.throttle(self.own.number, id)
     }
 
-    /// Makes the next request to the broker open a new connection; this one has kept silent.
+    /// Discards an unresponsive connection, so that the next request to the broker opens a new one.
     pub(crate) fn discard(&self, id: i32, silent: &Connection) {
         self.own.cluster.discard(self.own.number, id, silent);
     }
@@ -56,14 +56,14 @@ impl Drop for Own {
 }
 
 impl Cluster {
-    /// New connections for one part of the client.
+    /// Creates a dedicated channel for one component of the client.
     pub(crate) fn channel(&self) -> Channel {
         let number = self.inner.next_channel.fetch_add(1, Ordering::Relaxed);
         Channel { own: Arc::new(Own { cluster: self.clone(), number }) }
     }
 
-    /// A connection to the broker with this id, opened if there is none. It is shared by all that
-    /// ask for it.
+    /// Returns the connection to the broker with this id, and opens it if necessary. All callers
+    /// share this connection.
     ///
     /// ```no_run
     /// use synod_client::wire::messages::list_groups::ListGroupsRequest;
@@ -79,7 +79,7 @@ impl Cluster {
     pub async fn broker(&self, id: i32) -> Result<Connection, Error> {
         let is_known = self.state().metadata.broker(id).is_some();
         if !is_known {
-            // It may have come back since this client heard of the brokers.
+            // The broker may have rejoined since the last metadata refresh.
             self.refresh_metadata().await?;
         }
         self.broker_on(SHARED, id).await
@@ -125,12 +125,12 @@ impl Cluster {
         }
     }
 
-    /// The shared connections that are open, and the one over which the cluster was found.
+    /// The open shared connections, including the bootstrap connection.
     pub(super) fn open_connections(&self) -> Vec<(Option<i32>, Connection)> {
         let state = self.state();
         let shared = state.slots.iter().filter(|((_, channel), _)| *channel == SHARED);
         let open = shared.filter_map(|((id, _), slot)| {
-            // Taken: someone is connecting, so there is none yet.
+            // A locked slot is still connecting, so it has no connection yet.
             let open = slot.try_lock().ok()?;
             Some((Some(*id), open.as_ref()?.1.clone()))
         });

@@ -1,4 +1,4 @@
-//! What is known of the cluster: brokers, topics, leaders.
+//! Cached cluster metadata: brokers, topics and partition leaders.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -53,19 +53,19 @@ impl Broker {
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Partition {
-    /// Its number.
+    /// The partition index.
     pub index: i32,
-    /// Broker that leads it, if any does.
+    /// The leader's broker id, if there is a leader.
     pub leader: Option<i32>,
-    /// The round in which that leader leads; -1 if the broker does not say.
+    /// The leader epoch; -1 if the broker does not report it.
     pub leader_epoch: i32,
-    /// Brokers that have it, preferred leader first.
+    /// Broker ids of its replicas, preferred leader first.
     pub replicas: Vec<i32>,
     /// Brokers in sync with the leader.
     pub in_sync: Vec<i32>,
     /// Replicas that are down.
     pub offline: Vec<i32>,
-    /// What is wrong with it, or [`ErrorCode::NONE`].
+    /// The partition's error code, or [`ErrorCode::NONE`].
     pub error: ErrorCode,
 }
 
@@ -84,9 +84,9 @@ pub struct Partition {
 pub struct Topic {
     /// Its name.
     pub name: Arc<str>,
-    /// Its id; zero with brokers that have none.
+    /// Its id; zero if the brokers do not support topic ids.
     pub id: Uuid,
-    /// Whether it belongs to the cluster itself.
+    /// Whether it is an internal topic, such as `__consumer_offsets`.
     pub is_internal: bool,
     /// Its partitions in order of their numbers.
     pub partitions: Vec<Partition>,
@@ -95,7 +95,7 @@ pub struct Topic {
 impl Topic {
     /// The partition with this number.
     pub fn partition(&self, index: i32) -> Option<&Partition> {
-        // Numbers are dense in a whole answer; search only when they are not.
+        // Indexes are contiguous in a complete response; search only if they are not.
         let at = usize::try_from(index).ok()?;
         match self.partitions.get(at) {
             Some(partition) if partition.index == index => Some(partition),
@@ -104,7 +104,7 @@ impl Topic {
     }
 }
 
-/// A picture of the cluster at one moment. Never changes; ask for a new one.
+/// An immutable snapshot of the cluster's metadata. A refresh creates a new snapshot.
 ///
 /// ```no_run
 /// # async fn example(cluster: synod_client::Cluster) -> Result<(), synod_client::Error> {
@@ -122,7 +122,7 @@ pub struct Metadata {
     pub(super) controller: Option<i32>,
     pub(super) brokers: BTreeMap<i32, Broker>,
     pub(super) topics: BTreeMap<Arc<str>, Arc<Topic>>,
-    /// Topics that were asked for and have an error instead.
+    /// Error codes of requested topics that the broker did not return.
     pub(super) errors: BTreeMap<Arc<str>, ErrorCode>,
 }
 
@@ -132,7 +132,7 @@ impl Metadata {
         self.cluster_id.as_deref()
     }
 
-    /// The broker that takes administrative requests.
+    /// The controller's broker id.
     pub fn controller(&self) -> Option<i32> {
         self.controller
     }
@@ -152,12 +152,12 @@ impl Metadata {
         self.topics.values()
     }
 
-    /// The topic with this name, if it was asked for and exists.
+    /// The topic with this name, if its metadata was requested and it exists.
     pub fn topic(&self, name: &str) -> Option<&Arc<Topic>> {
         self.topics.get(name)
     }
 
-    /// Why there is no such topic, if it was asked for.
+    /// The error code that the broker returned for a requested topic, if any.
     ///
     /// ```no_run
     /// # async fn example(cluster: synod_client::Cluster) -> Result<(), synod_client::Error> {
@@ -193,14 +193,14 @@ impl Metadata {
         self.topics.get(topic)?.partition(partition)?.leader
     }
 
-    /// The round in which a partition's leader leads; -1 if unknown.
+    /// A partition's leader epoch; -1 if unknown.
     pub fn leader_epoch(&self, topic: &str, partition: i32) -> i32 {
         let known = self.topics.get(topic).and_then(|topic| topic.partition(partition));
         known.map_or(-1, |partition| partition.leader_epoch)
     }
 
-    /// This picture brought up to date by an answer. `whole` says that the answer lists every
-    /// topic, so that others are gone; else topics it does not mention stay.
+    /// Returns this snapshot updated with a response. If `whole`, the response lists every topic,
+    /// and unlisted topics are removed; otherwise they are kept.
     pub(super) fn updated(&self, response: MetadataResponse, whole: bool) -> Self {
         let mut next = Self {
             cluster_id: response.cluster_id.map(|id| Arc::from(&*id)).or(self.cluster_id.clone()),
@@ -230,8 +230,8 @@ impl Metadata {
     }
 }
 
-/// The topic of an answer, except that a leader known from a later round is kept: a broker that
-/// lags behind must not turn the client back.
+/// Converts a response's topic, but keeps cached partitions that have a higher leader epoch: a
+/// lagging broker must not send the client back to a former leader.
 fn merge(name: Arc<str>, topic: MetadataResponseTopic, known: Option<&Topic>) -> Topic {
     let same = known.filter(|known| known.id == topic.topic_id);
     let mut partitions: Vec<_> = topic
@@ -294,17 +294,17 @@ mod tests {
     }
 
     #[test]
-    fn a_lagging_broker_does_not_turn_the_leader_back() {
+    fn metadata_with_an_older_leader_epoch_is_ignored() {
         let metadata = Metadata::default().updated(answer("t", 1, 5), false);
         assert_eq!(metadata.updated(answer("t", 2, 4), false).leader("t", 0), Some(1));
         assert_eq!(metadata.updated(answer("t", 2, 6), false).leader("t", 0), Some(2));
         assert_eq!(metadata.updated(answer("t", -1, 6), false).leader("t", 0), None);
-        // Brokers without epochs are believed as they answer.
+        // A response without a leader epoch is always applied.
         assert_eq!(metadata.updated(answer("t", 2, -1), false).leader("t", 0), Some(2));
     }
 
     #[test]
-    fn a_recreated_topic_starts_empty() {
+    fn recreated_topic_discards_cached_leader_epochs() {
         let metadata = Metadata::default().updated(answer("t", 1, 5), false);
         let mut again = answer("t", 2, 0);
         again.topics[0].topic_id = "AAAAAAAAAAAAAAAAAAAAAQ".parse().unwrap();
@@ -312,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn other_topics_stay_unless_the_answer_is_whole() {
+    fn unlisted_topics_are_removed_only_by_a_full_response() {
         let metadata = Metadata::default().updated(answer("a", 1, 0), false);
         let both = metadata.updated(answer("b", 1, 0), false);
         assert!(both.topic("a").is_some() && both.topic("b").is_some());
@@ -321,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_replaces_the_topic_and_the_topic_the_error() {
+    fn topic_metadata_and_topic_error_replace_each_other() {
         let mut gone = answer("t", 1, 0);
         gone.topics[0].error_code = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
         let metadata = Metadata::default().updated(answer("t", 1, 0), false).updated(gone, false);

@@ -24,7 +24,7 @@ pub use metadata::{Broker, Metadata, Partition, Topic};
 pub use offsets::{FoundOffset, Isolation, OffsetSpec};
 pub use partitioned::{PerPartition, TopicPartition};
 
-/// A cluster that is being talked to. Cheap to clone; clones share connections and metadata.
+/// A handle to a cluster. Cheap to clone; clones share connections and metadata.
 ///
 /// ```no_run
 /// use synod_client::admin::Admin;
@@ -45,9 +45,9 @@ pub struct Cluster {
 struct Inner {
     config: ClientConfig,
     state: Mutex<State>,
-    /// One refresh at a time; those who wait for it may find their question answered.
+    /// Serializes refreshes. A waiting caller may reuse the result of the previous refresh.
     refreshing: tokio::sync::Mutex<()>,
-    /// Numbers the channels.
+    /// The id of the next channel.
     next_channel: AtomicU64,
 }
 
@@ -55,22 +55,21 @@ struct Inner {
 struct State {
     metadata: Arc<Metadata>,
     refreshed_at: Instant,
-    /// Topics that refreshes ask for.
+    /// Topics to include in metadata refreshes.
     wanted: BTreeSet<Arc<str>>,
-    /// A slot per broker and channel; its lock is held while connecting, so that two do not
-    /// connect at once.
+    /// A slot per broker and channel. Its lock is held while connecting, to prevent duplicate
+    /// connections.
     slots: BTreeMap<(i32, u64), Slot>,
-    /// The connection over which the cluster was found: it may lead to an address that is not
-    /// advertised.
+    /// The bootstrap connection. Its address need not be an advertised one.
     seed: Option<Connection>,
-    /// Brokers that kept silent lately, and until when they come last.
+    /// Recently unresponsive brokers, each with the time until which it is tried last.
     shunned: BTreeMap<i32, Instant>,
     /// The last call of [`Cluster::prefer_controller`].
     controller_preferred_at: Option<Instant>,
 }
 
 impl Cluster {
-    /// Finds the cluster through any of the configured addresses.
+    /// Connects to any of the bootstrap addresses and fetches the cluster's metadata.
     ///
     /// ```no_run
     /// use synod_client::{ClientConfig, Cluster};
@@ -83,8 +82,8 @@ impl Cluster {
     /// ```
     ///
     /// # Errors
-    /// [`Error::Config`] for a malformed address; [`Error::NoBroker`] when none answers, with every
-    /// address's reason.
+    /// [`Error::Config`] for a malformed address; [`Error::NoBroker`], with the error of each
+    /// address, if no broker responds.
     pub async fn connect(config: ClientConfig) -> Result<Self, Error> {
         config.validate()?;
         let state = State {
@@ -107,12 +106,12 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// The settings it was made with.
+    /// The client's configuration.
     pub fn config(&self) -> &ClientConfig {
         &self.inner.config
     }
 
-    /// What is known now.
+    /// Returns the cached metadata, without sending a request.
     ///
     /// ```no_run
     /// # async fn example(cluster: synod_client::Cluster) -> Result<(), synod_client::Error> {
@@ -126,7 +125,7 @@ impl Cluster {
         self.state().metadata.clone()
     }
 
-    /// Asks the cluster for brokers and for the topics in use.
+    /// Refreshes the metadata of the brokers and of the topics in use.
     ///
     /// ```no_run
     /// # async fn example(cluster: synod_client::Cluster) -> Result<(), synod_client::Error> {
@@ -137,12 +136,12 @@ impl Cluster {
     /// ```
     ///
     /// # Errors
-    /// What kept the last broker tried from answering.
+    /// The request failed on every broker.
     pub async fn refresh_metadata(&self) -> Result<Arc<Metadata>, Error> {
         self.refresh(Ask::Wanted).await
     }
 
-    /// Asks the cluster for brokers and all topics.
+    /// Fetches the metadata of the brokers and of all topics.
     ///
     /// ```no_run
     /// # async fn example(cluster: synod_client::Cluster) -> Result<(), synod_client::Error> {
@@ -153,13 +152,13 @@ impl Cluster {
     /// ```
     ///
     /// # Errors
-    /// What kept the last broker tried from answering.
+    /// The request failed on every broker.
     pub async fn all_topics(&self) -> Result<Arc<Metadata>, Error> {
         self.refresh(Ask::All).await
     }
 
-    /// The topic, from what is known or by asking; `create` lets the broker create it if it is so
-    /// configured. From now on refreshes include it.
+    /// Returns a topic's metadata, and fetches it if it is not cached. `create` allows automatic
+    /// topic creation, if the broker has it enabled. Later refreshes include the topic.
     ///
     /// ```no_run
     /// # async fn example(cluster: synod_client::Cluster)
@@ -171,12 +170,12 @@ impl Cluster {
     /// ```
     ///
     /// # Errors
-    /// [`Error::Broker`] with the broker's code when there is no such topic within the operation
-    /// time-out, which a leader-less topic may outlive too.
+    /// [`Error::Broker`] with the broker's code if the topic does not exist, or is still
+    /// unavailable (for example, without leaders) at the operation timeout.
     pub async fn topic(&self, name: &str, create: bool) -> Result<Arc<Topic>, Error> {
         {
             let mut state = self.state();
-            // What was only looked up is known too, and would grow old.
+            // Register even a cached topic: one cached by a one-off lookup would go stale.
             if !state.wanted.contains(name) {
                 state.wanted.insert(name.into());
             }
@@ -193,7 +192,7 @@ impl Cluster {
             }
             let code = metadata.topic_error(name).unwrap_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
             let error = Error::broker(code, format!("topic {name}"), None);
-            // Without creation an unknown topic stays unknown; with it, it may be on its way.
+            // An unknown topic is a final error, unless its creation may be in progress.
             let hopeless = code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION && !create;
             let pause = backoff.next();
             if hopeless || !error.is_retriable() || Instant::now() + pause >= deadline {
@@ -204,7 +203,7 @@ impl Cluster {
         }
     }
 
-    /// The topic as it is now, or an error that says why there is none.
+    /// Fetches a topic's current metadata, bypassing the cache.
     ///
     /// ```no_run
     /// # async fn example(cluster: synod_client::Cluster) -> Result<(), synod_client::Error> {
@@ -217,7 +216,7 @@ impl Cluster {
     /// ```
     ///
     /// # Errors
-    /// [`Error::Broker`] with the broker's code; what kept the cluster from answering.
+    /// [`Error::Broker`] with the topic's error code, or the request failed on every broker.
     pub async fn refresh_topic(&self, name: &str) -> Result<Arc<Topic>, Error> {
         let metadata = self.refresh(Ask::One(name, false)).await?;
         match metadata.topic(name) {
@@ -230,13 +229,13 @@ impl Cluster {
         }
     }
 
-    /// From now on refreshes include these topics.
+    /// Includes these topics in later metadata refreshes.
     pub(crate) fn want_topics<'a>(&self, topics: impl IntoIterator<Item = &'a Arc<str>>) {
         self.state().wanted.extend(topics.into_iter().cloned());
     }
 
-    /// Numbers of partitions of those of these topics that exist. Refreshes do not include them on
-    /// that account.
+    /// Fetches the partition count of each of these topics that exists. Does not add the topics to
+    /// later refreshes.
     pub(crate) async fn partition_counts(
         &self,
         topics: &[Arc<str>],
@@ -262,7 +261,7 @@ impl Cluster {
         Ok(count.collect())
     }
 
-    /// No longer asks for this topic.
+    /// Excludes this topic from later metadata refreshes.
     ///
     /// ```no_run
     /// # async fn example(cluster: synod_client::Cluster) -> Result<(), synod_client::Error> {
@@ -275,7 +274,7 @@ impl Cluster {
         self.state().wanted.remove(name);
     }
 
-    /// A connection to the controller, or to any broker of a cluster that names none.
+    /// Returns a connection to the controller, or to any broker if no controller is known.
     ///
     /// ```no_run
     /// # async fn example(cluster: synod_client::Cluster) -> Result<(), synod_client::Error> {
@@ -294,8 +293,8 @@ impl Cluster {
         }
     }
 
-    /// Runs `attempt` until it succeeds, fails for good, or the operation time-out is over;
-    /// refreshes the metadata in between where that is the remedy.
+    /// Runs `attempt` until it succeeds, fails with a non-retriable error, or the operation timeout
+    /// expires. Refreshes the metadata between attempts if the error requires it.
     ///
     /// # Errors
     /// The error of the last attempt.
@@ -317,7 +316,7 @@ impl Cluster {
             tracing::debug!(%error, "request failed; retrying");
             sleep(pause).await;
             if error.remedy() != Remedy::Retry {
-                // If nobody answers, the next attempt finds out too.
+                // Ignore a failed refresh: the next attempt reports an unreachable cluster.
                 let _ = self.refresh(Ask::Wanted).await;
             }
         }
@@ -328,7 +327,7 @@ impl Cluster {
         self.state().refreshed_at.elapsed() > self.inner.config.metadata_max_age
     }
 
-    /// A new series of pauses, as configured.
+    /// Creates a backoff with the configured delays.
     pub(crate) fn backoff(&self) -> Backoff {
         Backoff::new(self.inner.config.backoff_first, self.inner.config.backoff_max)
     }
@@ -337,7 +336,7 @@ impl Cluster {
         let before = self.state().refreshed_at;
         let _one_at_a_time = self.inner.refreshing.lock().await;
         if let Ask::Wanted = ask {
-            // Someone else's refresh that began after this call answers it too.
+            // Reuse the result of a refresh that completed while this call waited for the lock.
             let state = self.state();
             if state.refreshed_at > before {
                 return Ok(state.metadata.clone());
@@ -373,7 +372,7 @@ impl Cluster {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        // Every change under the lock is whole, so a panic elsewhere leaves nothing half done.
+        // Poisoning is harmless: no update under this lock can be left half done.
         self.inner.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -381,10 +380,10 @@ impl Cluster {
 /// Which topics a refresh asks for.
 #[derive(Debug, Clone, Copy)]
 enum Ask<'a> {
-    /// Those in use.
+    /// The topics in use.
     Wanted,
-    /// All.
+    /// All topics.
     All,
-    /// One; true: it may be created.
+    /// One topic, and whether to allow its automatic creation.
     One(&'a str, bool),
 }

@@ -1,4 +1,4 @@
-//! Finding offsets.
+//! Offset lookup with ListOffsets.
 
 use synod_wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
@@ -9,7 +9,7 @@ use super::Cluster;
 use super::partitioned::{PerPartition, TopicPartition};
 use crate::{Connection, Error};
 
-/// Which offset of a partition is asked for.
+/// The offset to look up in a partition.
 ///
 /// ```
 /// use synod_client::cluster::OffsetSpec;
@@ -19,14 +19,14 @@ use crate::{Connection, Error};
 /// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OffsetSpec {
-    /// The first one there is.
+    /// The log start offset.
     Beginning,
-    /// The one the next record will get (that consumers can read: the high watermark, or the last
-    /// stable offset when only committed records are read).
+    /// The end of the readable log: the high watermark, or the last stable offset with
+    /// [`Isolation::ReadCommitted`].
     End,
-    /// That of the first record with this timestamp (ms since 1970) or a later one.
+    /// The offset of the first record at or after this timestamp, in Unix milliseconds.
     Timestamp(i64),
-    /// That of the record with the greatest timestamp.
+    /// The offset of the record with the greatest timestamp.
     MaxTimestamp,
 }
 
@@ -41,7 +41,7 @@ impl OffsetSpec {
     }
 }
 
-/// Which records of transactions are seen.
+/// The isolation level, which determines the transactional records that a consumer sees.
 ///
 /// ```
 /// use synod_client::cluster::Isolation;
@@ -51,9 +51,9 @@ impl OffsetSpec {
 /// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Isolation {
-    /// All, also those of transactions that are open or aborted.
+    /// All records, including those of open and aborted transactions.
     ReadUncommitted,
-    /// Only those of committed transactions, and those outside of any.
+    /// Only non-transactional records and those of committed transactions.
     #[default]
     ReadCommitted,
 }
@@ -67,7 +67,7 @@ impl Isolation {
     }
 }
 
-/// An offset that was found.
+/// The result of an offset lookup.
 ///
 /// ```no_run
 /// use synod_client::cluster::{Isolation, OffsetSpec, TopicPartition};
@@ -86,15 +86,15 @@ impl Isolation {
 pub struct FoundOffset {
     /// The offset.
     pub offset: i64,
-    /// The record's timestamp in ms since 1970, when a time was asked for.
+    /// The record's timestamp in Unix milliseconds, for a lookup by timestamp.
     pub timestamp: Option<i64>,
-    /// Round in which the record was written, if known.
+    /// The leader epoch in which the record was written, if known.
     pub leader_epoch: Option<i32>,
 }
 
 impl Cluster {
-    /// Finds one offset in each partition. `None`: there is no such record, which happens only when
-    /// a time is asked for.
+    /// Looks up one offset in each partition. `None` means that no record matches, which happens
+    /// only in a lookup by timestamp.
     ///
     /// ```no_run
     /// use synod_client::cluster::{Isolation, OffsetSpec, TopicPartition};
@@ -135,7 +135,7 @@ async fn ask(
     for (partition, leader_epoch) in &partitions {
         let asked = ListOffsetsPartition {
             partition_index: partition.partition,
-            // A broker that was leader once must not answer for the one that is.
+            // The leader epoch makes a former leader reject the request.
             current_leader_epoch: *leader_epoch,
             timestamp: spec.timestamp(),
             ..ListOffsetsPartition::default()

@@ -1,4 +1,4 @@
-//! Requests about many partitions, each of which only its leader answers.
+//! Multi-partition requests, split and routed by partition leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use super::Cluster;
 use super::channel::SHARED;
 use crate::{Connection, Error};
 
-/// What became of each partition.
+/// A result for each partition.
 ///
 /// ```no_run
 /// use synod_client::cluster::{Isolation, OffsetSpec, TopicPartition};
@@ -32,8 +32,8 @@ use crate::{Connection, Error};
 pub type PerPartition<T> = BTreeMap<TopicPartition, Result<T, Error>>;
 
 impl Cluster {
-    /// Asks the leaders of `partitions`, each about its own, all at once. What fails for a passing
-    /// reason is asked again after a metadata refresh, until the operation time-out. The result has
+    /// Sends one request to each leader of `partitions`, concurrently. Retries partitions with
+    /// retriable errors after a metadata refresh, until the operation timeout. The result contains
     /// every partition.
     pub(crate) async fn ask_leaders<T, F, Answer>(
         &self,
@@ -54,14 +54,15 @@ impl Cluster {
             let by_leader = self.by_leader(std::mem::take(&mut open), &mut results).await;
             hopeless.extend(results.iter().filter_map(|(partition, result)| {
                 let code = result.as_ref().err()?.code()?;
-                // The cluster as a whole does not know it: no leader's word that may be outdated.
+                // The error is final if it came from the metadata, not from a possibly stale
+                // leader.
                 let unknown = code == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
                     && !by_leader.values().flatten().any(|asked| asked == partition);
                 unknown.then(|| partition.clone())
             }));
             time_limit = time_limit.min(self.config().request_timeout);
             self.ask_once(by_leader, &ask, time_limit, &mut results).await;
-            // A broker that is slow and not dead gets more time in the next round.
+            // Give a slow but live broker more time in the next attempt.
             time_limit = time_limit.saturating_mul(2);
             open.extend(results.iter().filter_map(|(partition, result)| {
                 let error = result.as_ref().err()?;
@@ -73,12 +74,12 @@ impl Cluster {
                 return results;
             }
             sleep(pause).await;
-            // If nobody answers, the next round finds out too.
+            // Ignore a failed refresh: the next attempt reports an unreachable cluster.
             let _ = self.refresh_metadata().await;
         }
     }
 
-    /// Sorts partitions by leader; those without one get their result at once.
+    /// Groups partitions by leader. Those without a leader get an error in `results`.
     async fn by_leader<T>(
         &self,
         partitions: Vec<TopicPartition>,
@@ -127,7 +128,7 @@ impl Cluster {
         }
     }
 
-    /// The error for a broker that does not answer in time.
+    /// Builds the timeout error for an unresponsive broker.
     fn silent(&self, broker: i32, after: Duration) -> Error {
         let address = self.metadata().broker(broker).map(|broker| broker.address());
         let address = address.unwrap_or_else(|| format!("broker {broker}"));

@@ -17,43 +17,43 @@ use crate::Error;
 /// Requests in flight on one connection; more wait in the queue.
 const MAX_IN_FLIGHT: usize = 64;
 
-/// A sleep that is not needed now is set this far ahead.
+/// Delay of the timer while there is no deadline.
 const FAR: Duration = Duration::from_secs(24 * 3600);
 
-/// The bytes of an answer, and when they came.
+/// A response's bytes and its arrival time.
 pub(super) type Answer = Result<(Bytes, Instant), Error>;
 
-/// A request on its way to the socket.
+/// A request queued for writing.
 pub(super) struct Outgoing {
     pub(super) frame: Frame,
-    /// `None` for a request that gets no answer.
+    /// `None` for a request that has no response.
     pub(super) expected: Option<Expected>,
-    /// Dropped when the kernel has the request, or never will.
+    /// Dropped once the request is written to the socket, or the connection fails.
     pub(super) gone: Option<oneshot::Sender<()>>,
 }
 
-/// An answer that has to come.
+/// A pending response.
 pub(super) struct Expected {
     pub(super) correlation_id: i32,
     pub(super) deadline: Instant,
-    /// The time-out behind the deadline, for the error.
+    /// The timeout from which the deadline was computed, for the error message.
     pub(super) within: Duration,
     pub(super) reply: oneshot::Sender<Answer>,
 }
 
-/// Writes requests, reads answers, matches them in order, and watches the deadlines. Ends when no
-/// handle is left and every answer has come, or at the first error, which then goes to everyone who
-/// waits.
+/// Writes requests, matches responses to them in order, and enforces deadlines. Stops when all
+/// handles are dropped and all responses have arrived, or at the first error, with which it fails
+/// every pending request.
 pub(super) struct Driver {
     socket: Socket,
     login: Option<Login>,
     queue: mpsc::Receiver<Outgoing>,
-    /// The next request, while it waits for the end of a throttle or for a new login.
+    /// The next request, while it waits for a throttle to end or for re-authentication.
     held: Option<Outgoing>,
     in_flight: VecDeque<Expected>,
-    /// Of requests that are being written.
+    /// Write notifications of the requests that are being written.
     gone: Vec<oneshot::Sender<()>>,
-    /// Whether the broker has answered anything beyond the greeting.
+    /// Whether the broker has responded to any request after the initial ApiVersions.
     is_served: bool,
 }
 
@@ -121,7 +121,7 @@ impl Driver {
                 },
                 () = &mut sleep => {
                     self.check_deadlines()?;
-                    // Deadlines that passed out of view were met; look again at the next one.
+                    // No deadline has expired. The next iteration sets the timer again.
                     sleep.as_mut().reset(Instant::now() + FAR);
                 }
             }
@@ -135,7 +135,8 @@ impl Driver {
         self.held = Some(outgoing);
     }
 
-    /// Lets the next request go, if it may. Returns the time that it waits for, if any.
+    /// Passes the held request to the writer if it may be sent. If the connection is throttled,
+    /// returns the end of the throttle.
     async fn release(&mut self) -> Result<Option<Instant>, Error> {
         if self.held.is_none() {
             return Ok(None);
@@ -172,13 +173,13 @@ impl Driver {
         self.in_flight.iter().chain(self.held.iter().flat_map(|held| &held.expected))
     }
 
-    /// A broker has its whole time for an answer once it reads again.
+    /// The effective deadline: the full timeout starts again when a throttle ends.
     fn deadline(&self, expected: &Expected) -> Instant {
         let muted_until = self.socket.silence.muted_until();
         muted_until.map_or(expected.deadline, |at| expected.deadline.max(at + expected.within))
     }
 
-    /// One late answer ends the connection: those behind it cannot overtake it.
+    /// Fails the connection if any response is overdue, because it blocks all later responses.
     fn check_deadlines(&self) -> Result<(), Error> {
         let now = Instant::now();
         match self.awaited().find(|expected| self.deadline(expected) <= now) {

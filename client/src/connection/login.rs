@@ -1,4 +1,4 @@
-//! Logging in by SASL: at first, and again before the session is over (KIP-368).
+//! SASL authentication, and re-authentication before the session expires (KIP-368).
 
 use std::time::Duration;
 
@@ -15,24 +15,25 @@ use super::socket::Socket;
 use crate::Error;
 use crate::security::{Method, Proof, Sasl, random};
 
-/// The handshake after which tokens travel in requests; Kafka has it since 1.0.
+/// The SaslHandshake version whose tokens are sent in SaslAuthenticate requests (Kafka 1.0).
 const HANDSHAKE_VERSION: i16 = 1;
 
-/// Brokers refuse a login that follows the last one sooner.
+/// Minimum interval between authentications; brokers reject an earlier one.
 const LEAST_PAUSE: Duration = Duration::from_secs(1);
 
 pub(super) struct Login {
     sasl: Sasl,
-    /// Of SaslAuthenticate.
+    /// The negotiated SaslAuthenticate version.
     version: i16,
-    /// When the broker has last answered a step.
+    /// When the last SaslAuthenticate response arrived.
     answered: Instant,
-    /// For how long from then requests are sent. It leaves them time to arrive within the session.
+    /// How long after `answered` requests may be sent. It is shorter than the session lifetime, so
+    /// that they arrive before the session expires.
     good_for: Option<Duration>,
 }
 
 impl Login {
-    /// Logs in, if the configuration says as whom.
+    /// Authenticates a new connection, if SASL is configured.
     pub(super) async fn first(
         socket: &mut Socket,
         versions: &Versions,
@@ -46,13 +47,13 @@ impl Login {
         Ok(Some(login))
     }
 
-    /// Whether the next request has to wait for [`Login::renew`]. An idle connection may let its
-    /// session end: brokers take a new login even then.
+    /// Whether the next request has to wait for [`Login::renew`]. The session of an idle connection
+    /// may expire: brokers still accept re-authentication afterwards.
     pub(super) fn is_due(&self) -> bool {
         self.good_for.is_some_and(|time| self.answered.elapsed() >= time)
     }
 
-    /// Logs in again. No answer may be awaited.
+    /// Re-authenticates. No request may be in flight.
     pub(super) async fn renew(&mut self, socket: &mut Socket) -> Result<(), Error> {
         sleep_until(self.answered + LEAST_PAUSE).await;
         self.run(socket).await
@@ -84,7 +85,7 @@ impl Login {
                 if objection.is_empty() {
                     return Ok(());
                 }
-                // The broker waits for this before it counts the login as failed.
+                // The broker waits for this acknowledgement before it fails the authentication.
                 let _ = self.step(socket, "\x01".into()).await;
                 let objection = String::from_utf8_lossy(&objection);
                 Err(refused(socket, &format!("the token was rejected: {objection}")))
@@ -111,7 +112,7 @@ impl Login {
         Err(refused(socket, &reason))
     }
 
-    /// Sends a token and gives the broker's.
+    /// Sends a SASL token and returns the broker's token.
     async fn step(&mut self, socket: &mut Socket, token: String) -> Result<Bytes, Error> {
         let request = SaslAuthenticateRequest { auth_bytes: token.into() };
         let answer = socket.ask(&request, self.version).await?;

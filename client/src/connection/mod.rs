@@ -1,4 +1,4 @@
-//! One connection to one broker: pipelined requests, versions agreed on, everything bounded.
+//! A connection to one broker, with request pipelining, version negotiation and bounded buffers.
 
 mod driver;
 mod login;
@@ -25,14 +25,14 @@ use socket::Socket;
 pub use pending::Pending;
 pub(crate) use versions::Versions;
 
-/// Requests that may wait for the socket; a sender beyond that waits.
+/// Capacity of the request queue. Senders wait while it is full.
 const QUEUE_LENGTH: usize = 32;
 
-/// A connection to one broker. Cheap to clone; the socket closes when the last clone is gone and
-/// the last answer has come.
+/// A connection to one broker. Cheap to clone; the socket closes when the last clone is dropped and
+/// all responses have arrived.
 ///
-/// Requests may be sent while others are in flight; the broker answers them in order. Dropping the
-/// future of a request gives up its answer and harms nothing else.
+/// Requests may be sent while others are in flight; the broker responds in order. Dropping a
+/// request's future discards its response and does not affect other requests.
 ///
 /// ```no_run
 /// use synod_client::wire::messages::list_groups::ListGroupsRequest;
@@ -60,7 +60,7 @@ struct Shared {
 }
 
 impl Connection {
-    /// Connects to `address` (`host:port`), agrees on versions and logs in.
+    /// Connects to `address` (`host:port`), negotiates API versions and authenticates.
     ///
     /// ```no_run
     /// use synod_client::{ClientConfig, Connection};
@@ -72,11 +72,11 @@ impl Connection {
     /// ```
     ///
     /// # Errors
-    /// [`Error::Connect`] when nobody answers within the connect time-out, [`Error::Protocol`],
-    /// [`Error::Timeout`] or [`Error::Disconnected`] when the other side is no Kafka broker,
-    /// [`Error::Tls`] or [`Error::Authentication`] when one side does not accept the other.
+    /// [`Error::Connect`] if the address is not reachable within the connect timeout;
+    /// [`Error::Protocol`], [`Error::Timeout`] or [`Error::Disconnected`] if the peer is not a
+    /// Kafka broker; [`Error::Tls`] or [`Error::Authentication`] if TLS or SASL fails.
     pub async fn open(address: &str, config: &ClientConfig) -> Result<Self, Error> {
-        // Boxed, or every future that may have to connect would have space for a TLS handshake.
+        // Boxed to keep the TLS handshake's state out of every future that may connect.
         let mut socket = Box::pin(Socket::open(address, config)).await?;
         let versions = versions::negotiate(&mut socket).await?;
         let login = Box::pin(Login::first(&mut socket, &versions)).await?;
@@ -104,25 +104,25 @@ impl Connection {
         self.shared.requests.is_closed()
     }
 
-    /// How long it has kept us waiting: since the oldest unanswered request went out, or since the
-    /// last answer if one came later. `None` when nothing is awaited. A
-    /// [throttle](Connection::throttle) does not count.
+    /// How long the connection has been waiting for a response: since the oldest pending request
+    /// was sent or the last response arrived, whichever is later. `None` if no request is pending.
+    /// [Throttle](Connection::throttle) time does not count.
     pub fn silence(&self) -> Option<Duration> {
         self.shared.silence.silence()
     }
 
-    /// For how much longer the broker wants no request, because this client is over a quota.
-    /// Requests wait for so long, and their time-outs begin afterwards.
+    /// The remaining throttle time that the broker imposed because this client exceeded a quota.
+    /// Requests are delayed for this time, and their timeouts start afterwards.
     pub fn throttle(&self) -> Duration {
         self.shared.silence.throttle()
     }
 
-    /// Whether both handles are of the same connection.
+    /// Whether both handles refer to the same connection.
     pub(crate) fn is_same(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.shared, &other.shared)
     }
 
-    /// The highest version of a request that both sides know.
+    /// The highest version of a request that both the client and the broker support.
     ///
     /// ```no_run
     /// use synod_client::wire::messages::fetch::FetchRequest;
@@ -139,13 +139,13 @@ impl Connection {
         self.shared.versions.choose::<R>(&self.shared.address)
     }
 
-    /// All versions that the broker speaks.
+    /// The API versions that the broker supports.
     #[cfg(feature = "cli")]
     pub(crate) fn versions(&self) -> &Versions {
         &self.shared.versions
     }
 
-    /// Sends a request and waits for its answer, at most for the configured request time-out.
+    /// Sends a request and waits for its response, up to the configured request timeout.
     ///
     /// ```no_run
     /// use synod_client::wire::messages::list_groups::ListGroupsRequest;
@@ -159,7 +159,7 @@ impl Connection {
     ///
     /// # Errors
     /// [`Error::Unsupported`], [`Error::Timeout`], [`Error::Disconnected`], [`Error::Protocol`].
-    /// Error codes inside the answer are the caller's to look at.
+    /// The caller must check the error codes inside the response.
     pub async fn send<R: Request>(&self, request: &R) -> Result<R::Response, Error> {
         self.start(request, self.shared.request_timeout).await?.await
     }
@@ -176,8 +176,8 @@ impl Connection {
         self.shared.start(request, version, self.shared.request_timeout).await?.await
     }
 
-    /// Puts a request on its way; the returned future waits for the answer, at most for `within`
-    /// from now. Requests arrive in the order in which this returned.
+    /// Queues a request and returns a future for its response, which times out `within` from now.
+    /// Requests reach the broker in the order in which the calls to this method returned.
     ///
     /// ```no_run
     /// use std::time::Duration;
@@ -203,7 +203,7 @@ impl Connection {
         self.shared.start(request, version, within).await
     }
 
-    /// Like [`Connection::start`] for a request that gets no answer at all (produce with acks 0).
+    /// Like [`Connection::start`], for a request without a response (a produce with `acks=0`).
     ///
     /// # Errors
     /// [`Error::Unsupported`], [`Error::Disconnected`].
@@ -211,7 +211,8 @@ impl Connection {
         self.start_unanswered(request).await.map(drop)
     }
 
-    /// The same, with a future that ends when the request is no longer in this process.
+    /// Like [`Connection::send_unanswered`], but returns a future that completes once the request
+    /// is written to the socket or the connection fails.
     pub(crate) async fn start_unanswered<R: Request>(
         &self,
         request: &R,

@@ -1,4 +1,4 @@
-//! The answer to a request that is in flight.
+//! The future for the response to a request in flight.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -15,7 +15,7 @@ use super::driver::Answer;
 use super::silence::Silence;
 use crate::Error;
 
-/// Future of the answer to a request. Dropping it gives up the answer; the request itself may still
+/// A future for the response to a request. Dropping it discards the response; the request may still
 /// take effect.
 ///
 /// ```no_run
@@ -73,7 +73,7 @@ impl<R> fmt::Debug for Pending<R> {
     }
 }
 
-/// Decodes a response body, with its header in front.
+/// Decodes a response, including its header.
 pub(super) fn decode<R: Request>(
     bytes: Bytes,
     version: i16,
@@ -87,7 +87,7 @@ pub(super) fn decode<R: Request>(
     }
 }
 
-/// The driver ended without a word: the runtime is shutting down.
+/// The error for a driver task that was dropped without replying, as at runtime shutdown.
 fn abandoned(address: &str) -> Error {
     Error::Disconnected { address: address.into(), reason: "the connection was shut down".into() }
 }

@@ -1,23 +1,24 @@
-//! Since when a connection keeps us waiting, and until when it has said that it will.
+//! Tracks how long a connection has waited for a response, and until when it is throttled.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// The value for: nothing is awaited.
+/// The value of `waiting_since` while no response is pending.
 const IDLE: u64 = u64::MAX;
 
-/// No broker makes a client wait for ever by one word.
+/// Longest throttle time that one response can impose.
 const MAX_THROTTLE: Duration = Duration::from_secs(300);
 
-/// Written by the connection's driver, read by whoever wonders whether the broker still lives.
+/// A connection's wait and throttle times. The driver updates them, and users of the connection
+/// read them to detect an unresponsive broker.
 #[derive(Debug)]
 pub(super) struct Silence {
     opened: Instant,
-    /// Microseconds from `opened` to the moment from which the present wait counts, or [`IDLE`].
+    /// Start of the current wait in microseconds since `opened`, or [`IDLE`].
     waiting_since: AtomicU64,
-    /// Microseconds from `opened` until which the broker reads nothing, for a quota; 0: never.
+    /// End of the broker's quota throttle in microseconds since `opened`; 0 if never throttled.
     muted_until: AtomicU64,
 }
 
@@ -30,14 +31,15 @@ impl Silence {
         }
     }
 
-    /// Something was sent after nothing, or an answer came; `waiting`: more answers have to come.
+    /// Restarts the wait when an idle connection gets a request, or a response arrives. `waiting`
+    /// is whether responses are still pending.
     pub(super) fn set_waiting(&self, waiting: bool) {
         let since = if waiting { self.elapsed() } else { IDLE };
-        // A number that stands for itself: nothing else is read on the strength of it.
+        // Relaxed is enough: this value does not publish any other data.
         self.waiting_since.store(since, Ordering::Relaxed);
     }
 
-    /// An answer that came at this time asks for a pause of `ms` (KIP-219).
+    /// Records the throttle time `ms` of a response that arrived at `came` (KIP-219).
     pub(super) fn handle_throttle(&self, came: Instant, ms: i32) {
         if let Ok(ms @ 1..) = u64::try_from(ms) {
             let until = came - self.opened + Duration::from_millis(ms).min(MAX_THROTTLE);
@@ -45,18 +47,18 @@ impl Silence {
         }
     }
 
-    /// The end of the last pause that was asked for, which may be past.
+    /// The end of the latest throttle, which may be in the past.
     pub(super) fn muted_until(&self) -> Option<Instant> {
         let until = self.muted_until.load(Ordering::Relaxed);
         (until > 0).then(|| self.opened + Duration::from_micros(until))
     }
 
-    /// What is left of that pause.
+    /// The remaining throttle time.
     pub(super) fn throttle(&self) -> Duration {
         self.muted_until().map_or(Duration::ZERO, |until| until - Instant::now())
     }
 
-    /// How long an answer has been awaited, if one is.
+    /// How long the connection has been waiting for a response, if one is pending.
     pub(super) fn silence(&self) -> Option<Duration> {
         let since = self.waiting_since.load(Ordering::Relaxed);
         let since = since.max(self.muted_until.load(Ordering::Relaxed));
@@ -73,7 +75,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn silence_counts_from_the_first_unanswered_request_or_the_last_answer() {
+    async fn wait_is_measured_from_the_first_pending_request_or_the_last_response() {
         let silence = Silence::new();
         assert_eq!(silence.silence(), None);
         let second = Duration::from_secs(1);

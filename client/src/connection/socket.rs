@@ -1,4 +1,4 @@
-//! The bytes of a connection, plain or within TLS, and what their failures mean.
+//! Socket I/O over plain TCP or TLS, and the conversion of I/O errors to client errors.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, IoSlice};
@@ -19,7 +19,7 @@ use crate::{ClientConfig, Error};
 /// Segments handed to the kernel in one write.
 const MAX_SLICES: usize = 64;
 
-/// The correlation id of a request that is alone on the connection.
+/// The correlation id of requests that are not pipelined: version negotiation and SASL.
 const ALONE: i32 = i32::MAX;
 
 type ReadHalf = Box<dyn AsyncRead + Send + Sync + Unpin>;
@@ -31,15 +31,15 @@ pub(super) struct Socket {
     pub(super) address: Arc<str>,
     pub(super) config: ClientConfig,
     pub(super) silence: Arc<Silence>,
-    /// Whether any frame has come.
+    /// Whether any frame has been received.
     is_greeted: bool,
 }
 
 pub(super) struct Writer {
     half: WriteHalf,
-    /// What has not been taken yet.
+    /// Bytes that are not yet written to `half`.
     unwritten: VecDeque<Bytes>,
-    /// TLS takes more than the kernel does, and keeps the rest until it is flushed.
+    /// Whether writes need a flush: TLS buffers the bytes that the kernel does not accept.
     is_buffered: bool,
     is_flushed: bool,
 }
@@ -56,7 +56,7 @@ impl Socket {
             ErrorKind::ConnectionRefused => failed("connection refused".into()),
             _ => failed(error.to_string()),
         })?;
-        // Requests are written whole; waiting for more to send would only add latency.
+        // Requests are written whole, so Nagle's algorithm would only add latency.
         stream.set_nodelay(true).map_err(|error| failed(error.to_string()))?;
         let (reader, half): (ReadHalf, WriteHalf) = match &config.tls {
             None => {
@@ -81,7 +81,7 @@ impl Socket {
         Ok(Self { reader, writer, address, config, silence, is_greeted: false })
     }
 
-    /// Sends a request while no other answer is awaited, and reads its answer.
+    /// Sends a request and reads its response. No other request may be in flight.
     pub(super) async fn ask<R: Request>(
         &mut self,
         request: &R,
@@ -91,12 +91,12 @@ impl Socket {
         self.writer.push(super::encode(ALONE, &client_id, version, request)?);
         let after = self.config.connect_timeout;
         let mut exchange = Box::pin(async {
-            // A broker that has hung up may have said why, so a failed write is left to the read.
+            // Read even after a failed write: the broker may have sent a reason before closing.
             while !self.writer.is_done() && self.writer.write().await.is_ok() {}
             self.reader.next().await
         });
         let mut read = timeout(after, &mut exchange).await;
-        // The answer before this request may have turned out to ask for a pause.
+        // The previous response may have been decoded meanwhile and started a throttle.
         if let (Err(_), Some(until)) = (&read, self.silence.muted_until()) {
             read = timeout_at(until + after, &mut exchange).await;
         }
@@ -105,7 +105,7 @@ impl Socket {
         self.answer(read, Some(ALONE))
     }
 
-    /// What was read, if it is the answer with the correlation id that is awaited.
+    /// Validates a read: it must be a response frame with the `awaited` correlation id.
     pub(super) fn answer(
         &mut self,
         read: Option<io::Result<BytesMut>>,
@@ -125,7 +125,7 @@ impl Socket {
         Err(Error::Protocol { address: (*self.address).into(), reason: reason.into() })
     }
 
-    /// What a failed read or write means.
+    /// Converts a read or write error to a client error.
     pub(super) fn broken(&self, error: &io::Error) -> Error {
         if let Some(refusal) = self.refusal(error).filter(|_| !self.is_greeted) {
             return refusal;
@@ -143,7 +143,7 @@ impl Socket {
         }
         let reason = match error.kind() {
             ErrorKind::UnexpectedEof => "the broker closed it".into(),
-            // The codec's word for bytes left over at the end of the stream.
+            // The codec uses this kind for a partial frame at the end of the stream.
             ErrorKind::Other => "the broker closed it in the middle of a response".into(),
             _ => error.to_string().into(),
         };
@@ -166,12 +166,12 @@ impl Writer {
         self.unwritten.extend(frame.into_segments());
     }
 
-    /// Whether the kernel has everything.
+    /// Whether all bytes are written and flushed.
     pub(super) fn is_done(&self) -> bool {
         self.unwritten.is_empty() && self.is_flushed
     }
 
-    /// Writes as much as is taken at once. Cancelled, it has lost nothing.
+    /// Performs one write or flush. Cancellation-safe.
     pub(super) async fn write(&mut self) -> io::Result<()> {
         if self.unwritten.is_empty() {
             self.half.flush().await?;
@@ -191,12 +191,12 @@ impl Writer {
         Ok(())
     }
 
-    /// Says goodbye, as TLS wants it, if that takes no waiting.
+    /// Shuts down the write half, which sends TLS `close_notify`, unless that would block.
     pub(super) fn close(&mut self) {
         let _ = self.half.shutdown().now_or_never();
     }
 
-    /// Forgets what has been taken.
+    /// Removes the written bytes from the queue.
     fn advance(&mut self, mut written: usize) {
         while let Some(first) = self.unwritten.front_mut() {
             if written < first.len() {

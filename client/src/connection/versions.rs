@@ -1,4 +1,4 @@
-//! Which versions of each request a broker speaks.
+//! API version negotiation.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -11,12 +11,12 @@ use super::pending;
 use super::socket::Socket;
 use crate::Error;
 
-/// Where the error code stands in every version of the answer: behind the correlation id.
+/// Byte position of the error code in every ApiVersions response: after the correlation id.
 const ERROR_CODE_AT: usize = 4;
 
-/// The last versions that the client speaks, where there are later ones. In those, topics have ids
-/// for names, producers get a new epoch with each transaction, offset fetches name the member, and
-/// metadata can send a client back to where it began; brokers alone use some of them.
+/// The highest version that the client uses of APIs that have later ones. The later versions
+/// identify topics by id, bump the producer epoch with each transaction, add the member to offset
+/// fetches, let metadata trigger a rebootstrap, or are only for brokers.
 const LAST_SPOKEN: [(ApiKey, i16); 8] = [
     (ApiKey::PRODUCE, 11),
     (ApiKey::FETCH, 12),
@@ -67,7 +67,7 @@ impl Versions {
     }
 }
 
-/// Asks the broker for its versions, in the highest version it understands.
+/// Fetches the broker's API versions, using the highest ApiVersions version that it supports.
 pub(super) async fn negotiate(socket: &mut Socket) -> Result<Versions, Error> {
     let mut version = *ApiVersionsRequest::VERSIONS.end();
     let request = ApiVersionsRequest {
@@ -79,7 +79,7 @@ pub(super) async fn negotiate(socket: &mut Socket) -> Result<Versions, Error> {
         let bytes = socket.ask(&request, version).await?;
         let unsupported = ErrorCode::UNSUPPORTED_VERSION.code().to_be_bytes();
         let refused = bytes.get(ERROR_CODE_AT..ERROR_CODE_AT + 2) == Some(&unsupported[..]);
-        // A broker that does not know the version answers in the shape of version 0.
+        // A broker that does not support the version responds in the format of version 0.
         let shape = if refused { 0 } else { version };
         let response = pending::decode::<ApiVersionsRequest>(bytes, shape, &socket.address)?;
         let versions = Versions::from_response(&response);

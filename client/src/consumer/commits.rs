@@ -1,4 +1,4 @@
-//! What a consumer commits: when it is told to, and by itself.
+//! Manual and automatic offset commits.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,20 +13,20 @@ use crate::Error;
 use crate::cluster::TopicPartition;
 use crate::coordinator::Coordinator;
 
-/// When the consumer commits by itself.
+/// The consumer's offset commit state.
 #[derive(Debug, Default)]
 pub(super) struct Commits {
     next: Option<Instant>,
-    /// One of the consumer's own is; nothing else is committed meanwhile.
+    /// Whether an automatic commit is in flight. No other commit starts meanwhile.
     pub(super) is_in_flight: bool,
-    /// What is known to be committed.
+    /// The last offset that is known to be committed for each partition.
     done: BTreeMap<TopicPartition, i64>,
-    /// Commits for a consumer that became a stream, and knows what is processed and committed.
+    /// Set once the consumer is a stream. It then tracks the processed and committed offsets.
     pub(super) committer: Option<Committer>,
 }
 
 impl Consumer {
-    /// Commits the places up to which records were handed out.
+    /// Commits each partition's position, which covers all records returned so far.
     ///
     /// ```no_run
     /// # async fn example(mut consumer: synod_client::consumer::Consumer)
@@ -41,8 +41,8 @@ impl Consumer {
     ///
     /// # Errors
     /// [`Error::Config`] without a group; [`Error::Broker`] with `REBALANCE_IN_PROGRESS`,
-    /// `ILLEGAL_GENERATION`, `STALE_MEMBER_EPOCH` or `UNKNOWN_MEMBER_ID` when the group has
-    /// changed; what kept the coordinator from answering.
+    /// `ILLEGAL_GENERATION`, `STALE_MEMBER_EPOCH` or `UNKNOWN_MEMBER_ID` after a rebalance has
+    /// started; or the error of the request to the coordinator.
     pub async fn commit(&mut self) -> Result<(), Error> {
         let all = self.uncommitted(None);
         self.commit_offsets(all).await
@@ -57,7 +57,7 @@ impl Consumer {
     /// # -> Result<(), synod_client::Error> {
     /// let record = consumer.next().await?;
     /// let partition = TopicPartition::new(record.topic, record.partition);
-    /// // The next one to read.
+    /// // Commit the offset of the next record to read.
     /// let offset = CommittedOffset::new(record.offset + 1);
     /// consumer.commit_offsets([(partition, offset)].into()).await?;
     /// # Ok(())
@@ -80,7 +80,7 @@ impl Consumer {
         Ok(())
     }
 
-    /// What the group has committed of these partitions; those without are left out.
+    /// Fetches the group's committed offsets for these partitions. Omits partitions without one.
     ///
     /// ```no_run
     /// # async fn example(consumer: synod_client::consumer::Consumer)
@@ -94,7 +94,7 @@ impl Consumer {
     /// ```
     ///
     /// # Errors
-    /// [`Error::Config`] without a group; what kept the coordinator from answering.
+    /// [`Error::Config`] without a group, or the error of the request to the coordinator.
     pub async fn committed(
         &self,
         partitions: &[TopicPartition],
@@ -102,7 +102,7 @@ impl Consumer {
         offsets::fetch(self.coordinator()?, Some(partitions)).await
     }
 
-    /// Places that were not committed yet: of these partitions, or of all.
+    /// The uncommitted positions of the partitions in `only`, or of all partitions.
     pub(crate) fn uncommitted(
         &self,
         only: Option<&BTreeSet<TopicPartition>>,
@@ -124,7 +124,7 @@ impl Consumer {
         offsets
     }
 
-    /// Commits when it is time. Returns when it is next.
+    /// Starts an automatic commit if one is due. Returns when the next one is due.
     pub(super) fn commit_by_time(&mut self, now: Instant) -> Option<Instant> {
         let interval = self.config.group.as_ref()?.auto_commit?;
         let next = *self.commits.next.get_or_insert(now + interval);
@@ -159,7 +159,8 @@ impl Consumer {
         });
     }
 
-    /// A commit of the consumer's own came back. What failed is tried again the next time.
+    /// Handles the result of an automatic commit. After a failure, the next commit covers the
+    /// offsets. `last` marks the final commit before a revocation.
     pub(super) fn handle_committed(
         &mut self,
         offsets: &BTreeMap<TopicPartition, CommittedOffset>,
@@ -180,7 +181,7 @@ impl Consumer {
         self.coordinator.as_ref().ok_or_else(no_group)
     }
 
-    /// Who the consumer is in its group.
+    /// The consumer's member identity and static instance id.
     pub(crate) fn member(&self) -> (Identity, Option<Arc<str>>) {
         (self.identity(), self.instance_id())
     }
@@ -204,7 +205,7 @@ impl Commits {
         self.done.extend(each);
     }
 
-    /// The partition is let go, or begins again.
+    /// Clears the commit state of a partition that is revoked or newly assigned.
     pub(super) fn forget(&mut self, partition: &TopicPartition) {
         self.done.remove(partition);
         if let Some(committer) = &self.committer {

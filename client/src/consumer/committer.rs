@@ -1,4 +1,4 @@
-//! Committing what is processed of a stream's records, while the stream goes on.
+//! Offset commits for the processed records of a running stream.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -19,9 +19,9 @@ use crate::coordinator::Coordinator;
 /// Commits records of a [`RecordStream`](super::RecordStream) once they are processed, in any order
 /// and from any task. Cheap to clone.
 ///
-/// What is committed of a partition ends before its first record that is not processed yet, so that
-/// whoever reads on after a crash misses none. A record that is passed over has to be told too,
-/// with [`Committer::mark_processed`]: without that, nothing behind it is ever committed.
+/// A partition's committed offset never passes its first unprocessed record, so no record is missed
+/// after a crash. Skipped records must be reported too, with [`Committer::mark_processed`];
+/// otherwise no later offset of the partition is ever committed.
 ///
 /// ```no_run
 /// use futures_util::TryStreamExt;
@@ -35,7 +35,7 @@ use crate::coordinator::Coordinator;
 ///     async move {
 ///         process(&record).await;
 ///         if let Err(error) = committer.commit(&record).await {
-///             // The group has changed: whoever has the partition now gets the record again.
+///             // After a rebalance, the new owner of the partition gets the record again.
 ///             eprintln!("{}/{}: {error}", record.partition, record.offset);
 ///         }
 ///         Ok(())
@@ -51,19 +51,19 @@ pub struct Committer(Arc<Inner>);
 struct Inner {
     progress: Arc<Mutex<Progress>>,
     requests: mpsc::UnboundedSender<Request>,
-    /// Until the first commit, since a stream may be made outside of a runtime.
+    /// Spawned at the first commit, because a stream may be created outside a runtime.
     task: Mutex<Option<CommitTask>>,
 }
 
 #[derive(Debug)]
 struct Request {
-    /// The record that is processed; `None` to commit what is known to be.
+    /// The record to mark as processed; `None` commits only the progress already recorded.
     record: Option<RecordId>,
     done: oneshot::Sender<Result<(), Error>>,
 }
 
 impl Committer {
-    /// For the records of a consumer. Nothing more is committed once the guard is dropped.
+    /// Creates a committer for a consumer. Dropping the guard stops further commits.
     pub(super) fn new(consumer: &Consumer) -> (Self, DropGuard) {
         let (requests, received) = mpsc::unbounded_channel();
         let progress = Arc::<Mutex<Progress>>::default();
@@ -80,8 +80,9 @@ impl Committer {
         (Self(Arc::new(inner)), closed.drop_guard())
     }
 
-    /// Commits that a record is processed, and with it all before it that are. Does not wait for
-    /// earlier records that are not: the commit that follows their end covers this one too.
+    /// Marks a record as processed and commits up to the partition's first unprocessed record. Does
+    /// not wait for earlier unprocessed records: the commit after their processing covers this
+    /// record too.
     ///
     /// ```no_run
     /// use futures_util::TryStreamExt;
@@ -98,16 +99,16 @@ impl Committer {
     /// ```
     ///
     /// # Errors
-    /// [`Error::Closed`] when the stream was dropped or has ended; else as [`Consumer::commit`],
-    /// with `ILLEGAL_GENERATION` also for a record whose partition was let go since it came. The
-    /// stream can be read on after that: what is still this member's is part of the next commit,
-    /// and the rest comes again, to its new reader.
+    /// [`Error::Closed`] if the stream was dropped or has ended. Otherwise as [`Consumer::commit`],
+    /// with `ILLEGAL_GENERATION` also for a record whose partition has since been revoked. The
+    /// stream remains usable after that: the next commit covers the partitions that this member
+    /// still owns, and the new owners of the others receive the uncommitted records again.
     pub async fn commit(&self, record: &ConsumerRecord) -> Result<(), Error> {
         self.ask(Some(record.into())).await
     }
 
-    /// Notes that a record is processed, or passed over. The next commit covers it: that of another
-    /// record, or an [automatic](super::GroupConfig::auto_commit) one.
+    /// Marks a record as processed or skipped, without committing. The next commit covers it: that
+    /// of another record, or an [automatic](super::GroupConfig::auto_commit) one.
     ///
     /// ```no_run
     /// use futures_util::TryStreamExt;
@@ -125,11 +126,11 @@ impl Committer {
     /// # }
     /// ```
     pub fn mark_processed(&self, record: &ConsumerRecord) {
-        // One that is unknown by now comes again, to whoever reads its partition.
+        // A record that is no longer tracked is delivered again to its partition's owner.
         self.progress().finish(&record.into());
     }
 
-    /// Commits all that is known to be processed.
+    /// Commits all progress recorded so far.
     pub(super) async fn commit_all(&self) -> Result<(), Error> {
         self.ask(None).await
     }
@@ -140,7 +141,7 @@ impl Committer {
 
     async fn ask(&self, record: Option<RecordId>) -> Result<(), Error> {
         if let Some(task) = lock(&self.0.task).take() {
-            // Whoever waits for a commit may be the one who would have to drive it.
+            // Commit in a separate task: the caller may be the task that polls the stream.
             tokio::spawn(task.run());
         }
         let (done, answer) = oneshot::channel();
@@ -154,11 +155,11 @@ impl Committer {
     }
 }
 
-/// Sends one commit after the other, so that no older one comes after a newer one.
+/// Serializes commits, so that an older commit never overwrites a newer one.
 #[derive(Debug)]
 struct CommitTask {
     coordinator: Option<Coordinator>,
-    /// `None`: the consumer's partitions were assigned by hand.
+    /// `None` if the partitions were assigned manually.
     membership: Option<Arc<Shared>>,
     instance_id: Option<Arc<str>>,
     progress: Arc<Mutex<Progress>>,
@@ -184,10 +185,11 @@ impl CommitTask {
         }
     }
 
-    /// Answers all of them after one commit.
+    /// Serves all these requests with a single commit.
     async fn answer(&self, requests: Vec<Request>) {
-        // Before the places: if the group changes in between, the commit is refused. The other way
-        // round it could undo what a partition's new reader has committed.
+        // Read the identity before the offsets, so that a rebalance in between makes the
+        // coordinator reject the commit. In the other order, the commit could overwrite that of a
+        // partition's new owner.
         let identity = self.identity();
         let mut waiting = Vec::new();
         let places = {
@@ -196,7 +198,7 @@ impl CommitTask {
                 match &request.record {
                     Some(record) if !progress.finish(record) => {
                         let error = self.changed(&record.partition.to_string());
-                        // Who has given up waiting needs no answer, here and below.
+                        // Here and below, the send fails only if the caller has stopped waiting.
                         let _ = request.done.send(Err(error));
                     }
                     _ => waiting.push(request),
@@ -243,7 +245,7 @@ impl CommitTask {
     fn identity(&self) -> Result<Identity, Error> {
         let Some(membership) = &self.membership else { return Ok(Shared::new().identity()) };
         let identity = membership.identity();
-        // The coordinator might not refuse it: a group without members takes commits from anybody.
+        // Fail locally: an empty group would accept a commit without a generation.
         if identity.generation < 0 {
             Err(self.changed("the group membership"))
         } else {
@@ -251,7 +253,7 @@ impl CommitTask {
         }
     }
 
-    /// What a coordinator says to a member of an older generation.
+    /// Builds the error that a coordinator returns to a member of an older generation.
     fn changed(&self, what: &str) -> Error {
         let Some(coordinator) = &self.coordinator else { return no_group() };
         let reason = format!("{what} was lost before the commit");

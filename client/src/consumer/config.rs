@@ -1,4 +1,4 @@
-//! How a consumer behaves.
+//! Consumer settings.
 
 use std::time::Duration;
 
@@ -6,7 +6,8 @@ use super::group::config::GroupConfig;
 use crate::Error;
 use crate::cluster::Isolation;
 
-/// Where to go on when the position no longer exists, because records were deleted or lost.
+/// The offset reset policy (`auto.offset.reset`). It applies when the position is out of range,
+/// because records were deleted or lost, and when a group has no committed offset.
 ///
 /// ```
 /// use synod_client::consumer::{ConsumerConfig, OffsetReset};
@@ -15,12 +16,12 @@ use crate::cluster::Isolation;
 /// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum OffsetReset {
-    /// At the first record there is.
+    /// Continue at the log start offset.
     #[default]
     Beginning,
-    /// At the end.
+    /// Continue at the end of the log.
     End,
-    /// Nowhere: report an error.
+    /// Return an error.
     Fail,
 }
 
@@ -66,57 +67,60 @@ impl Default for ConsumerConfig {
 }
 
 impl ConsumerConfig {
-    /// Which records of transactions are seen. Default: only committed ones.
+    /// The isolation level. Default [`Isolation::ReadCommitted`].
     pub fn isolation(mut self, isolation: Isolation) -> Self {
         self.isolation = isolation;
         self
     }
 
-    /// Where to go on when the position no longer exists. Default at the beginning.
+    /// The offset reset policy. Default [`OffsetReset::Beginning`].
     pub fn offset_reset(mut self, reset: OffsetReset) -> Self {
         self.offset_reset = reset;
         self
     }
 
-    /// Bytes for which a broker waits before it answers, unless the wait is over. Default 1.
+    /// Minimum bytes that a broker collects for a fetch response, unless `max_fetch_wait` expires
+    /// first. Default 1.
     pub fn min_fetch_size(mut self, size: i32) -> Self {
         self.min_fetch_size = size;
         self
     }
 
-    /// Most bytes in one answer, though never less than one batch. Default 50 MiB.
+    /// Maximum bytes in a fetch response; a larger first batch is still returned. Default 50 MiB.
     pub fn max_fetch_size(mut self, size: i32) -> Self {
         self.max_fetch_size = size;
         self
     }
 
-    /// Most bytes of one partition in one answer, though never less than one batch. Default 1 MiB.
+    /// Maximum bytes per partition in a fetch response; a larger first batch is still returned.
+    /// Default 1 MiB.
     pub fn max_partition_fetch_size(mut self, size: i32) -> Self {
         self.max_partition_fetch_size = size;
         self
     }
 
-    /// How long a broker waits for records to come. Default 500 ms.
+    /// Maximum time that a broker waits for records before it responds to a fetch. Default 500 ms.
     pub fn max_fetch_wait(mut self, wait: Duration) -> Self {
         self.max_fetch_wait = wait;
         self
     }
 
-    /// Bytes fetched ahead of the reader, as they came from the network; fetching pauses beyond it.
-    /// Default 64 MiB.
+    /// Size of the prefetch buffer in bytes, before decompression. Fetching pauses while it is
+    /// full. Default 64 MiB.
     pub fn max_buffered_size(mut self, size: usize) -> Self {
         self.max_buffered_size = size;
         self
     }
 
-    /// Largest batch after decompression, in bytes; a larger one is an error, not a memory problem.
-    /// A poll also returns early when its records reach this size. Default 256 MiB.
+    /// Maximum batch size after decompression, in bytes. A larger batch causes an error instead of
+    /// exhausting memory. A poll also returns early when its records reach this size. Default 256
+    /// MiB.
     pub fn max_batch_size(mut self, size: usize) -> Self {
         self.max_batch_size = size;
         self
     }
 
-    /// Most records that one poll returns. Default 1000.
+    /// Maximum number of records that one poll returns. Default 1000.
     pub fn max_poll_records(mut self, count: usize) -> Self {
         self.max_poll_records = count;
         self
@@ -147,9 +151,9 @@ impl ConsumerConfig {
         self
     }
 
-    /// The rack or zone that the consumer runs in (`client.rack`). If the cluster is set so, it
-    /// reads from followers there, which may have records some milliseconds later than leaders.
-    /// Default none: it reads from leaders.
+    /// The consumer's rack or zone (`client.rack`). If the cluster enables follower fetching, the
+    /// consumer reads from followers in this rack, which may lag some milliseconds behind the
+    /// leaders. Default none: it reads from leaders.
     ///
     /// ```
     /// use synod_client::consumer::ConsumerConfig;

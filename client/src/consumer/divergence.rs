@@ -1,5 +1,5 @@
-//! Whether what was read is still in the log, asked of leaders whose Fetch cannot tell: those of
-//! Kafka before 2.7. It can only be otherwise once another leader's log counts.
+//! Log truncation detection with OffsetForLeaderEpoch, for brokers whose Fetch does not report it
+//! (Kafka before 2.7). Consumed records can be truncated only after a leader change.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,17 +14,17 @@ use super::fetch::Asked;
 use crate::cluster::TopicPartition;
 use crate::{Connection, Error};
 
-/// First version of Fetch in which the leader compares by itself.
+/// First Fetch version in which the leader itself detects divergence.
 const COMPARING_FETCH: i16 = 12;
 
 /// First version of OffsetForLeaderEpoch that is meant for consumers.
 const FOR_CONSUMERS: i16 = 3;
 
-/// What the leader says of each place it was asked about: the end of what both have in common if
-/// that lies before the place.
+/// The result for each checked partition: the offset at which the logs diverge, if it is below the
+/// fetch offset.
 pub(super) type Verdicts = BTreeMap<TopicPartition, Result<Option<i64>, Error>>;
 
-/// Asks about the places that this leader has not been seen to share, if Fetch does not do it.
+/// Validates the fetch offsets not yet validated with this leader, unless Fetch does so itself.
 pub(super) async fn verdicts(
     connection: &Connection,
     asked: &[Asked],
@@ -46,7 +46,7 @@ pub(super) async fn verdicts(
                 asked.partition.partition == answer.partition
                     && *asked.partition.topic == *topic.topic
             });
-            // A partition nobody asked for is none of our business.
+            // Ignore partitions that were not requested.
             let Some(asked) = found else { continue };
             verdicts.insert(asked.partition.clone(), verdict(asked, &answer));
         }
@@ -75,7 +75,8 @@ fn request(unsure: &[&Asked]) -> OffsetForLeaderEpochRequest {
     OffsetForLeaderEpochRequest { replica_id: -1, topics, ..OffsetForLeaderEpochRequest::default() }
 }
 
-/// The end of the latest round up to ours that the leader knows; what we read beyond is not there.
+/// Returns the divergence offset, if any. The leader reports the end of its latest leader epoch up
+/// to the consumer's; records consumed beyond that end are not in its log.
 fn verdict(asked: &Asked, answer: &EpochEndOffset) -> Result<Option<i64>, Error> {
     let context = || asked.partition.to_string();
     Error::check(answer.error_code, context, None)?;

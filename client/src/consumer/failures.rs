@@ -1,4 +1,4 @@
-//! What does not work at the moment, and for how long it has not.
+//! Tracks consecutive failures for the retry timeout.
 
 use std::time::Duration;
 
@@ -9,19 +9,19 @@ use crate::Error;
 /// Failures of one kind in a row.
 #[derive(Debug, Default)]
 pub(super) struct FailureStreak {
-    /// When an answer came last, if that is noted.
+    /// The time of the last success, if recorded.
     heard: Option<Instant>,
-    /// Beginning of the first failed attempt, or when it was told last; and the last error.
+    /// When the first failed attempt began or the streak was last reported, and the last error.
     open: Option<(Instant, Error)>,
 }
 
 impl FailureStreak {
-    /// It works.
+    /// Records a success, which ends the streak.
     pub(super) fn end(&mut self, now: Instant) {
         *self = Self { heard: Some(now), open: None };
     }
 
-    /// An attempt that began at this time has failed.
+    /// Records the failure of an attempt that started at `began`.
     pub(super) fn note(&mut self, began: Instant, error: &Error) {
         let since = match &self.open {
             Some((since, _)) => *since,
@@ -30,8 +30,8 @@ impl FailureStreak {
         self.open = Some((since, error.clone()));
     }
 
-    /// The last error, once every attempt has failed for as long as `retry_timeout`; then again
-    /// after as long.
+    /// Returns the last error once all attempts have failed for `retry_timeout`, and again after
+    /// each further `retry_timeout`.
     pub(super) fn outlived(&mut self, retry_timeout: Duration, now: Instant) -> Option<Error> {
         let (since, error) = self.open.as_mut()?;
         if now.duration_since(*since) < retry_timeout {
@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_lasts_is_told_and_not_all_the_time() {
+    fn persistent_failure_is_reported_once_per_retry_timeout() {
         let (start, second) = (Instant::now(), Duration::from_secs(1));
         let mut failures = FailureStreak::default();
         let is_told = |failures: &mut FailureStreak, after| {
@@ -62,7 +62,7 @@ mod tests {
         assert!(is_told(&mut failures, 20));
         failures.end(start + second * 25);
         assert!(!is_told(&mut failures, 40));
-        // The attempt had been answered in part.
+        // The attempt began before the last success, so the streak counts from that success.
         failures.note(start, &Error::Closed);
         assert!(!is_told(&mut failures, 34));
         assert!(is_told(&mut failures, 35));

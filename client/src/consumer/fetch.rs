@@ -1,4 +1,4 @@
-//! Fetch requests and what comes back.
+//! Building fetch requests and parsing their responses.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -23,22 +23,22 @@ pub(super) struct Asked {
     pub(super) partition: TopicPartition,
     pub(super) offset: i64,
     pub(super) leader_epoch: i32,
-    /// Round of the last batch before the offset; -1 if unknown.
+    /// Leader epoch of the last batch before the offset; -1 if unknown.
     pub(super) last_epoch: i32,
-    /// Round whose leader has been seen to have what lies before the offset; -1 if none.
+    /// Leader epoch in which the offset was last checked for truncation; -1 if never.
     pub(super) shared_epoch: i32,
     pub(super) generation: u64,
     pub(super) at: Instant,
 }
 
 impl Asked {
-    /// Whether the leader's log may have something else before the offset than what was read.
+    /// Whether the leader's log may diverge from the records consumed before the offset.
     pub(super) fn is_unsure(&self) -> bool {
         self.last_epoch >= 0 && self.leader_epoch >= 0 && self.leader_epoch != self.shared_epoch
     }
 }
 
-/// A request that tells a session's leader what is new.
+/// Builds a fetch request with the changes to a fetch session.
 pub(super) fn request(config: &ConsumerConfig, increment: &Increment) -> FetchRequest {
     let mut topics: Vec<FetchTopic> = Vec::new();
     for asked in &increment.changed {
@@ -80,29 +80,29 @@ pub(super) fn request(config: &ConsumerConfig, increment: &Increment) -> FetchRe
     }
 }
 
-/// What a fetch brought for one partition.
+/// The fetch result of one partition.
 #[derive(Debug)]
 pub(super) struct Answer {
     pub(super) partition: TopicPartition,
     pub(super) result: Result<Content, Error>,
 }
 
-/// Whole batches, in order, each ending after the offset that was asked for.
+/// A partition's fetched data: complete batches in order, each ending after the fetch offset.
 #[derive(Debug)]
 pub(super) struct Content {
     pub(super) batches: VecDeque<Batch>,
     pub(super) aborted: Vec<Aborted>,
     pub(super) high_watermark: i64,
-    /// Where the next fetch goes on; the offset asked for when nothing came.
+    /// The next fetch offset; unchanged if there are no batches.
     pub(super) next_offset: i64,
-    /// The records from here on are not those that were read: an election took them back.
+    /// The offset from which an election has truncated records that were already fetched.
     pub(super) diverges_at: Option<i64>,
-    /// The follower that should be asked instead.
+    /// The preferred read replica, to fetch from instead.
     pub(super) preferred: Option<i32>,
 }
 
 impl Content {
-    /// Nothing but the end of what is common.
+    /// An empty result that only reports divergence at `end`.
     fn diverging(end: i64) -> Self {
         Self {
             batches: VecDeque::new(),
@@ -115,8 +115,8 @@ impl Content {
     }
 }
 
-/// Takes an answer apart. `asked` tells at which offset each partition was asked. A verdict against
-/// a partition's place is its answer, whatever was fetched there.
+/// Splits a response by partition. `asked` has each partition's fetch offset. A divergence or an
+/// error in `verdicts` replaces the partition's fetched data.
 pub(super) fn answers(
     response: FetchResponse,
     asked: &[Asked],
@@ -135,7 +135,7 @@ pub(super) fn answers(
                 asked.partition.partition == data.partition_index
                     && *asked.partition.topic == *topic.topic
             });
-            // A partition nobody asked for is none of our business.
+            // Ignore partitions that were not requested.
             let Some(asked) = found else { continue };
             let partition = asked.partition.clone();
             if judged.contains(&partition) {
@@ -157,12 +157,12 @@ fn content(data: PartitionData, asked: &Asked) -> Result<Content, Error> {
         for batch in Batches::new(part) {
             let batch = match batch {
                 Ok(batch) => batch,
-                // The broker cuts an answer by size; the rest comes with the next one.
+                // The size limit cut off the last batch; the next fetch returns it.
                 Err(BatchError::Truncated { .. }) if !batches.is_empty() => break 'parts,
                 Err(error) => return Err(corrupt(error)),
             };
             if batch.header().end_offset() <= next_offset {
-                // Lies wholly before what was asked for, or repeats what came already.
+                // The batch is entirely below the fetch offset, or is a duplicate.
                 continue;
             }
             next_offset = batch.header().end_offset();
@@ -189,8 +189,8 @@ pub(super) fn is_out_of_range(error: &Error) -> bool {
     error.code() == Some(ErrorCode::OFFSET_OUT_OF_RANGE)
 }
 
-/// Whether the records there are corrupt, and no other replica can lend its own: brokers answer
-/// with an error that passes where one can.
+/// Whether the records are corrupt and cannot be repaired from another replica. If they can be,
+/// brokers return a retriable error instead.
 pub(super) fn is_corrupt(error: &Error) -> bool {
     error.code() == Some(ErrorCode::CORRUPT_MESSAGE)
 }

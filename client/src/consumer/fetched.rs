@@ -8,7 +8,7 @@ use super::ConsumerRecord;
 use crate::Error;
 use crate::cluster::{Isolation, TopicPartition};
 
-/// A transaction that was aborted, as a fetch response tells.
+/// An aborted transaction, as listed in a fetch response.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Aborted {
     pub(super) producer_id: i64,
@@ -19,7 +19,7 @@ pub(super) struct Aborted {
 #[derive(Debug)]
 pub(super) struct Fetched {
     pub(super) partition: TopicPartition,
-    /// Bytes as they came.
+    /// Size of the batches as received, in bytes.
     pub(super) size: usize,
     batches: VecDeque<Batch>,
     /// Aborted transactions that begin in these batches, by first offset.
@@ -28,7 +28,7 @@ pub(super) struct Fetched {
     aborting: BTreeSet<i64>,
     /// The batch that is being read.
     current: Option<(Batch, RecordIter)>,
-    /// Round of the last batch of which something was read or passed over; -1: none yet.
+    /// Leader epoch of the last batch that was read from or skipped; -1 if none yet.
     pub(super) read_epoch: i32,
 }
 
@@ -50,14 +50,14 @@ impl Fetched {
         }
     }
 
-    /// Reads records at and after `position` into `out`, at most up to `max` there, and moves the
-    /// position on. Returns true when nothing is left here.
+    /// Appends records from `position` on to `out` until it holds `max` records, and advances
+    /// `position`. Returns true when all batches are consumed.
     ///
     /// `out_size` counts the bytes in `out`. Reading stops when it reaches `max_batch_size`,
     /// because one small response can hold many batches that each decompress to that size.
     ///
     /// # Errors
-    /// [`Error::Corrupt`]; the position stands at the corrupt batch or record.
+    /// [`Error::Corrupt`]; `position` is left at the corrupt batch or record.
     pub(super) fn read(
         &mut self,
         position: &mut i64,
@@ -86,7 +86,7 @@ impl Fetched {
                     }
                     Some(Err(source)) => return Err(self.corrupt(*position, source)),
                     None => {
-                        // Compaction may have taken the last records of the batch away.
+                        // Compaction may have removed the last records of the batch.
                         *position = batch.header().end_offset().max(*position);
                         self.read_epoch = batch.header().partition_leader_epoch;
                         self.current = None;
@@ -119,7 +119,7 @@ impl Fetched {
             self.aborted.pop_front();
         }
         if header.is_control() {
-            // A marker ends the producer's transaction, this way or that.
+            // A commit or abort marker ends the producer's transaction.
             self.aborting.remove(&header.producer_id);
             return true;
         }
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn at_most_the_wanted_number_is_read_at_a_time() {
+    fn read_returns_at_most_the_requested_record_count() {
         let mut position = 0;
         let mut fetched = fetched([batch(0, &["a", "b", "c"], plain)], Vec::new());
         for expected in [1, 2] {
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn the_round_is_told_of_what_stays_hidden_too() {
+    fn hidden_batches_also_advance_the_leader_epoch() {
         let batches = [batch(3, &["a", "b"], plain), batch(7, &["marker"], marker)];
         let (mut fetched, mut position, mut out) = (fetched(batches, Vec::new()), 0, Vec::new());
         let isolation = Isolation::ReadCommitted;
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn corruption_is_reported_with_its_place_and_what_came_before_is_kept() {
+    fn corrupt_batch_reports_its_offset_and_keeps_earlier_records() {
         let mut bytes = BytesMut::from(&batch(1, &["bad"], plain).into_bytes()[..]);
         let last = bytes.len() - 2;
         bytes[last] ^= 1;

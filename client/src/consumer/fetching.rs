@@ -1,4 +1,4 @@
-//! Fetching ahead: what is asked for, what comes back, and what goes wrong.
+//! The consumer's poll loop: prefetching, response handling and error recovery.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::resume_unwind;
@@ -21,27 +21,28 @@ use super::{Consumer, ConsumerRecord, OffsetReset, Start};
 use crate::cluster::{Metadata, TopicPartition};
 use crate::{Error, Remedy};
 
-/// Something the consumer waits for.
+/// The result of one of the consumer's background tasks.
 pub(super) enum Outcome {
-    /// A fetch from this leader came back.
+    /// A fetch from this broker completed.
     Fetched(i32, Vec<Asked>, Result<(FetchResponse, Verdicts), Error>),
     Refreshed(Result<(), Error>),
     /// The cluster's topics, for a subscription by pattern.
     Listed(Result<Arc<Metadata>, Error>),
-    /// The new place of a partition whose old one does not exist.
+    /// The reset offset of a partition whose position was out of range.
     Reset(Asked, Result<i64, Error>),
-    /// Where partitions begin that the group has given us, as of this generation.
+    /// The start offsets of newly assigned partitions, with the generation of their positions.
     Started(
         BTreeSet<TopicPartition>,
         u64,
         Result<BTreeMap<TopicPartition, CommittedOffset>, Error>,
     ),
-    /// A commit of the consumer's own; true: they are let go now.
+    /// An automatic commit. The flag marks the final commit before a revocation.
     Committed(BTreeMap<TopicPartition, CommittedOffset>, bool, Result<(), Error>),
 }
 
 impl Consumer {
-    /// Records as soon as there are any; without any, an empty list at the deadline.
+    /// Returns records as soon as there are any, or an empty list at the deadline. With `tells`,
+    /// also returns an empty list when a rebalance event is pending.
     pub(super) async fn poll_records(
         &mut self,
         deadline: Option<Instant>,
@@ -58,7 +59,7 @@ impl Consumer {
                 let asked = self.inquiries.len();
                 self.start_fetches(now);
                 if self.inquiries.len() > asked {
-                    // The request goes out before the caller is busy with what is there.
+                    // Let the fetch task send its request before the caller processes the records.
                     yield_now().await;
                 }
             }
@@ -91,8 +92,7 @@ impl Consumer {
         }
     }
 
-    /// Waits until nothing is being committed: an older commit that is sent again must not come
-    /// after a newer one.
+    /// Waits for the commit in flight, so that a retry of it cannot overwrite a newer commit.
     pub(super) async fn finish_commit(&mut self) -> Result<(), Error> {
         while self.commits.is_in_flight
             && let Some(outcome) = self.in_flight.join_next().await
@@ -102,7 +102,7 @@ impl Consumer {
         Ok(())
     }
 
-    /// Reads from what was fetched.
+    /// Takes records from the prefetch buffer.
     fn read_ready(&mut self) -> Result<Vec<ConsumerRecord>, Error> {
         let (mut records, mut size) = (Vec::new(), 0);
         let mut paused = Vec::new();
@@ -135,8 +135,8 @@ impl Consumer {
                     break;
                 }
                 Err(error) => {
-                    // What was read before the corruption is handed out first; then it is fetched
-                    // again, since it may be repaired by then.
+                    // Return the records before the corruption first. Fetch the rest again, because
+                    // the broker may have repaired it by then.
                     self.buffered_size -= fetched.size;
                     self.refetch(&fetched.partition);
                     result = if records.is_empty() { Err(error) } else { Ok(()) };
@@ -144,7 +144,7 @@ impl Consumer {
                 }
             }
         }
-        // Back to the front: what a partition fetched first must stay before what it fetched later.
+        // Requeue at the front to preserve the order within each partition.
         for fetched in paused.into_iter().rev() {
             self.ready.push_front(fetched);
         }
@@ -167,8 +167,8 @@ impl Consumer {
         }
     }
 
-    /// Sends a fetch to every leader, or follower in its place, that has none in flight. Returns
-    /// when to look again.
+    /// Sends a fetch to each leader or preferred read replica that has none in flight. Returns the
+    /// next wake-up time.
     fn start_fetches(&mut self, now: Instant) -> Option<Instant> {
         let mut wake_at = self.refresh(now);
         if self.buffered_size >= self.config.max_buffered_size {
@@ -221,7 +221,7 @@ impl Consumer {
         let increment = self.sessions.entry(leader).or_default().next(&asked);
         let request = fetch::request(&self.config, &increment);
         let client = self.cluster.config();
-        // The broker may rightly take the time it is given.
+        // The broker may hold the request for `max_fetch_wait`.
         let within = client.request_timeout + self.config.max_fetch_wait;
         let due =
             now + self.channel.throttle(leader) + self.config.max_fetch_wait + client.suspect_after;
@@ -251,8 +251,7 @@ impl Consumer {
         });
     }
 
-    /// Tells the leaders that nothing will be fetched any more. They find out by themselves too, so
-    /// no answer is waited for.
+    /// Closes the fetch sessions without waiting for responses: brokers also expire them.
     pub(super) async fn end_sessions(&self) {
         for (&leader, session) in &self.sessions {
             let Some(session_id) = session.open_id() else { continue };
@@ -274,8 +273,8 @@ impl Consumer {
         }
     }
 
-    /// Looks at every leader that is late with its answer: has the cluster asked who leads now, and
-    /// gives up what was asked of one that leads no more. Returns when to look again.
+    /// Checks for overdue fetches. Requests a metadata refresh for them, and cancels those sent to
+    /// a broker that is no longer the leader. Returns the time of the next check.
     fn suspect(&mut self, now: Instant) -> Option<Instant> {
         let pause = self.cluster.config().suspect_after / 2;
         let metadata = self.cluster.metadata();
@@ -294,8 +293,8 @@ impl Consumer {
         wake_at
     }
 
-    /// Asks for fresh metadata when something said so or when it is old. Returns when that is
-    /// allowed.
+    /// Starts a metadata refresh if one was requested or the metadata is stale. If the backoff
+    /// delays it, returns when it may start.
     fn refresh(&mut self, now: Instant) -> Option<Instant> {
         if self.is_refreshing || !(self.wants_refresh || self.cluster.is_stale()) {
             return None;
@@ -366,7 +365,8 @@ impl Consumer {
         }
     }
 
-    /// A topic that this client may not see has no leader, and waiting brings none.
+    /// The authorization error of a consumed topic, if any. Without this check, the consumer would
+    /// wait forever for the topic's leaders.
     fn denial(&self) -> Option<Error> {
         let metadata = self.cluster.metadata();
         let read = self.partitions.iter().filter(|(_, position)| !position.is_held());
@@ -374,7 +374,7 @@ impl Consumer {
         read.map(|(it, _)| &it.topic).chain(subscribed).find_map(|topic| metadata.denial(topic))
     }
 
-    /// These leaders have compared what was read with their logs, or say now that it differs.
+    /// Records the leader epoch in which each position was checked for truncation.
     fn note_shared(&mut self, asked: &[Asked], verdicts: &Verdicts) {
         for asked in asked {
             let is_open = verdicts.get(&asked.partition).is_some_and(Result::is_err);
@@ -404,7 +404,7 @@ impl Consumer {
                 }
                 Ok(())
             }
-            // What a follower cannot serve, its leader may.
+            // After an error from a follower, retry on the leader.
             Err(error) if position.is_following() => {
                 self.postpone(asked, now, &error);
                 Ok(())
@@ -417,8 +417,8 @@ impl Consumer {
         }
     }
 
-    /// The log no longer has what was read from `end` on. That happens only where unclean elections
-    /// are allowed.
+    /// Handles the truncation of fetched records from `end` on, which only an unclean leader
+    /// election can cause.
     fn go_back(&mut self, asked: &Asked, end: i64) -> Result<(), Error> {
         let partition = &asked.partition;
         tracing::warn!(
@@ -433,7 +433,7 @@ impl Consumer {
             match self.config.offset_reset {
                 OffsetReset::Beginning | OffsetReset::End => position.move_to(end),
                 OffsetReset::Fail => {
-                    // Until the caller moves on, it is found out and told again.
+                    // Detect and report the truncation again until the caller seeks.
                     position.last_epoch = position.read_epoch;
                     position.shared_epoch = -1;
                     position.postpone(Instant::now());
@@ -448,7 +448,7 @@ impl Consumer {
         Ok(())
     }
 
-    /// The offset does not exist: goes where the settings say.
+    /// Applies the offset reset policy to an out-of-range offset.
     fn reset(&mut self, asked: &Asked, error: Error) -> Result<(), Error> {
         let start = match self.config.offset_reset {
             OffsetReset::Beginning => Start::Beginning,
@@ -459,7 +459,7 @@ impl Consumer {
             }
         };
         if self.ready.iter().any(|fetched| fetched.partition == asked.partition) {
-            // What is buffered is still good: hand it out first, then ask again.
+            // The buffered records are still valid: return them first, then fetch again.
             if let Some(position) = self.current(asked) {
                 position.postpone(Instant::now());
             }
@@ -492,7 +492,7 @@ impl Consumer {
                 Ok(())
             }
             Err(error) => {
-                // The next fetch finds the offset gone again.
+                // The next fetch is out of range again, which retries the reset.
                 position.is_resetting = false;
                 position.failures.note(asked.at, &error);
                 position.postpone(Instant::now());
@@ -501,7 +501,7 @@ impl Consumer {
         }
     }
 
-    /// Tells of what should have passed and has lasted longer than the retry timeout.
+    /// Returns a retriable error that has persisted for longer than the retry timeout.
     fn check_retry_timeout(&mut self, now: Instant) -> Result<(), Error> {
         let Some(retry_timeout) = self.config.retry_timeout else { return Ok(()) };
         let group = self.membership.as_ref();
@@ -511,7 +511,7 @@ impl Consumer {
         error.map_or(Ok(()), Err)
     }
 
-    /// Swallows an error that passes, having seen to its remedy.
+    /// Ignores a retriable error, and requests a metadata refresh if needed. Returns other errors.
     fn tolerate(&mut self, error: Error) -> Result<(), Error> {
         match error.remedy() {
             Remedy::Retry => {}
@@ -522,10 +522,10 @@ impl Consumer {
         Ok(())
     }
 
-    /// The partition's place, unless it was moved since the question was sent.
+    /// The partition's position, unless it has changed since the request was sent.
     fn current(&mut self, asked: &Asked) -> Option<&mut Position> {
         let position = self.partitions.get_mut(&asked.partition)?;
-        // A leader that was given up may answer late, when another has answered already.
+        // A former leader may respond late, after the new leader has already responded.
         let is_current =
             position.generation == asked.generation && position.fetch_offset == asked.offset;
         is_current.then_some(position)
@@ -538,7 +538,7 @@ impl Consumer {
         }
     }
 
-    /// Forgets what was fetched of a partition and fetches it again.
+    /// Discards a partition's buffered records, so that they are fetched again.
     fn refetch(&mut self, partition: &TopicPartition) {
         self.drop_fetched(partition);
         self.generation += 1;

@@ -1,4 +1,4 @@
-//! The consumer as a member of a group: what it is given and what it lets go.
+//! The consumer's group membership: subscription, partition assignment and revocation.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -20,10 +20,10 @@ use super::{Consumer, ConsumerRecord};
 use crate::Error;
 use crate::cluster::TopicPartition;
 
-/// News that may wait for the next poll.
+/// Capacity of the channels between the consumer and its membership task.
 const NEWS_LENGTH: usize = 16;
 
-/// Something that happens to a consumer, as [`Consumer::next_event`] tells it.
+/// Records or an assignment change, as returned by [`Consumer::next_event`].
 ///
 /// ```no_run
 /// use synod_client::consumer::ConsumerEvent;
@@ -45,30 +45,30 @@ const NEWS_LENGTH: usize = 16;
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ConsumerEvent {
-    /// Records came.
+    /// Fetched records.
     Records(Vec<ConsumerRecord>),
-    /// These partitions are read from now on, besides those that already were.
+    /// These partitions were added to the assignment.
     Assigned(Vec<TopicPartition>),
-    /// These partitions are let go with the next call: now is the time to finish and commit them.
+    /// The next call revokes these partitions. Finish processing and commit them before it.
     Revoking(Vec<TopicPartition>),
-    /// These partitions are another member's already; committing them would fail.
+    /// These partitions were lost and may already have a new owner. Committing them would fail.
     Lost(Vec<TopicPartition>),
 }
 
-/// Where the membership stands.
+/// The state of the membership.
 #[derive(Debug)]
 enum State {
-    /// The group is changing; what is owned is read meanwhile.
+    /// A rebalance is in progress. Partitions that are still owned are consumed meanwhile.
     Joining,
     Member,
-    /// These are let go once the caller has been told, then committed; then it joins again.
+    /// These partitions are being revoked: notify the caller, commit, drop them, then rejoin.
     LettingGo(BTreeSet<TopicPartition>),
-    /// Waits for the commit of these.
+    /// The final commit of these revoked partitions is in flight.
     Committing(BTreeSet<TopicPartition>),
     Failed(Error),
 }
 
-/// A subscription and what became of it.
+/// A subscription and its group state.
 pub(super) struct Membership {
     config: GroupConfig,
     pub(super) shared: Arc<Shared>,
@@ -77,20 +77,20 @@ pub(super) struct Membership {
     pub(super) topics: BTreeSet<Arc<str>>,
     regex: Option<Str>,
     owned: BTreeSet<TopicPartition>,
-    /// The last assignment, perhaps let go meanwhile.
+    /// The last assignment, including partitions revoked since.
     previous: BTreeSet<TopicPartition>,
     state: State,
-    /// Number of the last desired state; news of older ones are void.
+    /// Sequence number of the last desired state. Notifications for older ones are ignored.
     number: u64,
-    /// The desired state could not be handed over yet.
+    /// Whether a join command still has to be sent to the membership task.
     wants_join: bool,
-    /// What the assignment is based on, if this member made it.
+    /// The partition counts used for the assignment, if this member computed it.
     counts: Option<Counts>,
     events: VecDeque<ConsumerEvent>,
 }
 
 impl Membership {
-    /// The next news, however long it takes.
+    /// Waits for the next notification. Never completes without a membership.
     pub(super) async fn news(membership: &mut Option<Self>) -> Option<(u64, News)> {
         match membership {
             Some(membership) => membership.news.recv().await,
@@ -100,8 +100,8 @@ impl Membership {
 }
 
 impl Consumer {
-    /// Reads these topics as a member of the configured group, and replaces what was subscribed or
-    /// assigned before. The group decides which partitions; see [`Consumer::next_event`].
+    /// Subscribes to these topics as a member of the configured group, replacing any earlier
+    /// subscription or assignment. The group assigns the partitions; see [`Consumer::next_event`].
     ///
     /// ```no_run
     /// # async fn example(mut consumer: synod_client::consumer::Consumer)
@@ -185,7 +185,7 @@ impl Consumer {
         self.membership.is_some()
     }
 
-    /// Whether the group has said which partitions this member reads; there may be none for it.
+    /// Whether this member has received its assignment, which may be empty.
     ///
     /// ```no_run
     /// # async fn example(consumer: synod_client::consumer::Consumer) {
@@ -198,7 +198,7 @@ impl Consumer {
         self.membership.as_ref().is_some_and(|m| matches!(m.state, State::Member))
     }
 
-    /// Leaves the group, having committed if that is automatic.
+    /// Leaves the group. Commits first if automatic commits are enabled.
     ///
     /// ```no_run
     /// # async fn example(mut consumer: synod_client::consumer::Consumer)
@@ -220,12 +220,13 @@ impl Consumer {
         let (done, left) = oneshot::channel();
         if membership.commands.send(Command::Leave(done)).await.is_ok() {
             let time_limit = self.cluster.config().request_timeout;
-            // Without an answer the group finds out by the session time-out.
+            // If leaving times out, the member's session expires instead.
             let _ = timeout(time_limit, left).await;
         }
     }
 
-    /// Leaves the group in good order: others take over at once.
+    /// Shuts down gracefully: [unsubscribes](Consumer::unsubscribe), so that other members can take
+    /// over at once, and closes the fetch sessions.
     ///
     /// ```no_run
     /// # async fn example(consumer: synod_client::consumer::Consumer)
@@ -239,7 +240,7 @@ impl Consumer {
         self.end_sessions().await;
     }
 
-    /// The next thing that happens, however long it takes: records, or a change of what is read.
+    /// Waits without a timeout for records or an assignment change.
     ///
     /// ```no_run
     /// use synod_client::consumer::ConsumerEvent;
@@ -271,13 +272,14 @@ impl Consumer {
         }
     }
 
-    /// Whether there is something to tell before anything else happens.
+    /// Whether a rebalance event must be returned before any more records.
     pub(super) fn has_event(&self) -> bool {
         self.membership.as_ref().is_some_and(|membership| !membership.events.is_empty())
     }
 
-    /// Sees to the membership: takes news, lets go, joins, commits. `tells`: the caller looks at
-    /// events, so that partitions stay until theirs was seen. Returns when to look again.
+    /// Advances the membership: handles notifications, revokes, rejoins and commits. With `tells`,
+    /// the caller consumes events, so a revocation waits until its event has been returned. Returns
+    /// the next wake-up time.
     pub(super) fn attend(&mut self, now: Instant, tells: bool) -> Result<Option<Instant>, Error> {
         while let Some((number, news)) =
             self.membership.as_mut().and_then(|membership| membership.news.try_recv().ok())
@@ -310,7 +312,7 @@ impl Consumer {
         Ok(self.commit_by_time(now))
     }
 
-    /// Takes news from the membership's task.
+    /// Handles a notification from the membership task.
     pub(super) fn handle_news(&mut self, number: u64, news: News) {
         let Some(membership) = &mut self.membership else { return };
         if number != membership.number {
@@ -318,7 +320,7 @@ impl Consumer {
         }
         let is_busy = matches!(membership.state, State::LettingGo(_) | State::Committing(_));
         match news {
-            // The task repeats the assignment after the desired state that follows.
+            // The task reports the assignment again after the next desired state.
             News::Assigned { .. }
                 if is_busy && membership.config.protocol == GroupProtocol::Consumer => {}
             News::Assigned { partitions, partition_counts } => {
@@ -342,7 +344,7 @@ impl Consumer {
                     true => BTreeSet::new(),
                     false => membership.owned.clone(),
                 };
-                // Where something is being let go, joining follows anyway.
+                // A revocation in progress ends with a rejoin anyway.
                 if matches!(membership.state, State::Joining | State::Member) {
                     self.let_go(gone);
                 }
@@ -376,8 +378,8 @@ impl Consumer {
         self.stop_reading(&lost);
     }
 
-    /// Stops handing out records of these; once the caller knows and they are committed, they are
-    /// let go, and then the consumer joins again.
+    /// Starts revoking these partitions and stops returning their records. After the caller is
+    /// notified and the offsets are committed, the consumer drops the partitions and rejoins.
     fn let_go(&mut self, mut gone: BTreeSet<TopicPartition>) {
         let before = self.membership.as_ref().map(|membership| &membership.state);
         if let Some(State::LettingGo(open) | State::Committing(open)) = before {
@@ -399,7 +401,7 @@ impl Consumer {
         }
     }
 
-    /// What was to be committed before is committed, or cannot be.
+    /// Completes a revocation after its final commit succeeded, failed or was not needed.
     pub(super) fn handle_let_go(&mut self) {
         let Some(membership) = &mut self.membership else { return };
         let State::Committing(gone) = &membership.state else { return };
@@ -422,8 +424,7 @@ impl Consumer {
             owned: membership.owned.clone(),
             previous: membership.previous.clone(),
         };
-        // A full queue means that the task has not come to the last desired state yet: try again
-        // later.
+        // If the queue is full, the task is still busy with earlier commands; retry later.
         if membership.commands.try_send(Command::Join(desired)).is_ok() {
             membership.number += 1;
             membership.wants_join = false;
@@ -431,7 +432,7 @@ impl Consumer {
         }
     }
 
-    /// A leader sees to it that new partitions find a reader.
+    /// On the group leader, triggers a rebalance when a subscribed topic has gained partitions.
     fn look_for_partitions(&mut self) {
         let Some(membership) = &mut self.membership else { return };
         let (State::Member, Some(counts)) = (&membership.state, &membership.counts) else { return };
@@ -446,7 +447,7 @@ impl Consumer {
         }
     }
 
-    /// Takes up partitions where the group left them.
+    /// Starts consuming newly assigned partitions from their committed offsets.
     fn start_reading(&mut self, new: BTreeSet<TopicPartition>) {
         self.generation += 1;
         for partition in &new {
@@ -469,7 +470,7 @@ impl Consumer {
         });
     }
 
-    /// The places are known, or not.
+    /// Applies the start offsets of newly assigned partitions, or retries their lookup.
     pub(super) fn handle_started(
         &mut self,
         new: BTreeSet<TopicPartition>,

@@ -1,4 +1,4 @@
-//! A fetch in flight, and how long its leader has kept silent.
+//! Detection of overdue fetches.
 
 use std::time::Duration;
 
@@ -8,40 +8,40 @@ use tokio_util::sync::CancellationToken;
 use super::fetch::Asked;
 use crate::cluster::Metadata;
 
-/// What is in flight to one leader.
+/// A fetch in flight to one broker.
 #[derive(Debug)]
 pub(super) struct Inquiry {
     asked: Vec<Asked>,
-    /// When the answer should have come.
+    /// When the response becomes overdue.
     due: Instant,
-    /// The cluster is asked about the leader after this time.
+    /// The earliest time of the next metadata refresh for this fetch.
     ask_at: Instant,
     given_up: CancellationToken,
 }
 
-/// What a leader that is late makes the consumer do.
+/// The action to take for a fetch that may be overdue.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Lateness {
-    /// Nothing before this time.
+    /// Check again at this time.
     None(Instant),
-    /// Ask the cluster who leads by now, and look again at this time.
+    /// Refresh the metadata, and check again at this time.
     Ask(Instant),
-    /// Nothing more: the wait is over, since others lead now.
+    /// The fetch was cancelled, because another broker leads one of its partitions.
     GivenUp,
 }
 
 impl Inquiry {
-    /// A fetch that should be answered by `due`.
+    /// Tracks a fetch whose response is expected by `due`.
     pub(super) fn new(asked: Vec<Asked>, due: Instant) -> Self {
         Self { asked, due, ask_at: due, given_up: CancellationToken::new() }
     }
 
-    /// Ends the wait when it is cancelled.
+    /// A token that is cancelled when the fetch is abandoned.
     pub(super) fn given_up(&self) -> CancellationToken {
         self.given_up.clone()
     }
 
-    /// Looks whether `leader` is late and why that may be.
+    /// Checks whether the fetch is overdue, and if so cancels it after a leader change.
     pub(super) fn lateness(
         &mut self,
         metadata: &Metadata,

@@ -93,11 +93,11 @@ pub struct ConsumerRecord {
     pub partition: i32,
     /// The record's offset.
     pub offset: i64,
-    /// Round in which it was written; -1 if unknown.
+    /// The leader epoch in which it was written; -1 if unknown.
     pub leader_epoch: i32,
     /// Its timestamp in ms since 1970.
     pub timestamp: i64,
-    /// Its key. Like the value a slice of the fetched batch, which it keeps in memory.
+    /// Its key. The key and the value are slices of the fetched batch and keep it in memory.
     pub key: Option<Bytes>,
     /// Its value.
     pub value: Option<Bytes>,
@@ -119,9 +119,10 @@ impl ConsumerRecord {
     }
 }
 
-/// Reads partitions that the caller chooses. Records are fetched ahead, up to the configured size.
+/// Reads records from partitions that are assigned manually or by a consumer group. Records are
+/// prefetched, up to the configured buffer size.
 ///
-/// Every future of it may be dropped at any time without losing or repeating a record.
+/// All methods are cancellation-safe: dropping a future neither loses nor repeats a record.
 ///
 /// ```no_run
 /// use synod_client::consumer::{Consumer, ConsumerConfig, GroupConfig};
@@ -138,7 +139,7 @@ pub struct Consumer {
     cluster: Cluster,
     config: ConsumerConfig,
     partitions: BTreeMap<TopicPartition, Position>,
-    /// Fetched and not read, in the order in which it came.
+    /// The prefetch buffer, in order of arrival.
     ready: VecDeque<Fetched>,
     buffered_size: usize,
     /// Requests run as tasks, because they take locks that other users of the cluster need, and the
@@ -147,22 +148,22 @@ pub struct Consumer {
     channel: Channel,
     /// Brokers with a fetch in flight.
     inquiries: BTreeMap<i32, Inquiry>,
-    /// What each leader remembers of what was asked.
+    /// The fetch session with each broker.
     sessions: BTreeMap<i32, Session>,
     is_refreshing: bool,
     wants_refresh: bool,
     refresh_not_before: Option<Instant>,
     refresh_backoff: Backoff,
-    /// Counts seeks and assignments; answers from before one are void.
+    /// Incremented by seeks and assignments, to invalidate the responses to earlier requests.
     generation: u64,
-    /// Records that [`Consumer::next`] has not given out yet.
+    /// Records that [`Consumer::next`] has not returned yet.
     pending: VecDeque<ConsumerRecord>,
-    /// Which partition is asked for first; moves on so that none starves.
+    /// Rotates the order of partitions in fetch requests, so that none starves.
     turn: usize,
-    /// The way to the group's coordinator, if there is a group.
+    /// The group coordinator, if a group is configured.
     coordinator: Option<Coordinator>,
     membership: Option<Membership>,
-    /// Which topics are subscribed, if by their names' shape.
+    /// The pattern subscription, if the client matches it.
     pattern: Option<Pattern>,
     commits: Commits,
 }
@@ -177,10 +178,10 @@ impl std::fmt::Debug for Consumer {
 }
 
 impl Consumer {
-    /// A consumer that reads nothing yet.
+    /// Creates a consumer without a subscription or an assignment.
     ///
     /// # Errors
-    /// [`Error::Config`] when settings make no sense.
+    /// [`Error::Config`] for invalid settings.
     pub fn new(cluster: Cluster, config: ConsumerConfig) -> Result<Self, Error> {
         config.validate()?;
         let group = config.group.as_ref();
@@ -214,8 +215,8 @@ impl Consumer {
         &self.cluster
     }
 
-    /// Reads these partitions, each from its start, and no others. Replaces what was assigned
-    /// before.
+    /// Assigns these partitions manually, each with its start position. Replaces any earlier
+    /// assignment or subscription.
     ///
     /// ```no_run
     /// use synod_client::cluster::TopicPartition;
@@ -229,8 +230,8 @@ impl Consumer {
     /// ```
     ///
     /// # Errors
-    /// [`Error::Broker`] or [`Error::Config`] for a topic or partition that does not exist; what
-    /// kept the cluster from telling the offsets. The assignment is then as before.
+    /// [`Error::Broker`] or [`Error::Config`] for a topic or partition that does not exist, or the
+    /// error of the offset lookup. The assignment is then unchanged.
     pub async fn assign(
         &mut self,
         partitions: impl IntoIterator<Item = (TopicPartition, Start)>,
@@ -255,7 +256,7 @@ impl Consumer {
         self.commits = Commits::default();
     }
 
-    /// Reads all partitions of a topic and nothing else.
+    /// Assigns all partitions of a topic, replacing any earlier assignment or subscription.
     ///
     /// ```no_run
     /// use synod_client::consumer::Start;
@@ -275,7 +276,7 @@ impl Consumer {
         self.assign(all.collect::<Vec<_>>()).await
     }
 
-    /// The partitions that are read, in order.
+    /// The assigned partitions, sorted.
     ///
     /// ```no_run
     /// # async fn example(consumer: synod_client::consumer::Consumer)
@@ -290,12 +291,12 @@ impl Consumer {
         self.partitions.keys()
     }
 
-    /// Whether a partition is read.
+    /// Whether a partition is assigned to this consumer.
     pub fn is_assigned(&self, partition: &TopicPartition) -> bool {
         self.partitions.contains_key(partition)
     }
 
-    /// Goes on reading a partition from another place.
+    /// Moves the position of an assigned partition.
     ///
     /// ```no_run
     /// use synod_client::cluster::TopicPartition;
@@ -339,7 +340,7 @@ impl Consumer {
         Ok(pending.map(|record| record.offset).or(read).unwrap_or(0))
     }
 
-    /// The high watermark of a partition as the last fetch told it.
+    /// A partition's high watermark, as of the last fetch response.
     ///
     /// ```no_run
     /// # async fn example(consumer: synod_client::consumer::Consumer)
@@ -355,7 +356,7 @@ impl Consumer {
         self.partitions.get(partition)?.high_watermark
     }
 
-    /// Stops handing out records of a partition until [`Consumer::resume`]; its place is kept.
+    /// Stops returning records of a partition until [`Consumer::resume`]. Its position is kept.
     ///
     /// ```no_run
     /// use synod_client::cluster::TopicPartition;
@@ -375,7 +376,7 @@ impl Consumer {
         self.set_paused(partition, true)
     }
 
-    /// Hands out records of a partition again.
+    /// Resumes a paused partition.
     ///
     /// # Errors
     /// [`Error::Config`] when the partition is not assigned.
@@ -383,7 +384,7 @@ impl Consumer {
         self.set_paused(partition, false)
     }
 
-    /// The next record, however long it takes.
+    /// Waits for the next record, without a timeout.
     ///
     /// ```no_run
     /// # async fn example(mut consumer: synod_client::consumer::Consumer)
@@ -405,8 +406,8 @@ impl Consumer {
         }
     }
 
-    /// Records as soon as there are any, at most as many as configured; none when nothing comes
-    /// within `max_wait`. Passing errors are dealt with behind the scenes.
+    /// Returns up to `max_poll_records` records as soon as there are any, or none after `max_wait`.
+    /// Transient errors are retried internally.
     ///
     /// ```no_run
     /// # async fn example(mut consumer: synod_client::consumer::Consumer)
@@ -419,10 +420,9 @@ impl Consumer {
     /// ```
     ///
     /// # Errors
-    /// [`Error::Corrupt`] for corrupt records, [`Error::Broker`] for an offset that no longer
-    /// exists (if no reset is configured), a topic that is gone, or a denied access; what has not
-    /// passed within the configured [retry timeout](ConsumerConfig::retry_timeout). The next call
-    /// tries again.
+    /// [`Error::Corrupt`] for corrupt records; [`Error::Broker`] for an out-of-range offset (if no
+    /// reset is configured), a deleted topic, or denied access; a retriable error that outlasts the
+    /// [retry timeout](ConsumerConfig::retry_timeout). The next call tries again.
     pub async fn poll(&mut self, max_wait: Duration) -> Result<Vec<ConsumerRecord>, Error> {
         if !self.pending.is_empty() {
             return Ok(std::mem::take(&mut self.pending).into());
@@ -450,7 +450,7 @@ impl Consumer {
 pub(crate) mod tests {
     use super::*;
 
-    /// A record for tests of what is done with records.
+    /// Builds a record for tests.
     pub(crate) fn record(
         topic: &str,
         partition: i32,

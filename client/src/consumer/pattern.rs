@@ -1,4 +1,4 @@
-//! Subscribing to topics by the shape of their names.
+//! Topic subscription by regular expression.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,12 +16,12 @@ use crate::{Cluster, Error};
 pub(super) struct Pattern {
     regex: Regex,
     matched: BTreeSet<Arc<str>>,
-    /// When the cluster is next asked for its topics; `None` while it is being asked.
+    /// When to list the topics next; `None` while that request is in flight.
     look_at: Option<Instant>,
 }
 
 impl Pattern {
-    /// The topics of the cluster that match; not those that belong to the cluster itself.
+    /// The matching topics, excluding internal ones.
     fn matching(&self, metadata: &Metadata) -> BTreeSet<Arc<str>> {
         let wanted = metadata.topics().filter(|topic| !topic.is_internal);
         let wanted = wanted.filter(|topic| self.regex.is_match(&topic.name));
@@ -31,15 +31,15 @@ impl Pattern {
 
 /// Compiles an expression for whole topic names, in the syntax of `regex-lite` or else of RE2.
 pub(crate) fn topic_regex(pattern: &str) -> Result<Regex, regex_lite::Error> {
-    // Alone first, so that an unbalanced parenthesis cannot escape the anchors.
+    // Compile it unanchored first, so that an unbalanced parenthesis cannot escape the anchors.
     let alone = Regex::new(pattern).or_else(|_| Regex::new(&re2::for_topics(pattern)))?;
     Regex::new(&format!("^(?:{alone})$"))
 }
 
 impl Consumer {
-    /// As [`Consumer::subscribe`], to all topics whose whole names match a regular expression.
-    /// Topics that come or go later are noticed within the metadata's greatest age. With the
-    /// consumer protocol the coordinator matches the expression (RE2 syntax) and notices them.
+    /// As [`Consumer::subscribe`], for all topics whose whole names match a regular expression.
+    /// Created and deleted topics are detected within `metadata_max_age`. With the consumer
+    /// protocol, the coordinator matches the expression (RE2 syntax) and detects them.
     ///
     /// ```no_run
     /// # async fn example(mut consumer: synod_client::consumer::Consumer)
@@ -50,8 +50,8 @@ impl Consumer {
     /// ```
     ///
     /// # Errors
-    /// [`Error::Config`] without a group or for a malformed expression; what kept the cluster from
-    /// telling its topics. The subscription is then as before.
+    /// [`Error::Config`] without a group or for a malformed expression, or the error of the
+    /// metadata request. The subscription is then unchanged.
     pub async fn subscribe_pattern(&mut self, pattern: &str) -> Result<(), Error> {
         let regex =
             topic_regex(pattern).map_err(|error| Error::config(format!("'{pattern}': {error}")))?;
@@ -67,7 +67,7 @@ impl Consumer {
         Ok(())
     }
 
-    /// Asks for the cluster's topics when it is time. Returns when it is next.
+    /// Starts listing the topics if that is due; otherwise returns when it is due.
     pub(super) fn look_for_topics(&mut self, now: Instant) -> Option<Instant> {
         let pattern = self.pattern.as_mut()?;
         let at = pattern.look_at?;
@@ -80,7 +80,7 @@ impl Consumer {
         None
     }
 
-    /// The cluster's topics are refreshed, or not.
+    /// Handles the result of a topic listing, and updates the subscription if the matches changed.
     pub(super) fn handle_listed(&mut self, listed: Result<Arc<Metadata>, Error>) {
         let Some(pattern) = &mut self.pattern else { return };
         pattern.look_at = Some(next_look(&self.cluster));

@@ -1,4 +1,4 @@
-//! Where a consumer stands in a partition, and where it begins.
+//! The consumer's position in a partition, and the lookup of start offsets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -31,9 +31,9 @@ use crate::coordinator::Coordinator;
 /// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Start {
-    /// At the first record there is.
+    /// At the log start offset.
     Beginning,
-    /// After the last record there is now.
+    /// At the current end of the log.
     End,
     /// At this offset.
     Offset(u64),
@@ -44,36 +44,36 @@ pub enum Start {
     Timestamp(i64),
 }
 
-/// How long a follower is read from before the leader is asked again who should be.
+/// How long to fetch from a preferred read replica before checking with the leader again.
 const FOLLOWER_LEASE: Duration = Duration::from_secs(300);
 
-/// A consumer's place in a partition.
+/// The consumer's position and fetch state in one partition.
 #[derive(Debug)]
 pub(super) struct Position {
-    /// Of the next record to hand out.
+    /// Offset of the next record to return.
     pub(super) offset: i64,
-    /// Of the next fetch; ahead of `offset` by what is buffered.
+    /// Offset of the next fetch; ahead of `offset` by the buffered records.
     pub(super) fetch_offset: i64,
-    /// Answers to questions of an older generation are void.
+    /// Responses to requests of an older generation are ignored.
     pub(super) generation: u64,
-    /// Round of the last batch before `fetch_offset`; -1 if unknown.
+    /// Leader epoch of the last batch before `fetch_offset`; -1 if unknown.
     pub(super) last_epoch: i32,
-    /// Round of the batch before `offset`, or around it; -1 if unknown.
+    /// Leader epoch of the batch that precedes or contains `offset`; -1 if unknown.
     pub(super) read_epoch: i32,
-    /// Round whose leader has been seen to have what was read; -1 if none.
+    /// Leader epoch in which the position was last checked for truncation; -1 if never.
     pub(super) shared_epoch: i32,
     pub(super) high_watermark: Option<i64>,
     pub(super) is_paused: bool,
-    /// Its place is still being asked for.
+    /// The start offset is still being looked up.
     pub(super) is_starting: bool,
-    /// It is being let go: no record is handed out any more.
+    /// The partition is being revoked, so its records are no longer returned.
     pub(super) is_leaving: bool,
-    /// A new place is being looked for.
+    /// An offset reset is in progress.
     pub(super) is_resetting: bool,
     pub(super) retry_at: Option<Instant>,
-    /// The follower that the leader sent us to, and until when.
+    /// The preferred read replica, and when that preference expires.
     follower: Option<(i32, Instant)>,
-    /// Why nothing comes.
+    /// Consecutive failures of requests for this partition.
     pub(super) failures: FailureStreak,
     backoff: Backoff,
 }
@@ -99,23 +99,23 @@ impl Position {
         }
     }
 
-    /// Whether no record is handed out now.
+    /// Whether the partition is paused or being revoked.
     pub(super) fn is_held(&self) -> bool {
         self.is_paused || self.is_leaving
     }
 
-    /// The broker to fetch from: the leader, or who it has named.
+    /// The broker to fetch from: the preferred read replica, or else the leader.
     pub(super) fn source(&mut self, leader: i32, now: Instant) -> i32 {
         self.follower = self.follower.filter(|(_, until)| *until > now);
         self.follower.map_or(leader, |(follower, _)| follower)
     }
 
-    /// Whether a follower was asked last.
+    /// Whether fetches currently go to a follower.
     pub(super) fn is_following(&self) -> bool {
         self.follower.is_some()
     }
 
-    /// A fetch succeeded; the next one goes on at `next_offset`.
+    /// Advances the fetch offset after a successful fetch.
     pub(super) fn handle_fetched(&mut self, content: &Content, now: Instant) {
         if let Some(follower) = content.preferred {
             self.follower = Some((follower, now + FOLLOWER_LEASE));
@@ -130,20 +130,20 @@ impl Position {
         self.backoff.reset();
     }
 
-    /// A fetch failed: the next one comes a little later, and goes to the leader.
+    /// Schedules a retry on the leader after a failed fetch.
     pub(super) fn postpone(&mut self, now: Instant) {
         self.follower = None;
         self.retry_at = Some(now + self.backoff.next());
     }
 
-    /// What was fetched ahead is gone.
+    /// Rewinds the fetch offset after the prefetched records were discarded.
     pub(super) fn refetch(&mut self, generation: u64) {
         self.generation = generation;
         self.fetch_offset = self.offset;
         self.last_epoch = -1;
     }
 
-    /// Goes on from another offset, nothing being buffered.
+    /// Moves to another offset. No records of the partition may be buffered.
     pub(super) fn move_to(&mut self, offset: i64) {
         self.offset = offset;
         self.fetch_offset = offset;
@@ -153,8 +153,7 @@ impl Position {
         self.is_resetting = false;
     }
 
-    /// Begins where a group has left off. The leader will tell if what was read up to there is not
-    /// what its log has.
+    /// Starts at a committed offset. Its leader epoch lets the leader detect a truncation.
     pub(super) fn begin(&mut self, committed: &CommittedOffset) {
         self.move_to(committed.offset);
         self.last_epoch = committed.leader_epoch.unwrap_or(-1);
@@ -163,23 +162,23 @@ impl Position {
         self.failures = FailureStreak::default();
     }
 
-    /// This place, to be committed.
+    /// Builds the offset to commit, with its leader epoch if known.
     pub(super) fn to_commit(&self, offset: i64) -> CommittedOffset {
-        // What is known is the round before the next record to hand out, and no other.
+        // `read_epoch` is valid only for `self.offset`.
         let is_known = offset == self.offset && self.read_epoch >= 0;
         let leader_epoch = is_known.then_some(self.read_epoch);
         CommittedOffset { leader_epoch, ..CommittedOffset::new(offset) }
     }
 }
 
-/// The offsets at which the partitions' starts lie.
+/// Resolves each partition's [`Start`] to an offset.
 pub(crate) async fn resolve(
     cluster: &Cluster,
     starts: &BTreeMap<TopicPartition, Start>,
     isolation: Isolation,
 ) -> Result<BTreeMap<TopicPartition, i64>, Error> {
     let mut offsets = BTreeMap::new();
-    // The beginnings tell which partitions exist, and no offset may lie before them.
+    // Looking up the log start offsets checks that the partitions exist, and gives lower bounds.
     let beginnings =
         cluster.list_offsets(starts.keys().cloned(), OffsetSpec::Beginning, isolation).await;
     let beginnings = all_found(beginnings)?;
@@ -209,7 +208,7 @@ pub(crate) async fn resolve(
     Ok(offsets)
 }
 
-/// Where reading begins: at what the group has committed, else where the settings say.
+/// Looks up start offsets: the group's committed ones, or else those of the reset policy.
 pub(super) async fn committed(
     coordinator: &Coordinator,
     cluster: &Cluster,

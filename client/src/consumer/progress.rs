@@ -1,4 +1,4 @@
-//! How far the records that were handed out are processed, in whatever order that ends.
+//! Tracks the committable offsets of a stream whose records are processed out of order.
 
 use std::collections::BTreeMap;
 
@@ -6,12 +6,12 @@ use super::ConsumerRecord;
 use super::group::offsets::CommittedOffset;
 use crate::cluster::TopicPartition;
 
-/// What tells a record from every other.
+/// The unique identity of a record.
 #[derive(Debug, Clone)]
 pub(super) struct RecordId {
     pub(super) partition: TopicPartition,
     offset: i64,
-    /// After an unclean election another record may stand at the same offset.
+    /// After an unclean election, a different record may have the same offset.
     leader_epoch: i32,
 }
 
@@ -25,28 +25,28 @@ impl From<&ConsumerRecord> for RecordId {
     }
 }
 
-/// What was handed out of the partitions that are read, and what of it is processed.
+/// The delivered and the processed records of each assigned partition.
 #[derive(Debug, Default)]
 pub(super) struct Progress {
-    /// Whether somebody tells what is processed. If not, all that was handed out counts as such.
+    /// Whether the application reports processed records. If not, delivery counts as processing.
     is_told: bool,
     partitions: BTreeMap<TopicPartition, Processed>,
 }
 
 #[derive(Debug)]
 struct Processed {
-    /// Behind all that was handed out.
+    /// The offset after all delivered records.
     end: CommittedOffset,
-    /// Records that were handed out and are not processed yet, by offset.
+    /// Delivered but unprocessed records, by offset.
     open: BTreeMap<i64, Open>,
-    /// What this consumer has committed last.
+    /// The offset that this consumer last committed.
     committed: Option<i64>,
 }
 
 #[derive(Debug)]
 struct Open {
     leader_epoch: i32,
-    /// How far all is processed if this is the first open record.
+    /// The offset to commit while this is the first unprocessed record.
     before: CommittedOffset,
 }
 
@@ -55,16 +55,16 @@ impl Processed {
         Self { end, open: BTreeMap::new(), committed: None }
     }
 
-    /// The place up to which nothing is open, unless it is committed.
+    /// The offset below which all records are processed, unless it is already committed.
     fn uncommitted(&self) -> Option<&CommittedOffset> {
         let place = self.open.first_key_value().map_or(&self.end, |(_, open)| &open.before);
         Some(place).filter(|place| self.committed != Some(place.offset))
     }
 
-    /// The next record to hand out is this one.
+    /// Sets the offset of the next record to deliver.
     fn move_to(&mut self, end: CommittedOffset) {
         if end.offset < self.end.offset {
-            // The log has lost what came after.
+            // The log was truncated at this offset.
             self.open.split_off(&end.offset);
         }
         if end.offset != self.end.offset {
@@ -74,12 +74,12 @@ impl Processed {
 }
 
 impl Progress {
-    /// From now on somebody tells what is processed.
+    /// From now on, a record counts as processed only when the application reports it.
     pub(super) fn begin_telling(&mut self) {
         self.is_told = true;
     }
 
-    /// A record is handed out.
+    /// Registers a record that is delivered to the application.
     pub(super) fn hand_out(&mut self, record: &ConsumerRecord) {
         let RecordId { partition, offset, leader_epoch } = record.into();
         let start = CommittedOffset::new(offset);
@@ -96,7 +96,7 @@ impl Progress {
         }
     }
 
-    /// A record is processed. False if it is none of those that were handed out since its partition
+    /// Marks a record as processed. Returns false if it has not been delivered since its partition
     /// was assigned.
     pub(super) fn finish(&mut self, record: &RecordId) -> bool {
         let processed = self.partitions.get_mut(&record.partition);
@@ -110,8 +110,8 @@ impl Progress {
         true
     }
 
-    /// All before `end` was handed out, or is nothing to hand out. Returns what can be committed of
-    /// the partition and is not.
+    /// Records that every offset below `end` was delivered or skipped. Returns the partition's
+    /// committable offset, unless it is already committed.
     pub(super) fn reach(
         &mut self,
         partition: &TopicPartition,
@@ -123,7 +123,7 @@ impl Progress {
         processed.uncommitted().cloned()
     }
 
-    /// What can be committed and is not.
+    /// The committable offsets that are not yet committed.
     pub(super) fn uncommitted(&self) -> BTreeMap<TopicPartition, CommittedOffset> {
         let all = self.partitions.iter();
         let all =
@@ -131,14 +131,14 @@ impl Progress {
         all.collect()
     }
 
-    /// This is committed.
+    /// Records a successful commit.
     pub(super) fn note_committed(&mut self, partition: &TopicPartition, offset: i64) {
         if let Some(processed) = self.partitions.get_mut(partition) {
             processed.committed = Some(offset);
         }
     }
 
-    /// The partition is no longer read, or from another place.
+    /// Clears the state of a partition that is revoked or newly assigned.
     pub(super) fn forget(&mut self, partition: &TopicPartition) {
         self.partitions.remove(partition);
     }
@@ -155,7 +155,7 @@ mod tests {
         ConsumerRecord::new("t".into(), 0, leader_epoch, record)
     }
 
-    /// Records at these offsets are handed out, and somebody tells what is processed.
+    /// Builds a `Progress` with delivered but unprocessed records at these offsets.
     fn handed_out(offsets: &[i64]) -> Progress {
         let mut progress = Progress::default();
         progress.begin_telling();
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn the_place_stays_before_the_first_open_record() {
+    fn commit_offset_stops_at_the_first_unprocessed_record() {
         // Compaction and markers leave gaps.
         let mut progress = handed_out(&[4, 5, 8, 9]);
         let ended = [(8, (4, None)), (4, (5, Some(3))), (9, (5, Some(3))), (5, (10, Some(3)))];
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn every_order_of_ends_commits_only_what_is_processed() {
+    fn every_completion_order_commits_only_processed_records() {
         const COUNT: i64 = 6;
         for seed in 0..720 {
             let mut progress = handed_out(&(0..COUNT).collect::<Vec<_>>());
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn a_place_is_committed_once() {
+    fn committed_offset_is_not_committed_again() {
         let mut progress = handed_out(&[0, 1]);
         finish(&mut progress, 0);
         progress.note_committed(&TopicPartition::new("t", 0), 1);
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn without_anybody_who_tells_all_that_was_handed_out_counts() {
+    fn delivered_records_count_as_processed_without_a_committer() {
         let mut progress = Progress::default();
         progress.hand_out(&record(0, 3));
         progress.hand_out(&record(1, 3));
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_record_is_passed_over_once_all_before_it_is_processed() {
+    fn skipped_offsets_are_committed_once_earlier_records_are_processed() {
         let mut progress = handed_out(&[0, 1]);
         let partition = TopicPartition::new("t", 0);
         let reach = |progress: &mut Progress| {
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn records_of_an_earlier_assignment_are_unknown_until_they_come_again() {
+    fn records_of_an_earlier_assignment_are_unknown_until_redelivered() {
         let mut progress = handed_out(&[0, 1, 2]);
         progress.forget(&TopicPartition::new("t", 0));
         assert!(!finish(&mut progress, 1));
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn records_that_took_the_place_of_lost_ones_are_open() {
+    fn record_that_replaces_a_truncated_one_is_unprocessed() {
         let mut progress = handed_out(&[0, 1, 2, 3]);
         finish(&mut progress, 0);
         progress.hand_out(&record(2, 4));

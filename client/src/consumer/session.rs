@@ -1,5 +1,5 @@
-//! Fetch sessions (KIP-227): a leader remembers what it was asked for, so that a consumer of many
-//! partitions names only those whose place has changed, and hears only of those that have news.
+//! Incremental fetch sessions (KIP-227). The broker caches the requested partitions, so requests
+//! list only changed positions and responses only partitions with new data.
 
 use std::collections::BTreeMap;
 
@@ -9,27 +9,27 @@ use synod_wire::messages::fetch::FetchResponse;
 use super::fetch::Asked;
 use crate::cluster::TopicPartition;
 
-/// Number of a request that names everything and opens a session.
+/// The session epoch of a full request, which opens a session.
 const OPENING: i32 = 0;
 
-/// Number of a request that ends its session.
+/// The session epoch that closes a session.
 pub(super) const ENDING: i32 = -1;
 
-/// What one leader remembers of this consumer, as far as the consumer knows. There is never more
-/// than one request in flight, so both count alike.
+/// The consumer's copy of its fetch session with one broker. At most one request is in flight, so
+/// both sides agree on the session epoch.
 #[derive(Debug, Default)]
 pub(super) struct Session {
-    /// 0: none.
+    /// The session id; 0 without a session.
     id: i32,
-    /// Number of the next request.
+    /// The session epoch of the next request.
     next: i32,
     told: BTreeMap<TopicPartition, Place>,
 }
 
-/// Where the leader was told to read a partition: offset, leader epoch, epoch of the last batch.
+/// A partition's last sent position: fetch offset, current leader epoch, last fetched leader epoch.
 type Place = (i64, i32, i32);
 
-/// What a request has to say about its session.
+/// The session fields of a fetch request.
 #[derive(Debug)]
 pub(super) struct Increment {
     pub(super) session_id: i32,
@@ -39,7 +39,7 @@ pub(super) struct Increment {
 }
 
 impl Session {
-    /// What the next request says, so that the leader reads just the partitions in `asked`.
+    /// Computes the changes that make the session contain exactly the partitions in `asked`.
     pub(super) fn next(&mut self, asked: &[Asked]) -> Increment {
         let place = |asked: &Asked| (asked.offset, asked.leader_epoch, asked.last_epoch);
         let wanted: BTreeMap<_, _> =
@@ -56,19 +56,19 @@ impl Session {
         Increment { session_id, session_epoch, changed, forgotten }
     }
 
-    /// Takes note of an answer to the last request; `None`: there was none, and what the leader
-    /// remembers is anybody's guess.
+    /// Handles the response to the last request. `None` means that there was no response, so the
+    /// broker's session state is unknown.
     pub(super) fn handle_answer(&mut self, answer: Option<&FetchResponse>) {
         match answer.map(|answer| (answer.error_code, answer.session_id)) {
             Some((ErrorCode::NONE, id)) if id != 0 && (self.next == OPENING || id == self.id) => {
                 self.id = id;
                 self.next = self.next.checked_add(1).unwrap_or(OPENING + 1);
             }
-            // The leader has no space for a session, has dropped it, or mixes things up.
+            // The broker created no session, evicted it, or returned a different id.
             Some((ErrorCode::NONE | ErrorCode::FETCH_SESSION_ID_NOT_FOUND, _)) => {
                 *self = Self::default();
             }
-            // Opening a new one under the old id also ends the old one.
+            // A full request with the old id also closes the old session.
             Some(_) | None => self.next = OPENING,
         }
     }
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_changes_is_told() {
+    fn incremental_fetch_lists_only_changed_partitions() {
         let mut session = open();
         assert_eq!(told(&mut session, &[(0, 5), (1, 6), (2, 5)]), (9, 1, vec![1], vec![]));
         session.handle_answer(Some(&answer(ErrorCode::NONE, 9)));
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_goes_wrong_everything_is_told_again() {
+    fn any_session_failure_causes_a_full_fetch() {
         let all = [(0, 5), (1, 5), (2, 5)];
         let lost = ErrorCode::FETCH_SESSION_ID_NOT_FOUND;
         for (reply, id) in [
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_without_sessions_is_told_everything_each_time() {
+    fn broker_without_sessions_always_gets_full_fetches() {
         let mut session = Session::default();
         for _ in 0..3 {
             assert_eq!(told(&mut session, &[(0, 5)]), (0, 0, vec![0], vec![]));
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_wrap_to_one() {
+    fn session_epoch_wraps_to_one() {
         let mut session = open();
         session.next = i32::MAX;
         session.handle_answer(Some(&answer(ErrorCode::NONE, 9)));

@@ -8,11 +8,11 @@ use futures_util::stream::{self, BoxStream, Stream, StreamExt};
 use super::{Committer, Consumer, ConsumerRecord};
 use crate::Error;
 
-/// The records of a consumer, as [`Consumer::into_stream`] gives them. Ends after the first error.
+/// A stream of records, created by [`Consumer::into_stream`]. It ends after the first error.
 ///
-/// Dropping it ends the consumer, and so does that error: nothing is committed afterwards. Since
-/// combinators such as `for_each_concurrent` drop a stream that has ended while they still work on
-/// its last records, whoever means to stop in good order lends it to them:
+/// That error, or dropping the stream, stops the consumer: nothing is committed afterwards.
+/// Combinators such as `for_each_concurrent` drop a finished stream while its last records are
+/// still being processed. For a graceful shutdown, pass the stream by reference:
 ///
 /// ```no_run
 /// use futures_util::{StreamExt, TryStreamExt};
@@ -49,11 +49,11 @@ impl std::fmt::Debug for RecordStream {
 }
 
 impl RecordStream {
-    /// What commits the records of this stream. Best taken before the first record, since those
-    /// that came before count as processed.
+    /// Returns the committer for this stream. Call it before reading the first record, because
+    /// records delivered earlier count as processed.
     ///
-    /// From now on [automatic](super::GroupConfig::auto_commit) commits too cover only what the
-    /// committer was told of. Without a committer they cover every record that was handed out.
+    /// After this call, [automatic](super::GroupConfig::auto_commit) commits also cover only the
+    /// records reported to the committer. Without a committer, they cover every delivered record.
     ///
     /// ```no_run
     /// use futures_util::TryStreamExt;
@@ -86,8 +86,8 @@ impl Stream for RecordStream {
 }
 
 impl Consumer {
-    /// The records as a stream that ends after the first error. Its
-    /// [committer](RecordStream::committer) commits what is processed of them.
+    /// Converts the consumer into a stream of records that ends after the first error. Use its
+    /// [committer](RecordStream::committer) to commit processed records.
     ///
     /// ```no_run
     /// use std::pin::pin;
@@ -102,7 +102,7 @@ impl Consumer {
     pub fn into_stream(mut self) -> RecordStream {
         let (committer, open) = Committer::new(&self);
         self.commits.committer = Some(committer.clone());
-        // The guard goes with the consumer, which without an error lasts as long as the stream.
+        // The guard is dropped with the consumer: at the first error, or with the stream.
         let records = stream::unfold(Some((self, open)), |reader| async move {
             let (mut consumer, open) = reader?;
             match consumer.next().await {

@@ -1,4 +1,4 @@
-//! What no cluster may show, and the report of a check.
+//! Anomalies (violated guarantees) and the report of a history check.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -17,28 +17,28 @@ const DESCRIBED_COUNT: usize = 10;
 /// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum AnomalyKind {
-    /// One offset, two values.
+    /// Two different values were seen at the same offset.
     InconsistentOffset,
-    /// Acknowledged, and never read although a later one was.
+    /// An acknowledged value was never read, although a later one was.
     Lost,
-    /// Acknowledged, and not read by anyone even in the end.
+    /// An acknowledged value was never read, and neither was any later one.
     Unseen,
-    /// One value at two offsets, though its sender was promised exactness.
+    /// A value of an idempotent producer was seen at two offsets.
     Duplicate,
-    /// Read, although its write was definitely refused.
+    /// A value was read although its write was definitely rejected.
     RefusedRead,
-    /// Read, although nobody ever sent it to this partition.
+    /// A value was read from a partition to which it was never sent.
     Foreign,
-    /// A reader was handed a later record than the next one.
+    /// A reader skipped a record.
     Skip,
-    /// A reader was handed a record at or before its place.
+    /// A reader received a record below its position, without a seek.
     StepBack,
-    /// Values of one sender stand in another order than they were sent.
+    /// The values of one sender are not stored in send order.
     Reordered,
 }
 
 impl AnomalyKind {
-    /// All of them.
+    /// All anomaly kinds.
     pub const ALL: [Self; 9] = [
         Self::InconsistentOffset,
         Self::Lost,
@@ -67,7 +67,7 @@ impl AnomalyKind {
     }
 }
 
-/// One thing that must not happen, with its evidence in words.
+/// A violated guarantee, with a description of the evidence.
 ///
 /// ```
 /// use synod_client::history::{AnomalyKind, Guarantee, History, Outcome};
@@ -77,20 +77,20 @@ impl AnomalyKind {
 /// let value = sender.invoke(0);
 /// sender.settle(value, Outcome::Written { offset: Some(0) });
 /// history.add_sender(sender);
-/// // Acknowledged, and nobody ever reads it.
+/// // The value is acknowledged but never read.
 /// for anomaly in history.check().anomalies() {
 ///     println!("{}: {}", anomaly.kind.name(), anomaly.evidence);
 /// }
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Anomaly {
-    /// Which rule it breaks.
+    /// The kind of violation.
     pub kind: AnomalyKind,
-    /// Where, and what was seen.
+    /// The partition, offsets and values involved.
     pub evidence: String,
 }
 
-/// The judgement of a history.
+/// The result of checking a history.
 ///
 /// ```
 /// use synod_client::history::{AnomalyKind, Guarantee, History, Outcome};
@@ -100,7 +100,7 @@ pub struct Anomaly {
 /// let value = sender.invoke(0);
 /// sender.settle(value, Outcome::Written { offset: Some(0) });
 /// history.add_sender(sender);
-/// // Acknowledged, and nobody ever reads it.
+/// // The value is acknowledged but never read.
 /// let report = history.check();
 /// assert!(!report.is_clean());
 /// assert_eq!(report.count(AnomalyKind::Unseen), 1, "{report}");
@@ -111,17 +111,17 @@ pub struct Report {
     described: Vec<Anomaly>,
     /// Values that were sent.
     pub invoked: u64,
-    /// Of these acknowledged.
+    /// Sent values that were acknowledged.
     pub written: u64,
-    /// Of these definitely refused.
+    /// Sent values that were definitely rejected.
     pub refused: u64,
-    /// Of these nobody knows; found in a log or not.
+    /// Sent values with an unknown outcome, whether or not they were read later.
     pub unknown: u64,
-    /// Of the unknown ones those that somebody read.
+    /// Values with an unknown outcome that were read.
     pub unknown_read: u64,
     /// Records read, by all readers together.
     pub read: u64,
-    /// Values found at two offsets, of senders that were promised no better.
+    /// Duplicates from at-least-once senders. They are not anomalies.
     pub repeated: u64,
 }
 
@@ -141,17 +141,17 @@ impl Report {
         }
     }
 
-    /// Whether nothing was found.
+    /// Whether no anomaly was found.
     pub fn is_clean(&self) -> bool {
         self.counts.is_empty()
     }
 
-    /// How many of a kind were found.
+    /// The number of anomalies of this kind.
     pub fn count(&self, kind: AnomalyKind) -> u64 {
         self.counts.get(&kind).copied().unwrap_or(0)
     }
 
-    /// The first few of each kind.
+    /// The first ten anomalies of each kind.
     pub fn anomalies(&self) -> &[Anomaly] {
         &self.described
     }

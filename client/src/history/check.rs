@@ -1,25 +1,25 @@
-//! The rules. Each is one function over the sightings: who saw which value at which offset.
+//! The history checks. Each is a function over the observed pairs of offset and value.
 
 use super::anomaly::{AnomalyKind, Report};
 use super::{Guarantee, History, Outcome, Send, Step, Value};
 
-/// A value at an offset, as an acknowledgement or a read told.
+/// A value observed at an offset, in an acknowledgement or a read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Sighting {
     offset: i64,
     value: Option<Value>,
 }
 
-/// What is known of one partition.
+/// The observations of one partition.
 #[derive(Debug, Default)]
 struct Log {
-    /// Sorted and without repetitions.
+    /// Sorted and deduplicated.
     sightings: Vec<Sighting>,
     /// The greatest offset that anyone read.
     last_read: Option<i64>,
 }
 
-/// What is known of one value besides its send.
+/// The observations of one sent value.
 #[derive(Debug, Clone, Copy, Default)]
 struct Fate {
     /// The smallest offset at which it was seen.
@@ -30,7 +30,7 @@ struct Fate {
 struct Check<'a> {
     history: &'a History,
     logs: Vec<Log>,
-    /// By sender and number.
+    /// Indexed by sender id, then by value number.
     fates: Vec<Vec<Fate>>,
     report: Report,
 }
@@ -54,7 +54,7 @@ impl<'a> Check<'a> {
         &self.history.partitions[partition as usize]
     }
 
-    /// What is known of the send of a value, if there was one.
+    /// The send operation of a value, if it was sent.
     fn send_of(&self, value: Value) -> Option<&'a Send> {
         let sender = self.history.senders.get(value.sender() as usize)?;
         sender.sends.get(value.number() as usize)
@@ -84,7 +84,7 @@ impl<'a> Check<'a> {
         }
     }
 
-    /// A value read in a partition it was not sent to was not read as far as its fate goes.
+    /// Collects all reads. A read from the wrong partition does not mark the value as read.
     fn gather_reads(&mut self) {
         for reader in &self.history.readers {
             for step in &reader.steps {
@@ -125,7 +125,7 @@ impl<'a> Check<'a> {
         }
     }
 
-    /// Each value stands at one offset of the partition it was sent to.
+    /// Checks that each value has a single offset, in the partition to which it was sent.
     fn places(&mut self) {
         let logs = std::mem::take(&mut self.logs);
         for (log, partition) in logs.iter().zip(0..) {
@@ -159,7 +159,7 @@ impl<'a> Check<'a> {
         }
     }
 
-    /// What was acknowledged was read, in the end at the latest.
+    /// Checks that every acknowledged value was eventually read.
     fn outcomes(&mut self) {
         for sender in &self.history.senders {
             // Partitions of which a later value of this sender was read.
@@ -189,7 +189,7 @@ impl<'a> Check<'a> {
         }
     }
 
-    /// Values of one exact sender stand in the order sent, acknowledged or not.
+    /// Checks that an idempotent sender's values, acknowledged or not, are stored in send order.
     fn order_of_sends(&mut self) {
         let exact = |sender: &&super::Sender| sender.guarantee == Guarantee::Exact;
         for sender in self.history.senders.iter().filter(exact) {
@@ -212,7 +212,7 @@ impl<'a> Check<'a> {
         }
     }
 
-    /// Each reader is handed every record, one after the other.
+    /// Checks that each reader received every record in order.
     fn order_of_reads(&mut self) {
         for reader in &self.history.readers {
             // The first offset not read yet, per partition.
@@ -232,7 +232,7 @@ impl<'a> Check<'a> {
                         format!("{name}: reader {id} at offset {due} was handed {offset}")
                     }),
                     Some(due) if offset > due => {
-                        // Offsets that hold no record for anyone are no skip.
+                        // A gap is a skip only if a record was observed in it.
                         let known = &self.logs[at].sightings;
                         let passed = known.partition_point(|sighting| sighting.offset < due);
                         if known[passed].offset < offset {

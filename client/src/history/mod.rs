@@ -1,12 +1,12 @@
-//! What clients saw, and whether a cluster may have done that: a black-box check.
+//! A black-box consistency checker for the operations that clients observed.
 //!
-//! Each client notes its operations while it works: a [`Sender`] every value it sends and what
-//! became of it, a [`Reader`] every record it reads. Afterwards [`History::check`] looks for
-//! anything that a cluster that keeps its promises can never show: a lost write, a value at two
-//! offsets, a reader that skips. It knows nothing of brokers, leaders or rounds.
+//! Each client records its operations: a [`Sender`] every sent value and its outcome, a [`Reader`]
+//! every record read. Afterwards, [`History::check`] searches for violations of the cluster's
+//! guarantees, such as a lost write, a duplicate or a skipped record. It uses no knowledge of
+//! brokers, leaders or rounds.
 //!
-//! Values are unique, and a time-out, a lost connection or NOT_LEADER is *unknown*, never "did not
-//! happen". An operation that was never settled is unknown, too.
+//! Values are unique. The outcome after a timeout, a lost connection or NOT_LEADER is *unknown*,
+//! never "did not happen". An operation without a recorded outcome is unknown too.
 //!
 //! ```
 //! use synod_client::history::{Guarantee, History, Outcome};
@@ -38,31 +38,31 @@ pub use value::Value;
 
 use crate::Error;
 
-/// What became of an operation.
+/// The outcome of a send.
 ///
 /// ```
 /// use synod_client::Error;
 /// use synod_client::history::Outcome;
-/// // Nobody knows what became of a record when the connection ended.
+/// // A record's outcome is unknown after a lost connection.
 /// let error = Error::Disconnected { address: "localhost:9092".into(), reason: "reset".into() };
 /// assert_eq!(Outcome::of_delivery(&Err(error)), Outcome::Unknown);
 /// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outcome {
-    /// Acknowledged. The offset is absent when the broker only knows that it has the record.
+    /// Acknowledged. The offset is absent if the broker confirmed the record without one.
     Written {
-        /// Where, as the broker told.
+        /// The offset that the broker reported.
         offset: Option<i64>,
     },
-    /// A definite refusal: nobody may ever read the value.
+    /// Definitely rejected: the value must never be read.
     Refused,
     /// It may or may not have been written.
     Unknown,
 }
 
 impl Outcome {
-    /// What a producer's answer about a record says. Only errors that rule out that any attempt
-    /// reached a log are definite; a producer that retried tells its last error, not its worst.
+    /// Classifies a producer's delivery result. An error is definite only if it rules out that any
+    /// attempt was written, because a producer that retried reports only its last error.
     pub fn of_delivery(answer: &Result<crate::producer::Receipt, Error>) -> Self {
         match answer {
             Ok(receipt) => Self::Written { offset: receipt.offset },
@@ -72,7 +72,7 @@ impl Outcome {
     }
 }
 
-/// What a sender was promised.
+/// The delivery guarantee of a sender.
 ///
 /// ```
 /// use synod_client::history::{Guarantee, History};
@@ -84,7 +84,7 @@ impl Outcome {
 pub enum Guarantee {
     /// Each value at most once, per partition in the order sent: an idempotent producer.
     Exact,
-    /// Values may be repeated and change places by retries: a plain producer.
+    /// Retries may duplicate and reorder values: a non-idempotent producer.
     AtLeastOnce,
 }
 
@@ -92,11 +92,11 @@ pub enum Guarantee {
 #[derive(Debug, Clone, Copy)]
 struct Send {
     partition: u32,
-    /// Unknown from the invocation on, until it is settled.
+    /// `Unknown` until the outcome is recorded.
     outcome: Outcome,
 }
 
-/// The sends of one producer, in the order in which they were handed over.
+/// The sends of one producer, in invocation order.
 ///
 /// ```
 /// use synod_client::history::{Guarantee, History, Outcome};
@@ -114,7 +114,7 @@ pub struct Sender {
 }
 
 impl Sender {
-    /// Notes that a value is about to be sent to this partition, and says which.
+    /// Records the start of a send to this partition, and returns the unique value to send.
     ///
     /// # Panics
     /// After 2^32 values.
@@ -123,12 +123,12 @@ impl Sender {
         self.value(self.sends.len() - 1)
     }
 
-    /// The value that was sent as the `index`-th.
+    /// The value of the send with this index.
     fn value(&self, index: usize) -> Value {
         Value::new(self.id, u32::try_from(index).expect("fewer than 2^32 values per sender"))
     }
 
-    /// Notes what became of it.
+    /// Records the outcome of a send.
     ///
     /// # Panics
     /// For a value of another sender.
@@ -137,7 +137,7 @@ impl Sender {
         self.sends[value.number() as usize].outcome = outcome;
     }
 
-    /// Values handed over so far.
+    /// Number of sends started so far.
     pub fn invoked_count(&self) -> usize {
         self.sends.len()
     }
@@ -152,9 +152,9 @@ impl Sender {
 /// A step of a reader.
 #[derive(Debug, Clone, Copy)]
 enum Step {
-    /// It goes on reading from here: a first assignment, or a seek.
+    /// The position was set, by the initial assignment or a seek.
     Start { partition: u32, offset: i64 },
-    /// It was handed a record. `None`: its bytes are no value of ours.
+    /// A record was read. `value` is `None` if its bytes are not a valid [`Value`].
     Read { partition: u32, offset: i64, value: Option<Value> },
 }
 
@@ -178,12 +178,12 @@ pub struct Reader {
 }
 
 impl Reader {
-    /// Notes that the partition is read from this offset on: at first, and after a seek.
+    /// Records the reader's position in a partition. Call it initially and after each seek.
     pub fn starts_at(&mut self, partition: u32, offset: i64) {
         self.steps.push(Step::Start { partition, offset });
     }
 
-    /// Notes a record; without a value if its bytes are none of ours.
+    /// Records a read. Pass `None` if the record's bytes are not a valid [`Value`].
     pub fn read(&mut self, partition: u32, offset: i64, value: Option<Value>) {
         self.steps.push(Step::Read { partition, offset, value });
     }
@@ -194,11 +194,11 @@ impl Reader {
     }
 }
 
-/// Everything that the clients of a run noted.
+/// The recorded operations of all clients in a run.
 ///
-/// Partitions are numbered in the order of their names. Before [`History::check`] one more reader
-/// must have read every partition from its beginning to its end, after all senders ended: what was
-/// acknowledged and never read counts as an anomaly.
+/// Partitions are numbered in the order given to [`History::new`]. Before [`History::check`], and
+/// after all senders have finished, a reader must read every partition from beginning to end: an
+/// acknowledged value that was never read is an anomaly.
 ///
 /// ```
 /// use synod_client::history::{Guarantee, History};
@@ -219,7 +219,7 @@ pub struct History {
 }
 
 impl History {
-    /// An empty history about these partitions.
+    /// Creates an empty history for these partitions.
     pub fn new<N: Into<String>>(partitions: impl IntoIterator<Item = N>) -> Self {
         Self {
             partitions: partitions.into_iter().map(Into::into).collect(),
@@ -230,34 +230,34 @@ impl History {
         }
     }
 
-    /// A notebook for one more producer, to be handed back with [`History::add_sender`].
+    /// Creates a recorder for a producer. Return it with [`History::add_sender`].
     pub fn sender(&mut self, guarantee: Guarantee) -> Sender {
         let id = self.sender_count;
         self.sender_count += 1;
         Sender { id, guarantee, sends: Vec::new() }
     }
 
-    /// A notebook for one more consumer, to be handed back with [`History::add_reader`].
+    /// Creates a recorder for a consumer. Return it with [`History::add_reader`].
     pub fn reader(&mut self) -> Reader {
         let id = self.reader_count;
         self.reader_count += 1;
         Reader { id, steps: Vec::new() }
     }
 
-    /// Takes a producer's notes.
+    /// Adds a producer's recorded operations.
     pub fn add_sender(&mut self, sender: Sender) {
         self.senders.push(sender);
     }
 
-    /// Takes a consumer's notes.
+    /// Adds a consumer's recorded operations.
     pub fn add_reader(&mut self, reader: Reader) {
         self.readers.push(reader);
     }
 
-    /// Judges it. Takes time in proportion to the operations (and their logarithm).
+    /// Checks the history for anomalies, in O(n log n) time for n operations.
     ///
     /// # Panics
-    /// When a notebook was not handed back, or names a partition that the history does not have.
+    /// If a sender or reader was not added back, or refers to an unknown partition.
     pub fn check(mut self) -> Report {
         self.senders.sort_by_key(|sender| sender.id);
         let ids = |senders: &[Sender]| senders.iter().map(|s| s.id).collect::<Vec<_>>();

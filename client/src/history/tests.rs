@@ -1,8 +1,8 @@
-//! A clean history, and one made-up history for each anomaly: each must be found, and nothing else.
+//! Checks a clean history and a synthetic one for each anomaly, expecting exactly those anomalies.
 
 use super::*;
 
-/// A history of two partitions whose clients do as they are told.
+/// A scripted history with two partitions, one sender and one reader.
 struct Script {
     history: History,
     sender: Sender,
@@ -42,7 +42,7 @@ impl Script {
         self.history.check()
     }
 
-    /// Checks that these kinds were found, so many of each, and no others.
+    /// Asserts that exactly these anomaly kinds and counts are found.
     #[track_caller]
     fn finds(self, expected: &[(AnomalyKind, u64)]) -> Report {
         let report = self.check();
@@ -60,7 +60,7 @@ impl Script {
 const KNOWN: Outcome = Outcome::Written { offset: None };
 
 #[test]
-fn a_clean_history_is_clean() {
+fn valid_history_has_no_anomalies() {
     let mut script = Script::exact();
     let first = script.written(0);
     let seen = script.send(Outcome::Unknown);
@@ -92,13 +92,13 @@ fn an_offset_with_two_values_is_inconsistent() {
     other.starts_at(0, 0);
     other.read(0, 0, Some(second));
     script.history.add_reader(other);
-    // The two cannot both stand behind one another, either.
+    // Two values at the same offset also violate the send order.
     let report = script.finds(&[(AnomalyKind::InconsistentOffset, 1), (AnomalyKind::Reordered, 1)]);
     assert_eq!(report.anomalies()[0].evidence, "t-0 offset 0: 0.0 and 0.1");
 }
 
 #[test]
-fn an_acknowledgement_counts_as_a_sighting() {
+fn acknowledged_offset_is_checked_against_reads() {
     let mut script = Script::exact();
     let (told, there) = (script.written(0), script.send(Outcome::Unknown));
     script.read(0, there);
@@ -111,7 +111,7 @@ fn an_acknowledgement_counts_as_a_sighting() {
 }
 
 #[test]
-fn bytes_that_are_no_value_in_place_of_one() {
+fn invalid_bytes_at_a_known_offset_are_inconsistent_and_foreign() {
     let mut script = Script::exact();
     let value = script.written(0);
     script.read(0, value);
@@ -123,7 +123,7 @@ fn bytes_that_are_no_value_in_place_of_one() {
 }
 
 #[test]
-fn an_acknowledged_value_that_was_passed_over_is_lost() {
+fn unread_acknowledged_value_is_lost_if_a_later_offset_was_read() {
     let mut script = Script::exact();
     let (_lost, last) = (script.written(0), script.written(1));
     script.reader.starts_at(0, 1);
@@ -141,7 +141,7 @@ fn a_lost_value_of_unknown_offset_is_lost_if_a_later_one_was_read() {
 }
 
 #[test]
-fn an_acknowledged_value_at_the_end_that_nobody_reads_is_unseen() {
+fn unread_acknowledged_value_at_the_log_end_is_unseen() {
     let mut script = Script::exact();
     let first = script.written(0);
     script.written(1);
@@ -166,7 +166,7 @@ fn a_value_at_two_offsets_is_a_duplicate_unless_repetition_was_allowed() {
 }
 
 #[test]
-fn a_refused_value_must_not_be_read() {
+fn reading_a_rejected_value_is_an_anomaly() {
     let mut script = Script::exact();
     let value = script.send(Outcome::Refused);
     script.read(0, value);
@@ -174,7 +174,7 @@ fn a_refused_value_must_not_be_read() {
 }
 
 #[test]
-fn values_that_nobody_sent_there_are_foreign() {
+fn value_never_sent_to_the_partition_is_foreign() {
     let mut script = Script::exact();
     let elsewhere = script.sender.invoke(1);
     script.sender.settle(elsewhere, Outcome::Written { offset: Some(0) });
@@ -182,7 +182,7 @@ fn values_that_nobody_sent_there_are_foreign() {
     script.read(1, Value::new(0, 99));
     script.read(2, Value::new(7, 0));
     script.reader.read(0, 3, None);
-    // Read where it should not be, the value is still missing where it should be.
+    // A value read from the wrong partition is still missing from the right one.
     script.finds(&[(AnomalyKind::Unseen, 1), (AnomalyKind::Foreign, 4)]);
 }
 
@@ -191,7 +191,7 @@ fn a_reader_must_not_skip_records_that_exist() {
     let mut script = Script::exact();
     let values = [script.written(0), script.written(1), script.written(5)];
     script.read(0, values[0]);
-    // Nobody knows anything of offsets 2 to 4, but of 1.
+    // Offset 1 has a known record; offsets 2 to 4 have none.
     script.read(5, values[2]);
     let mut other = script.history.reader();
     other.starts_at(0, 1);
@@ -229,7 +229,7 @@ fn a_reader_must_not_step_back_unless_it_seeks() {
 }
 
 #[test]
-fn an_exact_senders_values_keep_their_order() {
+fn reordering_is_an_anomaly_only_for_idempotent_senders() {
     for (guarantee, expected) in
         [(Guarantee::Exact, &[(AnomalyKind::Reordered, 1)][..]), (Guarantee::AtLeastOnce, &[])]
     {
@@ -242,7 +242,7 @@ fn an_exact_senders_values_keep_their_order() {
 }
 
 #[test]
-fn long_lists_are_counted_and_cut() {
+fn report_counts_all_anomalies_but_describes_only_ten() {
     let mut script = Script::exact();
     for offset in 0..100 {
         script.written(offset);
@@ -254,14 +254,14 @@ fn long_lists_are_counted_and_cut() {
 
 #[test]
 #[should_panic(expected = "every sender's notes")]
-fn forgotten_notes_are_an_error() {
+fn check_panics_if_a_sender_was_not_added() {
     let mut history = History::new(["t-0"]);
     let _ = history.sender(Guarantee::Exact);
     history.check();
 }
 
 #[test]
-fn deliveries_tell_outcomes() {
+fn delivery_errors_map_to_outcomes() {
     let expired = |sent| Error::Expired {
         topic: "t".into(),
         partition: 0,
@@ -277,7 +277,7 @@ fn deliveries_tell_outcomes() {
 }
 
 #[test]
-fn values_keep_their_text() {
+fn value_encoding_round_trips_and_rejects_other_text() {
     for value in [Value::new(0, 0), Value::new(3, 17), Value::new(u32::MAX, u32::MAX)] {
         for size in [0, 30, 1000] {
             let bytes = value.to_bytes(size);

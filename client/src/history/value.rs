@@ -1,4 +1,4 @@
-//! Unique values, and their form as a record's value.
+//! Unique test values and their encoding as record values.
 
 use std::fmt;
 
@@ -17,7 +17,7 @@ pub struct Value {
     number: u32,
 }
 
-/// What fills a record up to its size.
+/// The byte that pads a record to the requested size.
 const PADDING: u8 = b'.';
 
 impl Value {
@@ -41,7 +41,7 @@ impl Value {
         bytes
     }
 
-    /// Reads what [`Value::to_bytes`] wrote; `None` for anything else.
+    /// Parses the output of [`Value::to_bytes`]; `None` for anything else.
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let end = bytes.iter().position(|byte| *byte == b' ')?;
         let (text, padding) = (bytes.get(..end)?, bytes.get(end + 1..)?);
@@ -50,7 +50,7 @@ impl Value {
         }
         let (sender, number) = std::str::from_utf8(text).ok()?.split_once('.')?;
         let value = Self { sender: sender.parse().ok()?, number: number.parse().ok()? };
-        // Only one text is the value's: "+3.17" and "03.17" are somebody else's.
+        // Accept only the canonical form, not "+3.17" or "03.17".
         (value.to_string().as_bytes() == text).then_some(value)
     }
 }

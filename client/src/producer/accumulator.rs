@@ -1,4 +1,4 @@
-//! All partitions' batches, shared by those who append and the sender.
+//! The record accumulator: all partitions' batches, shared by the producer and its sender task.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -18,26 +18,26 @@ pub(super) type Key = (Arc<str>, i32);
 #[derive(Debug)]
 pub(super) struct Accumulator {
     batch_size: usize,
-    /// The batches are parts of transactions.
+    /// Whether the batches are transactional.
     is_transactional: bool,
     backoff: Backoff,
     topics: HashMap<Arc<str>, BTreeMap<i32, PartitionQueue>>,
     /// Partitions that are not idle.
     active: BTreeSet<Key>,
-    /// Batches with unsettled records, by address: what a flush waits for.
+    /// Completions with pending records, keyed by pointer address. A flush waits for these.
     unsettled: HashMap<usize, Arc<Completion>>,
-    /// Why a transaction can only be aborted.
+    /// The error that forces the transaction to abort.
     pub(super) failure: Option<Error>,
-    /// No more records are taken.
+    /// Whether new records are rejected.
     pub(super) is_closed: bool,
-    /// Flushes that wait: while there are any, batches do not wait for company.
+    /// Number of flushes in progress. Batches do not linger while it is non-zero.
     pub(super) flushes: usize,
-    /// No record expires before this time, since a quota has held them back.
+    /// No record expires before this time, because a quota has delayed sending.
     pub(super) spared_until: Option<Instant>,
 }
 
 impl Accumulator {
-    /// A part of a transaction is lost. Nothing that follows is written: it could only be aborted.
+    /// Fails the transaction and rejects further records, which could only be aborted.
     pub(super) fn fail(&mut self, error: &Error) {
         self.failure.get_or_insert_with(|| error.clone());
         self.is_closed = true;
@@ -58,8 +58,8 @@ impl Accumulator {
         }
     }
 
-    /// Adds a record that holds `held` bytes of the buffer. Returns true with the delivery when the
-    /// sender has something new to look at.
+    /// Appends a record that occupies `held` bytes of the buffer. Returns its delivery, and whether
+    /// the sender task must be woken.
     pub(super) fn append(
         &mut self,
         topic: &Arc<str>,
@@ -95,17 +95,17 @@ impl Accumulator {
         self.topics.get_mut(topic)?.get_mut(partition)
     }
 
-    /// Takes the partition off the active ones, until the next record comes.
+    /// Marks the partition as idle until its next record.
     pub(super) fn set_idle(&mut self, key: &Key) {
         self.active.remove(key);
     }
 
-    /// All records of this batch are settled.
+    /// Stops tracking a batch whose records have all completed.
     pub(super) fn settled(&mut self, completion: &Arc<Completion>) {
         self.unsettled.remove(&(Arc::as_ptr(completion) as usize));
     }
 
-    /// Batches with unsettled records.
+    /// The completions that still have pending records.
     pub(super) fn unsettled(&self) -> Vec<Arc<Completion>> {
         self.unsettled.values().cloned().collect()
     }

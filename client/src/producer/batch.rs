@@ -1,4 +1,4 @@
-//! A batch on its way, from its first record to its last retry.
+//! A producer batch, from its first record to its last retry.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use super::completion::{Completion, Delivery, Written};
 use crate::Error;
 
-/// A batch that still takes records.
+/// A batch that still accepts records.
 #[derive(Debug)]
 pub(super) struct OpenBatch {
     builder: BatchBuilder,
@@ -40,7 +40,7 @@ impl OpenBatch {
         Ok(Delivery::new(self.completion.clone(), index as u32, record.timestamp))
     }
 
-    /// Closes the batch: no record joins any more.
+    /// Closes the batch to further records.
     pub(super) fn seal(self, order: u64) -> SealedBatch {
         let count = self.builder.count() as u32;
         self.completion.seal(count);
@@ -63,16 +63,16 @@ impl OpenBatch {
 /// The records of a sealed batch.
 #[derive(Debug)]
 enum Content {
-    /// Not compressed yet: that is left to the moment of sending.
+    /// Not yet encoded; compression is deferred until the first send.
     Built(BatchBuilder),
-    /// As on the wire.
+    /// Encoded in wire format.
     Encoded(Batch),
 }
 
-/// A batch that is complete and waits, or is in flight.
+/// A closed batch that is queued or in flight.
 #[derive(Debug)]
 pub(super) struct SealedBatch {
-    /// Place among the batches of its partition.
+    /// The batch's ordinal within its partition.
     pub(super) order: u64,
     content: Content,
     /// Index of its first record in the completion; not 0 after a split.
@@ -84,13 +84,13 @@ pub(super) struct SealedBatch {
     /// Producer id, epoch and sequence it was last sent with.
     pub(super) stamp: Option<ProducerStamp>,
     pub(super) sent: bool,
-    /// An attempt ended without telling whether the batch was written.
+    /// Whether the last attempt failed with an unknown outcome.
     pub(super) maybe_written: bool,
     pub(super) last_error: Option<Arc<Error>>,
 }
 
 impl SealedBatch {
-    /// The batch's bytes under its current stamp, compressed the first time.
+    /// Encodes the batch with its current producer stamp. Only the first call compresses.
     pub(super) fn encode(&mut self, compression: Compression) -> Result<Bytes, BatchError> {
         let stamp = self.stamp.unwrap_or(ProducerStamp::NONE);
         match &mut self.content {
@@ -121,7 +121,7 @@ impl SealedBatch {
         Ok(())
     }
 
-    /// Bytes that sending it takes: exact once encoded, before that without compression.
+    /// Size in bytes: the wire size once encoded, the uncompressed size before.
     pub(super) fn size(&self) -> usize {
         match &self.content {
             Content::Built(builder) => builder.size(),
@@ -129,13 +129,13 @@ impl SealedBatch {
         }
     }
 
-    /// Settles its records. Returns true when the completion as a whole is settled.
+    /// Completes the batch's records. Returns true if the whole completion is now resolved.
     pub(super) fn resolve(&self, outcome: Result<Written, Error>) -> bool {
         self.completion.resolve(self.first_index..self.first_index + self.count, outcome)
     }
 
-    /// Two batches with half the records each, for a broker to which this one is too large;
-    /// together they take the same sequence numbers. `None` when there is nothing to split.
+    /// Splits a batch that the broker rejected as too large into two halves, which together keep
+    /// its sequence numbers. `None` if it cannot be split.
     pub(super) fn split(&self, compression: Compression) -> Result<Option<[Self; 2]>, BatchError> {
         let Content::Encoded(batch) = &self.content else { return Ok(None) };
         if self.count < 2 {
@@ -156,7 +156,7 @@ impl SealedBatch {
         }
         let [first, second] = builders;
         Ok(Some([
-            // The first half gives back the buffer of both.
+            // The first half releases the buffer space of both.
             self.part(first, 0, self.held, compression)?,
             self.part(second, first_count, 0, compression)?,
         ]))
@@ -191,7 +191,7 @@ impl SealedBatch {
         })
     }
 
-    /// Orders batches of one partition: by place, then by part.
+    /// The sort key within a partition: the ordinal, then the first record index of a split batch.
     pub(super) fn position(&self) -> (u64, u32) {
         (self.order, self.first_index)
     }
@@ -201,7 +201,7 @@ impl SealedBatch {
     }
 }
 
-/// Builds the next batch.
+/// Creates an empty batch builder.
 fn builder(is_transactional: bool) -> BatchBuilder {
     let builder = BatchBuilder::new();
     if is_transactional { builder.transactional() } else { builder }

@@ -1,4 +1,4 @@
-//! The fate of a batch, and the futures that wait for it.
+//! Batch delivery results and the futures that wait for them.
 
 use std::fmt;
 use std::ops::Range;
@@ -8,7 +8,7 @@ use std::task::{Context, Poll, Waker};
 
 use crate::Error;
 
-/// Where a record ended up.
+/// The partition, offset and timestamp of a written record.
 ///
 /// ```no_run
 /// use synod_client::producer::{ProducerRecord, Receipt};
@@ -26,19 +26,18 @@ pub struct Receipt {
     pub topic: Arc<str>,
     /// The partition.
     pub partition: i32,
-    /// The offset; `None` without acknowledgement, or when the broker only knows that the record is
-    /// a repetition of one it has.
+    /// The offset; `None` with `acks=0`, or if the broker only reported the record as a duplicate.
     pub offset: Option<i64>,
     /// The record's timestamp in ms since 1970, as stored.
     pub timestamp: i64,
 }
 
-/// What became of some records of a batch.
+/// The result of successfully writing a batch or part of one.
 #[derive(Debug, Clone)]
 pub(super) struct Written {
-    /// Offset of the first one, if known.
+    /// Offset of the first record, if known.
     pub(super) base_offset: Option<i64>,
-    /// Set when the broker stamped its own time.
+    /// The broker's timestamp, if the topic uses log append time.
     pub(super) append_time: Option<i64>,
 }
 
@@ -54,15 +53,15 @@ pub(super) struct Completion {
 struct State {
     resolved: Vec<(Range<u32>, Result<Written, Error>)>,
     resolved_count: u32,
-    /// Set once no more records can join.
+    /// The record count, set when the batch is sealed.
     total: Option<u32>,
     /// One for each future that waits.
     wakers: Vec<Waker>,
-    /// Counts how often the wakers were taken out, which makes the places in the list invalid.
+    /// Incremented whenever `wakers` is drained, which invalidates indexes into it.
     generation: u32,
 }
 
-/// A waiting future's place in the list of wakers.
+/// A waiting future's index in the list of wakers.
 #[derive(Debug, Clone, Copy)]
 struct Place {
     generation: u32,
@@ -74,12 +73,13 @@ impl Completion {
         Arc::new(Self { topic, partition, state: Mutex::default() })
     }
 
-    /// No record joins after these.
+    /// Sets the final record count.
     pub(super) fn seal(&self, total: u32) {
         self.state().total = Some(total);
     }
 
-    /// Settles the records with these indexes and wakes who waits. Returns whether all are settled.
+    /// Completes the records with these indexes and wakes the waiting futures. Returns whether all
+    /// records are now complete.
     pub(super) fn resolve(&self, records: Range<u32>, outcome: Result<Written, Error>) -> bool {
         let mut state = self.state();
         state.resolved_count += records.end - records.start;
@@ -92,7 +92,7 @@ impl Completion {
         done
     }
 
-    /// Waits until every record is settled, however.
+    /// Waits until every record has succeeded or failed.
     pub(super) async fn done(&self) {
         let mut place = None;
         std::future::poll_fn(|context| {
@@ -107,7 +107,7 @@ impl Completion {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        // No change under this lock can stop half-way.
+        // Poisoning is harmless: no update under this lock can be left half done.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -117,7 +117,7 @@ impl State {
         self.total.is_some_and(|total| self.resolved_count >= total)
     }
 
-    /// Remembers a waker; `place` is where the same future stood the last time.
+    /// Registers a waker. `place` is the same future's previous slot, which is reused if valid.
     fn register(&mut self, place: &mut Option<Place>, waker: &Waker) {
         match place {
             Some(place) if place.generation == self.generation => {
@@ -131,7 +131,7 @@ impl State {
     }
 }
 
-/// Future of one record's fate. Dropping it does not take the record back.
+/// A future for one record's delivery result. Dropping it does not cancel the send.
 ///
 /// ```no_run
 /// use synod_client::producer::ProducerRecord;

@@ -1,4 +1,4 @@
-//! How a producer behaves.
+//! Producer settings.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use synod_wire::batch::Compression;
 
 use crate::Error;
 
-/// Who must have a record before it counts as written.
+/// The replicas that must have a record before it is acknowledged (`acks`).
 ///
 /// ```
 /// use synod_client::producer::{Acks, ProducerConfig};
@@ -20,7 +20,7 @@ pub enum Acks {
     All,
     /// The leader alone; a failover may drop the record.
     Leader,
-    /// Nobody: the broker does not answer, errors stay unseen.
+    /// No acknowledgement: the broker sends no response, so its errors go unnoticed.
     None,
 }
 
@@ -34,8 +34,8 @@ impl Acks {
     }
 }
 
-/// Settings of a [`Producer`](super::Producer). The defaults are safe and fast: every record is
-/// acknowledged by a majority, once, in order; batches form by themselves under load.
+/// Settings of a [`Producer`](super::Producer). By default, each record is written once, in order,
+/// and acknowledged by a majority. Records are batched automatically under load.
 ///
 /// ```
 /// use synod_client::producer::ProducerConfig;
@@ -76,27 +76,27 @@ impl Default for ProducerConfig {
 }
 
 impl ProducerConfig {
-    /// Who must have a record. Anything but [`Acks::All`] also turns idempotence off. Default all.
+    /// The acknowledgement level. Any but [`Acks::All`] also disables idempotence. Default all.
     pub fn acks(mut self, acks: Acks) -> Self {
         self.acks = acks;
         self.idempotent &= acks == Acks::All;
         self
     }
 
-    /// Whether retries can neither duplicate nor reorder records. Default true.
+    /// Enables idempotence, so that retries neither duplicate nor reorder records. Default true.
     pub fn idempotent(mut self, idempotent: bool) -> Self {
         self.idempotent = idempotent;
         self
     }
 
-    /// How batches are compressed. Default not at all.
+    /// The compression codec for batches. Default none.
     pub fn compression(mut self, compression: Compression) -> Self {
         self.compression = compression;
         self
     }
 
-    /// How long a record may wait for company when the broker is idle. Under load batches fill
-    /// while earlier ones are in flight, so waiting buys little. Default 0.
+    /// How long a batch waits for more records before it is sent (`linger.ms`). Under load, batches
+    /// fill while earlier ones are in flight, so lingering gains little. Default 0.
     pub fn linger(mut self, linger: Duration) -> Self {
         self.linger = linger;
         self
@@ -109,27 +109,28 @@ impl ProducerConfig {
         self
     }
 
-    /// Most bytes of batches in one request, and the largest record, in bytes. Default 1,000,000.
+    /// Maximum bytes of batches in one request; also the maximum record size. Default 1,000,000.
     pub fn max_request_size(mut self, size: usize) -> Self {
         self.max_request_size = size;
         self
     }
 
-    /// Most bytes of records that wait or are in flight; senders wait beyond it. At most 512 MiB.
-    /// Default 32 MiB.
+    /// Maximum bytes of queued and in-flight records. `send` waits while the buffer is full. At
+    /// most 512 MiB. Default 32 MiB.
     pub fn buffer_size(mut self, size: usize) -> Self {
         self.buffer_size = size;
         self
     }
 
-    /// Longest time from sending a record to knowing its fate, retries included. Default 120 s.
+    /// Maximum time from sending a record to its success or failure, including retries. Default 120
+    /// s.
     pub fn delivery_timeout(mut self, timeout: Duration) -> Self {
         self.delivery_timeout = timeout;
         self
     }
 
-    /// Whether the delivery time-out begins again after every pause that a broker imposes for a
-    /// quota: then a quota makes records late, and none fail. Default false.
+    /// Whether the delivery timeout restarts after each quota throttle, so that a quota delays
+    /// records but does not fail them. Default false.
     pub fn wait_for_quota(mut self, waits: bool) -> Self {
         self.waits_for_quota = waits;
         self
@@ -141,9 +142,9 @@ impl ProducerConfig {
         self
     }
 
-    /// How long a transaction may stay open before the cluster aborts it: the time for which its
-    /// producer's end can hold up readers of committed records. Brokers have a limit of their own,
-    /// as a rule 15 minutes. Default 60 s.
+    /// How long a transaction may stay open before the cluster aborts it. This limits how long a
+    /// crashed producer can block `read_committed` consumers. Brokers enforce their own maximum,
+    /// usually 15 minutes. Default 60 s.
     pub fn transaction_timeout(mut self, timeout: Duration) -> Self {
         self.transaction_timeout = timeout;
         self
@@ -177,7 +178,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn contradictions_are_refused() {
+    fn invalid_settings_are_rejected() {
         let good = ProducerConfig::default;
         assert!(good().validate().is_ok());
         assert!(good().acks(Acks::Leader).validate().is_ok());

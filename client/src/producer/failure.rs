@@ -1,4 +1,4 @@
-//! What becomes of a batch that failed.
+//! Error handling for failed batches.
 
 use synod_wire::ErrorCode;
 use tokio::time::Instant;
@@ -10,7 +10,7 @@ use super::completion::Written;
 use super::queue::Failure;
 use crate::Error;
 
-/// Decides what becomes of a batch that failed.
+/// Retries, splits or completes a failed batch, depending on the error.
 pub(super) fn handle_failed(
     shared: &Shared,
     key: Key,
@@ -57,7 +57,7 @@ pub(super) fn handle_failed(
     queue.handle_failed(position, [batch], failure, now);
 }
 
-/// Gives up a batch that was taken to be sent and cannot be.
+/// Fails a dequeued batch that cannot be sent.
 pub(super) fn give_up(shared: &Shared, key: &Key, batch: &SealedBatch, error: Error) {
     let mut accumulator = shared.accumulator();
     if let Some(queue) = accumulator.queue(key) {

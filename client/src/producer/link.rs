@@ -1,4 +1,4 @@
-//! The way to one broker: its connection, and what is in flight on it.
+//! The sender's state for one broker: its connection and its requests in flight.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,27 +11,27 @@ use crate::backoff::Backoff;
 use crate::cluster::Metadata;
 use crate::{Connection, Error};
 
-/// What a silent broker makes the sender do.
+/// The action to take for a broker that may be unresponsive.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Suspicion {
-    /// Nothing before this time, unless something happens.
+    /// No action; check again at this time, if any.
     No(Option<Instant>),
-    /// Ask the cluster who leads the partitions now, and look again at this time.
+    /// Refresh the metadata, and check again at this time.
     Ask(Instant),
-    /// What is in flight will not be answered by a leader: others lead now.
+    /// Abandon the requests in flight, because one of their partitions has a new leader.
     Abandon,
 }
 
 pub(super) struct Link {
     pub(super) connection: Option<Connection>,
-    /// Since when a connection is being opened.
+    /// When the current connection attempt started.
     connecting_since: Option<Instant>,
     /// The partitions of each request in flight.
     flights: BTreeMap<u64, Vec<Key>>,
     next_flight: u64,
-    /// Fails all that is in flight when it is cancelled.
+    /// Cancelling this token fails all requests in flight.
     abandoned: CancellationToken,
-    /// The cluster is asked again about a silent broker after this time.
+    /// The earliest time of the next metadata refresh while the broker is unresponsive.
     ask_at: Option<Instant>,
     pub(super) not_before: Option<Instant>,
     backoff: Backoff,
@@ -78,8 +78,8 @@ impl Link {
         }
     }
 
-    /// A request with these partitions is on its way. Returns its number, and what ends the wait
-    /// for its answer early.
+    /// Registers a request in flight for these partitions. Returns its id, and a token that is
+    /// cancelled if the request is abandoned.
     pub(super) fn handle_sent(&mut self, partitions: Vec<Key>) -> (u64, CancellationToken) {
         let number = self.next_flight;
         self.next_flight += 1;
@@ -92,7 +92,7 @@ impl Link {
         self.ask_at = None;
     }
 
-    /// Looks whether the broker keeps us waiting for longer than `after`, and why that may be.
+    /// Checks whether the broker has been unresponsive for `after`, and if so for a leader change.
     pub(super) fn suspicion(
         &mut self,
         metadata: &Metadata,
@@ -123,7 +123,7 @@ impl Link {
         }
     }
 
-    /// Fails all that is in flight. Returns the connection, which must not be used any more.
+    /// Fails all requests in flight. Returns the connection, which must no longer be used.
     pub(super) fn abandon(&mut self) -> Option<Connection> {
         std::mem::take(&mut self.abandoned).cancel();
         self.connection.take()

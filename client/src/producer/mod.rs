@@ -1,8 +1,8 @@
 //! Writing records.
 //!
-//! [`Producer::send`] puts a record into a batch of its partition and returns a [`Delivery`], the
-//! future of its fate. A task behind the producer sends the batches: as soon as there is one while
-//! the broker is idle, and ever fuller ones while earlier requests are in flight.
+//! [`Producer::send`] appends a record to its partition's batch and returns a [`Delivery`], a
+//! future for the result. A background task sends a batch immediately if the broker is idle;
+//! batches grow while earlier requests are in flight.
 //!
 //! ```no_run
 //! use synod_client::{ClientConfig, Cluster};
@@ -100,7 +100,7 @@ impl ProducerRecord {
         self
     }
 
-    /// The partition; without one it follows from the key, or changes from batch to batch.
+    /// The partition. By default it is chosen by the key's hash, or per batch if there is no key.
     pub fn partition(mut self, partition: i32) -> Self {
         self.partition = Some(partition);
         self
@@ -119,14 +119,14 @@ impl ProducerRecord {
     }
 }
 
-/// Writes records to a cluster. Clones write by the same buffer and connections. When the last one
-/// is dropped without [`close`](Producer::close), what is not yet sent is given up.
+/// Writes records to a cluster. Clones share the buffer and the connections. Dropping the last
+/// clone without [`close`](Producer::close) fails all unsent records.
 ///
 /// ```no_run
 /// use synod_client::producer::{Producer, ProducerConfig, ProducerRecord};
 /// # async fn example(cluster: synod_client::Cluster) -> Result<(), synod_client::Error> {
 /// let producer = Producer::new(cluster, ProducerConfig::default())?;
-/// // Its fate is known once everything is settled.
+/// // `close` waits until every delivery has completed.
 /// let delivery = producer.send(ProducerRecord::new("orders").value("paid")).await?;
 /// producer.close().await;
 /// println!("offset {:?}", delivery.await?.offset);
@@ -138,14 +138,14 @@ pub struct Producer {
     handle: Arc<Handle>,
 }
 
-/// What all clones of a producer share. With it the producer ends.
+/// State shared by a producer's clones. Dropping it stops the producer.
 #[derive(Debug)]
 struct Handle {
     shared: Arc<Shared>,
     sticky: Mutex<Sticky>,
 }
 
-/// What the producer's handle and its sender share.
+/// State shared by the producer and its sender task.
 #[derive(Debug)]
 pub(crate) struct Shared {
     cluster: Cluster,
@@ -153,32 +153,32 @@ pub(crate) struct Shared {
     accumulator: Mutex<Accumulator>,
     /// Bytes of the buffer that are free.
     buffer: Semaphore,
-    /// Senders that wait for a free byte.
+    /// Number of `send` calls that are waiting for buffer space.
     waiting: AtomicUsize,
-    /// Rouses the sender.
+    /// Wakes the sender task.
     wake: Notify,
-    /// Makes the records part of transactions.
+    /// Set for a transactional producer.
     transaction_context: Option<TransactionContext>,
 }
 
 impl Shared {
     fn accumulator(&self) -> MutexGuard<'_, Accumulator> {
-        // No panic can leave the queues half changed: what runs under the lock does not panic.
+        // Poisoning is harmless: the code under this lock does not panic.
         self.accumulator.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether someone waits for space in the buffer, so that batches must not wait for company.
+    /// Whether a `send` is waiting for buffer space, in which case batches must not linger.
     fn is_full(&self) -> bool {
         self.waiting.load(Ordering::Relaxed) > 0
     }
 
-    /// Whether the producer is closed and everything is settled.
+    /// Whether the producer is closed and all records have completed.
     fn is_finished(&self) -> bool {
         let accumulator = self.accumulator();
         accumulator.is_closed && accumulator.unsettled().is_empty()
     }
 
-    /// Settles the records of a batch and frees their part of the buffer.
+    /// Completes the records of a batch and releases their buffer space.
     fn settle(
         &self,
         accumulator: &mut Accumulator,
@@ -199,7 +199,7 @@ impl Producer {
     /// Starts a producer. Must be called inside a tokio runtime.
     ///
     /// # Errors
-    /// [`Error::Config`] when settings contradict each other.
+    /// [`Error::Config`] for invalid or contradictory settings.
     pub fn new(cluster: Cluster, config: ProducerConfig) -> Result<Self, Error> {
         Self::start(cluster, config, None)
     }
@@ -228,9 +228,9 @@ impl Producer {
         Ok(Self { handle: Arc::new(Handle { shared, sticky }) })
     }
 
-    /// Hands over a record; returns once it has its place in a batch, waiting while the buffer is
-    /// full or the topic unknown. Records handed over one after the other keep that order within
-    /// their partition. Dropped before it returns, it has sent nothing.
+    /// Appends a record to a batch and returns a future for its result. Waits while the buffer is
+    /// full or the topic's metadata is unknown. Sequential sends keep their order within a
+    /// partition. If this call is cancelled before it returns, the record is not sent.
     ///
     /// ```no_run
     /// use synod_client::producer::ProducerRecord;
@@ -244,7 +244,7 @@ impl Producer {
     ///
     /// # Errors
     /// [`Error::RecordTooLarge`]; [`Error::Broker`] for a topic or partition that does not exist;
-    /// [`Error::Expired`] when the buffer stays full for the delivery time-out; [`Error::Closed`].
+    /// [`Error::Expired`] when the buffer stays full for the delivery timeout; [`Error::Closed`].
     pub async fn send(&self, record: ProducerRecord) -> Result<Delivery, Error> {
         let ProducerRecord { topic, partition, timestamp, key, value, headers } = record;
         let new = NewRecord {
@@ -291,8 +291,8 @@ impl Producer {
         }
     }
 
-    /// Writes a record and waits until it is written. Whoever has many does better with
-    /// [`send`](Producer::send), which lets them travel together.
+    /// Sends a record and waits until it is written. For many records, prefer
+    /// [`send`](Producer::send), which allows batching.
     ///
     /// ```no_run
     /// use synod_client::producer::ProducerRecord;
@@ -305,13 +305,13 @@ impl Producer {
     /// ```
     ///
     /// # Errors
-    /// As [`send`](Producer::send), and what kept the record from being written.
+    /// As [`send`](Producer::send), or the error of the delivery.
     pub async fn write(&self, record: ProducerRecord) -> Result<Receipt, Error> {
         self.send(record).await?.await
     }
 
-    /// Sends everything handed over so far without waiting for company, and waits until the fate of
-    /// every such record is known. Failures show in the deliveries.
+    /// Sends all buffered records without lingering, and waits until each has succeeded or failed.
+    /// Failures are reported by each record's [`Delivery`].
     ///
     /// ```no_run
     /// use synod_client::producer::ProducerRecord;
@@ -330,7 +330,7 @@ impl Producer {
         }
     }
 
-    /// Takes no more records, and waits until the fate of every record is known.
+    /// Stops accepting records, and waits until every buffered record has succeeded or failed.
     ///
     /// ```no_run
     /// # async fn example(producer: synod_client::producer::Producer)
@@ -344,7 +344,7 @@ impl Producer {
         self.flush().await;
     }
 
-    /// Takes `size` bytes of the buffer.
+    /// Reserves `size` bytes of the buffer, waiting if necessary.
     async fn reserve(&self, size: usize, topic: &Arc<str>, partition: i32) -> Result<(), Error> {
         let shared = &*self.handle.shared;
         let permits = u32::try_from(size).unwrap_or(u32::MAX);
@@ -372,7 +372,8 @@ impl Producer {
         }
     }
 
-    /// Makes sure that a partition the caller chose exists; it may be new, so asks before refusing.
+    /// Checks that an explicitly chosen partition exists. Refreshes the metadata before failing,
+    /// because the partition may be new.
     async fn check_partition(&self, topic: Arc<Topic>, partition: i32) -> Result<i32, Error> {
         if topic.partition(partition).is_some() {
             return Ok(partition);
@@ -401,7 +402,7 @@ impl Producer {
         let count = u32::try_from(topic.partitions.len()).unwrap_or(u32::MAX);
         match key {
             _ if count == 0 => Err(unavailable()),
-            // Numbers of partitions fit i32, so the result does.
+            // The partition count fits in an i32, so the result does too.
             Some(key) => Ok(partition_for_key(key, count) as i32),
             None => {
                 let mut sticky = self.handle.sticky.lock().unwrap_or_else(PoisonError::into_inner);
@@ -429,7 +430,7 @@ impl Drop for Handle {
     }
 }
 
-/// While it lives, batches do not wait for company.
+/// A guard that disables lingering during a flush.
 struct Flushing<'a>(&'a Shared);
 
 impl<'a> Flushing<'a> {
@@ -446,7 +447,7 @@ impl Drop for Flushing<'_> {
     }
 }
 
-/// While it lives, someone waits for space in the buffer.
+/// A guard that counts a `send` as waiting for buffer space.
 struct Waiting<'a>(&'a Shared);
 
 impl<'a> Waiting<'a> {

@@ -1,4 +1,4 @@
-//! Which partition a record goes to, when its sender does not say.
+//! Partitioning of records without an explicit partition.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -8,9 +8,8 @@ pub use synod_wire::partition_for_key;
 use crate::backoff::random_below;
 use crate::cluster::Topic;
 
-/// Keeps records without a key on one partition until about a batch of them is there, then moves
-/// on: fewer, fuller batches than round-robin, and in the long run the same share for each
-/// partition.
+/// The sticky partitioner for records without a key. It switches partitions after about one batch,
+/// which gives fewer and fuller batches than round-robin, and an even distribution over time.
 #[derive(Debug)]
 pub(super) struct Sticky {
     switch_after: usize,
@@ -19,14 +18,14 @@ pub(super) struct Sticky {
 
 #[derive(Debug)]
 struct Choice {
-    /// The topic as it was known; when that changes, the choice is looked at again.
+    /// The topic's metadata at the time of the choice, which is checked again if it changes.
     topic: Arc<Topic>,
     partition: i32,
     size: usize,
 }
 
 impl Sticky {
-    /// Moves on after `switch_after` bytes.
+    /// Creates a partitioner that switches partitions after `switch_after` bytes.
     pub(super) fn new(switch_after: usize) -> Self {
         Self { switch_after, topics: HashMap::new() }
     }
@@ -64,7 +63,7 @@ mod tests {
     use super::*;
     use crate::cluster::Partition;
 
-    /// A topic whose partitions with these numbers have a leader, of `count` in all.
+    /// A topic with `count` partitions, of which those in `led` have a leader.
     fn topic(led: &[i32], count: i32) -> Arc<Topic> {
         let partition = |index| Partition {
             index,
@@ -81,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn sticky_stays_for_a_batch_then_moves_and_reaches_all() {
+    fn sticky_switches_after_each_batch_and_uses_all_partitions() {
         let topic = topic(&[0, 1, 2, 3], 4);
         let mut sticky = Sticky::new(100);
         let mut seen = std::collections::BTreeSet::new();

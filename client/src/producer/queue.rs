@@ -1,12 +1,12 @@
-//! The batches of one partition: filling, waiting, in flight, coming back.
+//! The batch queue of one partition: open, waiting, in-flight and retried batches.
 //!
-//! Order is kept by three rules. After a batch failed, nothing of the partition is sent until all
-//! of it that is in flight has come back; then sending begins again with the oldest. A batch that
-//! was sent before goes alone: brokers remember only the last five batches of a producer, so a
-//! batch whose first attempt was written unseen must never get five others behind it. And the first
-//! batch under a new id or epoch goes alone too: Apache Kafka takes whatever sequence comes first
-//! from a producer that it does not know, so a second batch could be written where the first was
-//! refused because the leader was not ready.
+//! Three rules preserve the order. First, after a batch fails, nothing is sent until all of the
+//! partition's in-flight batches have completed; sending then resumes with the oldest. Second, a
+//! retried batch is the only one in flight: brokers deduplicate only a producer's last five
+//! batches, so five others must never follow a batch that was written but not acknowledged. Third,
+//! the first batch of a new producer id or epoch is also the only one in flight: Apache Kafka
+//! accepts any initial sequence from an unknown producer, so it could write the second batch after
+//! rejecting the first because the leader was not ready.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -20,31 +20,31 @@ use super::completion::{Completion, Delivery};
 use crate::Error;
 use crate::backoff::Backoff;
 
-/// The producer id under which a partition is written, and where its sequence stands.
+/// A partition's producer id, producer epoch and next sequence number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Identity {
     producer_id: i64,
     epoch: i16,
     next_sequence: i32,
-    /// A batch was written under it.
+    /// Whether a batch has been written with this id and epoch.
     is_established: bool,
 }
 
-/// What a partition would like to do.
+/// When a partition is ready to send.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Due {
     /// Send now.
     Now,
-    /// Nothing before this time.
+    /// Not before this time.
     At(Instant),
-    /// Nothing until something happens.
+    /// Not until a new record or a response arrives.
     No,
 }
 
-/// What to make of a batch that failed.
+/// How to retry a failed batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Failure {
-    /// It may have been written: send the very same again.
+    /// It may have been written: resend it with the same sequence number.
     Unknown,
     /// It was not written: send it again.
     NotWritten,
@@ -59,18 +59,18 @@ pub(super) struct PartitionQueue {
     open: Option<OpenBatch>,
     /// Sealed and not in flight, oldest first.
     waiting: VecDeque<SealedBatch>,
-    /// Positions of what is in flight; a handful.
+    /// Sort keys of the few batches in flight.
     in_flight: Vec<(u64, u32)>,
-    /// What is in flight is a repetition, and alone.
+    /// Whether the batch in flight is a retry, which blocks further sends.
     is_repeating: bool,
     next_order: u64,
     identity: Option<Identity>,
-    /// Something failed: wait until everything in flight is back.
+    /// A batch failed, so sending waits until no batch is in flight.
     recovering: bool,
-    /// Once everything is back, go on under a new epoch with sequence 0.
+    /// Whether to bump the producer epoch and restart at sequence 0 after the recovery.
     wants_new_epoch: bool,
     retry_at: Option<Instant>,
-    /// The leader that failed last, and its round.
+    /// The broker id and leader epoch of the last failed attempt.
     failed_leader: Option<(i32, i32)>,
     backoff: Backoff,
 }
@@ -93,13 +93,13 @@ impl PartitionQueue {
         }
     }
 
-    /// Whether there is neither a record nor a request.
+    /// Whether no batch is open, waiting or in flight.
     pub(super) fn is_idle(&self) -> bool {
         self.open.is_none() && self.waiting.is_empty() && self.in_flight.is_empty()
     }
 
-    /// Adds a record; `make` gives the completion of a new batch. Returns true with the delivery
-    /// when the sender has something new to look at.
+    /// Appends a record; `make` creates the completion of a new batch. Returns the delivery, and
+    /// whether the sender task must be woken.
     pub(super) fn append(
         &mut self,
         record: &NewRecord<'_>,
@@ -123,7 +123,7 @@ impl PartitionQueue {
         Ok((delivery, news))
     }
 
-    /// When the partition wants to send. `flush`: even a batch that could still wait for company.
+    /// Returns when the partition is ready to send. `flush` ignores the linger time.
     pub(super) fn due(&self, now: Instant, linger: Duration, flush: bool) -> Due {
         let is_first = self.identity.is_some_and(|identity| !identity.is_established);
         let waits_for_answers = self.recovering || self.is_repeating || is_first;
@@ -141,9 +141,8 @@ impl PartitionQueue {
         }
     }
 
-    /// Takes the next batch to send, its stamp assigned. `producer`: id and epoch for partitions
-    /// that have none yet; `None` for a producer that is not idempotent. Batches larger than
-    /// `remaining` stay.
+    /// Takes the next batch and stamps it, unless it is larger than `remaining`. `producer` is the
+    /// id and epoch to use if the partition has none yet, or `None` without idempotence.
     pub(super) fn take(
         &mut self,
         producer: Option<(i64, i16)>,
@@ -178,7 +177,7 @@ impl PartitionQueue {
         Some(batch)
     }
 
-    /// A batch in flight came back written.
+    /// Handles the acknowledgement of a batch in flight.
     pub(super) fn handle_written(&mut self, batch: &SealedBatch) {
         self.landed(batch.position());
         if let (Some(identity), Some(stamp)) = (&mut self.identity, batch.stamp) {
@@ -188,7 +187,7 @@ impl PartitionQueue {
         self.try_now();
     }
 
-    /// The batch in flight at `position` came back and shall be sent again, perhaps in parts.
+    /// Requeues the failed batch at `position`, or its parts after a split.
     pub(super) fn handle_failed(
         &mut self,
         position: (u64, u32),
@@ -209,13 +208,13 @@ impl PartitionQueue {
         }
     }
 
-    /// What failed was with this leader, in this round.
+    /// Records the broker id and leader epoch of a failed attempt.
     pub(super) fn handle_failed_leader(&mut self, leader: i32, round: i32) {
         self.failed_leader = Some((leader, round));
     }
 
-    /// Looks who leads now: the pause after a failure spares the one that failed, nobody else. True
-    /// while another leader is waited for.
+    /// Ends the retry backoff after a leader change, because it applies only to the leader that
+    /// failed. Returns true while no new leader is known after a failure.
     pub(super) fn handle_leader(&mut self, leader: Option<i32>, round: i32) -> bool {
         let Some((failed, failed_round)) = self.failed_leader else { return false };
         let is_other = leader.is_some_and(|it| it != failed || round > failed_round);
@@ -231,8 +230,8 @@ impl PartitionQueue {
         self.failed_leader = None;
     }
 
-    /// A batch in flight came back and is given up: it was not written, or nobody knows. What
-    /// follows it under the same sequence cannot be accepted any more.
+    /// Handles the permanent failure of a batch in flight, which may or may not have been written.
+    /// The broker can no longer accept the following sequence numbers, so a new epoch is needed.
     pub(super) fn handle_given_up(&mut self, batch: &SealedBatch, idempotent: bool) {
         self.landed(batch.position());
         if idempotent {
@@ -241,8 +240,8 @@ impl PartitionQueue {
         }
     }
 
-    /// Ends the recovery when everything is back. Returns batches that must be given up: a new
-    /// epoch would write them twice if their earlier attempt succeeded after all.
+    /// Ends the recovery once no batch is in flight. Returns the batches that must fail: resending
+    /// them with a new epoch would duplicate them if their earlier attempt succeeded.
     pub(super) fn recover(&mut self) -> Vec<SealedBatch> {
         if !self.recovering || !self.in_flight.is_empty() {
             return Vec::new();
@@ -255,7 +254,7 @@ impl PartitionQueue {
             let epoch = identity.epoch.checked_add(1)?;
             Some(Identity { epoch, next_sequence: 0, is_established: false, ..identity })
         });
-        // Without a next epoch the partition takes a new producer id when it next sends.
+        // If the epoch overflows, the partition takes a new producer id at its next send.
         self.identity = next_epoch;
         let (given_up, mut again): (VecDeque<_>, VecDeque<_>) =
             self.waiting.drain(..).partition(|batch| batch.maybe_written);
@@ -266,32 +265,33 @@ impl PartitionQueue {
         given_up.into()
     }
 
-    /// Whether no earlier batch is in flight or waits: then the broker's complaint about the order
-    /// is not the echo of an earlier failure.
+    /// Whether no earlier batch is in flight or waiting. If so, an out-of-order sequence error is
+    /// not the consequence of an earlier failure.
     pub(super) fn is_first(&self, batch: &SealedBatch) -> bool {
         let waiting = self.waiting.iter().map(SealedBatch::position);
         let mut others = waiting.chain(self.in_flight.iter().copied());
         !self.recovering && others.all(|other| other >= batch.position())
     }
 
-    /// Takes out what is older than the delivery time-out and not in flight.
+    /// Removes the batches that have exceeded the delivery timeout and are not in flight.
     pub(super) fn expire(&mut self, now: Instant, timeout: Duration) -> Vec<SealedBatch> {
         let is_late = |created: Instant| created + timeout <= now;
         if self.open.as_ref().is_some_and(|open| is_late(open.created)) {
             self.seal();
         }
-        // The oldest are first: a full buffer may hold thousands, and this is asked at every turn.
+        // Stop at the first unexpired batch: there may be thousands, and the sender calls this in
+        // every iteration.
         let late = self.waiting.iter().take_while(|batch| is_late(batch.created)).count();
         let expired: Vec<_> = self.waiting.drain(..late).collect();
         if expired.iter().any(|batch| batch.stamp.is_some()) {
-            // The sequence has a hole now.
+            // The sequence numbers now have a gap.
             self.recovering = true;
             self.wants_new_epoch = true;
         }
         expired
     }
 
-    /// Takes out everything that is not in flight.
+    /// Removes all batches that are not in flight.
     pub(super) fn abandon(&mut self) -> Vec<SealedBatch> {
         self.seal();
         self.waiting.drain(..).collect()
@@ -320,7 +320,7 @@ impl PartitionQueue {
     }
 }
 
-/// The error for a batch that ran out of time.
+/// Builds the error for a batch that exceeded the delivery timeout.
 pub(super) fn expired_error(
     batch: &SealedBatch,
     topic: &Arc<str>,

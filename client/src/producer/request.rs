@@ -1,4 +1,4 @@
-//! Produce requests and their answers.
+//! Building produce requests and parsing their responses.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -31,7 +31,7 @@ pub(super) struct Flight {
 }
 
 impl Flight {
-    /// Encodes the batches; those that cannot be are returned with the reason.
+    /// Encodes the batches. Those that fail to encode are returned with their errors.
     pub(super) fn new(
         broker: i32,
         batches: Vec<(Key, SealedBatch)>,
@@ -81,7 +81,7 @@ impl Flight {
     }
 }
 
-/// Sends the request. The future of the answer, which is empty when none is asked for.
+/// Sends the request and returns a future for the response, which is empty with `acks=0`.
 pub(super) async fn start(
     connection: &Connection,
     flight: &Flight,
@@ -94,7 +94,7 @@ pub(super) async fn start(
         return Err(Error::config(format!("{address} is too old for zstd: use another codec")));
     }
     let within = shared.cluster.config().request_timeout;
-    // The broker gives up a little before us, so that its answer says why.
+    // The broker times out slightly before the client, so its response can give the reason.
     let timeout_ms = i32::try_from((within - within / 10).as_millis()).unwrap_or(i32::MAX);
     let id = shared
         .transaction_context
@@ -102,20 +102,20 @@ pub(super) async fn start(
         .map(|transaction_context| transaction_context.id.clone());
     let request = flight.request(shared.config.acks, timeout_ms, id);
     if shared.config.acks == Acks::None {
-        // Records that counted as sent any sooner would be lost when the program ends.
+        // Complete only after the socket write, or exiting the program could lose sent records.
         let gone = timeout(within, connection.start_unanswered(&request).await?);
         return Ok(gone.map(|_| Ok(ProduceResponse::default())).left_future());
     }
     Ok(connection.start(&request, within).await?.right_future())
 }
 
-/// The answer of each partition.
+/// The produce result of each partition.
 pub(super) struct Answers {
     partitions: HashMap<Key, Result<Written, Error>>,
     unanswered: bool,
 }
 
-/// Sorts an answer by partition; `unanswered`: the broker was asked not to give one.
+/// Splits a response by partition. `unanswered` is true with `acks=0`.
 pub(super) fn answers(response: ProduceResponse, unanswered: bool) -> Answers {
     let mut partitions = HashMap::new();
     for topic in response.responses {
@@ -140,7 +140,7 @@ pub(super) fn answers(response: ProduceResponse, unanswered: bool) -> Answers {
 }
 
 impl Answers {
-    /// The answer for one partition.
+    /// The result for one partition.
     pub(super) fn of(&self, key: &Key) -> Result<Written, Error> {
         match self.partitions.get(key) {
             Some(outcome) => outcome.clone(),

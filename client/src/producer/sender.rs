@@ -1,4 +1,4 @@
-//! The task that sends batches and deals with what comes back.
+//! The sender task, which sends batches and handles their responses.
 
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -24,12 +24,12 @@ use crate::backoff::Backoff;
 use crate::cluster::Channel;
 use crate::{Cluster, Connection, Error, Remedy};
 
-/// The pause between two refreshes is at most this share of the time for which one has been wanted.
+/// The delay between metadata refreshes is the time spent waiting for a leader, divided by this.
 const REFRESH_SHARE: u32 = 8;
 
 type Event = Pin<Box<dyn Future<Output = Outcome> + Send>>;
 
-/// Something the sender waited for.
+/// The result of one of the sender's asynchronous operations.
 enum Outcome {
     Produced(u64, Flight, Result<ProduceResponse, Error>),
     Connected(i32, Result<Connection, Error>),
@@ -56,10 +56,10 @@ pub(super) struct Sender {
     producer_not_before: Option<Instant>,
     is_refreshing: bool,
     wants_refresh: bool,
-    /// Since when fresh metadata was wanted without a break.
+    /// Since when metadata refreshes have been needed continuously.
     refresh_wanted_since: Option<Instant>,
     refresh_not_before: Option<Instant>,
-    /// Which partition comes first in the next request; moves on so that none starves.
+    /// Rotates the order of partitions in requests, so that none starves.
     turn: usize,
 }
 
@@ -105,7 +105,7 @@ impl Sender {
             tokio::select! {
                 Some(outcome) = self.events.next(), if !self.events.is_empty() => {
                     self.handle(outcome);
-                    // Answers that came together are dealt with together.
+                    // Handle all completed operations before the next step.
                     while let Some(Some(outcome)) = ready_now(&mut self.events) {
                         self.handle(outcome);
                     }
@@ -116,7 +116,7 @@ impl Sender {
         }
     }
 
-    /// Starts all that can start now; returns when to look again if nothing happens before.
+    /// Starts all work that is due, and returns the next wake-up time.
     async fn step(&mut self) -> Option<Instant> {
         let now = Instant::now();
         let failure = self.shared.accumulator().failure.clone();
@@ -136,8 +136,8 @@ impl Sender {
         wake_at
     }
 
-    /// Looks at every broker that keeps us waiting: has the cluster asked who leads now, and gives
-    /// up what a broker was sent that leads no more.
+    /// Checks for unresponsive brokers. Requests a metadata refresh for them, and abandons the
+    /// requests sent to a broker that is no longer the leader.
     fn suspect(&mut self, now: Instant, wake_at: &mut Option<Instant>) {
         let after = self.shared.cluster.config().suspect_after;
         let metadata = self.shared.cluster.metadata();
@@ -162,8 +162,8 @@ impl Sender {
         }
     }
 
-    /// Looks at every active partition: settles what is over, and groups those that want to send by
-    /// leader.
+    /// Fails expired and unrecoverable batches, and returns the partitions that are ready to send,
+    /// grouped by leader.
     fn survey(&mut self, now: Instant, wake_at: &mut Option<Instant>) -> BTreeMap<i32, Vec<Key>> {
         let shared = self.shared.clone();
         let timeout = shared.config.delivery_timeout;
@@ -183,7 +183,7 @@ impl Sender {
             let awaits_leader = queue.handle_leader(leader, round);
             let state = queue.due(now, shared.config.linger, flush);
             earliest(wake_at, queue.expires_at(timeout).max(spared_until));
-            // Another leader may be known long before the one that failed is tried again.
+            // Refresh during the backoff: a new leader may be elected long before it ends.
             self.wants_refresh |= awaits_leader && state != Due::No;
             match state {
                 Due::No => {}
@@ -211,7 +211,7 @@ impl Sender {
         due
     }
 
-    /// What keeps batches from being sent at all.
+    /// The reason why batches cannot be sent, for the error of an expired batch.
     fn hindrance(&self, leader: Option<i32>) -> Option<Error> {
         let is_reached = |id| self.links.get(&id).is_some_and(|link| link.connection.is_some());
         let (code, what) = match (leader, &self.producer) {
@@ -225,7 +225,7 @@ impl Sender {
         Some(Error::broker(code, what, None))
     }
 
-    /// Sees to it that there is a producer id, if one is needed. True: sending may begin.
+    /// Requests a producer id if one is needed. Returns true if sending may begin.
     fn identify(&mut self, now: Instant, wake_at: &mut Option<Instant>) -> bool {
         match self.producer {
             Producer::Anonymous | Producer::Known(..) => return true,
@@ -242,7 +242,7 @@ impl Sender {
         false
     }
 
-    /// Sends what the partitions of one leader have, in as many requests as may be in flight.
+    /// Sends the due batches of one leader's partitions, up to the limit of requests in flight.
     async fn send_to(
         &mut self,
         broker: i32,
@@ -256,8 +256,7 @@ impl Sender {
             return;
         }
         if link.connection.as_ref().is_none_or(Connection::is_closed) {
-            // Hanging up is all that a broker can do to tell a producer that wants no answer that
-            // somebody else leads now.
+            // With `acks=0`, a broker can signal a leader change only by closing the connection.
             self.wants_refresh |= link.connection.take().is_some();
             if let Some(at) = link.not_before.filter(|&at| at > now) {
                 earliest(wake_at, Some(at));
@@ -301,7 +300,7 @@ impl Sender {
         }
     }
 
-    /// Asks for fresh metadata when something said so, or when it is old.
+    /// Starts a metadata refresh if one was requested or the metadata is stale.
     fn refresh(&mut self, now: Instant, wake_at: &mut Option<Instant>) {
         if self.is_refreshing {
             return;
@@ -319,7 +318,7 @@ impl Sender {
         self.wants_refresh = false;
         let cluster = self.shared.cluster.clone();
         self.events.push(Box::pin(async move {
-            // If nobody answers, the next attempt finds out too.
+            // Ignore a failed refresh: the next send attempt detects the problem again.
             let _ = cluster.refresh_metadata().await;
             Outcome::Refreshed
         }));
@@ -341,7 +340,7 @@ impl Sender {
                 let Some(link) = self.links.get_mut(&broker) else { return };
                 if let Err(error) = &result {
                     tracing::debug!(broker, %error, "cannot connect to the broker");
-                    // The partitions may have a leader elsewhere by now.
+                    // The partitions may have a new leader.
                     self.wants_refresh = true;
                 }
                 link.handle_connected(result.clone(), now);
@@ -353,7 +352,7 @@ impl Sender {
             }
             Outcome::Refreshed => {
                 self.is_refreshing = false;
-                // A leader is as a rule replaced soon. One that stays away is asked for ever less.
+                // Failover is usually fast, so refresh often at first, then less and less often.
                 let waited = self.refresh_wanted_since.map_or(Duration::ZERO, |since| now - since);
                 let config = self.shared.cluster.config();
                 let pause = (waited / REFRESH_SHARE).max(config.backoff_first);
@@ -375,7 +374,7 @@ impl Sender {
         }
     }
 
-    /// A broker imposes a pause for a quota.
+    /// With `wait_for_quota`, postpones record expiry after a broker has throttled the producer.
     fn spare(&self, broker: i32, now: Instant) {
         if self.shared.config.waits_for_quota {
             let until = now + self.channel.throttle(broker) + self.shared.config.delivery_timeout;
@@ -384,7 +383,7 @@ impl Sender {
         }
     }
 
-    /// Ends the wait of the records of every partition to which this client is not admitted.
+    /// Fails the queued batches of every partition for which `reason` returns an access error.
     fn refuse(&self, now: Instant, reason: impl Fn(&Key) -> Option<Error>) {
         let mut accumulator = self.shared.accumulator();
         for key in accumulator.active() {
@@ -393,7 +392,7 @@ impl Sender {
             };
             for mut batch in queue.expire(now, Duration::ZERO) {
                 batch.last_error = Some(Arc::new(error.clone()));
-                // The refusal alone would say that it is not written.
+                // The access error alone would imply that the batch was not written.
                 let error = match batch.maybe_written {
                     true => expired_error(&batch, &key.0, key.1, now - batch.created),
                     false => error.clone(),
@@ -403,7 +402,7 @@ impl Sender {
         }
     }
 
-    /// No record can be sent: says so to everyone who waits.
+    /// Fails all queued batches with this error.
     fn abandon(&mut self, error: &Error) {
         let mut accumulator = self.shared.accumulator();
         for key in accumulator.active() {
@@ -453,7 +452,7 @@ impl Sender {
     }
 }
 
-/// One batch of each partition that has one due, as many as a request may carry.
+/// Takes one due batch per partition, up to the maximum request size.
 fn collect(
     shared: &Shared,
     keys: &[Key],
@@ -469,7 +468,7 @@ fn collect(
         if queue.due(now, shared.config.linger, flush) != Due::Now {
             continue;
         }
-        // A batch that alone is larger than a request goes alone.
+        // A batch that exceeds the maximum request size is sent alone.
         let limit = if batches.is_empty() { usize::MAX } else { remaining };
         if let Some(batch) = queue.take(producer, limit) {
             remaining = remaining.saturating_sub(batch.size());
@@ -479,7 +478,7 @@ fn collect(
     batches
 }
 
-/// The error for a request whose answer no longer counts.
+/// The error for a request that was abandoned after a leader change.
 fn superseded(address: &str) -> Error {
     let reason = "it keeps silent and another broker leads now";
     Error::Disconnected { address: address.into(), reason: reason.into() }
@@ -500,7 +499,7 @@ async fn identity(cluster: &Cluster) -> Result<(i64, i16), Error> {
     Ok((response.producer_id, response.producer_epoch))
 }
 
-/// The next outcome, if it is there already.
+/// The next outcome, if one is ready.
 fn ready_now(events: &mut FuturesUnordered<Event>) -> Option<Option<Outcome>> {
     use futures_util::FutureExt;
     events.next().now_or_never()

@@ -1,4 +1,4 @@
-//! Transactions: records and offsets of consumers that count all together, or not at all.
+//! Transactions: atomic writes of records and consumer offsets.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,9 +21,9 @@ use crate::consumer::{CommittedOffset, Consumer};
 use crate::coordinator::Coordinator;
 use crate::{Cluster, Error};
 
-/// What became of a transaction that did not end as it should.
+/// The outcome of a transaction that did not complete as requested.
 ///
-/// Whatever can be repeated has been repeated by then.
+/// The client has already retried every retriable error.
 ///
 /// ```no_run
 /// use synod_client::producer::{ProducerRecord, TransactionError, TransactionalProducer};
@@ -32,7 +32,7 @@ use crate::{Cluster, Error};
 ///     let transaction = producer.begin().await?;
 ///     transaction.send(ProducerRecord::new("orders").value("paid")).await.ok();
 ///     match transaction.commit().await {
-///         // Nothing of it counts: do it again.
+///         // The transaction had no effect: repeat it.
 ///         Err(TransactionError::Aborted(error)) => eprintln!("again, because {error}"),
 ///         ended => return ended,
 ///     }
@@ -42,21 +42,21 @@ use crate::{Cluster, Error};
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum TransactionError {
-    /// It is aborted. Begin a new one and repeat all that it did.
+    /// The transaction was aborted. Begin a new one and repeat its work.
     #[error("the transaction is aborted: {0}")]
     Aborted(#[source] Error),
-    /// The coordinator could not be asked for so long that nobody knows whether it is committed. It
-    /// is as a whole or not at all; look, before you repeat it.
+    /// The coordinator did not confirm the outcome. The transaction is still atomic, but may be
+    /// either committed or aborted: check which before repeating it.
     #[error("the transaction may be committed or aborted: {0}")]
     Unknown(#[source] Error),
-    /// The producer cannot go on: another one took over its transactional id, or the cluster does
-    /// not let it have transactions.
+    /// The producer cannot continue: it was fenced by another producer with its transactional id,
+    /// or the cluster does not allow it to use transactions.
     #[error("the producer cannot continue: {0}")]
     Fatal(#[source] Error),
 }
 
-/// Writes records in transactions. Whoever makes another one with the same transactional id takes
-/// over: what the earlier one left open is aborted, and it can do nothing more.
+/// Writes records in transactions. Creating another producer with the same transactional id fences
+/// this one and aborts its open transaction.
 ///
 /// Readers with [`Isolation::ReadCommitted`](crate::cluster::Isolation) see the records of
 /// committed transactions only.
@@ -82,8 +82,8 @@ pub struct TransactionalProducer {
     is_open: bool,
 }
 
-/// An open transaction. Dropped without an end, it is aborted when the next one begins, or after
-/// [`ProducerConfig::transaction_timeout`].
+/// An open transaction. If it is dropped without a commit or an abort, it is aborted when the next
+/// one begins, or after [`ProducerConfig::transaction_timeout`].
 ///
 /// ```no_run
 /// use synod_client::producer::{ProducerRecord, TransactionalProducer};
@@ -98,19 +98,19 @@ pub struct TransactionalProducer {
 #[derive(Debug)]
 pub struct Transaction<'a>(&'a mut TransactionalProducer);
 
-/// What makes a producer's records part of a transaction.
+/// The transactional state of a producer.
 #[derive(Debug)]
 pub(super) struct TransactionContext {
     coordinator: Coordinator,
     pub(super) id: Str,
     pub(super) producer_id: i64,
     pub(super) epoch: i16,
-    /// What the coordinator knows that the transaction writes to.
+    /// The partitions registered with the coordinator for the current transaction.
     partitions: Mutex<BTreeSet<TopicPartition>>,
 }
 
 impl TransactionContext {
-    /// Tells the coordinator of a partition before anything is written to it.
+    /// Registers a partition with the coordinator before the first write to it.
     pub(super) async fn add(&self, topic: &str, partition: i32) -> Result<(), Error> {
         let added = TopicPartition::new(topic, partition);
         let mut partitions = self.partitions.lock().await;
@@ -140,12 +140,12 @@ impl TransactionContext {
 }
 
 impl TransactionalProducer {
-    /// Starts a producer under a transactional id, which has to be one that no other process uses
-    /// at the same time. Must be called inside a tokio runtime.
+    /// Starts a producer with a transactional id, which no other process may use at the same time.
+    /// Must be called inside a tokio runtime.
     ///
     /// # Errors
-    /// [`Error::Config`] when settings contradict each other or are not idempotent; what kept the
-    /// coordinator from answering.
+    /// [`Error::Config`] for invalid or non-idempotent settings, or the error of the request to the
+    /// coordinator.
     pub async fn new(
         cluster: Cluster,
         transactional_id: &str,
@@ -181,8 +181,8 @@ impl TransactionalProducer {
             .unwrap_or_else(|| unreachable!("a transactional producer has a transaction context"))
     }
 
-    /// Ends the open transaction. One in which a record was lost can only be aborted, and then its
-    /// producer goes on with a new epoch, since the sequences of the old one have holes.
+    /// Ends the open transaction. If a record failed, aborts it and bumps the producer epoch,
+    /// because the old epoch's sequence numbers have gaps.
     async fn end(&mut self, commit: bool) -> Result<(), TransactionError> {
         self.producer.flush().await;
         let failure = self.producer.handle.shared.accumulator().failure.clone();
@@ -194,7 +194,7 @@ impl TransactionalProducer {
             self.producer = producer.map_err(TransactionError::Fatal)?;
         }
         match ended {
-            // Had another producer taken over, this one could not have a new epoch.
+            // The epoch bump succeeded, so no other producer has fenced this one.
             Err(TransactionError::Fatal(error)) => return Err(TransactionError::Aborted(error)),
             ended => ended?,
         }
@@ -206,7 +206,7 @@ impl TransactionalProducer {
 
     async fn send_end(&self, committed: bool) -> Result<(), TransactionError> {
         let transaction_context = self.transaction_context();
-        // Of one that wrote nothing the coordinator has not heard.
+        // The coordinator does not know a transaction that wrote nothing.
         if std::mem::take(&mut *transaction_context.partitions.lock().await).is_empty() {
             return Ok(());
         }
@@ -229,7 +229,7 @@ impl TransactionalProducer {
                     | ErrorCode::INVALID_PRODUCER_EPOCH
                     | ErrorCode::INVALID_PRODUCER_ID_MAPPING,
                 ) => TransactionError::Fatal(error),
-                // It was open for too long, and the coordinator has aborted it.
+                // The transaction timed out, and the coordinator has aborted it.
                 Some(ErrorCode::INVALID_TXN_STATE | ErrorCode::TRANSACTION_ABORTABLE) => {
                     TransactionError::Aborted(error)
                 }
@@ -240,8 +240,8 @@ impl TransactionalProducer {
 }
 
 impl Transaction<'_> {
-    /// Hands over a record, as [`Producer::send`] does. One that is not written makes the commit
-    /// fail, so nobody has to wait for it.
+    /// Sends a record, as [`Producer::send`] does. There is no delivery to await: if the record
+    /// fails, the commit fails.
     ///
     /// # Errors
     /// As [`Producer::send`]; then the transaction can only be aborted.
@@ -255,13 +255,13 @@ impl Transaction<'_> {
         shared.wake.notify_one();
     }
 
-    /// Waits until all that was handed over is written, or known to be lost.
+    /// Waits until every record sent so far has succeeded or failed.
     pub async fn flush(&self) {
         self.0.producer.flush().await;
     }
 
-    /// Commits with the transaction how far a consumer has read: its group goes on there if the
-    /// transaction is committed, and where it was if not. The consumer must not commit by itself.
+    /// Adds a consumer's positions to the transaction. They become its group's committed offsets
+    /// only if the transaction commits. The consumer must have automatic commits disabled.
     ///
     /// ```no_run
     /// use synod_client::consumer::Consumer;
@@ -282,8 +282,8 @@ impl Transaction<'_> {
     /// ```
     ///
     /// # Errors
-    /// [`Error::Config`] for a consumer without a group; [`Error::Broker`] when the group has
-    /// changed. Then the transaction can only be aborted: read on from what is committed.
+    /// [`Error::Config`] for a consumer without a group; [`Error::Broker`] after a rebalance. The
+    /// transaction can then only be aborted: resume reading from the committed offsets.
     pub async fn send_offsets(&self, consumer: &Consumer) -> Result<(), Error> {
         let offsets = consumer.uncommitted(None);
         if offsets.is_empty() {
@@ -325,7 +325,7 @@ impl Transaction<'_> {
         let check = |code| Error::check(code, context, None);
         let asked = self.0.coordinator.ask(&request, |response| check(response.error_code));
         asked.await?;
-        // From now on there is something to end.
+        // Mark the transaction as non-empty, so that EndTxn is sent.
         let log = TopicPartition::new("__consumer_offsets", -1);
         transaction_context.partitions.lock().await.insert(log);
         let request = TxnOffsetCommitRequest {
@@ -347,7 +347,7 @@ impl Transaction<'_> {
         asked.await.map(drop)
     }
 
-    /// Waits until everything is written, and commits it.
+    /// Waits until all records are written, then commits the transaction.
     ///
     /// # Errors
     /// See [`TransactionError`].
@@ -355,11 +355,11 @@ impl Transaction<'_> {
         self.0.end(true).await
     }
 
-    /// Makes sure that nothing of it counts.
+    /// Aborts the transaction, which discards its records and offsets.
     ///
     /// # Errors
-    /// [`TransactionError::Unknown`] if the coordinator does not answer: it aborts the transaction
-    /// after a minute by itself; [`TransactionError::Fatal`].
+    /// [`TransactionError::Unknown`] if the coordinator does not respond; it then aborts the
+    /// transaction after the transaction timeout. Also [`TransactionError::Fatal`].
     pub async fn abort(self) -> Result<(), TransactionError> {
         match self.0.end(false).await {
             Err(TransactionError::Aborted(_)) => Ok(()),
@@ -390,7 +390,7 @@ fn topics(offsets: &BTreeMap<TopicPartition, CommittedOffset>) -> Vec<TxnOffsetC
     topics
 }
 
-/// A producer with a new epoch of the transactional id; `was`: the id and epoch that it had.
+/// Starts a producer with a new producer epoch. `was` is its previous id and epoch, if any.
 async fn start(
     coordinator: &Coordinator,
     config: &ProducerConfig,

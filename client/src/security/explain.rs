@@ -1,4 +1,4 @@
-//! Why a TLS handshake has failed, in one sentence.
+//! Converts TLS handshake failures to one-sentence error messages.
 
 use std::io::{self, ErrorKind};
 
@@ -9,15 +9,15 @@ use synod_wire::security::Escaped;
 use super::Tls;
 use crate::Error;
 
-/// Whether an answer to plain bytes begins as an alert of TLS does.
+/// Whether the response to a plaintext request starts like a TLS alert.
 pub(crate) fn is_alert(answer: &[u8]) -> bool {
     answer.starts_with(&[21, 3])
 }
 
-/// The error of a handshake that has not come to its end.
+/// Builds the error for a failed handshake.
 pub(crate) fn handshake(address: &str, tls: &Tls, error: &io::Error) -> Error {
     refusal(address, tls, error).unwrap_or_else(|| {
-        // A broker that stops or is full hangs up too, so this is worth another try.
+        // This is retriable: a broker also closes connections when it stops or has too many.
         let reason = match error.kind() {
             ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe => {
                 "the connection was closed during the TLS handshake: the broker is starting, \
@@ -30,8 +30,8 @@ pub(crate) fn handshake(address: &str, tls: &Tls, error: &io::Error) -> Error {
     })
 }
 
-/// The error, if one side will not have the other. In TLS 1.3 a client hears of that only when it
-/// reads its first answer.
+/// The error, if one side rejected the other. In TLS 1.3, a client learns that the broker rejected
+/// it only when it reads its first response.
 pub(crate) fn refusal(address: &str, tls: &Tls, error: &io::Error) -> Option<Error> {
     let reason = match error.get_ref()?.downcast_ref()? {
         rustls::Error::InvalidCertificate(error) => theirs(error),
@@ -45,7 +45,7 @@ pub(crate) fn refusal(address: &str, tls: &Tls, error: &io::Error) -> Option<Err
     Some(Error::Tls { address: address.into(), reason: Escaped(&reason).to_string().into() })
 }
 
-/// What is wrong with the broker's certificate.
+/// Explains why the broker's certificate was rejected.
 fn theirs(error: &CertificateError) -> String {
     match error {
         CertificateError::ExpiredContext { time, not_after } => {
@@ -62,7 +62,7 @@ fn theirs(error: &CertificateError) -> String {
                 .into()
         }
         CertificateError::NotValidForNameContext { expected, presented } => {
-            // They come as `DnsName("a")` and `IpAddress(::1)`.
+            // rustls formats the names as `DnsName("a")` and `IpAddress(::1)`.
             let names = presented.iter().filter_map(|name| name.split_once('('));
             let names: Vec<_> = names.map(|(_, name)| name.trim_matches(['"', ')'])).collect();
             let names = match names.is_empty() {
@@ -83,7 +83,7 @@ fn theirs(error: &CertificateError) -> String {
     }
 }
 
-/// What the broker has against this client.
+/// Explains the alert with which the broker rejected this client.
 fn ours(alert: Alert, has_identity: bool) -> Option<&'static str> {
     Some(match (alert, has_identity) {
         (Alert::CertificateRequired | Alert::BadCertificate, false) => {

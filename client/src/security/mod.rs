@@ -1,4 +1,4 @@
-//! Encryption by [`Tls`], and logging in by [`Sasl`]. Either goes without the other.
+//! Encryption with [`Tls`] and authentication with [`Sasl`]. Each can be used without the other.
 //!
 //! ```no_run
 //! use synod_client::security::{Sasl, ScramMechanism, Tls};

@@ -8,20 +8,20 @@ use synod_wire::security::ScramMechanism;
 
 use super::scram::{hash, hmac};
 
-/// With fewer, a false broker would get a proof from which the password is cheap to guess; with
-/// more, it could keep the client busy.
+/// Accepted iteration counts. With fewer, a malicious broker could brute-force the password from
+/// the proof; with more, it could waste the client's CPU time.
 const ITERATIONS: RangeInclusive<u32> = 4096..=65_536;
 
-/// One exchange. The methods are called once each, in the order in which they stand.
+/// One SCRAM exchange. Call each method once, in declaration order.
 pub(crate) struct Proof {
     mechanism: ScramMechanism,
     nonce: String,
-    /// All that was said, which both sides sign.
+    /// The messages so far (SCRAM's `AuthMessage`), which both sides sign.
     said: String,
 }
 
 impl Proof {
-    /// Begins, with the first message.
+    /// Starts an exchange and returns the client-first message.
     pub(crate) fn begin(mechanism: ScramMechanism, user: &str, random: &[u8]) -> (Self, String) {
         let nonce = STANDARD.encode(random);
         let said = format!("n={},r={nonce}", user.replace('=', "=3D").replace(',', "=2C"));
@@ -29,7 +29,7 @@ impl Proof {
         (Self { mechanism, nonce, said }, first)
     }
 
-    /// Takes the broker's first message; gives its salt and iterations.
+    /// Validates the server-first message and returns its salt and iteration count.
     pub(crate) fn handle_challenge(&mut self, message: &[u8]) -> Result<(Vec<u8>, u32), String> {
         let message = str::from_utf8(message).unwrap_or_default();
         let (nonce, salt, iterations) =
@@ -48,7 +48,7 @@ impl Proof {
         Ok((salt, iterations))
     }
 
-    /// The message that proves the password.
+    /// Builds the client-final message, which contains the proof.
     pub(crate) fn answer(&self, salted: &[u8]) -> String {
         let key = hmac(self.mechanism, salted, b"Client Key");
         let signature = hmac(self.mechanism, &hash(self.mechanism, &key), self.said.as_bytes());
@@ -56,8 +56,8 @@ impl Proof {
         format!("c=biws,r={},p={}", self.nonce, STANDARD.encode(proof))
     }
 
-    /// Checks the broker's last message. Each login has its own signature and one try at it, so the
-    /// time of the comparison gives nothing away.
+    /// Verifies the server-final message. The comparison need not be constant-time: each exchange
+    /// has its own signature and allows only one attempt.
     pub(crate) fn verify(&self, salted: &[u8], message: &[u8]) -> Result<(), String> {
         let key = hmac(self.mechanism, salted, b"Server Key");
         let signature = STANDARD.encode(hmac(self.mechanism, &key, self.said.as_bytes()));
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn the_example_of_rfc_7677() {
+    fn exchange_matches_the_rfc_7677_example() {
         let (mut proof, first) = begin("user");
         assert_eq!(first, "n,,n=user,r=rOprNGfwEbeRWgbNEkqO");
         let challenge = format!("r={NONCE},s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096");
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn no_proof_is_given_for_a_bad_challenge() {
+    fn invalid_challenge_is_rejected() {
         for (challenge, word) in [
             (format!("r={NONCE},s=c2FsdA==,i=4095"), "4095 iterations"),
             (format!("r={NONCE},s=c2FsdA==,i=65537"), "65537 iterations"),

@@ -1,4 +1,4 @@
-//! Who a client says that it is.
+//! SASL mechanisms and credentials.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -14,8 +14,8 @@ use tokio::task::spawn_blocking;
 use super::scram;
 use crate::Error;
 
-/// How to log in. Cheap to clone; `Debug` shows no secret. Where a broker limits the time of a
-/// session, the client logs in again by itself, on the same connection.
+/// A SASL mechanism with its credentials. Cheap to clone; `Debug` shows no secret. If a broker
+/// limits the session lifetime, the client re-authenticates automatically on the same connection.
 ///
 /// ```
 /// use synod_client::security::{Sasl, ScramMechanism};
@@ -34,7 +34,7 @@ pub(crate) enum Method {
 pub(crate) struct Account {
     pub(crate) user: String,
     pub(crate) password: String,
-    /// Hashing is slow on purpose, and all brokers of a cluster ask for the same.
+    /// Caches the salted password: hashing is slow by design, and all brokers use the same salt.
     last: Mutex<Salted>,
 }
 
@@ -46,12 +46,13 @@ struct Salted {
 }
 
 impl Sasl {
-    /// By PLAIN, which sends the password as it is: use it with TLS.
+    /// Authenticates with PLAIN, which sends the password in clear text: use it with TLS.
     pub fn plain(user: impl Into<String>, password: impl Into<String>) -> Self {
         Self(Arc::new(Method::Plain(Account::new(user.into(), password.into()))))
     }
 
-    /// By SCRAM: the password is not sent, and the broker has to prove that it knows the user.
+    /// Authenticates with SCRAM. The password is not sent, and the broker must prove that it has
+    /// the user's credential.
     pub fn scram(
         mechanism: ScramMechanism,
         user: impl Into<String>,
@@ -60,8 +61,8 @@ impl Sasl {
         Self(Arc::new(Method::Scram(mechanism, Account::new(user.into(), password.into()))))
     }
 
-    /// By OAUTHBEARER, with the token that `source` gives. It is asked at every login, so it should
-    /// keep a token that is still fresh. Its failure counts as one that passes.
+    /// Authenticates with OAUTHBEARER, using the token that `source` returns. It is called for
+    /// every authentication, so it should cache valid tokens. Its errors are retriable.
     ///
     /// ```
     /// let sasl = synod_client::security::Sasl::token(|| async { std::env::var("TOKEN") });
@@ -75,7 +76,7 @@ impl Sasl {
         Self(Arc::new(Method::Token(Box::new(source))))
     }
 
-    /// By OAUTHBEARER, with the token that is in this file at the time of each login.
+    /// Authenticates with OAUTHBEARER, reading the token from this file each time.
     pub fn token_file(path: impl Into<PathBuf>) -> Self {
         let path: Arc<Path> = path.into().into();
         Self::token(move || {
@@ -85,7 +86,7 @@ impl Sasl {
         })
     }
 
-    /// The mechanism that the broker is asked for.
+    /// The configured SASL mechanism.
     pub fn mechanism(&self) -> Mechanism {
         match *self.0 {
             Method::Plain(_) => Mechanism::Plain,
@@ -124,7 +125,7 @@ impl Account {
         Self { user, password, last: Mutex::default() }
     }
 
-    /// The salted password, worked out beside the runtime's threads.
+    /// Returns the salted password, and computes it on a blocking thread if it is not cached.
     pub(crate) async fn salted(
         &self,
         mechanism: ScramMechanism,

@@ -1,4 +1,4 @@
-//! Whom a client trusts, and what it shows of itself.
+//! TLS settings: trusted CAs and the client certificate.
 
 use std::sync::Arc;
 use std::{fmt, io};
@@ -16,10 +16,10 @@ use tokio_rustls::client::TlsStream;
 use super::{certified_key, pem, provider};
 use crate::Error;
 
-/// Most bytes of one system call. By itself rustls reads 4 KiB at a time and writes 64.
+/// Maximum bytes per system call. By default, rustls reads 4 KiB at a time and writes 64 KiB.
 const BUFFER_SIZE: usize = 256 << 10;
 
-/// How connections are encrypted, by TLS 1.2 or 1.3. Cheap to clone.
+/// Settings for TLS 1.2 and 1.3 connections. Cheap to clone.
 ///
 /// ```no_run
 /// use std::fs::read;
@@ -40,7 +40,7 @@ impl Tls {
     /// Trusts the CAs that this system trusts.
     ///
     /// # Errors
-    /// [`Error::Config`] when it has none.
+    /// [`Error::Config`] if the system has no CA certificates.
     pub fn with_system_cas() -> Result<Self, Error> {
         Self::trusting(pem::system_authorities().map_err(Error::config)?)
     }
@@ -48,7 +48,7 @@ impl Tls {
     /// Trusts the CA certificates in this PEM text, and no others.
     ///
     /// # Errors
-    /// [`Error::Config`] when it has no certificate.
+    /// [`Error::Config`] if the text contains no certificate.
     pub fn with_ca(pem: &[u8]) -> Result<Self, Error> {
         Self::trusting(pem::authorities(pem).map_err(unfit("CA certificate"))?)
     }
@@ -69,11 +69,11 @@ impl Tls {
         Self::with_ca(pem)
     }
 
-    /// Shows this certificate, with the chain that follows it, to brokers that ask for one. Both
-    /// are PEM, and may be the same text.
+    /// Sets the client certificate chain and private key for mutual TLS. Both are PEM, and may be
+    /// the same text.
     ///
     /// # Errors
-    /// [`Error::Config`] when one cannot be read, or they do not belong together.
+    /// [`Error::Config`] if either cannot be parsed, or the key does not match the certificate.
     pub fn identity(mut self, certificate: &[u8], key: &[u8]) -> Result<Self, Error> {
         let chain = pem::certificates(certificate).map_err(unfit("certificate"))?;
         let key = pem::private_key(key).map_err(unfit("key"))?;
@@ -82,8 +82,8 @@ impl Tls {
         Ok(self)
     }
 
-    /// Takes a broker's certificate whichever host it is for. Then everybody who has one from a
-    /// trusted authority can pose as a broker.
+    /// Disables host name verification. Any holder of a certificate from a trusted CA can then
+    /// impersonate a broker.
     pub fn any_host_name(mut self) -> Self {
         let verifier = Arc::new(AnyHostName(self.verifier.clone()));
         self.change().dangerous().set_certificate_verifier(verifier);
@@ -94,7 +94,7 @@ impl Tls {
         self.config.client_auth_cert_resolver.has_certs()
     }
 
-    /// Shakes hands with `address`, to which the stream leads.
+    /// Performs the TLS handshake on a stream that is connected to `address`.
     pub(crate) async fn connect(
         &self,
         address: &str,
@@ -119,7 +119,7 @@ impl Tls {
             .map_err(unfit("version"))?
             .with_webpki_verifier(verifier.clone())
             .with_no_client_auth();
-        // Connections live long, and a resumed one would pass over a certificate that has expired.
+        // Resumption would skip the certificate expiry check, and connections are long-lived.
         config.resumption = Resumption::disabled();
         Ok(Self { config: Arc::new(config), verifier })
     }
@@ -139,7 +139,7 @@ fn unfit<E: fmt::Display>(what: &str) -> impl FnOnce(E) -> Error {
     move |reason| Error::config(format!("invalid TLS {what}: {reason}"))
 }
 
-/// Checks all but the name.
+/// A certificate verifier that ignores the host name.
 #[derive(Debug)]
 struct AnyHostName(Arc<WebPkiServerVerifier>);
 
@@ -153,7 +153,7 @@ impl ServerCertVerifier for AnyHostName {
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
         match self.0.verify_server_cert(own, chain, name, ocsp, now) {
-            // The name is looked at last, when all else is well.
+            // The name is checked last, so all other checks have passed.
             Err(rustls::Error::InvalidCertificate(
                 CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
             )) => Ok(ServerCertVerified::assertion()),

@@ -1,4 +1,4 @@
-//! How a member of a group behaves.
+//! Consumer group settings.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,7 +43,7 @@ pub struct GroupConfig {
 }
 
 impl GroupConfig {
-    /// A member of the group with this id.
+    /// Creates default settings for a member of the group with this id.
     pub fn new(id: impl Into<Arc<str>>) -> Self {
         Self {
             id: id.into(),
@@ -58,8 +58,8 @@ impl GroupConfig {
         }
     }
 
-    /// A static id: a member that comes back under it within the session time-out gets what it had,
-    /// and nobody else is disturbed. Default none.
+    /// Enables static membership (`group.instance.id`). A member that rejoins with this id within
+    /// the session timeout keeps its partitions, without a rebalance. Default none.
     pub fn instance_id(mut self, id: impl Into<Arc<str>>) -> Self {
         self.instance_id = Some(id.into());
         self
@@ -80,41 +80,41 @@ impl GroupConfig {
         self
     }
 
-    /// How partitions may be spread, best first. The group takes one that all its members know;
-    /// partitions are kept through a rebalance only if all of these are cooperative. Default range,
-    /// then cooperative-sticky, as in the Java client.
+    /// The partition assignors, in order of preference. The group uses one that all its members
+    /// support. Partitions are kept during a rebalance only if all of these are cooperative.
+    /// Default range, then cooperative-sticky, as in the Java client.
     pub fn assignors(mut self, assignors: impl IntoIterator<Item = Assignor>) -> Self {
         self.assignors = assignors.into_iter().collect();
         self
     }
 
-    /// How long the group waits for a sign of life. Default 45 s.
+    /// Time without a heartbeat after which the coordinator removes the member. Default 45 s.
     pub fn session_timeout(mut self, timeout: Duration) -> Self {
         self.session_timeout = timeout;
         self
     }
 
-    /// Time between two signs of life. Default 3 s.
+    /// Time between group heartbeats. Default 3 s.
     pub fn heartbeat_interval(mut self, interval: Duration) -> Self {
         self.heartbeat_interval = interval;
         self
     }
 
-    /// Longest time between two polls; a consumer that is later leaves the group, so that others
-    /// read its partitions. Also how long the group waits for it when it changes. Default 5 min.
+    /// Maximum time between polls. A consumer that exceeds it leaves the group, so that other
+    /// members take over its partitions. It is also the rebalance timeout. Default 5 min.
     pub fn max_poll_interval(mut self, interval: Duration) -> Self {
         self.max_poll_interval = interval;
         self
     }
 
-    /// How often the places of what was handed out are committed while polling; `None` leaves that
-    /// to the caller. Default 5 s.
+    /// The interval at which polls commit the offsets of returned records. `None` disables
+    /// automatic commits. Default 5 s.
     pub fn auto_commit(mut self, interval: Option<Duration>) -> Self {
         self.auto_commit = interval;
         self
     }
 
-    /// Whether partitions are kept while the group changes.
+    /// Whether the member keeps its partitions during a rebalance.
     pub(crate) fn is_cooperative(&self) -> bool {
         self.protocol == GroupProtocol::Consumer
             || self.assignors.iter().all(|assignor| assignor.is_cooperative())

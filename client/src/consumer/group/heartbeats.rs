@@ -1,4 +1,4 @@
-//! The task behind a member that uses the consumer protocol (KIP-848): the coordinator assigns, and
+//! The membership task for the consumer protocol (KIP-848). The coordinator assigns partitions, and
 //! heartbeats carry the subscription, the assignment and the owned partitions.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,7 +31,7 @@ pub(crate) struct Heartbeats {
     /// The ids of the topics that were ever assigned.
     topic_ids: BTreeMap<Arc<str>, Uuid>,
     responded_at: Instant,
-    /// An empty assignment is held back until then after a join, since it is rarely the last word.
+    /// Until this time after a join, an empty assignment is not reported: it is rarely final.
     settled_at: Option<Instant>,
 }
 
@@ -50,7 +50,7 @@ impl Heartbeats {
         }
     }
 
-    /// Runs until it has left, or until the consumer is gone.
+    /// Runs until the consumer leaves the group or is dropped.
     pub(crate) async fn run(mut self) {
         let mut next = self.task.commands.recv().await;
         while let Some(Command::Join(desired)) = next {
@@ -78,7 +78,7 @@ impl Heartbeats {
         }
         self.pace.hurry();
         let mut reported = None;
-        // A full request says everything again, and gets the assignment back.
+        // A full heartbeat sends all fields, and its response repeats the assignment.
         let mut is_full = true;
         loop {
             let began = Instant::now();
@@ -92,7 +92,7 @@ impl Heartbeats {
                     let is_early = self.settled_at.is_some_and(|at| Instant::now() < at);
                     if reported.as_ref() != Some(&partitions)
                         && !(is_early && partitions.is_empty() && desired.owned.is_empty())
-                        // Heartbeats go on while the consumer does not take its news.
+                        // Do not block heartbeats while the consumer's notification queue is full.
                         && let Ok(permit) = self.task.news.try_reserve()
                     {
                         // The consumer owns them until its next desired state says otherwise.
@@ -174,7 +174,7 @@ impl Heartbeats {
         self.pace.after_response(response.heartbeat_interval_ms)
     }
 
-    /// Returns the pause before the next heartbeat, or why there is none.
+    /// Returns the delay before the next heartbeat, or the event that ends the membership.
     fn handle_error(&mut self, error: Error) -> Result<Duration, News> {
         self.task.coordinator.learn(&error);
         let has_expired = self.responded_at.elapsed() > self.task.config.session_timeout;
@@ -190,7 +190,8 @@ impl Heartbeats {
         Ok(self.pace.after_error(&error))
     }
 
-    /// The target by topic name. Topics that the metadata lacks follow with a later heartbeat.
+    /// Resolves the target assignment's topic ids to names. Topics missing from the metadata are
+    /// resolved after a later heartbeat.
     async fn resolve(&mut self, desired: &DesiredState) -> BTreeSet<TopicPartition> {
         let cluster = self.task.coordinator.cluster();
         let names = |metadata: Arc<Metadata>| -> BTreeMap<Uuid, Arc<str>> {
@@ -222,7 +223,7 @@ impl Heartbeats {
         partitions
     }
 
-    /// Makes one attempt: otherwise the member's session expires.
+    /// Leaves the group without retrying. If the request fails, the member's session expires.
     async fn leave(&mut self) {
         let has_joined = self.epoch != JOIN_EPOCH;
         let is_static = self.task.config.instance_id.is_some();

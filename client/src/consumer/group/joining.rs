@@ -20,14 +20,13 @@ use crate::Error;
 use crate::cluster::TopicPartition;
 use crate::coordinator::Coordinator;
 
-/// The kind of group.
+/// The protocol type of consumer groups.
 const PROTOCOL_TYPE: &str = "consumer";
 
-/// An answer may come this much later than the coordinator may wait for the other members.
+/// Extra time for a response, in addition to the rebalance timeout.
 const GRACE: Duration = Duration::from_secs(5);
 
-/// A member's way into a generation. Dropped at any point it has done no harm: the next one starts
-/// over.
+/// The JoinGroup and SyncGroup exchange. It is safe to cancel: the next join starts over.
 pub(super) struct Joining<'a> {
     pub(super) config: &'a GroupConfig,
     pub(super) coordinator: &'a Coordinator,
@@ -35,21 +34,21 @@ pub(super) struct Joining<'a> {
     pub(super) desired: &'a DesiredState,
 }
 
-/// What joining leads to.
+/// The result of a successful join.
 pub(super) struct Joined {
     pub(super) partitions: BTreeSet<TopicPartition>,
-    /// What the leader's assignment is based on; `None` for other members.
+    /// The partition counts that the group leader used to assign; `None` for other members.
     pub(super) partition_counts: Option<Counts>,
 }
 
 impl Joining<'_> {
-    /// Joins, however long it takes.
+    /// Joins the group, retrying without a time limit.
     ///
     /// # Errors
-    /// What no repetition can change.
+    /// Any non-retriable error.
     pub(super) async fn run(&self) -> Result<Joined, Error> {
         let mut backoff = self.coordinator.cluster().backoff();
-        // What it was assigned is owned in the generation in which that happened.
+        // Report the owned partitions with the generation in which they were assigned.
         let owned_since = self.shared.identity().generation;
         loop {
             let began = Instant::now();
@@ -62,7 +61,7 @@ impl Joining<'_> {
             tracing::debug!(group = %self.config.id, %error, "cannot join the group; retrying");
             let mut identity = self.shared.identity();
             match error.code() {
-                // At once, under the id that came with it or in the generation that forms.
+                // Retry at once, with the returned member id or for the next generation.
                 Some(ErrorCode::MEMBER_ID_REQUIRED | ErrorCode::REBALANCE_IN_PROGRESS) => continue,
                 Some(ErrorCode::UNKNOWN_MEMBER_ID) => {
                     identity = Identity { member_id: Str::EMPTY, generation: -1 };
@@ -102,7 +101,7 @@ impl Joining<'_> {
         let synced = self.send_with_long_timeout(&request).await?;
         Error::check(synced.error_code, context, None)?;
         let mut partitions = BTreeSet::new();
-        // Some leaders have nothing to say to a member that gets nothing.
+        // Some group leaders send empty bytes to a member without partitions.
         if !synced.assignment.is_empty() {
             let assignment = Assignment::decode(synced.assignment).map_err(|error| {
                 Error::config(format!("{}: the leader's assignment: {error}", context()))
@@ -149,8 +148,8 @@ impl Joining<'_> {
         Ok(joined)
     }
 
-    /// Sends a request that the coordinator may keep until the other members have come. While it
-    /// waits, looks now and then whether that broker still is the coordinator and answers.
+    /// Sends a request that the coordinator may hold until all members have joined. Meanwhile,
+    /// checks periodically that the broker is still the coordinator and responsive.
     async fn send_with_long_timeout<R: Request>(&self, request: &R) -> Result<R::Response, Error> {
         let (id, connection) = self.coordinator.connect().await?;
         let client = self.coordinator.cluster().config();
@@ -179,7 +178,7 @@ impl Joining<'_> {
         }
     }
 
-    /// Whether this broker is the coordinator; an error if it does not answer.
+    /// Whether this broker is still the coordinator; an error if it does not respond.
     async fn is_there(&self, id: i32) -> Result<bool, Error> {
         if self.coordinator.find().await? != id {
             return Ok(false);
@@ -188,7 +187,7 @@ impl Joining<'_> {
         connection.send(&ApiVersionsRequest::default()).await.map(|_| true)
     }
 
-    /// Spreads the partitions over all members, as their leader.
+    /// Computes the assignment of all members. Only the group leader does this.
     async fn assign(
         &self,
         assignor: Assignor,
@@ -200,7 +199,7 @@ impl Joining<'_> {
             match Member::decode(id, instance_id, listed.metadata.clone()) {
                 Ok(member) => members.push(member),
                 Err(error) => {
-                    // It gets nothing, and the others are not held up.
+                    // Assign nothing to this member, so that it does not block the others.
                     let member = &listed.member_id;
                     tracing::warn!(
                         group = %self.config.id,

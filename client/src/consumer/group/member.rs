@@ -1,4 +1,5 @@
-//! The task behind a member: joins, assigns if it is the leader, and gives signs of life.
+//! The membership task for the classic protocol. It joins the group, assigns partitions if it is
+//! the group leader, and sends heartbeats.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -17,40 +18,40 @@ use crate::consumer::failures::FailureStreak;
 use crate::coordinator::Coordinator;
 use crate::{Connection, Error};
 
-/// Which version of LeaveGroup names several members.
+/// First LeaveGroup version with a list of members.
 const LEAVE_MANY_VERSION: i16 = 3;
 
-/// What the consumer wants.
+/// A command from the consumer to its membership task.
 #[derive(Debug)]
 pub(crate) enum Command {
     /// Join, or join again.
     Join(DesiredState),
-    /// Leave, then say so.
+    /// Leave the group, then notify the sender.
     Leave(oneshot::Sender<()>),
 }
 
-/// With what a member joins.
+/// The subscription and partitions with which a member joins.
 #[derive(Debug)]
 pub(crate) struct DesiredState {
-    /// News that follow from it carry the same number.
+    /// A sequence number, which tags the resulting [`News`].
     pub(crate) number: u64,
     pub(crate) topics: BTreeSet<Arc<str>>,
     /// A pattern for the coordinator to match, with the consumer protocol.
     pub(crate) regex: Option<Str>,
-    /// What it holds on to meanwhile.
+    /// The partitions that the member keeps during the rebalance.
     pub(crate) owned: BTreeSet<TopicPartition>,
-    /// What it had last, perhaps let go.
+    /// The previous assignment, including partitions revoked since.
     pub(crate) previous: BTreeSet<TopicPartition>,
 }
 
-/// What the consumer must know.
+/// A notification from the membership task to the consumer.
 #[derive(Debug)]
 pub(crate) enum News {
     /// The member belongs to a new generation and has these partitions.
     Assigned { partitions: BTreeSet<TopicPartition>, partition_counts: Option<Counts> },
-    /// The group changes: let go what has to be let go, and join again.
+    /// A rebalance has started: the consumer must revoke partitions as required and rejoin.
     Rebalance,
-    /// The group went on without this member; what it had belongs to others.
+    /// The member was removed from the group and has lost its partitions.
     Lost(Error),
     /// Joining can never succeed.
     Failed(Error),
@@ -59,20 +60,20 @@ pub(crate) enum News {
 /// Numbers of partitions that the leader's assignment is based on.
 pub(crate) type Counts = std::collections::BTreeMap<Arc<str>, i32>;
 
-/// Who the member is, as the coordinator knows it.
+/// The member id and generation that identify a member to the coordinator.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Identity {
     pub(crate) member_id: Str,
-    /// -1: in no generation.
+    /// -1 while the member is not part of a generation.
     pub(crate) generation: i32,
 }
 
-/// What the task and the consumer share.
+/// State shared by the consumer and its membership task.
 #[derive(Debug)]
 pub(crate) struct Shared {
     identity: Mutex<Identity>,
     last_poll: Mutex<Instant>,
-    /// Why the coordinator does not answer.
+    /// Consecutive failures of requests to the coordinator.
     failures: Mutex<FailureStreak>,
 }
 
@@ -94,7 +95,7 @@ impl Shared {
         *self.identity.lock().unwrap_or_else(PoisonError::into_inner) = identity;
     }
 
-    /// The consumer is alive and polls.
+    /// Records the time of a poll, for the `max_poll_interval` check.
     pub(crate) fn polled(&self) {
         *self.last_poll.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
     }
@@ -103,17 +104,17 @@ impl Shared {
         *self.last_poll.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The coordinator has answered, or an attempt that began at this time has failed.
+    /// Records the result of a coordinator request that started at `began`.
     pub(super) fn heard(&self, began: Instant, answer: Result<(), &Error>) {
         let mut failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
         match answer {
             Err(error) if error.is_retriable() => failures.note(began, error),
-            // A refusal is an answer too.
+            // Only retriable errors count towards the retry timeout.
             Ok(()) | Err(_) => failures.end(Instant::now()),
         }
     }
 
-    /// Why the coordinator has not answered for as long as `retry_timeout`.
+    /// The last error, if coordinator requests have been failing for `retry_timeout`.
     pub(crate) fn outlived(&self, retry_timeout: Duration, now: Instant) -> Option<Error> {
         let mut failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
         failures.outlived(retry_timeout, now)
@@ -126,12 +127,12 @@ pub(crate) struct MemberTask {
     pub(crate) shared: Arc<Shared>,
     pub(crate) commands: mpsc::Receiver<Command>,
     pub(crate) news: mpsc::Sender<(u64, News)>,
-    /// Number of the desired state that news follow from.
+    /// Sequence number of the current desired state, sent with each notification.
     pub(crate) number: u64,
 }
 
 impl MemberTask {
-    /// Runs until it has left, or until the consumer is gone.
+    /// Runs until the consumer leaves the group or is dropped.
     pub(crate) async fn run(mut self) {
         let mut next = self.commands.recv().await;
         loop {
@@ -139,7 +140,7 @@ impl MemberTask {
                 None => return self.leave("the consumer was dropped").await,
                 Some(Command::Leave(done)) => {
                     self.leave("the consumer was closed").await;
-                    // Whoever waited may have given up.
+                    // The consumer may have stopped waiting.
                     let _ = done.send(());
                     return;
                 }
@@ -149,11 +150,11 @@ impl MemberTask {
     }
 
     pub(super) async fn tell(&self, news: News) {
-        // A consumer that is gone needs no news.
+        // The send fails only if the consumer has dropped its membership.
         let _ = self.news.send((self.number, news)).await;
     }
 
-    /// Joins and stays a member; returns the command that ends that.
+    /// Joins the group and sends heartbeats. Returns the next command.
     async fn join(&mut self, desired: DesiredState) -> Option<Command> {
         self.number = desired.number;
         let joining = Joining {
@@ -179,7 +180,7 @@ impl MemberTask {
         }
     }
 
-    /// Gives signs of life until a command comes.
+    /// Sends heartbeats until a command arrives.
     async fn stay(&mut self) -> Option<Command> {
         let mut has_told = false;
         let mut heard = Instant::now();
@@ -196,7 +197,7 @@ impl MemberTask {
             }
             let now = Instant::now();
             next = now + self.config.heartbeat_interval;
-            // Short enough to be waited for: it gives up on a silent coordinator.
+            // Commands can wait for this: the heartbeat has a short timeout.
             let beat = self.beat().await;
             match beat {
                 Ok(()) => heard = Instant::now(),
@@ -217,7 +218,7 @@ impl MemberTask {
                     _ if heard.elapsed() > self.config.session_timeout => {
                         return self.lose(error).await;
                     }
-                    // It may have moved: look for it at once, then with pauses.
+                    // The coordinator may have changed, so retry sooner than usual.
                     _ => next = now + self.config.heartbeat_interval / 10,
                 },
             }
@@ -234,7 +235,7 @@ impl MemberTask {
         })
     }
 
-    /// The group has forgotten this member.
+    /// Handles a lost membership: resets the identity and notifies the consumer.
     async fn lose(&mut self, error: Error) -> Option<Command> {
         let mut identity = self.shared.identity();
         if error.code() != Some(ErrorCode::ILLEGAL_GENERATION) {
@@ -280,7 +281,8 @@ impl MemberTask {
         suspect_after.saturating_mul(4).min(self.config.session_timeout / 3)
     }
 
-    /// Says goodbye, once: the session time-out does the same later. A static member only goes.
+    /// Sends LeaveGroup without retrying; if it fails, the session expires. A static member sends
+    /// no request.
     async fn leave(&self, reason: &str) {
         let identity = self.shared.identity();
         self.shared.set_identity(Identity { member_id: Str::EMPTY, generation: -1 });

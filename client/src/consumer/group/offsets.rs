@@ -18,7 +18,7 @@ use crate::Error;
 use crate::cluster::{PerPartition, TopicPartition};
 use crate::coordinator::Coordinator;
 
-/// An offset that a group has committed, or shall.
+/// A group's committed offset, or an offset to commit.
 ///
 /// ```
 /// use synod_client::consumer::CommittedOffset;
@@ -29,20 +29,20 @@ use crate::coordinator::Coordinator;
 pub struct CommittedOffset {
     /// Offset of the next record to read.
     pub offset: i64,
-    /// Round of the record before it, if known.
+    /// Leader epoch of the preceding record, if known.
     pub leader_epoch: Option<i32>,
-    /// A note of whoever committed it.
+    /// Application-defined text stored with the offset.
     pub metadata: String,
 }
 
 impl CommittedOffset {
-    /// The offset alone.
+    /// Creates an offset without a leader epoch or metadata.
     pub fn new(offset: i64) -> Self {
         Self { offset, leader_epoch: None, metadata: String::new() }
     }
 }
 
-/// Commits offsets; as a member, or from outside of a group without members. The result has every
+/// Commits offsets as a member, or as a non-member if the group is empty. The result contains every
 /// partition.
 pub(crate) async fn commit(
     coordinator: &Coordinator,
@@ -80,7 +80,7 @@ pub(crate) async fn commit(
     let response = coordinator
         .ask(&request, |response| {
             let mut answers = response.topics.iter().flat_map(|topic| &topic.partitions);
-            // These concern the coordinator, not the partition, and pass.
+            // Transient coordinator errors retry the whole request.
             let passing = answers.find(|answer| is_passing(answer.error_code));
             let code = passing.map_or(ErrorCode::NONE, |answer| answer.error_code);
             Error::check(code, || group.clone(), None)
@@ -125,8 +125,8 @@ fn is_passing(code: ErrorCode) -> bool {
     )
 }
 
-/// What a group has committed: for these partitions, or for all (`None`). Partitions without a
-/// committed offset are left out.
+/// Fetches a group's committed offsets for these partitions, or for all (`None`). Omits partitions
+/// without a committed offset.
 pub(crate) async fn fetch(
     coordinator: &Coordinator,
     partitions: Option<&[TopicPartition]>,
@@ -134,7 +134,7 @@ pub(crate) async fn fetch(
     fetch_with(coordinator, partitions, true).await
 }
 
-/// As [`fetch`], which waits for transactions that bring offsets only with `require_stable`.
+/// As [`fetch`], but waits for pending transactional offset commits only with `require_stable`.
 pub(crate) async fn fetch_with(
     coordinator: &Coordinator,
     partitions: Option<&[TopicPartition]>,
@@ -175,7 +175,7 @@ pub(crate) async fn fetch_with(
     Ok(found(response))
 }
 
-/// The first error in an answer.
+/// Returns the first error in a response.
 fn check(response: &OffsetFetchResponse, context: &str) -> Result<(), Error> {
     let mut codes = vec![response.error_code];
     for group in &response.groups {
@@ -185,7 +185,7 @@ fn check(response: &OffsetFetchResponse, context: &str) -> Result<(), Error> {
     }
     let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
     codes.extend(partitions.map(|partition| partition.error_code));
-    // A topic that is gone has no committed offsets, which is an answer.
+    // A deleted topic is not an error; it just has no committed offsets.
     let is_error =
         |code: &ErrorCode| code.is_error() && *code != ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
     let code = codes.into_iter().find(is_error).unwrap_or(ErrorCode::NONE);

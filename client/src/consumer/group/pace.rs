@@ -1,4 +1,4 @@
-//! What the heartbeats of consumer groups (KIP-848) and share groups have in common.
+//! Heartbeat timing and member ids for consumer groups (KIP-848) and share groups.
 
 use std::time::Duration;
 

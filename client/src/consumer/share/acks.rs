@@ -1,4 +1,4 @@
-//! Acknowledgements on their way to a broker.
+//! Pending acknowledgements and their confirmations.
 
 use std::ops::RangeInclusive;
 
@@ -30,7 +30,7 @@ pub enum Acknowledgement {
     Release = 2,
     /// The record cannot be processed. It goes to the group's dead-letter topic, if there is one.
     Reject = 3,
-    /// The record is still being processed: its lock starts again.
+    /// The record is still being processed: its lock timeout restarts.
     Renew = 4,
 }
 

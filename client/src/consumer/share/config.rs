@@ -41,7 +41,7 @@ pub struct ShareConfig {
 }
 
 impl ShareConfig {
-    /// A member of the share group with this id.
+    /// Creates default settings for a member of the share group with this id.
     pub fn new(group: impl Into<Arc<str>>) -> Self {
         Self {
             group: group.into(),
@@ -67,7 +67,7 @@ impl ShareConfig {
         self
     }
 
-    /// Most bytes in one response, though never less than one batch. Default 50 MiB.
+    /// Maximum bytes in a fetch response; a larger first batch is still returned. Default 50 MiB.
     pub fn max_fetch_size(mut self, size: i32) -> Self {
         self.max_fetch_size = size;
         self

@@ -18,7 +18,7 @@ use crate::{Cluster, Error};
 /// The shortest wait of a fetch that acknowledgements may have to queue behind.
 const MIN_WAIT: Duration = Duration::from_millis(2);
 
-/// How long a broker keeps a place under the record limit while other brokers wait for one.
+/// How long one broker's fetch may reserve part of the record limit while other brokers wait.
 const TURN: Duration = Duration::from_millis(50);
 
 /// Runs until the consumer is closing and every session has ended.
@@ -99,7 +99,7 @@ impl Plan<'_> {
         self.check_overdue(state);
     }
 
-    /// Whether the time has come; if not, the task wakes then.
+    /// Whether `at` has passed. If not, schedules a wake-up for it.
     fn is_due(&mut self, at: Instant) -> bool {
         if at > self.now {
             self.wake_at = Some(self.wake_at.map_or(at, |known| known.min(at)));

@@ -34,7 +34,7 @@ impl<'a> Membership<'a> {
         Self { coordinator, shared, topics, epoch: JOIN_EPOCH, pace }
     }
 
-    /// Sends heartbeats, whatever fails. Returns only if the consumer never subscribes.
+    /// Sends heartbeats and retries every error. Returns only if the consumer never subscribes.
     pub(super) async fn stay(&mut self) {
         if self.topics.wait_for(Option::is_some).await.is_err() {
             return;
@@ -96,7 +96,7 @@ impl<'a> Membership<'a> {
         }
     }
 
-    /// Makes one attempt: otherwise the member's session expires.
+    /// Leaves the group without retrying. If the request fails, the member's session expires.
     pub(super) async fn leave(&self) {
         if self.topics.borrow().is_none() {
             return;

@@ -22,7 +22,7 @@ pub(super) type Key = (Uuid, i32);
 pub(super) type Partitions = Arc<BTreeMap<Key, TopicPartition>>;
 
 pub(super) enum Body {
-    /// With the partitions of the session.
+    /// A fetch, with the partitions of the session.
     Fetch(ShareFetchRequest, Partitions),
     Acknowledge(ShareAcknowledgeRequest),
 }
@@ -45,7 +45,7 @@ pub(super) struct Response {
 }
 
 impl Request {
-    /// An error ends the session.
+    /// Sends the request. Any error ends the session.
     pub(super) async fn send(self, cluster: &Cluster, group: &str) -> Result<Response, Error> {
         let context = || format!("group {group}, broker {}", self.broker);
         let config = cluster.config();

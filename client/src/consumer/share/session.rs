@@ -110,7 +110,7 @@ impl Session {
         acks
     }
 
-    /// Ends the wait for a fetch, and returns the confirmations that are outstanding.
+    /// Makes pending acknowledgements due now, and returns the outstanding confirmations.
     pub(super) fn flush(&mut self, now: Instant) -> impl Iterator<Item = Confirmation> {
         self.send_at = self.send_at.map(|_| now);
         let sent = self.in_flight.iter().flat_map(|request| request.acks.values());

@@ -1,4 +1,4 @@
-//! The state that a share consumer has in common with its task: sessions, and locked records.
+//! State shared by a share consumer and its task: sessions and locked records.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -66,16 +66,16 @@ struct Lock {
 pub(super) struct State {
     pub(super) member: Member,
     pub(super) routes: Routes,
-    /// By broker.
+    /// Share sessions by broker id.
     pub(super) sessions: BTreeMap<i32, Session>,
-    /// By delivery id; includes those of `ready`, which have the highest ids.
+    /// Locks by delivery id; includes those of `ready`, which have the highest ids.
     locks: BTreeMap<u64, Lock>,
     pub(super) lock_duration: Option<Duration>,
     /// Records that no poll has returned yet.
     ready: Vec<ShareRecord>,
-    /// For the next poll that has no records.
+    /// The error to return from the next poll that has no records.
     pub(super) error: Option<Error>,
-    /// For the next commit.
+    /// Acknowledgement results to return from the next commit.
     pub(super) results: PerPartition<()>,
     pub(super) poll_count: usize,
     /// Whether to fetch once, even if no poll is waiting.
@@ -137,7 +137,7 @@ impl State {
         }
     }
 
-    /// Also returns whether the task has anything new to do.
+    /// Queues an acknowledgement. Also returns whether the task must be woken.
     pub(super) fn acknowledge(
         &mut self,
         record: &ShareRecord,
@@ -163,8 +163,8 @@ impl State {
         (confirmation, is_first || self.member.config.record_limit.is_some())
     }
 
-    /// A lock that is known to be lost fails here: the broker would fail the other acknowledgements
-    /// of the partition with it.
+    /// Queues an acknowledgement, or fails it locally if its lock is known to be lost: the broker
+    /// would reject the partition's other acknowledgements along with it.
     fn push_ack(&mut self, lock: &Lock, kind: Acknowledgement, now: Instant) -> Confirmation {
         let Lock { source, offset, .. } = lock;
         let reason = match (self.check(lock, now), self.sessions.get_mut(&source.broker)) {
@@ -247,7 +247,7 @@ impl State {
             session.push_ack((source.key, &source.name), offsets, kind, now);
         }
         self.error = acquired.error.or(self.error.take());
-        // The acknowledgement of an earlier delivery must not decide the new one.
+        // The acknowledgement of an earlier delivery must not apply to the new one.
         let again = acquired.records.iter().filter(|record| record.delivery_count > 1);
         let again: BTreeSet<_> = again.map(|record| record.offset).collect();
         if !again.is_empty() {

@@ -38,7 +38,7 @@ fn fail(queue: &mut PartitionQueue, batch: SealedBatch, failure: Failure, now: I
 }
 
 #[test]
-fn a_batch_is_sent_when_it_is_full_or_has_waited() {
+fn batch_is_due_when_full_or_after_the_linger_time() {
     let now = Instant::now();
     let mut queue = queue();
     assert_eq!(queue.due(now, SECOND, true), Due::No);
@@ -60,7 +60,7 @@ fn a_batch_is_sent_when_it_is_full_or_has_waited() {
 }
 
 #[test]
-fn sequences_run_on_and_a_repetition_keeps_its_own_and_goes_alone() {
+fn retried_batch_keeps_its_sequence_and_is_sent_alone() {
     let now = Instant::now();
     let mut queue = queue_of(4, now);
     let batches = [take(&mut queue), take(&mut queue), take(&mut queue)];
@@ -88,7 +88,7 @@ fn sequences_run_on_and_a_repetition_keeps_its_own_and_goes_alone() {
 }
 
 #[test]
-fn a_pause_ends_when_another_leader_is_known() {
+fn leader_change_ends_the_retry_backoff() {
     let now = Instant::now();
     let mut queue = queue_of(2, now);
     assert!(!queue.handle_leader(None, 7), "nothing failed");
@@ -112,7 +112,7 @@ fn a_pause_ends_when_another_leader_is_known() {
 }
 
 #[test]
-fn the_first_batch_under_an_id_or_epoch_goes_alone() {
+fn first_batch_of_a_producer_id_or_epoch_is_sent_alone() {
     let now = Instant::now();
     let mut queue = queue_of(5, now);
     let first = take(&mut queue);
@@ -136,7 +136,7 @@ fn the_first_batch_under_an_id_or_epoch_goes_alone() {
 }
 
 #[test]
-fn after_a_failure_comes_a_pause_that_success_forgets() {
+fn failure_starts_a_backoff_and_success_resets_it() {
     let now = Instant::now();
     let mut queue = queue_of(2, now);
     let batch = take(&mut queue);
@@ -149,7 +149,7 @@ fn after_a_failure_comes_a_pause_that_success_forgets() {
 }
 
 #[test]
-fn a_batch_that_is_given_up_leaves_no_hole() {
+fn permanent_failure_restarts_the_sequence_with_a_new_epoch() {
     let now = Instant::now();
     let mut queue = queue_of(4, now);
     let [refused, unknown, echo] = [take(&mut queue), take(&mut queue), take(&mut queue)];
@@ -167,7 +167,7 @@ fn a_batch_that_is_given_up_leaves_no_hole() {
 }
 
 #[test]
-fn a_producer_without_identity_is_not_stamped_and_needs_no_epochs() {
+fn non_idempotent_batches_have_no_stamp_and_need_no_epoch_bump() {
     let now = Instant::now();
     let mut queue = queue_of(2, now);
     let batch = queue.take(None, usize::MAX).expect("a batch");
@@ -177,7 +177,7 @@ fn a_producer_without_identity_is_not_stamped_and_needs_no_epochs() {
 }
 
 #[test]
-fn what_is_late_expires_and_a_hole_in_the_sequence_is_closed() {
+fn expiry_of_a_sent_batch_restarts_the_sequence_with_a_new_epoch() {
     let now = Instant::now();
     let mut queue = queue_of(2, now);
     let tried = take(&mut queue);
@@ -193,7 +193,7 @@ fn what_is_late_expires_and_a_hole_in_the_sequence_is_closed() {
 }
 
 #[test]
-fn the_last_epoch_is_followed_by_a_new_producer_id() {
+fn epoch_overflow_takes_a_new_producer_id() {
     let now = Instant::now();
     let mut queue = queue_of(2, now);
     let batch = queue.take(Some((7, i16::MAX)), usize::MAX).expect("a batch");
@@ -204,7 +204,7 @@ fn the_last_epoch_is_followed_by_a_new_producer_id() {
 }
 
 #[test]
-fn halves_of_a_batch_keep_its_place_and_its_sequences() {
+fn split_batch_keeps_its_order_and_sequence_numbers() {
     let now = Instant::now();
     let mut queue = queue();
     for _ in 0..5 {
