@@ -1,4 +1,4 @@
-//! Administration: what is retried, and what must not be.
+//! Which admin operations are retried, and which must not be.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -24,7 +24,7 @@ pub(crate) fn created(call: &Call, code: ErrorCode) -> Reply {
     call.answer(&CreateTopicsResponse { topics: vec![topic], ..CreateTopicsResponse::default() })
 }
 
-/// Creates a topic at a broker that does this at each attempt; returns the number of attempts too.
+/// Creates a topic, with one scripted reply per attempt. Also returns the number of attempts.
 async fn create(replies: Vec<fn(&Call) -> Reply>) -> (Result<(), Error>, usize) {
     let attempts = Arc::new(Mutex::new(0));
     let (listener, address) = Fake::bind().await;
@@ -46,7 +46,7 @@ async fn create(replies: Vec<fn(&Call) -> Reply>) -> (Result<(), Error>, usize) 
 }
 
 #[tokio::test]
-async fn a_controller_that_moved_is_asked_again() {
+async fn not_controller_error_is_retried() {
     let (result, attempts) = create(vec![
         |call| created(call, ErrorCode::NOT_CONTROLLER),
         |call| created(call, ErrorCode::NOT_CONTROLLER),
@@ -58,7 +58,7 @@ async fn a_controller_that_moved_is_asked_again() {
 }
 
 #[tokio::test]
-async fn a_change_that_may_have_happened_is_not_repeated() {
+async fn change_with_an_unknown_outcome_is_not_retried() {
     let (result, attempts) = create(vec![|_| Reply::Close]).await;
     assert!(matches!(result, Err(Error::Disconnected { .. })), "{result:?}");
     assert_eq!(attempts, 1);
@@ -81,7 +81,7 @@ async fn reads_after_a_change_go_to_the_broker_that_acknowledged_it() {
     }
     assert_eq!(world.state().calls, [(2, ApiKey::METADATA); 40]);
 
-    // A former controller would name itself forever, so the search for a new one asks any broker.
+    // A former controller would keep reporting itself, so refreshes must use any broker.
     while world.state().calls.iter().all(|(broker, _)| *broker == 2) {
         admin.cluster().refresh_metadata().await.unwrap();
         assert!(world.state().calls.len() < 200);
@@ -89,7 +89,7 @@ async fn reads_after_a_change_go_to_the_broker_that_acknowledged_it() {
 }
 
 #[tokio::test]
-async fn a_refusal_comes_in_the_brokers_words() {
+async fn rejection_includes_the_brokers_message() {
     let (result, attempts) =
         create(vec![|call| created(call, ErrorCode::TOPIC_ALREADY_EXISTS)]).await;
     let error = result.unwrap_err();
@@ -100,7 +100,7 @@ async fn a_refusal_comes_in_the_brokers_words() {
 }
 
 #[tokio::test]
-async fn a_topic_that_does_not_exist_is_said_so_at_once() {
+async fn unknown_topic_is_an_error() {
     let (listener, address) = Fake::bind().await;
     let fake =
         Fake::run(listener, move |call| basics(call, &[address], &[1]).unwrap_or(Reply::Close));

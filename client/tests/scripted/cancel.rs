@@ -1,4 +1,4 @@
-//! Futures that are dropped at each place where they can wait: nothing is lost, repeated or stuck.
+//! Cancellation safety: dropping a future at any await point loses, repeats and blocks nothing.
 
 use std::collections::BTreeSet;
 use std::pin::{Pin, pin};
@@ -15,7 +15,7 @@ use synod_client::{Cluster, Compression};
 use crate::consumer::{BATCH, batch};
 use crate::world::World;
 
-/// Polls a future when it is woken, and gives it up when it still waits after `polls` times.
+/// Cancels a future that is still pending after `polls` polls.
 struct PollLimit<F> {
     future: F,
     polls: usize,
@@ -39,12 +39,12 @@ impl<F: Future + Unpin> Future for PollLimit<F> {
 
 async fn poll_at_most<F: Future>(polls: usize, future: F) -> Option<F::Output> {
     let dropped = PollLimit { future: pin!(future), polls }.await;
-    // What runs beside it gets its turn before the next attempt.
+    // Let background tasks run before the next attempt.
     tokio::task::yield_now().await;
     dropped
 }
 
-/// Tries with ever more polls until it is done. Returns at how many places it was dropped.
+/// Retries with a growing poll limit until it completes. Also returns the number of cancellations.
 async fn with_growing_poll_limit<T, F: Future<Output = T>>(
     mut attempt: impl FnMut() -> F,
 ) -> (T, usize) {
@@ -56,7 +56,7 @@ async fn with_growing_poll_limit<T, F: Future<Output = T>>(
     unreachable!("the numbers do not end")
 }
 
-/// One broker whose partitions have these many records, their values their offsets.
+/// Starts one broker with `records` records in each partition.
 async fn world(partitions: usize, records: i64) -> World {
     let world = World::start(1, partitions, 1).await;
     for partition in &mut world.state().partitions {
@@ -69,7 +69,7 @@ async fn world(partitions: usize, records: i64) -> World {
 }
 
 #[tokio::test]
-async fn records_survive_readers_that_give_up() {
+async fn cancelled_reads_neither_lose_nor_repeat_records() {
     let world = world(2, 200).await;
     let settings = ConsumerConfig::default().max_poll_records(7);
     let mut consumer = Consumer::new(world.cluster().await, settings).unwrap();
@@ -103,7 +103,7 @@ async fn records_survive_readers_that_give_up() {
             *next += 1;
         }
         if turn % 50 == 49 {
-            // A seek that is given up leaves the place as it was.
+            // A cancelled seek leaves the position unchanged.
             let partition = TopicPartition::new("t", 0);
             let place = consumer.position(&partition).unwrap();
             if poll_at_most(1, consumer.seek(&partition, Start::Beginning)).await.is_none() {
@@ -114,10 +114,10 @@ async fn records_survive_readers_that_give_up() {
 }
 
 #[tokio::test]
-async fn a_send_that_is_given_up_has_sent_nothing_and_its_delivery_may_be_dropped() {
+async fn cancelled_send_writes_nothing_and_dropped_delivery_is_still_written() {
     const RECORDS: usize = 60;
     let world = World::start(1, 1, 1).await;
-    // Space for one record, so that most wait.
+    // The buffer holds one record, so most sends have to wait.
     let settings = ProducerConfig::default().max_request_size(1024).buffer_size(1024);
     let producer = Producer::new(world.cluster().await, settings).unwrap();
     let value = |number: usize| Bytes::from(format!("{number:0900}"));
@@ -139,7 +139,7 @@ async fn a_send_that_is_given_up_has_sent_nothing_and_its_delivery_may_be_droppe
 }
 
 #[tokio::test]
-async fn a_producer_that_is_given_up_while_it_closes_still_delivers() {
+async fn cancelled_close_still_delivers_buffered_records() {
     let world = World::start(1, 1, 1).await;
     for polls in 1..6 {
         // All producers of this cluster get the same id.
@@ -154,7 +154,7 @@ async fn a_producer_that_is_given_up_while_it_closes_still_delivers() {
 }
 
 #[tokio::test]
-async fn questions_that_are_given_up_leave_the_connection_in_step() {
+async fn responses_still_match_their_requests_after_cancellations() {
     let world = world(3, 50).await;
     let (cluster, dropped) = with_growing_poll_limit(|| Cluster::connect(world.config())).await;
     assert!(dropped > 0);

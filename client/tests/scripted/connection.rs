@@ -10,8 +10,7 @@ use synod_client::{Cluster, Connection, Error, Remedy};
 
 use crate::fake::{Call, Fake, Reply, basics, config, versions};
 
-/// What a request ends in when the broker replies to it (but not to the version question) like
-/// this.
+/// Returns the result of a request that gets this reply. ApiVersions is served normally.
 async fn outcome(reply: impl Fn(&Call) -> Reply + Send + 'static) -> Result<(), Error> {
     let fake = Fake::start(move |call| match call.key {
         ApiKey::API_VERSIONS => call.answer(&versions(&[])),
@@ -28,12 +27,12 @@ async fn outcome(reply: impl Fn(&Call) -> Reply + Send + 'static) -> Result<(), 
 }
 
 #[tokio::test]
-async fn an_honest_answer_comes_through() {
+async fn valid_response_is_returned() {
     outcome(|call| call.answer(&MetadataResponse::default())).await.unwrap();
 }
 
 #[tokio::test]
-async fn frames_over_the_limit_are_refused_before_they_are_read() {
+async fn oversized_frame_is_rejected_before_it_is_read() {
     for length in [1i32 << 20 | 1, i32::MAX, -1] {
         let error = outcome(move |_| Reply::Bytes(length.to_be_bytes().into())).await.unwrap_err();
         assert!(matches!(error, Error::Protocol { .. }), "{error}");
@@ -45,7 +44,7 @@ async fn frames_over_the_limit_are_refused_before_they_are_read() {
 }
 
 #[tokio::test]
-async fn an_early_end_is_told_apart_from_nonsense() {
+async fn early_close_is_a_disconnect_not_a_protocol_error() {
     let endings: [fn(&Call) -> Reply; 3] = [
         |_| Reply::Close,
         |_| Reply::BytesThenClose(vec![0, 0]),
@@ -59,18 +58,18 @@ async fn an_early_end_is_told_apart_from_nonsense() {
 }
 
 #[tokio::test]
-async fn answers_that_do_not_belong_are_nonsense() {
+async fn mismatched_or_malformed_response_is_a_protocol_error() {
     let nonsense: [fn(&Call) -> Reply; 5] = [
-        // Another correlation id.
+        // A wrong correlation id.
         |call| {
             let other = call.correlation_id + 1;
             let answer = encode_response(other, call.version, &MetadataResponse::default());
             Reply::Bytes(answer.unwrap().segments().concat())
         },
-        // Too short for one.
+        // Too short for a correlation id.
         |_| Reply::Bytes(vec![0, 0, 0, 2, 0, 0]),
         |_| Reply::Bytes(vec![0, 0, 0, 0]),
-        // The right one, and garbage.
+        // The right correlation id, followed by garbage.
         |call| {
             let mut bytes = vec![0, 0, 0, 12];
             bytes.extend(call.correlation_id.to_be_bytes());
@@ -93,7 +92,7 @@ async fn answers_that_do_not_belong_are_nonsense() {
 }
 
 #[tokio::test]
-async fn an_answer_nobody_asked_for_ends_the_connection() {
+async fn unsolicited_response_closes_the_connection() {
     let fake = Fake::start(|call| match call.key {
         ApiKey::API_VERSIONS => call.answer(&versions(&[])),
         _ => {
@@ -106,7 +105,7 @@ async fn an_answer_nobody_asked_for_ends_the_connection() {
     let connection =
         Connection::open(&fake.address.to_string(), &config(fake.address)).await.unwrap();
     connection.send(&MetadataRequest::default()).await.unwrap();
-    // The next request meets the end, whichever comes first.
+    // A later request fails. Its error depends on when the extra response is read.
     let error = loop {
         match connection.send(&MetadataRequest::default()).await {
             Ok(_) => {}
@@ -117,8 +116,8 @@ async fn an_answer_nobody_asked_for_ends_the_connection() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn silence_ends_in_a_time_out() {
-    // Time moves by itself only while everything waits, so this takes no real time.
+async fn missing_response_times_out_and_closes_the_connection() {
+    // The paused clock advances whenever all tasks are idle, so this takes no real time.
     let fake = Fake::start(|call| match call.key {
         ApiKey::API_VERSIONS => call.answer(&versions(&[])),
         _ => Reply::Silence,
@@ -132,13 +131,13 @@ async fn silence_ends_in_a_time_out() {
     let error = first.await.unwrap_err();
     assert!(matches!(error, Error::Timeout { .. }), "{error}");
     assert!(error.is_retriable());
-    // Its answer could not overtake: the connection is over for everyone.
+    // Responses are ordered, so one timeout fails every request on the connection.
     assert!(late.await.is_err());
     assert!(connection.is_closed());
 }
 
 #[tokio::test]
-async fn requests_are_pipelined_and_one_may_be_given_up() {
+async fn cancelling_a_pipelined_request_does_not_affect_the_others() {
     let mut held: Vec<Call> = Vec::new();
     let fake = Fake::start(move |call| match call.key {
         ApiKey::API_VERSIONS => call.answer(&versions(&[])),
@@ -147,7 +146,7 @@ async fn requests_are_pipelined_and_one_may_be_given_up() {
             if held.len() < 3 {
                 return Reply::Silence;
             }
-            // Only now, with all three here, are they answered.
+            // Respond only after all three requests have arrived.
             let answers = held.iter().enumerate().map(|(index, call)| {
                 let controller_id = 100 + index as i32;
                 let response = MetadataResponse { controller_id, ..MetadataResponse::default() };
@@ -173,10 +172,10 @@ async fn requests_are_pipelined_and_one_may_be_given_up() {
 }
 
 #[tokio::test]
-async fn an_older_broker_is_spoken_to_in_its_versions() {
+async fn client_negotiates_lower_versions_with_an_older_broker() {
     let fake = Fake::start(|call| {
         if call.key == ApiKey::API_VERSIONS && call.version > 1 {
-            // In the shape of version 0, as brokers do that know no better.
+            // Brokers reject an unknown version in the format of version 0.
             let response = ApiVersionsResponse {
                 error_code: ErrorCode::UNSUPPORTED_VERSION,
                 api_keys: vec![ApiVersion {
@@ -211,7 +210,7 @@ async fn an_older_broker_is_spoken_to_in_its_versions() {
 }
 
 #[tokio::test]
-async fn the_version_question_may_go_wrong_too() {
+async fn bad_api_versions_response_fails_the_connection() {
     for reply in [Reply::Close, Reply::Bytes(b"220 smtp.example.com ESMTP\r\n".into())] {
         let fake = Fake::start(move |_| reply.clone()).await;
         let error =
@@ -221,7 +220,7 @@ async fn the_version_question_may_go_wrong_too() {
             "names the address: {error}"
         );
     }
-    // A broker that refuses even its own version must not be asked for ever.
+    // Negotiation must end if the broker rejects even a version that it advertises.
     let fake = Fake::start(|call| {
         let response =
             ApiVersionsResponse { error_code: ErrorCode::UNSUPPORTED_VERSION, ..versions(&[]) };
@@ -234,11 +233,11 @@ async fn the_version_question_may_go_wrong_too() {
 }
 
 #[tokio::test]
-async fn any_bootstrap_address_will_do_and_all_failures_are_named() {
+async fn bootstrap_uses_any_reachable_address_and_reports_failures() {
     let (listener, address) = Fake::bind().await;
     let fake =
         Fake::run(listener, move |call| basics(call, &[address], &[1]).unwrap_or(Reply::Close));
-    // A port that was free a moment ago refuses.
+    // Connections to a port that was just released are refused.
     let (closed, refused) = Fake::bind().await;
     drop(closed);
     let both = [refused.to_string(), fake.address.to_string()];

@@ -1,4 +1,4 @@
-//! The consumer against faults: every record once, in order, and corruption is never handed out.
+//! The consumer under faults: it returns every record once and in order, and no corrupt record.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -39,7 +39,7 @@ pub(crate) fn batch(base_offset: i64, codec: Compression) -> Bytes {
     bytes.freeze()
 }
 
-/// Answers ListOffsets for a log from `start` to `end`.
+/// Responds to ListOffsets for a log from `start` to `end`.
 pub(crate) fn list_offsets(call: &Call, start: i64, end: i64) -> Reply {
     let request: ListOffsetsRequest = call.request();
     let topics = request.topics.into_iter().map(|topic| {
@@ -62,7 +62,7 @@ pub(crate) fn list_offsets(call: &Call, start: i64, end: i64) -> Reply {
     call.answer(&ListOffsetsResponse { topics: topics.collect(), ..Default::default() })
 }
 
-/// Answers a fetch; `serve` gives each partition its records or error.
+/// Responds to a fetch; `serve` returns each partition's records or error.
 pub(crate) fn fetch(
     call: &Call,
     mut serve: impl FnMut(i32, i64) -> Result<Bytes, ErrorCode>,
@@ -95,7 +95,7 @@ async fn consumer(fake: &Fake, config: ConsumerConfig, start: Start) -> Consumer
 }
 
 #[tokio::test]
-async fn every_record_comes_once_and_in_order_whatever_goes_wrong() {
+async fn records_are_returned_once_and_in_order_under_random_faults() {
     const END: i64 = 300;
     for seed in 1..20 {
         let (listener, address) = Fake::bind().await;
@@ -118,7 +118,7 @@ async fn every_record_comes_once_and_in_order_whatever_goes_wrong() {
                     let codec = Compression::ALL[(first / BATCH) as usize % 5];
                     let mut bytes = BytesMut::from(&batch(first, codec)[..]);
                     if first + BATCH < END {
-                        // Brokers cut an answer by size, in the middle of a batch.
+                        // The size limit can cut off a response in the middle of a batch.
                         let next = batch(first + BATCH, Compression::None);
                         let cut = random.below(next.len() as u64 + 1) as usize;
                         bytes.extend_from_slice(&next[..cut]);
@@ -127,7 +127,7 @@ async fn every_record_comes_once_and_in_order_whatever_goes_wrong() {
                 }),
             }
         });
-        // Begins inside of a batch, which comes whole.
+        // Start in the middle of a batch; the broker returns the whole batch.
         let mut consumer = consumer(&fake, ConsumerConfig::default(), Start::Offset(7)).await;
         let mut next = BTreeMap::from([(0, 7), (1, 7)]);
         while next.values().any(|&next| next < END) {
@@ -153,7 +153,7 @@ async fn partition(start: i64, mut script: impl FnMut(&Call) -> Reply + Send + '
     })
 }
 
-/// What lies at an offset of a log from 50 to 100.
+/// The fetch result at an offset of a log from 50 to 100.
 fn serve(offset: i64) -> Result<Bytes, ErrorCode> {
     match offset {
         50..100 => Ok(batch(offset - offset % BATCH, Compression::None)),
@@ -163,7 +163,7 @@ fn serve(offset: i64) -> Result<Bytes, ErrorCode> {
 }
 
 #[tokio::test]
-async fn each_start_begins_where_it_says() {
+async fn each_start_position_resolves_to_the_expected_offset() {
     let fake = partition(50, |call| fetch(call, |_, offset| serve(offset))).await;
     let starts = [
         (Start::Beginning, 50),
@@ -182,16 +182,16 @@ async fn each_start_begins_where_it_says() {
     assert_eq!(consumer.position(&partition).unwrap(), 100);
     consumer.seek(&partition, Start::Offset(60)).await.unwrap();
     assert_eq!(consumer.next().await.unwrap().offset, 60);
-    // What was read ahead belongs to the old place.
+    // A seek discards the prefetched records.
     consumer.seek(&partition, Start::Offset(90)).await.unwrap();
     assert_eq!(consumer.next().await.unwrap().offset, 90);
     let unknown = TopicPartition::new("t", 1);
     assert!(matches!(consumer.seek(&unknown, Start::End).await, Err(Error::Config(_))));
 }
 
-/// The next records are on their way while the caller is busy with those it has.
+/// The next fetch is in flight while the caller processes the previous records.
 #[tokio::test]
-async fn a_consumer_that_is_not_polled_has_asked_for_more() {
+async fn consumer_prefetches_between_polls() {
     let (asked, mut asks) = tokio::sync::mpsc::unbounded_channel();
     let fake = partition(50, move |call| {
         fetch(call, |_, offset| {
@@ -210,7 +210,7 @@ async fn a_consumer_that_is_not_polled_has_asked_for_more() {
 }
 
 #[tokio::test]
-async fn an_offset_that_is_gone_is_dealt_with_as_configured() {
+async fn out_of_range_offset_follows_the_reset_policy() {
     let fake = partition(50, |call| fetch(call, |_, offset| serve(offset))).await;
     let reset = |reset| ConsumerConfig::default().offset_reset(reset);
     for gone in [3, 500] {
@@ -224,7 +224,7 @@ async fn an_offset_that_is_gone_is_dealt_with_as_configured() {
 }
 
 #[tokio::test]
-async fn corruption_is_an_error_and_reading_goes_on_once_it_is_repaired() {
+async fn corrupt_batch_is_an_error_until_it_is_repaired() {
     let mut served = 0;
     let fake = partition(50, move |call| {
         fetch(call, |_, offset| {
@@ -259,7 +259,7 @@ async fn corruption_is_an_error_and_reading_goes_on_once_it_is_repaired() {
 }
 
 #[tokio::test]
-async fn a_bomb_is_an_error() {
+async fn decompression_bomb_is_an_error() {
     let fake = partition(0, |call| {
         fetch(call, |_, _| {
             let mut builder = BatchBuilder::new();
@@ -276,7 +276,7 @@ async fn a_bomb_is_an_error() {
 }
 
 #[tokio::test]
-async fn fetching_ahead_stops_at_the_configured_size() {
+async fn prefetching_stops_at_the_buffer_size() {
     let fetches = Arc::new(Mutex::new(0));
     let fake = partition(0, {
         let fetches = fetches.clone();
@@ -291,7 +291,7 @@ async fn fetching_ahead_stops_at_the_configured_size() {
     let mut consumer = consumer(&fake, config, Start::Beginning).await;
     assert_eq!(consumer.next().await.unwrap().offset, 0);
     consumer.pause(&TopicPartition::new("t", 0)).unwrap();
-    // Nothing to hand out, and nothing to fetch: the time just passes.
+    // The only partition is paused, so the poll times out.
     assert_eq!(consumer.poll(Duration::from_millis(1)).await.unwrap(), []);
     consumer.resume(&TopicPartition::new("t", 0)).unwrap();
     for expected in 1..100 {
@@ -302,7 +302,7 @@ async fn fetching_ahead_stops_at_the_configured_size() {
 }
 
 #[tokio::test]
-async fn a_paused_partition_keeps_its_place_and_its_order() {
+async fn paused_partition_keeps_its_position_and_record_order() {
     pause_in_turn(ConsumerConfig::default()).await;
 }
 

@@ -1,4 +1,4 @@
-//! The client in a cluster whose leaders move and whose brokers stop, die and come back.
+//! Client failover: leader changes, and brokers that are paused, resumed or killed.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,8 +14,8 @@ use synod_client::{Cluster, Compression, Error};
 use crate::consumer::batch;
 use crate::world::World;
 
-/// Longer than anything here takes, far shorter than the time-outs of [`World::config`]: what
-/// waits for one of those fails.
+/// Longer than any test needs, but shorter than the timeouts of [`World::config`], so that a test
+/// fails if the client relies on one of those.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 fn value(number: usize) -> Bytes {
@@ -36,7 +36,7 @@ async fn produce(producer: &Producer, numbers: std::ops::Range<usize>) -> Vec<De
     deliveries
 }
 
-/// Every number below `count` is in its partition, once and in order.
+/// Asserts that every number below `count` is in its partition, once and in order.
 fn check(world: &World, count: usize, seed: u64) {
     for (index, led) in world.state().partitions.iter().enumerate() {
         let expected: Vec<_> = (index..count).step_by(3).map(value).collect();
@@ -44,8 +44,8 @@ fn check(world: &World, count: usize, seed: u64) {
     }
 }
 
-/// Something happens to the cluster between two bursts of records: a leader moves, or a broker
-/// stops, is noticed to be gone, and goes on later with all it was sent in the meantime.
+/// Injects a random fault between bursts of records: a leader change, or a paused broker that is
+/// declared lost and later resumes with its queued requests.
 struct Outage {
     stopped: Option<i32>,
 }
@@ -78,7 +78,7 @@ impl Outage {
 }
 
 #[tokio::test]
-async fn records_are_written_once_and_in_order_whoever_leads() {
+async fn records_are_written_once_and_in_order_across_leader_changes() {
     const BURST: usize = 15;
     for seed in 0..8 {
         let world = World::start(3, 3, seed).await;
@@ -100,7 +100,7 @@ async fn records_are_written_once_and_in_order_whoever_leads() {
 }
 
 #[tokio::test]
-async fn records_are_read_once_and_in_order_whoever_leads() {
+async fn records_are_read_once_and_in_order_across_leader_changes() {
     const COUNT: usize = 600;
     for seed in 0..8 {
         let world = World::start(3, 3, seed).await;
@@ -131,7 +131,7 @@ async fn records_are_read_once_and_in_order_whoever_leads() {
 }
 
 #[tokio::test]
-async fn what_a_stopped_leader_was_sent_goes_to_the_next_one_before_any_time_out() {
+async fn batch_sent_to_a_paused_leader_fails_over_before_any_timeout() {
     let world = World::start(3, 3, 0).await;
     let producer = Producer::new(world.cluster().await, ProducerConfig::default()).unwrap();
     for delivery in produce(&producer, 0..3).await {
@@ -158,7 +158,7 @@ async fn what_a_stopped_leader_was_sent_goes_to_the_next_one_before_any_time_out
 /// No other record or response wakes the producer. Its request either finds an open connection, or
 /// has to open one.
 #[tokio::test]
-async fn only_record_for_a_stopped_leader_goes_to_the_next_one() {
+async fn single_record_for_a_paused_leader_fails_over() {
     for sent_before in [1, 0] {
         let world = World::start(3, 3, 0).await;
         let producer = Producer::new(world.cluster().await, ProducerConfig::default()).unwrap();
@@ -174,7 +174,7 @@ async fn only_record_for_a_stopped_leader_goes_to_the_next_one() {
 
 /// No other response wakes the consumer.
 #[tokio::test]
-async fn only_fetch_from_a_stopped_leader_goes_to_the_next_one() {
+async fn single_fetch_from_a_paused_leader_fails_over() {
     let world = World::start(3, 1, 0).await;
     let producer = Producer::new(world.cluster().await, ProducerConfig::default()).unwrap();
     in_time(produce(&producer, 0..1).await.remove(0)).await.unwrap();
@@ -187,7 +187,7 @@ async fn only_fetch_from_a_stopped_leader_goes_to_the_next_one() {
 }
 
 #[tokio::test]
-async fn a_killed_leader_costs_one_look_at_the_metadata() {
+async fn producer_fails_over_from_a_killed_leader() {
     let mut world = World::start(3, 3, 0).await;
     let producer = Producer::new(world.cluster().await, ProducerConfig::default()).unwrap();
     for delivery in produce(&producer, 0..3).await {
@@ -202,7 +202,7 @@ async fn a_killed_leader_costs_one_look_at_the_metadata() {
 }
 
 #[tokio::test]
-async fn a_topic_that_was_looked_up_before_its_use_is_followed_to_its_next_leader() {
+async fn topic_cached_before_its_first_use_is_refreshed_after_a_leader_change() {
     let mut world = World::start(3, 3, 0).await;
     let cluster = world.cluster().await;
     in_time(cluster.refresh_topic("t")).await.unwrap();
@@ -218,7 +218,7 @@ async fn a_topic_that_was_looked_up_before_its_use_is_followed_to_its_next_leade
 }
 
 #[tokio::test]
-async fn bootstrap_passes_over_brokers_that_are_stopped_or_gone() {
+async fn bootstrap_skips_paused_and_killed_brokers() {
     let mut world = World::start(3, 3, 0).await;
     world.stop(1);
     world.kill(2);
@@ -239,13 +239,13 @@ async fn bootstrap_passes_over_brokers_that_are_stopped_or_gone() {
 }
 
 #[tokio::test]
-async fn offsets_are_asked_of_the_leader_of_the_right_epoch() {
+async fn list_offsets_retries_with_the_current_leader_and_epoch() {
     let world = World::start(3, 3, 0).await;
     let cluster = world.cluster().await;
     let all: Vec<_> = (0..3).map(|index| TopicPartition::new("t", index)).collect();
     let found = cluster.list_offsets(all.clone(), OffsetSpec::End, Isolation::default());
     assert!(in_time(found).await.into_values().all(|found| found.is_ok()));
-    // The leader stays, its epoch does not: the client's knowledge is outdated all the same.
+    // A new leader epoch makes the client's metadata stale, even with the same leader.
     world.state().partitions[0].epoch += 1;
     world.stop(2);
     world.state().lose(2);
@@ -255,7 +255,7 @@ async fn offsets_are_asked_of_the_leader_of_the_right_epoch() {
 }
 
 #[tokio::test]
-async fn a_change_sent_to_a_controller_that_is_lost_ends_with_its_fate_unknown() {
+async fn change_sent_to_a_lost_controller_fails_without_a_retry() {
     let world = World::start(3, 3, 0).await;
     let admin = Admin::new(world.cluster().await);
     in_time(admin.cluster().broker(1)).await.unwrap();
@@ -268,8 +268,8 @@ async fn a_change_sent_to_a_controller_that_is_lost_ends_with_its_fate_unknown()
     assert_eq!(sent, 0, "not repeated elsewhere");
 }
 
-/// A reader that has read ten records when an unclean election leaves `kept` of them, and others
-/// take the places of the rest.
+/// Returns a consumer that had read ten records when an unclean election truncated the log to
+/// `kept` records. New records have replaced the rest.
 async fn after_an_unclean_election(
     older: bool,
     kept: usize,
@@ -300,9 +300,9 @@ fn questions(world: &World) -> usize {
 }
 
 #[tokio::test]
-async fn records_that_an_unclean_election_took_back_are_read_again() {
+async fn consumer_rewinds_to_the_truncation_offset_after_an_unclean_election() {
     for older in [true, false] {
-        // Of nothing at all the leader knows no epoch: reading begins where the settings say.
+        // With no record kept, the leader knows no matching epoch, so the reset policy applies.
         for kept in [5, 0] {
             let (world, mut consumer) =
                 after_an_unclean_election(older, kept, OffsetReset::Beginning).await;
@@ -313,7 +313,7 @@ async fn records_that_an_unclean_election_took_back_are_read_again() {
                 let expected = 100 * ((offset - kept) / 5 + 1) + (offset - kept) % 5;
                 assert_eq!(record.value.unwrap(), expected.to_string());
             }
-            // Newer leaders compare by themselves, the others are asked once.
+            // Newer leaders detect divergence in Fetch; older ones need one OffsetForLeaderEpoch.
             assert_eq!(questions(&world), usize::from(older), "older: {older}, kept: {kept}");
             world.state().move_leader(0);
             world.state().partitions[0].append(batch(400, Compression::None)).unwrap();
@@ -324,7 +324,7 @@ async fn records_that_an_unclean_election_took_back_are_read_again() {
 }
 
 #[tokio::test]
-async fn a_reader_that_must_not_be_moved_is_told_of_records_that_were_taken_back() {
+async fn truncation_is_an_error_until_a_seek_if_offset_reset_is_fail() {
     for older in [true, false] {
         let (_world, mut consumer) = after_an_unclean_election(older, 5, OffsetReset::Fail).await;
         for _ in 0..2 {

@@ -1,4 +1,4 @@
-//! A broker that answers as a test tells it: real TCP on a free port, real frames.
+//! A scripted fake broker that serves real Kafka frames on a local TCP port.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -20,7 +20,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-/// A request as it came in.
+/// A received request.
 #[derive(Debug, Clone)]
 pub(crate) struct Call {
     pub(crate) key: ApiKey,
@@ -35,14 +35,14 @@ impl Call {
         decode_request::<R>(self.body.clone()).expect("the client's request decodes").1
     }
 
-    /// The whole frame of an answer.
+    /// Encodes a response to this request as a complete frame.
     pub(crate) fn answer<M: Message>(&self, response: &M) -> Reply {
         let frame = encode_response(self.correlation_id, self.version, response);
         Reply::Bytes(frame.expect("the test's answer encodes").segments().concat())
     }
 }
 
-/// What the broker does about a request.
+/// The fake broker's reaction to a request.
 #[derive(Debug, Clone)]
 pub(crate) enum Reply {
     /// Sends these bytes as they are.
@@ -53,7 +53,7 @@ pub(crate) enum Reply {
     BytesThenClose(Vec<u8>),
     /// Closes the connection.
     Close,
-    /// Says nothing and goes on to the next request.
+    /// Sends no response, and continues with the next request.
     Silence,
 }
 
@@ -73,14 +73,14 @@ impl Drop for Fake {
 }
 
 impl Fake {
-    /// A listener whose port is known before the script that needs to tell it.
+    /// Binds a free port. Separate from `run`, so that the script can advertise the address.
     pub(crate) async fn bind() -> (TcpListener, SocketAddr) {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let address = listener.local_addr().expect("it has an address");
         (listener, address)
     }
 
-    /// Answers every request by the script.
+    /// Serves every request with the script.
     pub(crate) fn run(
         listener: TcpListener,
         script: impl FnMut(&Call) -> Reply + Send + 'static,
@@ -88,8 +88,8 @@ impl Fake {
         Self::run_while(listener, watch::channel(true).1, script)
     }
 
-    /// Answers every request by the script while `runs` holds; in between the broker stands still,
-    /// as a stopped process does: connections are taken, and nothing happens on them.
+    /// Serves requests with the script while `runs` is true. Otherwise the broker behaves like a
+    /// paused process: it accepts connections but does not respond.
     pub(crate) fn run_while(
         listener: TcpListener,
         runs: watch::Receiver<bool>,
@@ -128,7 +128,7 @@ async fn serve(mut stream: TcpStream, mut runs: watch::Receiver<bool>, script: S
             correlation_id: i32::from_be_bytes([body[4], body[5], body[6], body[7]]),
             body: body.into(),
         };
-        // Without a sender it can only run on.
+        // If the sender was dropped, keep serving.
         let _ = runs.wait_for(|runs| *runs).await;
         let reply = (script.lock().expect("no script panicked"))(&call);
         let (bytes, close) = match reply {
@@ -149,7 +149,7 @@ async fn serve(mut stream: TcpStream, mut runs: watch::Receiver<bool>, script: S
     }
 }
 
-/// Every API this client knows, in these versions at most.
+/// Advertises every API that this client knows, with the maximum versions in `key_max`.
 pub(crate) fn versions(key_max: &[(ApiKey, i16)]) -> ApiVersionsResponse {
     let all = (0..100).map(ApiKey).filter(|key| key.name() != "Unknown");
     let api = |key: ApiKey| {
@@ -159,9 +159,8 @@ pub(crate) fn versions(key_max: &[(ApiKey, i16)]) -> ApiVersionsResponse {
     ApiVersionsResponse { api_keys: all.map(api).collect(), ..ApiVersionsResponse::default() }
 }
 
-/// The answers that every client needs first: versions, a producer id, and metadata of a cluster
-/// whose topic `t` has partitions led by `leaders`, at `brokers` (ids from 1). `None` for other
-/// requests.
+/// Serves ApiVersions, InitProducerId and Metadata; returns `None` for other requests. The metadata
+/// lists `brokers` (ids from 1) and a topic `t` whose partitions have these `leaders`.
 pub(crate) fn basics(call: &Call, brokers: &[SocketAddr], leaders: &[i32]) -> Option<Reply> {
     match call.key {
         ApiKey::API_VERSIONS => {
@@ -221,7 +220,7 @@ pub(crate) fn metadata(
     }
 }
 
-/// Settings for tests: short pauses, and time-outs that only a hang reaches.
+/// Settings for tests: short backoffs, and timeouts that expire only if something hangs.
 pub(crate) fn config(address: SocketAddr) -> ClientConfig {
     ClientConfig::new([address.to_string()])
         .request_timeout(Duration::from_secs(20))
@@ -229,7 +228,7 @@ pub(crate) fn config(address: SocketAddr) -> ClientConfig {
         .backoff(Duration::from_millis(1), Duration::from_millis(5))
 }
 
-/// The cluster behind a fake.
+/// Connects to a fake broker.
 pub(crate) async fn cluster(address: SocketAddr) -> Cluster {
     Cluster::connect(config(address)).await.expect("the fake answers")
 }

@@ -1,4 +1,5 @@
-//! A group's member against a coordinator that refuses, forgets it, moves, and says nonsense.
+//! A classic group member against a coordinator that rejects requests, evicts the member, moves, or
+//! sends invalid responses.
 
 mod stream;
 
@@ -32,10 +33,10 @@ use synod_client::{Cluster, Compression, Error};
 use crate::consumer::{BATCH, batch, fetch, list_offsets};
 use crate::fake::{Call, Fake, Reply, basics, config};
 
-/// Catches what never happens. Far shorter than the time-outs of [`config`] together.
+/// Time limit that detects a hang. Shorter than the timeouts of [`config`] combined.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What the coordinator was asked: by which id, in which generation.
+/// A request to the coordinator: API, member id and generation.
 type Asked = (ApiKey, Str, i32);
 
 /// A group of one member, coordinated by one of two brokers.
@@ -44,16 +45,16 @@ struct Group {
     addresses: Vec<SocketAddr>,
     coordinator: i32,
     generation: i32,
-    /// Ids given out so far.
+    /// Number of member ids issued so far.
     ids: u32,
-    /// The member that is known.
+    /// The id of the current member.
     member: Str,
     assignment: Bytes,
-    /// So many records can be read.
+    /// Number of records available to fetch.
     records: i64,
     /// Every offset that was committed.
     committed: Vec<i64>,
-    /// What is answered instead, to the next request of that kind.
+    /// Faults to inject in order, each into the next request of its API.
     faults: VecDeque<(ApiKey, Fault)>,
     asked: Vec<Asked>,
 }
@@ -61,15 +62,15 @@ struct Group {
 #[derive(Clone, Debug)]
 enum Fault {
     Error(ErrorCode),
-    /// The connection ends without an answer.
+    /// Closes the connection without a response.
     Close,
-    /// The coordinator is the other broker from now on, and knows what this one knew.
+    /// Moves the coordinator, with the group's state, to the other broker.
     Move,
-    /// The group has forgotten its member, and says so.
+    /// Evicts the member, which then gets `UNKNOWN_MEMBER_ID`.
     Forget,
-    /// The group chose a protocol that nobody offered.
+    /// Selects an assignor that the member did not offer.
     Protocol,
-    /// An assignment that is none.
+    /// Returns a malformed assignment.
     Assignment,
 }
 
@@ -81,7 +82,7 @@ impl Group {
         match call.key {
             ApiKey::FIND_COORDINATOR => return self.find(call),
             ApiKey::LIST_OFFSETS => return list_offsets(call, 0, 0),
-            // There is nothing to read, and a fetch waits for that.
+            // Without records, a fetch stays pending.
             ApiKey::FETCH if self.records == 0 => return Reply::Silence,
             ApiKey::FETCH => return fetch(call, |_, offset| Ok(self.read(offset))),
             _ => {}
@@ -298,20 +299,20 @@ impl Stage {
         tokio::time::timeout(TIMEOUT, self.consumer.next_event()).await.expect("an event")
     }
 
-    /// The next event is that the partition is assigned.
+    /// Asserts that the next event is an assignment.
     async fn assigned(&mut self) {
         let event = self.event().await.unwrap();
         assert!(matches!(event, ConsumerEvent::Assigned(_)), "{event:?}");
     }
 
-    /// From now on this is answered instead.
+    /// Queues a fault for the next request of this API, and clears the request log.
     fn harm(&self, key: ApiKey, fault: Fault) {
         let mut group = self.group();
         group.asked.clear();
         group.faults.push_back((key, fault));
     }
 
-    /// Lets time pass until the coordinator has heard so many heartbeats more.
+    /// Polls until the coordinator has received `count` more heartbeats.
     async fn beats(&mut self, count: usize) {
         let so_far = self.heartbeats();
         let beating = async {
@@ -326,7 +327,7 @@ impl Stage {
         self.group().asked.iter().filter(|(key, ..)| *key == ApiKey::HEARTBEAT).count()
     }
 
-    /// The ids with which it joined since the last harm.
+    /// The member ids in the JoinGroup requests since the last call of `harm`.
     fn joins(&self) -> Vec<Str> {
         let group = self.group();
         let joins = group.asked.iter().filter(|(key, ..)| *key == ApiKey::JOIN_GROUP);
@@ -335,7 +336,7 @@ impl Stage {
 }
 
 #[tokio::test]
-async fn a_member_that_was_forgotten_joins_as_another() {
+async fn evicted_member_rejoins_with_a_new_id() {
     let mut stage = Stage::start([]).await;
     stage.assigned().await;
     stage.harm(ApiKey::HEARTBEAT, Fault::Forget);
@@ -346,7 +347,7 @@ async fn a_member_that_was_forgotten_joins_as_another() {
 }
 
 #[tokio::test]
-async fn a_member_of_an_older_generation_joins_again_under_its_id() {
+async fn member_with_a_stale_generation_rejoins_with_the_same_id() {
     let mut stage = Stage::start([]).await;
     stage.assigned().await;
     stage.harm(ApiKey::HEARTBEAT, Fault::Error(ErrorCode::ILLEGAL_GENERATION));
@@ -357,7 +358,7 @@ async fn a_member_of_an_older_generation_joins_again_under_its_id() {
 }
 
 #[tokio::test]
-async fn a_member_that_is_told_of_a_rebalance_lets_go_and_joins_again() {
+async fn rebalance_makes_the_member_revoke_and_rejoin() {
     let mut stage = Stage::start([]).await;
     stage.assigned().await;
     stage.harm(ApiKey::HEARTBEAT, Fault::Error(ErrorCode::REBALANCE_IN_PROGRESS));
@@ -369,7 +370,7 @@ async fn a_member_that_is_told_of_a_rebalance_lets_go_and_joins_again() {
 }
 
 #[tokio::test]
-async fn a_fenced_member_does_not_come_back() {
+async fn fenced_static_member_does_not_rejoin() {
     for key in [ApiKey::HEARTBEAT, ApiKey::JOIN_GROUP, ApiKey::SYNC_GROUP] {
         let settings = GroupConfig::new("g")
             .instance_id("static")
@@ -412,7 +413,7 @@ async fn a_coordinator_that_moves_is_followed_without_a_rebalance() {
 }
 
 #[tokio::test]
-async fn joining_survives_whatever_passes() {
+async fn join_retries_transient_errors() {
     let passing = [
         Fault::Move,
         Fault::Close,
@@ -437,7 +438,7 @@ async fn joining_survives_whatever_passes() {
 }
 
 #[tokio::test]
-async fn what_no_repetition_can_change_is_told() {
+async fn non_retriable_join_errors_are_returned() {
     let lasting = [
         ErrorCode::INCONSISTENT_GROUP_PROTOCOL,
         ErrorCode::INVALID_SESSION_TIMEOUT,
@@ -454,7 +455,7 @@ async fn what_no_repetition_can_change_is_told() {
 }
 
 #[tokio::test]
-async fn a_group_that_talks_nonsense_is_left_alone() {
+async fn unknown_assignor_or_malformed_assignment_is_an_error() {
     let mut stage = Stage::start([]).await;
     stage.assigned().await;
     stage.harm(ApiKey::HEARTBEAT, Fault::Error(ErrorCode::REBALANCE_IN_PROGRESS));
@@ -474,7 +475,7 @@ async fn a_group_that_talks_nonsense_is_left_alone() {
 }
 
 #[tokio::test]
-async fn one_that_leaves_says_so_under_its_id() {
+async fn close_sends_leave_group_with_the_member_id() {
     let mut stage = Stage::start([]).await;
     stage.assigned().await;
     stage.group().asked.clear();

@@ -15,14 +15,14 @@ use tokio::time::timeout;
 use crate::fake::{Fake, Reply, basics, cluster};
 use crate::share::coordinator;
 
-/// Only a hang reaches this.
+/// Time limit that detects a hang.
 const WAIT: Duration = Duration::from_secs(20);
 
 #[derive(Default)]
 struct Group {
-    /// Sent only in response to a full request.
+    /// The target assignment, sent only in response to a full request.
     target: Vec<i32>,
-    /// What the next heartbeat gets; `NONE` closes the connection.
+    /// The error for the next heartbeat; `NONE` closes the connection.
     fault: Option<ErrorCode>,
     /// The epoch and the owned partitions of each full request.
     reports: Vec<(i32, Vec<i32>)>,

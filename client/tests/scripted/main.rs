@@ -1,8 +1,8 @@
 //! The client against brokers that misbehave on purpose.
 
-// As in the client: messages gain fields.
+// As in the library, requests must stay valid when the codec's messages gain fields.
 #![allow(clippy::needless_update)]
-// A helper that fails fails its test.
+// Test utilities may unwrap: a panic fails the calling test.
 #![allow(clippy::unwrap_used)]
 
 mod admin;

@@ -1,4 +1,4 @@
-//! A partition that checks producers as a broker must: no gap, no repetition, no reordering.
+//! A model partition that validates producer sequence numbers as a broker does.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ const REMEMBERED: usize = 5;
 #[derive(Debug, Default)]
 pub(crate) struct Partition {
     pub(crate) values: Vec<Bytes>,
-    /// Base offset and bytes of each batch, as they came.
+    /// Base offset and bytes of each batch, as received.
     pub(crate) batches: Vec<(i64, Bytes)>,
     producers: BTreeMap<i64, Producer>,
 }
@@ -26,13 +26,13 @@ struct Producer {
 }
 
 impl Partition {
-    /// Loses what lies at and behind `end`, the beginning of a batch.
+    /// Truncates the log to `end`, which must be a batch boundary.
     pub(crate) fn truncate(&mut self, end: usize) {
         self.values.truncate(end);
         self.batches.retain(|(base_offset, _)| *base_offset < end as i64);
     }
 
-    /// Appends a batch, or says why not.
+    /// Appends a batch and returns its base offset, or rejects it with an error code.
     pub(crate) fn append(&mut self, bytes: Bytes) -> Result<i64, ErrorCode> {
         let batch =
             Batch::split_from(&mut bytes.clone()).map_err(|_| ErrorCode::CORRUPT_MESSAGE)?;

@@ -1,4 +1,4 @@
-//! The producer against faults: what it reports is true, and what is idempotent stays so.
+//! The producer under faults: delivery results are accurate, and idempotence holds.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use crate::fake::{Call, Fake, Reply, basics, cluster, config};
 use crate::model::Partition;
 
-/// Applies each batch of a request and makes the answer.
+/// Applies each batch of a request and builds the response.
 pub(crate) fn answer(
     call: &Call,
     mut apply: impl FnMut(i32, Bytes) -> Result<i64, ErrorCode>,
@@ -57,8 +57,8 @@ fn value(number: usize) -> Bytes {
     Bytes::from(format!("value {number:06}"))
 }
 
-/// Any mixture of lost requests, lost answers, refusals and passing errors: every record is there
-/// once and in order, and its delivery tells the offset at which it is.
+/// Injects lost requests, lost responses, rejections and transient errors. Every record must be
+/// written once and in order, and its delivery must report the right offset.
 async fn faults_neither_duplicate_nor_reorder(seed: u64) {
     const COUNT: usize = 400;
     let partitions: Arc<Mutex<[Partition; 3]>> = Arc::default();
@@ -73,7 +73,7 @@ async fn faults_neither_duplicate_nor_reorder(seed: u64) {
             let mut partitions = partitions.lock().unwrap();
             let mut append = |index: i32, bytes: Bytes| {
                 let count = i32::from_be_bytes(bytes[57..61].try_into().unwrap());
-                // A third of the brokers take small batches only.
+                // For a third of the seeds, the broker accepts only small batches.
                 if seed.is_multiple_of(3) && count > 2 {
                     return Err(ErrorCode::MESSAGE_TOO_LARGE);
                 }
@@ -90,7 +90,7 @@ async fn faults_neither_duplicate_nor_reorder(seed: u64) {
                     call.answer(&response)
                 }
                 3 => {
-                    // Written, and said not to be known.
+                    // Write the batch, but report a timeout.
                     let response = answer(call, |index, bytes| {
                         append(index, bytes).and(Err(ErrorCode::REQUEST_TIMED_OUT))
                     });
@@ -134,7 +134,7 @@ async fn faults_neither_duplicate_nor_reorder(seed: u64) {
 }
 
 #[tokio::test]
-async fn idempotent_under_any_faults() {
+async fn idempotence_holds_under_random_faults() {
     for seed in 0..15 {
         faults_neither_duplicate_nor_reorder(seed).await;
     }
@@ -160,7 +160,7 @@ async fn batches_fill_while_earlier_ones_are_in_flight() {
     let producer = Producer::new(cluster(fake.address).await, settings).unwrap();
     let mut deliveries =
         vec![producer.send(ProducerRecord::new("t").value(value(0))).await.unwrap()];
-    // The first request is in flight before the others are handed over.
+    // Wait until the first request is in flight before sending the other records.
     while log.lock().unwrap().1 == 0 {
         tokio::task::yield_now().await;
     }
@@ -178,7 +178,7 @@ async fn batches_fill_while_earlier_ones_are_in_flight() {
 }
 
 #[tokio::test]
-async fn a_refused_batch_fails_alone_and_the_rest_goes_on() {
+async fn rejected_batch_does_not_fail_the_others() {
     let partition: Arc<Mutex<Partition>> = Arc::default();
     let fake = broker({
         let partition = partition.clone();
@@ -211,7 +211,7 @@ async fn a_refused_batch_fails_alone_and_the_rest_goes_on() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_record_nobody_answers_for_expires_with_its_fate_unknown() {
+async fn unacknowledged_record_expires_with_an_unknown_outcome() {
     let fake = broker(|_| Reply::Silence).await;
     let config = config(fake.address).request_timeout(Duration::from_secs(30));
     let cluster = synod_client::Cluster::connect(config).await.unwrap();
@@ -224,7 +224,7 @@ async fn a_record_nobody_answers_for_expires_with_its_fate_unknown() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_full_buffer_makes_senders_wait_and_tells_them_in_the_end() {
+async fn full_buffer_blocks_send_until_the_delivery_timeout() {
     let fake = broker(|_| Reply::Silence).await;
     let settings = ProducerConfig::default()
         .max_request_size(2000)
@@ -244,7 +244,7 @@ async fn a_full_buffer_makes_senders_wait_and_tells_them_in_the_end() {
 }
 
 #[tokio::test]
-async fn a_moved_leader_is_followed() {
+async fn producer_follows_a_leader_change() {
     let partition: Arc<Mutex<Partition>> = Arc::default();
     let ((first, first_address), (second, second_address)) =
         (Fake::bind().await, Fake::bind().await);
@@ -283,7 +283,7 @@ async fn a_moved_leader_is_followed() {
 }
 
 #[tokio::test]
-async fn without_acknowledgement_records_are_sent_and_nothing_is_waited_for() {
+async fn acks_0_delivery_completes_without_a_response() {
     let partition: Arc<Mutex<Partition>> = Arc::default();
     let fake = broker({
         let partition = partition.clone();
@@ -303,9 +303,9 @@ async fn without_acknowledgement_records_are_sent_and_nothing_is_waited_for() {
     }
 }
 
-/// A broker that leads no more can only hang up on who wants no answer.
+/// With `acks=0`, a former leader can signal the change only by closing the connection.
 #[tokio::test]
-async fn without_acknowledgement_a_moved_leader_is_followed() {
+async fn acks_0_producer_follows_a_leader_change() {
     let partition: Arc<Mutex<Partition>> = Arc::default();
     let ((first, first_address), (second, second_address)) =
         (Fake::bind().await, Fake::bind().await);
@@ -331,7 +331,7 @@ async fn without_acknowledgement_a_moved_leader_is_followed() {
     let producer = Producer::new(cluster(first_address).await, settings).unwrap();
     let arrives = async {
         while partition.lock().unwrap().values.is_empty() {
-            // Some are lost, and that may be known or not.
+            // Some records are lost, with or without an error.
             let _ = producer.send(ProducerRecord::new("t").value("x")).await.unwrap().await;
         }
     };
@@ -339,7 +339,7 @@ async fn without_acknowledgement_a_moved_leader_is_followed() {
 }
 
 #[tokio::test]
-async fn keys_choose_the_partition_and_errors_are_refused_at_once() {
+async fn key_selects_the_partition_and_an_unknown_partition_is_rejected() {
     let (listener, address) = Fake::bind().await;
     let fake = Fake::run(listener, move |call| {
         basics(call, &[address], &[1; 5])
@@ -357,7 +357,7 @@ async fn keys_choose_the_partition_and_errors_are_refused_at_once() {
     let record = ProducerRecord::new("t").value("x");
     let delivery = producer.send(record).await.unwrap();
     drop(producer);
-    // Sent already, or given up: either way it is known.
+    // The delivery completes either way: the record was already sent, or fails as closed.
     if let Err(error) = delivery.await {
         assert!(matches!(error, Error::Closed), "{error}");
     }

@@ -1,4 +1,4 @@
-//! What does not pass is told, and not waited for without end.
+//! Persistent errors are reported after the retry timeout instead of being retried forever.
 
 use std::time::Duration;
 
@@ -15,13 +15,13 @@ use synod_client::wire::{ApiKey, ErrorCode};
 use crate::consumer::{fetch, list_offsets};
 use crate::fake::{Call, Fake, Reply, basics, cluster, config};
 
-/// What a caller waits for something that may pass.
+/// How long the client retries transient errors in these tests.
 const RETRY_TIMEOUT: Duration = Duration::from_millis(200);
 
-/// Catches what never ends; far shorter than the time-outs of [`config`].
+/// Time limit that detects a hang; shorter than the timeouts of [`config`].
 const LIMIT: Duration = Duration::from_secs(15);
 
-/// The error of the first poll, at a broker that answers fetches like this.
+/// Returns the error of the first poll from a broker that serves fetches with `answer`.
 async fn first_error(answer: impl Fn(&Call) -> Reply + Send + 'static) -> Error {
     let (listener, address) = Fake::bind().await;
     let fake = Fake::run(listener, move |call| {
@@ -37,21 +37,21 @@ async fn first_error(answer: impl Fn(&Call) -> Reply + Send + 'static) -> Error 
 }
 
 #[tokio::test]
-async fn records_that_no_replica_can_read_are_told_with_their_offset() {
+async fn unrepairable_corruption_is_reported_with_its_offset() {
     let error = first_error(|call| fetch(call, |_, _| Err(ErrorCode::CORRUPT_MESSAGE))).await;
     assert_eq!(error.code(), Some(ErrorCode::CORRUPT_MESSAGE));
     assert!(error.to_string().starts_with("t-0, offset 17: "), "{error}");
 }
 
 #[tokio::test]
-async fn a_leader_that_fails_or_keeps_silent_is_told() {
+async fn persistent_leader_error_or_disconnect_is_reported() {
     let error = first_error(|call| fetch(call, |_, _| Err(ErrorCode::KAFKA_STORAGE_ERROR))).await;
     assert_eq!(error.code(), Some(ErrorCode::KAFKA_STORAGE_ERROR));
     let error = first_error(|_| Reply::Close).await;
     assert!(matches!(error, Error::Disconnected { .. }), "{error}");
 }
 
-/// A group whose coordinator is somebody, nobody, or silent once it was found.
+/// Returns the poll error when FindCoordinator returns `code` and group requests are disconnected.
 async fn group_error(code: ErrorCode) -> Error {
     let (listener, address) = Fake::bind().await;
     let fake = Fake::run(listener, move |call| {
@@ -82,7 +82,7 @@ async fn group_error(code: ErrorCode) -> Error {
 }
 
 #[tokio::test]
-async fn a_group_without_its_coordinator_is_told() {
+async fn unavailable_coordinator_is_reported() {
     let error = group_error(ErrorCode::COORDINATOR_NOT_AVAILABLE).await;
     assert_eq!(error.code(), Some(ErrorCode::COORDINATOR_NOT_AVAILABLE));
     assert!(error.to_string().contains("group g"), "{error}");
@@ -91,7 +91,7 @@ async fn a_group_without_its_coordinator_is_told() {
 }
 
 #[tokio::test]
-async fn what_passes_in_time_is_not_told() {
+async fn error_that_clears_within_the_retry_timeout_is_not_reported() {
     let (listener, address) = Fake::bind().await;
     let mut failures = 0;
     let fake = Fake::run(listener, move |call| {
@@ -115,7 +115,7 @@ async fn what_passes_in_time_is_not_told() {
 }
 
 #[tokio::test]
-async fn groups_of_a_coordinator_that_is_gone_are_known_to_be_missing() {
+async fn group_listing_reports_an_unreachable_coordinator() {
     let (gone, gone_address) = Fake::bind().await;
     drop(gone);
     let (listener, address) = Fake::bind().await;

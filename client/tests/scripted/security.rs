@@ -1,4 +1,4 @@
-//! Logins, refusals and quotas, as no honest broker can be made to show them at the right moment.
+//! Authentication, authorization and quota cases that a real broker cannot produce on demand.
 
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -18,7 +18,7 @@ use synod_client::{Cluster, Connection, Error};
 use crate::fake::{Fake, Reply, basics, cluster, config, metadata};
 use crate::producer::answer;
 
-/// A broker with a script for the steps of logins.
+/// Starts a broker with scripted SaslAuthenticate responses.
 async fn guarded(mut script: impl FnMut(&str) -> Step + Send + 'static) -> Fake {
     let (listener, address) = Fake::bind().await;
     Fake::run(listener, move |call| match call.key {
@@ -32,7 +32,7 @@ async fn guarded(mut script: impl FnMut(&str) -> Step + Send + 'static) -> Fake 
 }
 
 #[tokio::test]
-async fn a_session_is_renewed_with_a_new_token_until_one_is_refused() {
+async fn session_is_renewed_with_a_new_token_until_one_is_rejected() {
     let fake = guarded(|token| match token {
         "n,,\x01auth=Bearer 1\x01\x01" | "n,,\x01auth=Bearer 2\x01\x01" => {
             Step { session_lifetime_ms: 20, ..Step::default() }
@@ -56,7 +56,7 @@ async fn a_session_is_renewed_with_a_new_token_until_one_is_refused() {
 }
 
 #[tokio::test]
-async fn a_broker_that_takes_every_password_is_not_believed() {
+async fn scram_rejects_a_broker_without_a_valid_signature() {
     let fake = guarded(|token| {
         let nonce = token.strip_prefix("n,,n=alice,r=");
         let challenge = nonce.map(|nonce| format!("r={nonce}x,s=c2FsdA==,i=4096"));
@@ -70,7 +70,7 @@ async fn a_broker_that_takes_every_password_is_not_believed() {
 }
 
 #[tokio::test]
-async fn a_producer_whose_password_is_withdrawn_hears_of_it_at_once() {
+async fn revoked_password_fails_the_write_immediately() {
     let mut first = Some(ErrorCode::NONE);
     let fake = guarded(move |_| {
         let error_code = first.take().unwrap_or(ErrorCode::SASL_AUTHENTICATION_FAILED);
@@ -84,7 +84,7 @@ async fn a_producer_whose_password_is_withdrawn_hears_of_it_at_once() {
 }
 
 #[tokio::test]
-async fn nobody_waits_for_the_leader_of_a_topic_that_is_denied() {
+async fn denied_topic_fails_without_waiting_for_a_leader() {
     let denied = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
     let mut code = ErrorCode::NONE;
     let (listener, address) = Fake::bind().await;
@@ -112,7 +112,7 @@ async fn nobody_waits_for_the_leader_of_a_topic_that_is_denied() {
 }
 
 #[tokio::test]
-async fn a_throttle_is_waited_out_and_times_nothing_out() {
+async fn throttle_delays_requests_without_causing_timeouts() {
     let (second, pause) = (Duration::from_secs(1), Duration::from_millis(1500));
     let (listener, address) = Fake::bind().await;
     let _fake = Fake::run(listener, move |call| {

@@ -1,4 +1,4 @@
-//! The consumer in fetch sessions: with a broker that remembers, forgets and refuses.
+//! Fetch sessions against a broker that caches, evicts and rejects them.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -19,13 +19,13 @@ use crate::fake::{Call, Fake, Reply, basics, cluster};
 const PARTITIONS: i32 = 6;
 const END: i64 = 200;
 
-/// A broker's side of the sessions, by the letter of KIP-227.
+/// A broker's fetch session state, as specified by KIP-227.
 #[derive(Debug, Default)]
 struct Broker {
-    /// Next epoch, and where each partition is to be read, by session id.
+    /// The next session epoch and each partition's fetch offset, by session id.
     sessions: BTreeMap<i32, (i32, BTreeMap<i32, i64>)>,
     last_id: i32,
-    /// Partitions named in requests of running sessions, and those requests.
+    /// Total number of partitions listed in incremental requests, which `increments` counts.
     named: usize,
     increments: usize,
     /// Sessions that the client ended.
@@ -33,7 +33,7 @@ struct Broker {
 }
 
 impl Broker {
-    /// Takes a request into its session: what to read, and the session's id in the answer.
+    /// Applies a request to its session. Returns the fetch offsets and the response's session id.
     fn turn(&mut self, request: &FetchRequest) -> Result<(BTreeMap<i32, i64>, i32), ErrorCode> {
         let named = request.topics.iter().flat_map(|topic| &topic.partitions);
         let named: BTreeMap<_, _> =
@@ -83,8 +83,8 @@ fn respond(call: &Call, served: Vec<(i32, Bytes)>, session_id: i32) -> Reply {
     call.answer(&FetchResponse { responses: vec![topic], session_id, ..FetchResponse::default() })
 }
 
-/// A broker that serves few partitions at a time, and every so often forgets its sessions, loses
-/// count, closes the connection, or answers under an id of its own.
+/// Starts a broker that serves only some partitions per fetch. At random, it evicts sessions, skips
+/// a session epoch, closes the connection, or returns a wrong session id.
 async fn broker(state: Arc<Mutex<Broker>>, seed: u64, faults: u64) -> Fake {
     let (listener, address) = Fake::bind().await;
     let mut random = Random::new(seed);
@@ -112,7 +112,7 @@ async fn broker(state: Arc<Mutex<Broker>>, seed: u64, faults: u64) -> Fake {
         let id = if fault == 3 { id + 1000 } else { id };
         let mut served = Vec::new();
         for (partition, offset) in places {
-            // Only what there is to say comes back, and not always all of it.
+            // Return a random subset of the partitions that have data.
             if offset < END && random.below(3) > 0 {
                 served.push((partition, batch(offset - offset % BATCH, Compression::None)));
             }
@@ -132,14 +132,14 @@ async fn read_all(consumer: &mut Consumer, seed: u64) {
 }
 
 #[tokio::test]
-async fn sessions_that_break_lose_and_repeat_nothing() {
+async fn session_failures_neither_lose_nor_repeat_records() {
     for seed in 1..20 {
         let state = Arc::default();
         let fake = broker(state, seed, 25).await;
         let cluster = cluster(fake.address).await;
         let mut consumer = Consumer::new(cluster, ConsumerConfig::default()).unwrap();
         consumer.assign_topic("t", Start::Beginning).await.unwrap();
-        // What is paused leaves the session, and comes back to it.
+        // A paused partition leaves the session, and rejoins it when resumed.
         let paused = TopicPartition::new("t", (seed % 6) as i32);
         consumer.pause(&paused).unwrap();
         for _ in 0..50 {
@@ -153,7 +153,7 @@ async fn sessions_that_break_lose_and_repeat_nothing() {
 }
 
 #[tokio::test]
-async fn a_running_session_names_only_what_moved_and_is_ended_in_the_end() {
+async fn session_lists_only_changed_partitions_and_ends_on_close() {
     let state: Arc<Mutex<Broker>> = Arc::default();
     let fake = broker(state.clone(), 7, 0).await;
     let cluster = cluster(fake.address).await;
@@ -168,7 +168,7 @@ async fn a_running_session_names_only_what_moved_and_is_ended_in_the_end() {
         assert_eq!(state.sessions.len(), 1, "one session serves them all");
     }
     consumer.close().await;
-    // The request is on its way; another one behind it on the same connection finds it done.
+    // `close` does not wait for the response, so wait for the broker to handle the request.
     let ended = async {
         while state.lock().unwrap().ended == 0 {
             tokio::task::yield_now().await;

@@ -27,7 +27,7 @@ use tokio::time::timeout;
 
 use crate::fake::{Call, Fake, Reply, basics, config};
 
-/// Only a hang reaches this.
+/// Time limit that detects a hang.
 const WAIT: Duration = Duration::from_secs(20);
 
 /// Three brokers and topic `t`. Records are named by partition and offset.
@@ -43,7 +43,7 @@ struct Model {
     sessions: BTreeMap<i32, (i32, BTreeSet<i32>)>,
     /// The broker that does not respond.
     silent: i32,
-    /// What the next share request gets instead of being served; `NONE` closes the connection.
+    /// The error for the next share request; `NONE` closes the connection.
     fault: Option<ErrorCode>,
     heartbeat_error: Option<ErrorCode>,
     join_count: usize,
@@ -332,7 +332,7 @@ async fn a_leader_change_fails_only_its_partition_which_is_fetched_from_the_new_
 }
 
 #[tokio::test]
-async fn a_silent_leader_does_not_keep_the_only_place_under_the_limit() {
+async fn unresponsive_former_leader_does_not_hold_the_record_limit() {
     let (consumer, model, _fakes) = start(&[2], 2, explicit().record_limit(Some(1))).await;
     consumer.acknowledge(&next(&consumer).await[0], Accept).await.unwrap();
     model.lock().unwrap().silent = 2;

@@ -1,5 +1,5 @@
-//! A cluster of several scripted brokers: partitions with leaders and epochs that move, brokers
-//! that stop and go on, are killed and come back.
+//! A cluster of scripted brokers that supports leader changes and pausing, resuming and killing
+//! brokers.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -45,8 +45,8 @@ impl Led {
         Ok(offset)
     }
 
-    /// The latest epoch in the log up to `epoch`, and its end; as for epochs nobody knows if there
-    /// is none.
+    /// The log's latest leader epoch up to `epoch`, and its end offset; `(-1, -1)` if there is
+    /// none.
     fn epoch_end(&self, epoch: i32) -> (i32, i64) {
         let next = self.epochs.partition_point(|known| *known <= epoch);
         let Some(last) = next.checked_sub(1) else { return (-1, -1) };
@@ -55,23 +55,23 @@ impl Led {
     }
 }
 
-/// What all brokers know.
+/// Cluster state shared by all brokers.
 #[derive(Debug)]
 pub(crate) struct State {
     pub(crate) partitions: Vec<Led>,
     pub(crate) controller: i32,
-    /// Live brokers that are told of; ids from 1.
+    /// Brokers that the metadata omits; ids start at 1.
     pub(crate) lost: Vec<i32>,
     addresses: Vec<SocketAddr>,
-    /// They are of the years when Fetch could not compare epochs.
+    /// Whether to emulate brokers whose Fetch has no divergence detection (before version 12).
     pub(crate) older: bool,
-    /// Requests of each kind that were looked at, by broker.
+    /// The broker id and API of every handled request.
     pub(crate) calls: Vec<(i32, ApiKey)>,
     pub(crate) random: Random,
 }
 
 impl State {
-    /// Another live broker leads a partition from now on.
+    /// Moves a partition's leadership to another live broker.
     pub(crate) fn move_leader(&mut self, partition: usize) {
         let live: Vec<i32> = self.live();
         let others: Vec<_> =
@@ -82,7 +82,7 @@ impl State {
         led.epoch += 1;
     }
 
-    /// The cluster notices that a broker is gone: others lead what it led.
+    /// Declares a broker lost, and moves its leaderships to other brokers.
     pub(crate) fn lose(&mut self, broker: i32) {
         self.lost.push(broker);
         for partition in 0..self.partitions.len() {
@@ -95,7 +95,7 @@ impl State {
         }
     }
 
-    /// An unclean election: the next leader has nothing from `end` on, where a batch begins.
+    /// Simulates an unclean election that truncates the log to `end`, a batch boundary.
     pub(crate) fn take_back(&mut self, partition: usize, end: usize) {
         self.move_leader(partition);
         let led = &mut self.partitions[partition];
@@ -117,7 +117,7 @@ pub(crate) struct World {
 }
 
 impl World {
-    /// Brokers with ids from 1, over which the partitions are spread.
+    /// Starts brokers with ids from 1, and spreads the partitions over them.
     pub(crate) async fn start(brokers: usize, partitions: usize, seed: u64) -> Self {
         let mut listeners = Vec::new();
         for _ in 0..brokers {
@@ -153,23 +153,23 @@ impl World {
         self.state.lock().unwrap()
     }
 
-    /// The broker stands still, as after SIGSTOP.
+    /// Pauses the broker, like SIGSTOP.
     pub(crate) fn stop(&self, broker: i32) {
         self.runs[broker as usize - 1].send_replace(false);
     }
 
-    /// The broker goes on, as after SIGCONT.
+    /// Resumes the broker, like SIGCONT.
     pub(crate) fn resume(&self, broker: i32) {
         self.runs[broker as usize - 1].send_replace(true);
     }
 
-    /// The broker is gone, as after SIGKILL: connections break, new ones are refused.
+    /// Kills the broker, like SIGKILL: connections break, and new ones are refused.
     pub(crate) fn kill(&mut self, broker: i32) {
         self.brokers[broker as usize - 1] = None;
     }
 
-    /// Settings that know all brokers, with pauses and suspicion of a few milliseconds and
-    /// time-outs that nothing here may need.
+    /// Client settings with all brokers, a backoff and `suspect_after` of a few milliseconds, and
+    /// timeouts that no test may reach.
     pub(crate) fn config(&self) -> ClientConfig {
         ClientConfig::new(self.state().addresses.iter().map(SocketAddr::to_string))
             .connect_timeout(Duration::from_secs(60))
@@ -238,7 +238,8 @@ fn check_leader(led: &Led, id: i32, epoch: i32) -> Result<(), ErrorCode> {
     }
 }
 
-/// Where the leader's log and the reader's part, if they do. Requests of old versions do not ask.
+/// The point at which the leader's log diverges from the consumer's, if any. Old Fetch versions
+/// have no such check.
 fn diverging(
     led: &Led,
     id: i32,

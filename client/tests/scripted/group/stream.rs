@@ -1,5 +1,5 @@
-//! Records that come as a stream are committed as they are processed: in any order, while the
-//! stream waits, and through changes of the group.
+//! Commits of a record stream: with out-of-order processing, while the stream is idle, and across
+//! rebalances.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -18,7 +18,7 @@ use crate::consumer::{BATCH, batch};
 use crate::fake::Fake;
 use crate::world::World;
 
-/// A stream of one batch, with what keeps its brokers running.
+/// A stream of one batch, with its committer and fake brokers.
 struct Read {
     group: Arc<Mutex<Group>>,
     stream: RecordStream,
@@ -60,7 +60,7 @@ impl Read {
     }
 }
 
-/// Reads on, though nothing comes, until this is committed.
+/// Polls the idle stream until `offset` is committed.
 async fn until_committed(group: &Mutex<Group>, stream: &mut RecordStream, offset: i64) {
     let committed = async {
         while group.lock().unwrap().committed.last() != Some(&offset) {
@@ -74,7 +74,7 @@ async fn until_committed(group: &Mutex<Group>, stream: &mut RecordStream, offset
 }
 
 #[tokio::test]
-async fn an_offset_is_committed_when_all_before_it_is_processed() {
+async fn offset_is_committed_once_all_earlier_records_are_processed() {
     let mut read = Read::start(None).await;
     let records = read.all().await;
     for (ended, expected) in [(2, 0), (0, 1), (4, 1), (1, 3), (3, 5)] {
@@ -85,7 +85,7 @@ async fn an_offset_is_committed_when_all_before_it_is_processed() {
 }
 
 #[tokio::test]
-async fn records_that_are_processed_at_once_may_end_in_any_order() {
+async fn concurrent_processing_never_commits_an_unprocessed_record() {
     let mut read = Read::start(None).await;
     let all_begun = Barrier::new(BATCH as usize);
     let (committer, group) = (&read.committer, &read.group);
@@ -110,7 +110,7 @@ async fn records_that_are_processed_at_once_may_end_in_any_order() {
 }
 
 #[tokio::test]
-async fn a_commit_waits_neither_for_the_next_record_nor_for_a_forgotten_commit() {
+async fn commit_is_not_blocked_by_a_pending_read_or_an_unpolled_commit() {
     let mut read = Read::start(None).await;
     let records = read.all().await;
     let mut next = read.stream.next();
@@ -124,7 +124,7 @@ async fn a_commit_waits_neither_for_the_next_record_nor_for_a_forgotten_commit()
 }
 
 #[tokio::test]
-async fn without_its_stream_a_committer_says_so() {
+async fn commit_fails_with_closed_after_the_stream_is_dropped() {
     for has_committed in [false, true] {
         let mut read = Read::start(None).await;
         let records = read.all().await;
@@ -141,7 +141,7 @@ async fn without_its_stream_a_committer_says_so() {
 }
 
 #[tokio::test]
-async fn a_refused_commit_is_part_of_the_next_one() {
+async fn rejected_commit_is_covered_by_the_next_one() {
     let mut read = Read::start(None).await;
     let records = read.all().await;
     let codes = [
@@ -159,7 +159,7 @@ async fn a_refused_commit_is_part_of_the_next_one() {
 }
 
 #[tokio::test]
-async fn records_of_a_partition_that_was_let_go_are_not_committed_and_come_again() {
+async fn records_of_a_revoked_partition_are_redelivered_instead_of_committed() {
     let mut read = Read::start(None).await;
     let records = read.all().await;
     read.commit(&records[0]).await.unwrap();
@@ -176,7 +176,7 @@ async fn records_of_a_partition_that_was_let_go_are_not_committed_and_come_again
 }
 
 #[tokio::test]
-async fn automatic_commits_cover_what_is_processed_and_no_more() {
+async fn automatic_commits_cover_only_processed_records() {
     let mut read = Read::start(Some(Duration::from_millis(1))).await;
     let records = read.all().await;
     read.committer.mark_processed(&records[1]);
@@ -189,7 +189,7 @@ async fn automatic_commits_cover_what_is_processed_and_no_more() {
 }
 
 #[tokio::test]
-async fn a_stream_without_committer_commits_what_it_handed_out() {
+async fn stream_without_a_committer_commits_all_delivered_records() {
     let settings = GroupConfig::new("g").auto_commit(Some(Duration::from_millis(1)));
     let Stage { group, consumer, _brokers } = Stage::start_as(settings, []).await;
     group.lock().unwrap().records = BATCH;
@@ -202,7 +202,7 @@ async fn a_stream_without_committer_commits_what_it_handed_out() {
 }
 
 #[tokio::test]
-async fn other_tasks_may_read_and_commit() {
+async fn stream_and_committer_work_from_other_tasks() {
     let mut read = Read::start(None).await;
     let committer = read.committer.clone();
     let reader = tokio::spawn(async move {
@@ -221,7 +221,7 @@ async fn other_tasks_may_read_and_commit() {
 }
 
 #[tokio::test]
-async fn without_a_group_there_is_nothing_to_commit_to() {
+async fn commit_without_a_group_is_a_config_error() {
     let world = World::start(1, 1, 1).await;
     world.state().partitions[0].append(batch(0, Compression::None)).unwrap();
     let mut consumer = Consumer::new(world.cluster().await, ConsumerConfig::default()).unwrap();
