@@ -227,7 +227,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sizes_for_people() {
+    fn sizes_are_formatted_with_binary_units() {
         assert_eq!(bytes(None), "-");
         assert_eq!(bytes(Some(1023)), "1023 B");
         assert_eq!(bytes(Some(1536)), "1.5 KiB");

@@ -1,4 +1,4 @@
-//! Names that a shell offers while a command is typed: the cluster's topics and groups.
+//! Shell completion of the cluster's topic and group names.
 
 use std::ffi::{OsStr, OsString};
 use std::time::Duration;
@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_brokers_that_were_typed_are_asked() {
+    fn completion_uses_the_brokers_on_the_command_line() {
         let given = |line: &str| {
             given(&line.split(' ').map(str::to_owned).collect::<Vec<_>>(), &["-b", "--brokers"])
         };

@@ -1,4 +1,4 @@
-//! How a command finds its cluster.
+//! Connecting a command to its cluster.
 
 use std::time::Duration;
 
@@ -116,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_port_may_be_left_out() {
+    fn missing_port_defaults_to_9092() {
         assert_eq!(with_port("kafka"), "kafka:9092");
         assert_eq!(with_port("kafka:1"), "kafka:1");
         assert_eq!(with_port("[::1]"), "[::1]:9092");

@@ -1,4 +1,4 @@
-//! How far the copies of moving replicas have come.
+//! Copy progress of reassigned replicas.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_time_left_is_told_once_there_is_a_rate() {
+    fn remaining_time_is_shown_once_the_rate_is_known() {
         let outlook = Outlook { move_count: 7, stuck_count: 2, ..Outlook::default() };
         assert_eq!(summary(&outlook, 130 << 20, 0), "7 reassignments, 130.0 MiB left, 2 stuck");
         assert_eq!(

@@ -1,4 +1,4 @@
-//! Looking again until something has come about, for a limited time: brokers tell nobody of it.
+//! Polling with a deadline, for conditions of which brokers send no notification.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Commands that do the same with several topics or groups.
+//! Commands that apply one operation to several topics or groups.
 
 use serde::Serialize;
 use synod_wire::security::Escaped;

@@ -1,4 +1,4 @@
-//! How records are printed, and the escapes that kcat taught everyone.
+//! Record output formats, with kcat-compatible placeholders and escapes.
 
 use std::io::{self, Write};
 
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn every_piece_prints_its_field() {
+    fn every_placeholder_prints_its_field() {
         let mut record = record("t", 3, 42, Some("key"), Some("value"));
         record.timestamp = 1_700_000_000_000;
         record.headers = vec![("a".into(), Some("1".into())), ("b".into(), None)];
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn null_is_nothing_or_a_word() {
+    fn null_is_printed_as_empty_or_as_the_word_null() {
         let record = record("t", 0, 0, None, None);
         assert_eq!(printed("[%k][%s] %K %S", &record), "[][] -1 -1");
         let mut out = Vec::new();
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn the_short_form_has_delimiters() {
+    fn plain_format_uses_the_key_and_record_delimiters() {
         let record = record("t", 0, 0, Some("k"), Some("v"));
         let mut out = Vec::new();
         Format::plain(Some(":"), "\\n", false).unwrap().write(&mut out, &record).unwrap();
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_are_named() {
+    fn format_errors_name_the_invalid_sequence() {
         for (format, word) in
             [("%q", "%q"), ("50%", "%%"), ("\\q", "\\q"), ("\\", "backslash"), ("\\x4", "hex")]
         {

@@ -1,4 +1,4 @@
-//! What `synod group …` does.
+//! The implementation of `synod group …`.
 
 use std::collections::{BTreeMap, BTreeSet};
 

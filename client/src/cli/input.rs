@@ -1,4 +1,4 @@
-//! Cutting standard input or a file into records.
+//! Splits standard input or a file into records.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Cursor, Read};
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_end_as_any_system_ends_them() {
+    fn lines_may_end_with_lf_or_crlf() {
         let lines = |input: &str| pieces(input.as_bytes(), &Cut::Line).unwrap();
         assert_eq!(lines("a\n\nb\n"), ["a", "", "b"]);
         assert_eq!(lines("a\nb"), ["a", "b"]);
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn marked_text_is_read_in_its_encoding() {
+    fn byte_order_mark_selects_the_encoding() {
         let text = "\u{feff}aä\r\n\u{10a}😀\u{a00}\r\nb";
         let expected = ["aä", "\u{10a}😀\u{a00}", "b"];
         assert_eq!(pieces(text.as_bytes(), &Cut::Line).unwrap(), expected);
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn a_delimiter_leaves_all_other_bytes_alone() {
+    fn custom_delimiter_preserves_all_other_bytes() {
         let cut = |input: &str, end: &str| {
             pieces(input.as_bytes(), &Cut::At(end.as_bytes().to_vec())).unwrap()
         };
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_that_is_too_large_is_refused_in_bounded_memory() {
+    fn oversized_record_is_rejected_in_bounded_memory() {
         let mut endless = BufReader::new(io::repeat(b'x'));
         let error = read_until(&mut endless, b"\n", 1, 1 << 20).unwrap_err();
         assert!(error.to_string().contains("larger than 1048576 bytes"), "{error}");

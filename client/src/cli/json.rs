@@ -1,4 +1,4 @@
-//! Records, and where they went, as JSON: one object per line.
+//! Records and delivery receipts as JSON, one object per line.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -178,7 +178,7 @@ mod tests {
     use crate::consumer::tests::record;
 
     #[test]
-    fn what_is_printed_can_be_read_back() {
+    fn printed_record_round_trips() {
         let mut record = record("t", 1, 2, Some("k\u{0}"), None);
         record.timestamp = 17;
         record.headers = vec![("h".into(), Some(vec![0xff, 0xfe].into())), ("n".into(), None)];
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_that_are_no_records_are_values_or_errors() {
+    fn non_record_lines_are_plain_values_or_errors() {
         for value in ["", "a", "17", "[1]", r#"{"id": 1}"#, "\"value\"", r#"[{"id": 1}]"#] {
             assert_eq!(is_record(value.as_bytes()), Ok(false), "{value}");
         }
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn text_is_text_and_the_rest_is_not_lost() {
+    fn utf8_is_printed_as_text_and_binary_data_is_preserved() {
         let mut record = record("t", 1, 2, None, Some("a \"quoted\"\nline"));
         record.headers = vec![("h".into(), Some(vec![0xff].into())), ("n".into(), None)];
         let mut out = Vec::new();

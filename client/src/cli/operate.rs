@@ -1,6 +1,7 @@
 //! `synod cluster drain`, `replace` and the other commands that change the cluster itself.
 //!
-//! Each has the controller note what is wanted. Waiting only looks on, so it may be interrupted.
+//! Each records the desired state on the controller. Waiting only polls the progress, so it is safe
+//! to interrupt.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Places in a partition on the command line.
+//! Parsing of offset and timestamp arguments.
 
 use super::time;
 use crate::consumer::Start;
@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn offsets_as_kcat_takes_them_and_times() {
+    fn kcat_style_offsets_and_timestamps_are_parsed() {
         assert_eq!(parse("beginning"), Ok(Start::Beginning));
         assert_eq!(parse("end"), Ok(Start::End));
         assert_eq!(parse("0"), Ok(Start::Offset(0)));

@@ -1,4 +1,4 @@
-//! User names as they are typed, which may be certificate subjects in another spelling.
+//! User name arguments, which may be certificate subjects in a non-canonical spelling.
 
 use super::output::complain;
 use crate::security::subject;

@@ -441,7 +441,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_says_from_where_to_go_on() {
+    fn failure_reports_the_line_to_resume_from() {
         let mut sent = Sent::new(false);
         assert_eq!(sent.failure("line"), None);
         sent.fail(9, "later".into());

@@ -1,4 +1,4 @@
-//! How far a long command has come, for a person who is watching.
+//! The terminal progress display of long-running commands.
 
 use std::io::{self, IsTerminal, Write};
 use std::time::{Duration, Instant};

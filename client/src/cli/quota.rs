@@ -202,7 +202,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bytes_have_units_and_nothing_is_zero() {
+    fn quota_accepts_byte_units_and_must_be_positive() {
         assert_eq!(parse_quota("producer-byte-rate = 1.5 MB/s"), Ok((KEYS[0], 1.5e6)));
         assert_eq!(parse_quota("consumer_byte_rate=2KiB"), Ok((KEYS[1], 2048.0)));
         assert_eq!(parse_quota("request_percentage=0.5"), Ok((KEYS[2], 0.5)));

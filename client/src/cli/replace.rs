@@ -1,4 +1,4 @@
-//! Files that are replaced as a whole: a reader finds the old one or the new one.
+//! Atomic file replacement: a reader sees either the old file or the new one.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};

@@ -1,4 +1,4 @@
-//! Signals that ask a command to end.
+//! Termination signals for commands.
 
 /// Waits for SIGINT, SIGTERM or SIGHUP. From the first call on none ends the process by itself.
 pub(super) async fn asked() {

@@ -1,4 +1,4 @@
-//! One look at a cluster and all its brokers: what is wrong, told once for each cause.
+//! A health survey of a cluster and all its brokers, which reports each problem once per cause.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -407,7 +407,7 @@ mod tests {
     }
 
     #[test]
-    fn replicas_are_behind_only_where_there_is_a_majority_to_follow() {
+    fn lagging_replicas_are_reported_only_if_a_majority_is_up() {
         for (gone, is_told) in [(&[3][..], true), (&[2, 3], false)] {
             let broker = |id| {
                 let lost = gone.contains(&id);
@@ -461,7 +461,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_that_has_not_come_yet_is_a_problem() {
+    fn unregistered_voter_is_a_problem() {
         let there = |id| {
             (
                 id,

@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dates_of_http() {
+    fn http_dates_are_parsed() {
         assert_eq!(parse_http("Sun, 09 Sep 2001 01:46:40 GMT"), Some(1_000_000_000_000));
         for bad in ["", "Sun, ", "Sun, 09 Sep 2001 01:46:40", "Sun, 09 Foo 2001 01:46:40 GMT"] {
             assert_eq!(parse_http(bad), None, "{bad}");
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn every_usual_form_is_the_same_time() {
+    fn common_timestamp_formats_are_parsed() {
         for (text, expected) in [
             ("1970-01-01T00:00:00Z", 0),
             ("2000-02-29T00:00:00Z", 951_782_400_000),
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_ago_counts_from_now() {
+    fn relative_time_is_subtracted_from_now() {
         let now = Timestamp::from_second(1_000_000_000).unwrap();
         let hour = 3_600_000;
         for (text, ago) in [
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_time_is_refused() {
+    fn invalid_times_are_rejected() {
         for text in [
             "",
             "yesterday",

@@ -1,4 +1,4 @@
-//! What TOML files have in common: values as the text that a command line would have, and errors.
+//! Shared TOML handling: converting values to their command-line text, and reporting errors.
 
 use toml::de::DeValue;
 
@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn characters_that_look_right_are_named() {
+    fn errors_name_lookalike_unicode_characters() {
         for (text, line, word) in [
             (
                 "a = 1\nb\u{a0}= 2\nc = 3",

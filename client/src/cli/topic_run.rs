@@ -1,4 +1,4 @@
-//! What `synod topic …` does.
+//! The implementation of `synod topic …`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -457,7 +457,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn trim_points() {
+    fn trim_point_is_an_offset_a_timestamp_or_the_end() {
         assert_eq!(trim_point("42").unwrap(), Start::Offset(42));
         assert_eq!(trim_point("end").unwrap(), Start::End);
         assert_eq!(trim_point("@1700000000").unwrap(), Start::Timestamp(1_700_000_000_000));

@@ -1,4 +1,5 @@
-//! As whom a command reaches its cluster: from flags, variables, profiles and Kafka's properties.
+//! A command's connection and credential settings, from flags, environment variables, profiles and
+//! Kafka properties files.
 
 pub(super) mod profiles;
 mod properties;

@@ -1,4 +1,4 @@
-//! The file of profiles.
+//! The connection profiles file.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -1,5 +1,5 @@
-//! The properties of Kafka's clients, by the names of Java and of librdkafka. Keys that are not
-//! about reaching the cluster are passed over. No error quotes a value: it may be a secret.
+//! Kafka client properties, with Java's and librdkafka's names. Keys unrelated to connecting are
+//! ignored. No error quotes a value, because it may be a secret.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -129,7 +129,7 @@ sasl.username=zoë
 ssl.ca.location=ca.pem"#;
 
     #[test]
-    fn both_dialects_are_read_however_they_were_saved() {
+    fn java_and_librdkafka_properties_are_parsed_in_any_encoding() {
         let expected = Settings {
             brokers: Some(vec!["a:1".into(), "b:2".into()]),
             tls: Some(true),

@@ -1,4 +1,4 @@
-//! What one place says about reaching a cluster, and what several say together.
+//! The connection settings of one source, and the merging of several sources.
 
 use std::env::{self, VarError};
 use std::fmt::{self, Display};
@@ -286,7 +286,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn settings_are_filled_up_but_not_with_the_secrets_of_others() {
+    fn merging_fills_missing_settings_but_not_another_users_secrets() {
         let of = |text: &str| toml::from_str::<Settings>(&text.replace(' ', "\n")).unwrap();
         for (upper, lower, both) in [
             ("user='a'", "password_file='p'", "user='a' password_file='p'"),
@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn a_password_is_one_line_however_it_was_saved() {
+    fn password_file_must_have_one_line_in_any_encoding() {
         for file in [&b"a "[..], b"a \n", b"\xef\xbb\xbfa \r\n\r\n", b"\xff\xfea\0 \0\r\0\n\0"] {
             assert_eq!(secret(file).unwrap(), "a ");
         }

@@ -1,4 +1,4 @@
-//! The file that says what topics shall be.
+//! The TOML file that declares the desired topics.
 
 use std::collections::BTreeMap;
 
@@ -192,7 +192,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn topics_take_what_they_do_not_say_from_the_defaults() {
+    fn topics_inherit_unset_values_from_the_defaults() {
         let text = "
             [defaults]
             partitions = 3

@@ -1,4 +1,4 @@
-//! What has to change so that a topic is as the file wants it.
+//! Plans the changes that bring a topic to its declared state.
 
 use std::fmt;
 
@@ -229,14 +229,14 @@ mod tests {
     }
 
     #[test]
-    fn a_new_topic_shows_all_that_it_gets() {
+    fn plan_for_a_new_topic_lists_all_its_settings() {
         let step = Step::create(&wanted(Some(3), &[("retention.ms", "1")]));
         assert_eq!(step.to_string(), "+ topic t\n    + partitions 3\n    + retention.ms 1\n");
         assert_eq!(Step::create(&wanted(None, &[])).to_string(), "+ topic t\n");
     }
 
     #[test]
-    fn only_differences_are_steps() {
+    fn plan_contains_only_differences() {
         let configs = [
             set("a", "1", ConfigSource::Topic),
             set("b", "2", ConfigSource::Topic),
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_is_refused() {
+    fn impossible_changes_are_rejected() {
         let fewer = Step::change(&wanted(Some(2), &[]), &found(3, 1), &[]);
         assert_eq!(fewer.action, Action::Refuse);
         assert!(fewer.to_string().contains("cannot reduce the number of partitions"), "{fewer}");

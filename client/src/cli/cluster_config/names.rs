@@ -1,4 +1,4 @@
-//! Which names `cluster config` accepts, and what to do instead of the others.
+//! The setting names that `cluster config` accepts, and hints for those that it rejects.
 
 use std::collections::BTreeMap;
 

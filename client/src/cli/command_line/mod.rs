@@ -200,7 +200,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_shell_reads_the_displayed_words_back() {
+    fn quoted_arguments_round_trip_through_a_shell() {
         for word in ["a b", "it's", "$(id)`id`;*", "", "a\nb'\\\u{1b}[0mf", "\u{202e}é", "~", "=a"]
         {
             let script = format!("printf %s {}", quoted(word));

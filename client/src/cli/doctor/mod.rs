@@ -320,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn two_brokers_at_one_address_are_named() {
+    fn brokers_with_the_same_advertised_address_are_reported() {
         assert!(shared_addresses(&cluster(&[1, 2, 3])).is_empty());
         let findings = shared_addresses(&cluster(&[1, 2, 1]));
         assert_eq!(findings.len(), 1);
@@ -328,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn versions_that_differ_are_told_by_broker() {
+    fn version_mismatch_is_reported_per_broker() {
         let examined = |version: Option<&str>, api| Examined {
             findings: Vec::new(),
             apis: Some(Versions::of([(0, 0..=api)])),

@@ -1,4 +1,4 @@
-//! One broker under the doctor's eyes.
+//! The checks that `synod doctor` runs on one broker.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -253,7 +253,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn little_space_is_told_and_less_is_a_problem() {
+    fn low_disk_space_is_a_warning_and_very_low_is_a_problem() {
         let dir = |free, total| LogDir {
             path: "/d".into(),
             total_size: total,
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_is_blamed_only_for_what_is_sure() {
+    fn clock_skew_is_reported_only_beyond_the_measurement_error() {
         assert_eq!(clock(None).0, Status::Unknown);
         assert_eq!(clock(Some((-900, 100))).0, Status::Ok);
         assert_eq!(clock(Some((-9_000, 20_000))).0, Status::Ok, "a slow answer proves nothing");
@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn hints_fit_the_address() {
+    fn hint_depends_on_the_advertised_address() {
         let broker = |host: &str| Broker { id: 1, host: host.into(), port: 1, rack: None };
         let afar = ["kafka.lan:9092".into()];
         assert!(hint(&broker("0.0.0.0"), &afar).contains("cannot connect to a wildcard"));

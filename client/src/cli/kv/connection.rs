@@ -1,4 +1,4 @@
-//! Calls of gRPC to one broker.
+//! gRPC calls to one broker.
 
 use std::fmt::Display;
 

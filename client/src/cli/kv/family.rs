@@ -1,6 +1,6 @@
-//! A command with the processes that it has started.
+//! A child process and its descendants.
 //!
-//! They are found by their parents. In a process group of their own they could not read the
+//! Descendants are found by parent process id, because a separate process group could not read the
 //! terminal.
 
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! How a command finds the store, and goes on with another broker when one fails.
+//! Discovery of the KV store's endpoints, and failover between brokers.
 
 use std::time::Duration;
 

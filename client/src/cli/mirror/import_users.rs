@@ -121,7 +121,7 @@ mod tests {
     const DUMP: &str = include_str!("metadata_dump.txt");
 
     #[test]
-    fn the_last_record_of_each_user_counts_however_the_dump_was_saved() {
+    fn last_record_of_each_user_wins_in_any_file_encoding() {
         let utf16 = format!("\u{feff}{DUMP}").encode_utf16().flat_map(u16::to_le_bytes).collect();
         let ends = ["\n", "\r\n", "\r"].map(|end| DUMP.replace('\n', end).into_bytes());
         for file in ends.into_iter().chain([utf16]) {

@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn waiting_needs_news_from_the_source_and_then_a_whole_scan() {
+    fn catch_up_needs_fresh_source_data_and_then_a_full_scan() {
         let (mut progress, waited) = (CatchUp::default(), Duration::from_secs(1));
         let steps = [(5, 10, 0), (9, 10, 0), (9, 11, 5000), (9, 12, 0), (10, 12, 0), (11, 12, 0)];
         let done =
