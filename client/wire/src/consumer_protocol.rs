@@ -1,8 +1,8 @@
-//! What the members of a consumer group tell each other through the coordinator, which passes it on
-//! unread: subscriptions inside JoinGroup, assignments inside SyncGroup.
+//! The consumer protocol's embedded messages, which the coordinator forwards as opaque bytes:
+//! subscriptions inside JoinGroup, assignments inside SyncGroup.
 //!
-//! Each begins with its version. A version that is not known yet has the known fields first and
-//! more behind them, so it is read as the newest known one, and what follows is passed over.
+//! Each begins with its version. Newer versions only append fields, so an unknown version is
+//! decoded as the newest known one, and the remaining bytes are ignored.
 
 use bytes::Bytes;
 
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn a_subscription_is_written_as_other_clients_write_it() {
+    fn subscription_encoding_matches_other_clients() {
         let subscription = Subscription {
             topics: vec!["t".into()],
             owned_partitions: vec![held("t", &[2])],
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn older_and_newer_versions_are_understood() {
+    fn older_and_newer_versions_are_decoded() {
         // Version 0 with user data, as kafka-python writes it.
         let old = [0, 0, 0, 0, 0, 1, 0, 1, b't', 0, 0, 0, 1, 9];
         let read = Subscription::decode(Bytes::copy_from_slice(&old)).unwrap();
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_is_an_error() {
+    fn malformed_bytes_are_an_error() {
         for bytes in [&[][..], &[0], &[0xff, 0xff, 0, 0, 0, 0], &[0, 0, 0x7f, 0xff, 0xff, 0xff]] {
             assert!(Subscription::decode(Bytes::copy_from_slice(bytes)).is_err(), "{bytes:?}");
             assert!(Assignment::decode(Bytes::copy_from_slice(bytes)).is_err(), "{bytes:?}");
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn both_forms_of_sticky_user_data_are_understood() {
+    fn both_versions_of_sticky_user_data_are_decoded() {
         let data = StickyUserData { previous_assignment: vec![held("t", &[4])], generation: 6 };
         let bytes = data.encode().unwrap();
         assert_eq!(StickyUserData::decode(bytes.clone()).unwrap(), data);

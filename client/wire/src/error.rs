@@ -1,4 +1,4 @@
-//! What can go wrong between bytes and messages.
+//! Encoding and decoding errors.
 
 use thiserror::Error;
 

@@ -1,4 +1,4 @@
-//! A frame as it goes to the socket.
+//! An encoded frame, ready to be written to a socket.
 
 use std::io::IoSlice;
 
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn slices_resume_anywhere() -> Result<(), EncodeError> {
+    fn io_slices_can_resume_at_any_position() -> Result<(), EncodeError> {
         let frame = Frame::encode(|w| {
             w.put_shared(&Bytes::from(vec![1; 2000]));
             w.put(&[2; 10]);

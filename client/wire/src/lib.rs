@@ -1,10 +1,10 @@
 //! The Kafka wire codec: bounds-checked, no IO.
 //!
-//! Broker and clients speak through this crate: [`messages`] has the requests and responses, one
-//! module per API, [`batch`] the record batches inside them. Bytes come in as the body of one
-//! frame and go out as a [`Frame`]; sockets, time and tasks are the caller's matter.
+//! The broker and the clients share this crate: [`messages`] has the requests and responses, one
+//! module per API, and [`batch`] the record batches inside them. The input is the body of one frame
+//! and the output is a [`Frame`]; the caller handles sockets, time and tasks.
 //!
-//! # A request and its answer
+//! # A request and its response
 //!
 //! ```
 //! use synod_wire::messages::metadata::{
@@ -45,7 +45,7 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! # What may be relied on
+//! # Guarantees
 //!
 //! * **Declared once.** A message is a list of fields with the versions that have them; both
 //!   directions follow from it, for all versions. `tests/` compares them with an implementation
@@ -55,8 +55,8 @@
 //!   panics, and a [`DecodeError`] names field and position.
 //! * **Payload is not copied.** Decoded strings and records are slices of the frame; encoded
 //!   records are segments of the [`Frame`], by reference.
-//! * **Lossy only where versions are.** Encoding passes over fields that the version does not
-//!   have; whoever fills a message knows the version it is for.
+//! * **Encoding depends on the version.** It omits fields that the version does not have and loses
+//!   nothing else, so the caller must know which version it fills a message for.
 
 pub mod assignor;
 pub mod batch;

@@ -1,9 +1,7 @@
-//! The records of `__consumer_offsets`: what a group coordinator keeps, as any reader of that topic
-//! finds it.
+//! The record formats of `__consumer_offsets`, in which group coordinators store their state.
 //!
-//! Key and value each begin with a version number. That of a key tells what the record is about:
-//! 0 and 1 a committed offset, 2 a classic group. A record without a value takes back what earlier
-//! records said under its key.
+//! Key and value each begin with a version number. The key's version gives the record type: 0 and 1
+//! a committed offset, 2 a classic group. A record without a value is a tombstone for its key.
 
 use bytes::Bytes;
 
@@ -189,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_have_kafkas_bytes() {
+    fn key_encoding_matches_kafka() {
         let key = OffsetCommitKey { group: "g".into(), topic: "tt".into(), partition: 3 };
         let bytes = OffsetsKey::Offset(key.clone()).encode().unwrap();
         assert_eq!(bytes, &b"\0\x01\0\x01g\0\x02tt\0\0\0\x03"[..]);
@@ -201,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn offsets_that_wait_have_a_key_of_our_own() {
+    fn pending_offsets_use_a_synod_specific_key() {
         let (group, topic) = ("g".into(), "t".into());
         let key = PendingOffsetKey { group, topic, partition: 3, producer_id: 7 };
         let bytes = OffsetsKey::Pending(key.clone()).encode().unwrap();
@@ -210,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn values_have_kafkas_bytes() {
+    fn value_encoding_matches_kafka() {
         let value = OffsetCommitValue {
             offset: 7,
             leader_epoch: 2,
@@ -233,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn every_version_comes_back_as_it_went() {
+    fn every_value_version_round_trips() {
         let mut random = Random::new(1);
         for version in 0..=VALUE_VERSION_MAX {
             for _ in 0..50 {
@@ -248,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_record_is_an_error() {
+    fn malformed_records_are_errors() {
         assert!(OffsetsKey::decode(Bytes::from_static(b"\0")).is_err());
         assert!(OffsetsKey::decode(Bytes::from_static(b"\0\x02\0\x05g")).is_err());
         assert!(OffsetsKey::decode(Bytes::from_static(b"\0\x02\0\x01gx")).is_err(), "trailing");

@@ -44,7 +44,7 @@ mod tests {
 
     /// Vectors of Java's own `UtilsTest.testMurmur2`.
     #[test]
-    fn murmur2_is_javas() {
+    fn murmur2_matches_the_java_client() {
         let cases: [(&[u8], i32); 7] = [
             (b"21", -973_932_308),
             (b"foobar", -790_332_482),

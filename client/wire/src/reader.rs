@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn counts_are_checked_against_what_is_left_and_the_budget() {
+    fn counts_are_checked_against_the_remaining_bytes_and_the_budget() {
         let frame = Bytes::from_static(&[0; 100]);
         let mut reader = Reader::with_budget(frame, 64);
         let too_many = reader.reserve::<u64>(26, 4).map_err(|error| error.kind);

@@ -1,5 +1,5 @@
-//! The declaration language: each struct is declared once, as its fields and the versions that
-//! have them; decoding, encoding and defaults follow from that.
+//! The schema macros. Each struct is declared once, as its fields and the versions that have them;
+//! the decoder, the encoder and the defaults are generated from that.
 //!
 //! ```text
 //! structs! {
@@ -12,10 +12,10 @@
 //! api! { KEY: Request => Response, versions 0..=9, flexible Some(6) }
 //! ```
 //!
-//! * `versions` is a range (`3..`, `0..=8`) of the API versions that carry the field. In others
-//!   it is passed over when writing and has its default after reading, so that one struct serves
-//!   all versions.
-//! * `default`: else the type's own.
+//! * `versions` is a range (`3..`, `0..=8`) of the API versions that carry the field. In others it
+//!   is skipped when encoding and has its default after decoding, so that one struct serves all
+//!   versions.
+//! * `default`: the field's default value; without it, the type's default.
 //! * `nullable`: the versions in which an `Option` field may be null; without it, all.
 //! * `tag`: a tagged field, written only when it differs from its default; in ascending order.
 

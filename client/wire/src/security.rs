@@ -1,4 +1,4 @@
-//! The words of security that brokers and clients share: protocols, mechanisms, access rules.
+//! Security types shared by brokers and clients: protocols, SASL mechanisms and ACLs.
 
 use std::fmt::{self, Write};
 use std::str::FromStr;
@@ -327,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn what_steers_a_terminal_is_escaped() {
+    fn terminal_control_characters_are_escaped() {
         assert_eq!(Escaped("zoë\n\x1b[2J\u{202e}").to_string(), r"zoë\n\u{1b}[2J\u{202e}");
     }
 

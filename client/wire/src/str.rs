@@ -1,4 +1,4 @@
-//! Text as it stands on the wire.
+//! The UTF-8 string type of wire messages.
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_what_is_not_utf8() {
+    fn invalid_utf8_is_rejected() {
         assert!(Str::from_utf8(Bytes::from_static(&[0xc3, 0x28])).is_err());
         assert!(Str::from_utf8(Bytes::from_static("naïve".as_bytes())).is_ok());
     }

@@ -1,8 +1,8 @@
-//! The records of `__transaction_state`: what a transaction coordinator keeps, as any reader of
-//! that topic finds it.
+//! The record formats of `__transaction_state`, in which transaction coordinators store their
+//! state.
 //!
-//! The key names a transactional id, the value tells how its transaction stands. A record without a
-//! value says that the id is forgotten.
+//! The key is a transactional id, and the value is the state of its transaction. A record without a
+//! value is a tombstone that deletes the id.
 
 use bytes::Bytes;
 
@@ -104,7 +104,7 @@ mod tests {
     use crate::tests::sample::Sample;
 
     #[test]
-    fn records_have_kafkas_bytes() {
+    fn record_encoding_matches_kafka() {
         let key = TransactionKey { transactional_id: "tx".into() };
         let bytes = key.encode().unwrap();
         assert_eq!(bytes, &b"\0\0\0\x02tx"[..]);
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn every_version_comes_back_as_it_went() {
+    fn every_value_version_round_trips() {
         let mut random = Random::new(1);
         for number in 0..=VALUE_VERSION_MAX {
             for _ in 0..50 {
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_record_is_an_error() {
+    fn malformed_records_are_errors() {
         assert!(TransactionKey::decode(Bytes::from_static(b"\0")).is_err());
         assert!(TransactionKey::decode(Bytes::from_static(b"\0\0\0\x05t")).is_err());
         assert_eq!(TransactionKey::decode(Bytes::from_static(b"\0\x09any")).unwrap(), None);

@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_other_text() {
+    fn invalid_text_is_rejected() {
         for text in
             ["", "AAAAAAAAAAAAAAAAAAAAA", "AAAAAAAAAAAAAAAAAAAAAB", "AAAA+AAAAAAAAAAAAAAAAA"]
         {

@@ -1,4 +1,4 @@
-//! Memory that decoding takes, measured: hostile counts and lengths of every message and version
+//! Measures the memory used by decoding: for every message and version, hostile counts and lengths
 //! never make it exceed the reader's budget.
 
 use bytes::Bytes;

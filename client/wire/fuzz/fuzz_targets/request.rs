@@ -1,4 +1,4 @@
-//! Request frames from arbitrary bytes: what is accepted must survive its own encoding.
+//! Fuzzes request decoding: every accepted frame must round-trip through the encoder.
 #![no_main]
 
 use bytes::Bytes;

@@ -1,4 +1,4 @@
-//! Response frames from arbitrary bytes: what is accepted must survive its own encoding.
+//! Fuzzes response decoding: every accepted frame must round-trip through the encoder.
 //!
 //! The first two bytes choose API and version.
 #![no_main]

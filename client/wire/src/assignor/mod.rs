@@ -1,7 +1,7 @@
-//! Who of a group reads which partitions: decided by one member, its leader, for all.
+//! Partition assignors, with which a consumer group's leader assigns partitions to all members.
 //!
-//! The names and what members tell each other are Kafka's, so that groups may be mixed. The results
-//! need not be the same as another client's leader would find: only one leader decides.
+//! The names and the member metadata are Kafka's, so a group can mix client implementations. The
+//! assignments may differ from another client's, which is safe because only the leader assigns.
 
 mod range;
 mod round_robin;

@@ -1,4 +1,4 @@
-//! Consecutive ranges of each topic.
+//! The range assignor: each member gets consecutive partitions of each topic.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! One partition to each member in turn.
+//! The round-robin assignor: one partition to each member in turn.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

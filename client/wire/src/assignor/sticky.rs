@@ -1,4 +1,4 @@
-//! Evenly, and as much as possible where partitions were before.
+//! The sticky assignor: balances partitions while moving as few as possible.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};

@@ -43,7 +43,7 @@ fn static_members_come_first_by_their_static_ids() {
 }
 
 #[test]
-fn round_robin_goes_round_and_passes_over_who_does_not_want_it() {
+fn round_robin_skips_members_not_subscribed_to_the_topic() {
     let members = [member("a", &["t", "u"]), member("b", &["t", "u"])];
     let assigned = Assignor::RoundRobin.assign(&members, &counts(&[("t", 3), ("u", 3)]));
     assert_eq!(shown(&assigned), ["t0 t2 u1", "t1 u0 u2"]);
@@ -83,7 +83,7 @@ fn check_whole_and_even(members: &[Member], topics: &BTreeMap<Arc<str>, i32>) {
 }
 
 #[test]
-fn sticky_stays_even_and_moves_as_little_as_possible() {
+fn sticky_stays_balanced_with_minimal_movement() {
     let topics = counts(&[("t", 12)]);
     let mut members: Vec<_> = ["a", "b", "c"].map(|id| member(id, &["t"])).into();
     assert_eq!(settle(Assignor::Sticky, &mut members, &topics), 12);
@@ -97,7 +97,7 @@ fn sticky_stays_even_and_moves_as_little_as_possible() {
 }
 
 #[test]
-fn groups_that_come_and_go_are_always_whole_and_even() {
+fn assignment_stays_complete_and_balanced_under_membership_changes() {
     for seed in 1..60u64 {
         let mut random = Random::new(seed);
         let mut members: Vec<Member> = Vec::new();
@@ -137,7 +137,7 @@ fn groups_that_come_and_go_are_always_whole_and_even() {
 }
 
 #[test]
-fn of_two_claims_the_newer_wins_and_of_equal_ones_none() {
+fn ownership_conflict_goes_to_the_newer_generation_and_a_tie_to_neither() {
     let topics = counts(&[("t", 2)]);
     let all: BTreeSet<_> = (0..2).map(|index| TopicPartition::new("t", index)).collect();
     let mut members = [member("a", &["t"]), member("b", &["t"])];
@@ -154,7 +154,7 @@ fn of_two_claims_the_newer_wins_and_of_equal_ones_none() {
 }
 
 #[test]
-fn what_members_say_about_themselves_survives_the_wire() {
+fn member_subscription_round_trips() {
     let topics: BTreeSet<Arc<str>> = BTreeSet::from([Arc::from("t")]);
     let owned = BTreeSet::from([TopicPartition::new("t", 1), TopicPartition::new("t", 3)]);
     for assignor in [Assignor::Sticky, Assignor::CooperativeSticky] {

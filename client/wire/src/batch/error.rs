@@ -1,4 +1,4 @@
-//! What can be wrong with a record batch.
+//! Record batch errors.
 
 use super::Compression;
 

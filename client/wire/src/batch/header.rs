@@ -1,4 +1,4 @@
-//! The fixed part of a record batch.
+//! The fixed-size header of a record batch.
 
 use bytes::Bytes;
 use synod_batch::{

@@ -1,14 +1,14 @@
 //! Kafka record batches (format "magic 2"): the unit that is produced, stored, replicated and
 //! fetched.
 //!
-//! A batch is a header, whose [fields](synod_batch::field) the log knows by the same code, and its
-//! records, compressed as one block by the attributes' codec.
+//! A batch is a header, whose [field definitions](synod_batch::field) are shared with the log, and
+//! its records, compressed as one block with the codec given in the attributes.
 //!
 //! A record is `length, attributes, timestamp delta, offset delta, key, value, headers`, all
 //! lengths and deltas zigzag varints.
 //!
-//! Reading never copies what is not compressed: [`Batches`] splits a buffer into [`Batch`]es, and
-//! the [`Record`]s of an uncompressed batch are slices of the very same buffer.
+//! Reading uncompressed data is zero-copy: [`Batches`] splits a buffer into [`Batch`]es, and the
+//! [`Record`]s of an uncompressed batch are slices of the same buffer.
 //!
 //! ```
 //! use synod_wire::batch::{Batches, BatchBuilder, Compression, NewRecord, ProducerStamp};

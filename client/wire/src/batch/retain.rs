@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_left_keeps_its_place() {
+    fn retained_records_keep_their_offsets() {
         for codec in [Compression::None, Compression::Lz4, Compression::Zstd, Compression::Gzip] {
             let whole = batch(codec, BatchBuilder::new());
             let is_even = |record: &RecordRef<'_>| record.key.unwrap()[0].is_multiple_of(2);
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_committed_batch_becomes_a_plain_one() {
+    fn committed_batch_becomes_non_transactional() {
         let whole = batch(Compression::Snappy, BatchBuilder::new().transactional());
         let Retained::Some(plain) = whole.retain(1 << 20, |_| true).unwrap() else {
             panic!("it changes")
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn an_emptied_batch_tells_its_producers_last_sequence() {
+    fn emptied_batch_keeps_its_producers_last_sequence() {
         let empty = one(batch(Compression::Lz4, BatchBuilder::new()).emptied());
         let header = empty.header();
         assert_eq!((header.record_count, header.last_offset_delta, empty.size()), (0, 9, 61));

@@ -102,7 +102,7 @@ mod tests {
     ];
 
     #[test]
-    fn size_is_what_put_writes_and_take_reads_it_back() {
+    fn varint_round_trips_with_the_predicted_size() {
         for value in EDGES {
             let mut out = Vec::new();
             put(&mut out, value);
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn cut_and_overlong_varints_are_refused() {
+    fn truncated_and_overlong_varints_are_rejected() {
         assert_eq!(take_i64(&mut &[][..]), None);
         assert_eq!(take_i64(&mut &[0x80, 0x80][..]), None);
         assert_eq!(take_i64(&mut &[0xff; 11][..]), None);

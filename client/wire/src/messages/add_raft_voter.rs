@@ -1,4 +1,4 @@
-//! AddRaftVoter: has a broker vote on the metadata.
+//! AddRaftVoter: adds a broker to the voters of the metadata quorum.
 
 use super::describe_quorum::Listener;
 use crate::schema::{api, structs};

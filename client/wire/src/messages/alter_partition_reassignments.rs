@@ -1,4 +1,4 @@
-//! AlterPartitionReassignments: gives partitions other replicas.
+//! AlterPartitionReassignments: starts or cancels partition reassignments.
 
 use crate::schema::{api, structs};
 use crate::{ErrorCode, Str};

@@ -1,4 +1,4 @@
-//! AlterReplicaLogDirs: names the directories in which replicas are to be.
+//! AlterReplicaLogDirs: assigns replicas to log directories.
 
 use crate::schema::{api, structs};
 use crate::{ErrorCode, Str};

@@ -1,4 +1,4 @@
-//! CreateAcls: makes access rules.
+//! CreateAcls: creates ACLs.
 
 use crate::schema::{api, structs};
 use crate::{ErrorCode, Str};

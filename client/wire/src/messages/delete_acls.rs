@@ -1,4 +1,4 @@
-//! DeleteAcls: removes access rules.
+//! DeleteAcls: deletes ACLs.
 
 use crate::schema::{api, structs};
 use crate::{ErrorCode, Str};

@@ -1,4 +1,4 @@
-//! DescribeAcls: asks for access rules.
+//! DescribeAcls: lists ACLs.
 
 use crate::schema::{api, structs};
 use crate::{ErrorCode, Str};

@@ -1,4 +1,4 @@
-//! DescribeProducers: asks which producers partitions remember.
+//! DescribeProducers: lists the active producers of partitions.
 
 use crate::schema::{api, structs};
 use crate::{ErrorCode, Str};

@@ -1,4 +1,4 @@
-//! DescribeQuorum: asks how the group stands that agrees on the cluster's metadata.
+//! DescribeQuorum: reports the state of the metadata quorum.
 
 use crate::schema::{api, structs};
 use crate::{ErrorCode, Str, Uuid};

@@ -1,4 +1,4 @@
-//! DescribeTransactions: asks how transactions stand.
+//! DescribeTransactions: reports the state of transactions.
 
 use crate::schema::{api, structs};
 use crate::{ErrorCode, Str};

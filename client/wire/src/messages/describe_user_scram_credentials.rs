@@ -1,4 +1,4 @@
-//! DescribeUserScramCredentials: asks which users there are.
+//! DescribeUserScramCredentials: lists SCRAM users and their mechanisms.
 
 use crate::schema::{api, structs};
 use crate::{ErrorCode, Str};

@@ -1,4 +1,4 @@
-//! ElectLeaders: moves leadership, as a rule to the preferred replicas.
+//! ElectLeaders: elects partition leaders, usually the preferred replicas.
 
 use crate::schema::{api, structs};
 use crate::{ErrorCode, Str};

@@ -1,4 +1,4 @@
-//! FindCoordinator: asks who coordinates groups or transactions.
+//! FindCoordinator: looks up the coordinator of groups or transactional ids.
 
 use crate::schema::{api, structs};
 use crate::{ErrorCode, Str};

@@ -1,4 +1,4 @@
-//! Heartbeat: a sign of life of a group member.
+//! Heartbeat: keeps a group member's session alive.
 
 use crate::schema::{api, structs};
 use crate::{ErrorCode, Str};

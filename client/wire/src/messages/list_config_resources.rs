@@ -1,4 +1,4 @@
-//! ListConfigResources: asks which things have settings.
+//! ListConfigResources: lists the resources that have configs.
 
 use crate::schema::{api, structs};
 use crate::{ErrorCode, Str};

@@ -1,4 +1,4 @@
-//! ListPartitionReassignments: asks for the replica moves in progress.
+//! ListPartitionReassignments: lists the reassignments in progress.
 
 use crate::schema::{api, structs};
 use crate::{ErrorCode, Str};

@@ -1,12 +1,13 @@
 //! The messages, one module per API.
 //!
-//! Structs and fields have the names of Kafka's schemas. A struct is the union of its versions:
-//! what a version does not have is passed over when writing and has its default after reading.
-//! The modules declare fields up to the newest version of Kafka;
-//! [`Message::VERSIONS`](crate::Message::VERSIONS) says how far this crate speaks them.
+//! Structs and fields have the names of Kafka's schemas. A struct is the union of its versions: a
+//! field that a version lacks is skipped when encoding and has its default after decoding. The
+//! modules declare fields up to the newest version of Kafka;
+//! [`Message::VERSIONS`](crate::Message::VERSIONS) gives the versions that this crate supports.
 //!
-//! Fields called `synod` are our own: tagged fields, which others pass over, with a number (21337)
-//! far from those that Kafka gives out one by one. A broker answers them only to whoever asks.
+//! Fields called `synod` are Synod's extensions. They are tagged fields, which other
+//! implementations skip, with a tag (21337) far above Kafka's sequential ones. A broker returns
+//! them only on request.
 
 use std::ops::RangeInclusive;
 

@@ -1,7 +1,7 @@
-//! OperateCluster: has a Synod cluster grow, shrink, heal or upgrade.
+//! OperateCluster: scales, repairs or upgrades a Synod cluster.
 //!
-//! Synod's own. Brokers that have the feature [`VERSION_FEATURE`] serve it; they leave it out of
-//! their list of APIs, in which some clients expect only what Kafka has.
+//! This API is specific to Synod. Brokers that have the feature [`VERSION_FEATURE`] serve it, but
+//! omit it from ApiVersions, where some clients expect only Kafka's APIs.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! RemoveRaftVoter: has a broker no longer vote on the metadata.
+//! RemoveRaftVoter: removes a broker from the voters of the metadata quorum.
 
 use crate::schema::{api, structs};
 use crate::{ErrorCode, Str, Uuid};

@@ -1,4 +1,4 @@
-//! SaslHandshake: chooses how to authenticate.
+//! SaslHandshake: selects the SASL mechanism.
 
 use crate::schema::{api, structs};
 use crate::{ErrorCode, Str};

@@ -1,4 +1,4 @@
-//! SyncGroup: fetches a member's assignment; the leader brings all of them.
+//! SyncGroup: fetches a member's assignment; the group leader submits those of all members.
 
 use bytes::Bytes;
 

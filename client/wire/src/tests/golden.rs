@@ -119,7 +119,7 @@ fn a_log_directory_may_be_cordoned() {
 }
 
 #[test]
-fn a_marker_tells_the_version_of_its_transaction() {
+fn marker_includes_the_transaction_version() {
     let topic = WritableTxnMarkerTopic { name: "t".into(), partition_indexes: vec![1] };
     let marker = WritableTxnMarker {
         producer_id: 5,

@@ -1,5 +1,6 @@
-//! Input that lies: every message and version, cut at every byte, continued, and with its counts
-//! and lengths replaced. No panic, a typed error, nothing accepted that is not whole.
+//! Malformed input for every message and version: truncated at every byte, with trailing bytes, and
+//! with altered counts and lengths. Decoding must not panic or accept an incomplete message, and
+//! must fail with a typed error.
 
 use bytes::{Bytes, BytesMut};
 use synod_log::random::Random;
@@ -110,7 +111,7 @@ macro_rules! define_for_each_message {
 for_each_request!(define_for_each_message);
 
 #[test]
-fn cut_anywhere_or_continued_is_refused() {
+fn truncated_input_and_trailing_bytes_are_rejected() {
     for_each_message::<CutAndContinued>();
 }
 
@@ -120,12 +121,12 @@ fn replaced_lengths_and_counts_never_panic() {
 }
 
 #[test]
-fn noise_never_panics() {
+fn random_bytes_never_panic() {
     for_each_message::<Noise>();
 }
 
 #[test]
-fn a_small_budget_stops_a_large_message() {
+fn message_that_exceeds_the_memory_budget_is_rejected() {
     use messages::metadata::{MetadataRequest, MetadataRequestTopic};
     let request = MetadataRequest {
         topics: Some(vec![MetadataRequestTopic::default(); 1000]),

@@ -28,7 +28,7 @@ fn error_codes_agree_with_the_oracle() {
 }
 
 #[test]
-fn error_codes_are_in_order_and_say_something() {
+fn error_codes_are_consecutive_and_have_messages() {
     assert!(ErrorCode::ALL.windows(2).all(|pair| pair[0].code() + 1 == pair[1].code()));
     for code in ErrorCode::ALL {
         assert!(!code.message().is_empty() && !code.message().ends_with('.'), "{code:?}");

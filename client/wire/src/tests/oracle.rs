@@ -1,6 +1,7 @@
 //! Round trips through the crate `kafka-protocol`, which is generated from Kafka's own schemas.
 //!
-//! Every message of every API, in every version both know, supported here or only declared.
+//! They cover every message of every API, in every version that both crates know, including
+//! versions that this crate declares but does not support.
 
 use std::fmt::Debug;
 
@@ -213,7 +214,7 @@ for_each_request!(test_per_api);
 
 /// Every number with a module of messages has a round trip, and the released ones are these.
 #[test]
-fn no_api_is_forgotten() {
+fn every_declared_api_is_tested_and_keeps_its_released_versions() {
     let declared: Vec<ApiKey> = messages::APIS.iter().map(|api| api.key).collect();
     assert_eq!(declared, TESTED);
     let released = [

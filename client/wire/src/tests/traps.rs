@@ -1,4 +1,4 @@
-//! The traps of Kafka's protocol that concern the codec, one test each.
+//! Edge cases of Kafka's protocol that affect the codec, one test each.
 
 use bytes::Bytes;
 
@@ -14,7 +14,7 @@ use crate::{
 
 /// An unknown higher version of ApiVersions is answered in the shape of version 0.
 #[test]
-fn api_versions_of_the_future_can_be_refused() {
+fn api_versions_request_of_an_unknown_version_can_be_rejected() {
     let mut body = Vec::new();
     body.extend_from_slice(&18i16.to_be_bytes());
     body.extend_from_slice(&99i16.to_be_bytes());
@@ -75,7 +75,7 @@ fn offset_delete_is_never_flexible() {
 
 /// Metadata: version 0 has no null, its empty list means all; later null and empty differ.
 #[test]
-fn metadata_tells_all_from_none() {
+fn metadata_distinguishes_all_topics_from_no_topics() {
     let all = MetadataRequest { topics: None, ..Default::default() };
     let none = MetadataRequest { topics: Some(Vec::new()), ..Default::default() };
     let error = encode_request(0, None, 0, &all).expect_err("no null in version 0");
@@ -194,7 +194,7 @@ fn strings_must_be_utf8_and_short() {
 
 /// Tagged fields nobody knows are passed over; known ones must fill their size.
 #[test]
-fn unknown_tags_are_passed_over() {
+fn unknown_tags_are_skipped() {
     let with_tag = |size: u8| {
         let mut body = vec![1, 1, 1, 99, size];
         body.extend([0xaa; 3]);

@@ -83,7 +83,7 @@ fn reseal(batch: &mut BytesMut) {
 }
 
 #[test]
-fn every_cut_is_noticed() {
+fn truncation_at_any_length_is_detected() {
     for codec in Compression::ALL {
         let whole = sample(codec);
         for size in 1..whole.len() {
@@ -99,7 +99,7 @@ fn every_cut_is_noticed() {
 }
 
 #[test]
-fn every_flipped_bit_under_the_checksum_is_noticed() {
+fn every_bit_flip_in_the_checksummed_range_is_detected() {
     for codec in Compression::ALL {
         let whole = sample(codec);
         for position in CRC_START * 8..whole.len() * 8 {
@@ -116,7 +116,7 @@ fn every_flipped_bit_under_the_checksum_is_noticed() {
 }
 
 #[test]
-fn every_flipped_bit_with_a_right_checksum_is_survived() {
+fn bit_flips_with_a_valid_checksum_never_panic() {
     for codec in Compression::ALL {
         let whole = sample(codec);
         for position in 0..whole.len() * 8 {
@@ -170,7 +170,7 @@ fn each_bad_field_has_its_error() {
 }
 
 #[test]
-fn a_compressed_bomb_is_refused_at_the_cap() {
+fn decompression_bomb_is_rejected_at_the_size_limit() {
     let value = vec![0; 8 << 20];
     for codec in Compression::ALL.into_iter().filter(|codec| *codec != Compression::None) {
         let mut builder = BatchBuilder::new();
@@ -185,7 +185,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(512))]
 
     #[test]
-    fn garbage_records_are_survived(
+    fn garbage_records_never_panic(
         body in proptest::collection::vec(any::<u8>(), 0..300),
         count in 0..40i32,
         codec in 0..5u8,
@@ -201,7 +201,7 @@ proptest! {
     }
 
     #[test]
-    fn mutated_batches_are_survived(
+    fn mutated_batches_never_panic(
         codec in 0..5u8,
         edits in proptest::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..12),
     ) {

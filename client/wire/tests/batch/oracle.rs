@@ -121,7 +121,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(96))]
 
     #[test]
-    fn what_we_build_we_read(records in records(), codec in codec()) {
+    fn built_batches_round_trip(records in records(), codec in codec()) {
         let batch = parse(build(&records, codec));
         let header = batch.header();
         prop_assert!(header.is_dense());
@@ -174,7 +174,7 @@ proptest! {
     }
 
     #[test]
-    fn a_header_survives_its_bytes(fixed in any::<[u8; HEADER_SIZE]>()) {
+    fn header_round_trips(fixed in any::<[u8; HEADER_SIZE]>()) {
         let mut fixed = fixed;
         fixed[16] = 2;
         fixed[9] |= 1;
@@ -187,7 +187,7 @@ proptest! {
 }
 
 #[test]
-fn batches_lie_back_to_back_and_the_last_may_be_cut() {
+fn concatenated_batches_are_split_and_the_last_may_be_truncated() {
     let record = NewRecord { value: Some(b"x"), ..NewRecord::default() };
     let mut builder = BatchBuilder::new();
     builder.append(&record).unwrap();

@@ -1,5 +1,5 @@
-//! The codecs of record batches. Decoding streams into a buffer that grows with what really comes
-//! out, never with what the input claims, and stops at the caller's cap.
+//! Compression codecs of record batches. Decompression streams into a buffer that grows with the
+//! actual output, never with the size that the input declares, and stops at the caller's limit.
 
 mod gzip;
 mod lz4;
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn every_codec_reads_what_it_writes_at_any_size() {
+    fn every_codec_round_trips_at_any_size() {
         for codec in Compression::ALL {
             for size in [0, 1, 31, 32 * 1024, 32 * 1024 + 1, 300_000] {
                 let data = sample(size);
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bomb_stops_at_the_cap() {
+    fn decompression_bomb_stops_at_the_size_limit() {
         const BOMB: usize = 32 << 20;
         const CAP: usize = 1 << 20;
         let zeros = vec![0; BOMB];
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn the_cap_is_exact() {
+    fn decompression_size_limit_is_exact() {
         let data = sample(70_000);
         for codec in [Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd] {
             let packed = Bytes::from(compressed(codec, &data));
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn names_and_numbers_agree() {
+    fn codec_names_and_ids_round_trip() {
         for codec in Compression::ALL {
             assert_eq!(Compression::from_id(codec.id()), Some(codec));
             assert_eq!(codec.name().parse(), Ok(codec));

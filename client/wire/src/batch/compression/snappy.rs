@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn a_claimed_size_gets_no_memory() {
+    fn false_declared_size_is_rejected_without_allocating() {
         // Varint 0xffff_ffff: four gigabytes claimed by six bytes.
         let bomb = Bytes::from_static(&[0xff, 0xff, 0xff, 0xff, 0x0f, 0]);
         let error = Compression::Snappy.decompress(bomb, usize::MAX).unwrap_err();
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_stream_is_an_error_at_every_length() {
+    fn truncated_stream_is_an_error_or_yields_whole_blocks() {
         let mut packed = Vec::new();
         compress(&[7; 100_000], &mut packed).unwrap();
         for size in FRAME_HEADER_SIZE + 1..packed.len() {
