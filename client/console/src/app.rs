@@ -1,4 +1,4 @@
-//! The way of a request: guards, login, body, handler, and the response's final form.
+//! The request pipeline: guards, authentication, body, handler and response finalization.
 
 use std::net::IpAddr;
 use std::rc::Rc;

@@ -229,7 +229,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn any_text_survives_a_link() {
+    fn link_parameters_round_trip_any_text() {
         let text = "../a b+c&d=%2F#?\"<é>\n";
         let link = link("group", &[("none", ""), ("id", text)]);
         let query = link.strip_prefix("group?").expect("a query");

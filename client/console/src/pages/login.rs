@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn login_never_leads_away_from_the_console() {
+    fn login_never_redirects_outside_the_console() {
         assert_eq!(next_page("topic?name=a%2Fb"), "./topic?name=a%2Fb");
         assert_eq!(next_page("./?page=2"), "./?page=2");
         for next in ["//evil.example", "https://evil.example", "\\\\evil", "../x", "a?\r\nx: y", ""]

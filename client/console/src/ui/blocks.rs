@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hostile_name_stays_text_and_a_long_one_is_cut() {
+    fn names_are_escaped_and_long_ones_are_truncated() {
         assert_eq!(text("<b x=\"1\">\u{202e}\n").0, "&lt;b x=&quot;1&quot;&gt;\\u{202e}\\n");
         assert_eq!(text(&"é".repeat(NAME_LENGTH + 1)).0, "é".repeat(NAME_LENGTH) + "…");
     }

@@ -1,4 +1,4 @@
-//! Numbers and times for people.
+//! Human-readable formatting of numbers and times.
 
 use jiff::Timestamp;
 

@@ -1,4 +1,4 @@
-//! The frame around every page.
+//! The layout shared by all pages.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Partitions by brokers, with the role, ballot and lag of each replica.
+//! A grid of partitions and brokers, with the role, ballot and lag of each replica.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn huge_values_are_cut_in_every_form() {
+    fn huge_values_are_truncated_in_every_format() {
         let json = format!("[\"{}\"]", "é".repeat(1 << 20));
         for (bytes, expected) in [
             (json.as_bytes(), "JSON"),
