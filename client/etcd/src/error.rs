@@ -1,5 +1,5 @@
-//! Why a request fails. Clients know etcd's errors by their texts, so these are etcd's to the
-//! letter; those that etcd does not have begin with `synod:`.
+//! Request errors. Clients identify etcd's errors by their text, so these match etcd's exactly.
+//! Errors that etcd does not have begin with `synod:`.
 
 use std::fmt;
 

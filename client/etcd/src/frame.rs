@@ -1,4 +1,4 @@
-//! Where one message of a stream ends and the next begins.
+//! Message framing for streams.
 
 use bytes::{Bytes, BytesMut};
 

@@ -1,5 +1,5 @@
-//! The form of messages in etcd's JSON gateway: bytes are base64, numbers are strings, and what is
-//! zero, false or empty is left out.
+//! The encoding of etcd's JSON gateway: bytes are base64, numbers are strings, and fields that are
+//! zero, false or empty are omitted.
 
 use std::borrow::Cow;
 

@@ -1,4 +1,4 @@
-//! The binary form of messages: the part of protocol buffers that etcd uses.
+//! The binary encoding of messages: the subset of protocol buffers that etcd uses.
 
 use std::borrow::Cow;
 

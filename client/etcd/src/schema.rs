@@ -1,4 +1,4 @@
-//! Macros that make a type, its binary form and its JSON of one declaration.
+//! Macros that generate a type and its protobuf and JSON codecs from one declaration.
 
 /// Structs of `NUMBER name: Type`, with `= "Name"` where JSON has another name.
 #[macro_export]

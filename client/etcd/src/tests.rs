@@ -1,4 +1,4 @@
-//! Both forms against what their specifications say, and against arbitrary bytes.
+//! Tests of the protobuf and JSON codecs against their specifications and arbitrary input.
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -10,7 +10,7 @@ use crate::protobuf::{Budget, Message};
 use crate::{Error, KeyRange};
 
 #[test]
-fn fields_are_laid_out_as_protocol_buffers_have_them() {
+fn encoding_matches_the_protobuf_wire_format() {
     let put = PutRequest { key: "k".into(), lease: 150, ..Default::default() };
     assert_eq!(RequestOp::Put(put).encode(), b"\x12\x06\x0a\x01k\x18\x96\x01");
     assert_eq!(LeaseStatus { id: -2 }.encode(), b"\x08\xfe\xff\xff\xff\xff\xff\xff\xff\xff\x01");
@@ -20,7 +20,7 @@ fn fields_are_laid_out_as_protocol_buffers_have_them() {
 }
 
 #[test]
-fn json_is_read_in_each_spelling_and_written_in_one() {
+fn json_accepts_alternative_spellings_and_writes_the_canonical_one() {
     let text = br#"{"key":"_w","rangeEnd":null,"limit":3,"sortOrder":2,"new":[],"revision":"0"}"#;
     let range = RangeRequest::from_json(text, Budget::REQUEST).unwrap();
     assert_eq!(range.to_json(), r#"{"key":"/w==","limit":"3","sort_order":"DESCEND"}"#);
@@ -59,7 +59,7 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_refused_or_understood(bytes in vec(prop_oneof![0..40u8, any::<u8>()], 0..12)) {
+    fn any_bytes_fail_or_round_trip(bytes in vec(prop_oneof![0..40u8, any::<u8>()], 0..12)) {
         if let Ok(txn) = TxnRequest::decode(&bytes, Budget::REQUEST) {
             prop_assert_eq!(TxnRequest::decode(&txn.encode(), Budget::REQUEST), Ok(txn));
         }

@@ -1,4 +1,4 @@
-//! Members, their state, and logging in.
+//! Cluster membership, status and authentication.
 
 use super::{Header, Text};
 use crate::schema::enums;

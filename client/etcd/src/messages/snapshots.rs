@@ -1,4 +1,4 @@
-//! Synod's own: saving the store and restoring it.
+//! Synod-specific messages that save and restore snapshots of the KV store.
 
 use bytes::Bytes;
 
