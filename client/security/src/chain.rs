@@ -1,4 +1,4 @@
-//! A private key with its certificate chain, in whatever order the file has that.
+//! Pairs a private key with its certificate chain, which may be in any order in the file.
 
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;

@@ -1,4 +1,4 @@
-//! Text as other systems save it: with a mark in front that tells the encoding.
+//! Decoding of text files that may start with a byte-order mark.
 
 use std::io;
 

@@ -1,7 +1,7 @@
 //! Certificates and keys from PEM text, however it was saved or pasted: with a byte-order mark, as
 //! UTF-16, indented, or all on one line as Java's properties have it.
 //!
-//! Errors are half a sentence, to follow the name of the file, and never quote it.
+//! Error messages are sentence fragments that follow the file name. They never quote the file.
 
 use std::ffi::OsStr;
 use std::path::PathBuf;
@@ -147,7 +147,7 @@ mod tests {
         -----END CERTIFICATE-----\n";
 
     #[test]
-    fn it_does_not_matter_how_the_text_was_saved() {
+    fn pem_is_parsed_with_any_encoding_and_line_ending() {
         let marked = format!("\u{feff}{BOTH}");
         let mut files = ["\n", "\r\n", "\r", "\n\t  ", " ", ""]
             .map(|end| BOTH.replace('\n', end).into_bytes())
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn other_files_are_told_for_what_they_are() {
+    fn error_identifies_an_unsupported_file_format() {
         for (file, word) in [
             (&b""[..], "empty"),
             (b"\xfe\xed\xfe\xed\0\0\0\x02", "keytool"),

@@ -1,4 +1,4 @@
-//! The arithmetic of SCRAM (RFC 5802), for both sides.
+//! SCRAM's hash functions and key derivation (RFC 5802), for both client and broker.
 
 use std::num::NonZeroU32;
 

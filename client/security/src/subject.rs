@@ -1,4 +1,4 @@
-//! Certificate subjects as principals have them: RFC 2253 in Java's spelling, `CN=alice,O=acme`.
+//! Certificate subjects as principal names: RFC 2253 in Java's spelling, `CN=alice,O=acme`.
 
 /// The attributes that RFC 2253 has a keyword for, by object identifier.
 pub const KEYWORDS: [(&str, &str); 9] = [
@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keytools_spelling_becomes_that_of_principals_and_other_names_stay() {
+    fn keytool_subjects_are_normalized_and_other_names_are_unchanged() {
         for (typed, wanted) in [
             ("CN=till, O=shop", "CN=till,O=shop"),
             ("CN = Till Eulen + UID = t , O = Zürich", "CN=Till Eulen+UID=t,O=Zürich"),
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn subjects_in_other_spellings_are_doubted() {
+    fn non_canonical_subjects_are_flagged_as_likely_errors() {
         for name in ["O=shop,CN=till", "/O=shop/CN=till", "cn=till", "CN=till,SERIALNUMBER=7"] {
             assert!(likely_error(name).is_some(), "{name}");
         }
