@@ -54,7 +54,7 @@ pub(super) struct ConfigArgs {
     /// Listen address for other brokers
     #[arg(long, value_name = "HOST:PORT")]
     peer_listen: Option<String>,
-    /// Listen address for /metrics, /healthz and /readyz
+    /// Listen address for the web console, the HTTP API, /metrics, /healthz and /readyz
     #[arg(long, value_name = "HOST:PORT")]
     http_listen: Option<String>,
     /// Listen address for the key-value store (etcd API) [default: disabled]

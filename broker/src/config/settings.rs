@@ -469,7 +469,7 @@ pub(super) static SETTINGS: &[Setting] = &[
     setting!(
         kv.store_size,
         ByteSize(KIB)..=ByteSize(1024 * GIB),
-        "Maximum size of the current keys and leases. Each replica keeps them in memory."
+        "Maximum size of the current keys and leases. They need not fit into memory."
     ),
     setting!(
         kv.history_size,

@@ -50,7 +50,7 @@ pub struct ProduceArgs {
     #[arg(short = 'K', long, value_name = "DELIMITER")]
     pub key_delimiter: Option<String>,
     /// Split records at this delimiter and keep all other bytes unchanged [default: one record per
-    /// line, ending in \n or \r\n]
+    /// line, ending in LF or CRLF]
     #[arg(short = 'D', long, value_name = "DELIMITER", default_value = LINE_END, hide_default_value = true)]
     pub delimiter: String,
     /// Add this header to every record; may be repeated

@@ -41,7 +41,9 @@ const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 Each record is appended to its partition again, so all groups that read the
 topic see it again. If a dead letter has only headers, the record is read from
 its topic. The progress is stored in the consumer group GROUP.redrive: an
-interrupted run can be repeated, and no dead letter is moved twice.")]
+interrupted run can be repeated, but a queue that reads uncommitted records
+(the default) then gets up to 200 of them twice. If the progress has expired,
+dead letters that were not deleted are moved again.")]
 pub struct RedriveArgs {
     /// Id of the share group
     #[arg(add = complete::groups())]
